@@ -85,7 +85,8 @@ pub(crate) struct Given {
 }
 
 impl Given {
-    fn read(self, now: Timestamp) -> Result<Span, Vec<FieldError>> {
+    /// From `now` until when, or what is wrong.
+    pub(crate) fn read(self, now: Timestamp) -> Result<Span, Vec<FieldError>> {
         // Whole seconds are for people.
         let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
         let problem = |field: &str, detail: String| vec![FieldError::new(field, detail)];

@@ -244,7 +244,7 @@ fn tell<S: Store>(hub: &Hub<S>, is_owed: bool) {
 }
 
 /// Everything that is wrong with a spec.
-fn check(id: &MonitorId, spec: &MonitorSpec) -> Result<(), Refused> {
+pub(crate) fn check(id: &MonitorId, spec: &MonitorSpec) -> Result<(), Refused> {
     let mut problems = spec.problems();
     problems.extend(credentials::problems(spec));
     if problems.is_empty() {

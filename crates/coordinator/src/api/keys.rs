@@ -153,7 +153,7 @@ fn end(text: Option<&str>, now_ms: u64) -> Result<Option<u64>, FieldError> {
 
 impl Wanted {
     /// The key without its secret, or every field that is wrong.
-    fn read(self, secret: &str, now_ms: u64) -> Result<Row, Problem> {
+    pub(super) fn read(self, secret: &str, now_ms: u64) -> Result<Row, Problem> {
         let mut problems = Vec::new();
         if !model::monitor::is_id(&self.name) {
             let detail = "use 1 to 64 letters, digits, `-`, `_` and `.`";

@@ -67,6 +67,22 @@ pub(super) struct Posted {
     rest: serde_json::Map<String, serde_json::Value>,
 }
 
+impl Posted {
+    /// The monitor's name and its spec.
+    pub(super) fn read(self) -> Result<(MonitorId, MonitorSpec), Problem> {
+        let rest = serde_json::Value::Object(self.rest);
+        let spec = serde_path_to_error::deserialize::<_, MonitorSpec>(rest).map_err(|error| {
+            let status = StatusCode::UNPROCESSABLE_ENTITY;
+            Problem::new(status, "invalid-body", told(&error))
+        })?;
+        let id = match self.name {
+            Some(name) => parse(&name)?,
+            None => MonitorId::of_url(&spec.url),
+        };
+        Ok((id, spec))
+    }
+}
+
 pub(super) async fn list<S: Store>(State(hub): Shared<S>) -> Result<Response, Problem> {
     let of_files = registry::of_files(&hub.store).await?;
     let shown = |monitor: Monitor| Shown {
@@ -110,15 +126,7 @@ pub(super) async fn post<S: Store>(
     how: Result<Query<How>, QueryRejection>,
     Json(posted): Json<Posted>,
 ) -> Result<Response, Problem> {
-    let rest = serde_json::Value::Object(posted.rest);
-    let spec = serde_path_to_error::deserialize::<_, MonitorSpec>(rest).map_err(|error| {
-        let status = StatusCode::UNPROCESSABLE_ENTITY;
-        Problem::new(status, "invalid-body", told(&error))
-    })?;
-    let id = match posted.name {
-        Some(name) => parse(&name)?,
-        None => MonitorId::of_url(&spec.url),
-    };
+    let (id, spec) = posted.read()?;
     upsert(&hub, &caller, id, how, spec).await
 }
 

@@ -39,7 +39,7 @@ const AGAIN: Duration = Duration::from_secs(30);
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Exchange")]
 pub(super) struct Wanted {
-    id_token: String,
+    pub(super) id_token: String,
     /// The rule of the coordinator's settings; needed where several fit.
     #[serde(default)]
     pipeline: Option<String>,
