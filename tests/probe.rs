@@ -455,3 +455,30 @@ async fn a_used_connection_that_ends_without_a_word_fails_no_step_that_reads() {
         }
     }
 }
+
+/// 2026-07-28 transports/streamable-http, "Sending Messages": a SHOULD of that revision alone.
+#[tokio::test]
+async fn streams_that_proxies_may_buffer_are_noted_in_the_strict_profile() {
+    use model::Profile::{Standard, Strict};
+    let table = [
+        (Dialect::Modern, Strict, Some("no"), Some(true)),
+        (Dialect::Modern, Strict, Some("yes"), Some(false)),
+        (Dialect::Modern, Strict, None, Some(false)),
+        (Dialect::Modern, Standard, None, None),
+        (Dialect::Legacy, Strict, None, None),
+    ];
+    for (dialect, profile, said, passed) in table {
+        let server = Server::start(Options::new(dialect)).await.unwrap();
+        server.script(|script| {
+            script.stream = true;
+            let header = |said: &str| ("x-accel-buffering".to_owned(), said.to_owned());
+            script.headers.extend(said.map(header));
+        });
+        let mut probe = Probe::of(&server.url());
+        probe.plan.profile = profile;
+        let report = probe.report().await;
+        assert_eq!(report.outcome, Outcome::Ok, "{report:#?}");
+        let check = report.checks.iter().find(|it| it.id == CheckId::HttpXAccel);
+        assert_eq!(check.map(|it| it.passed), passed, "{dialect:?} {said:?}");
+    }
+}

@@ -60,6 +60,8 @@ fn walk(mut discovery: Discovery, answers: &[&[u8]]) -> Discovered {
             challenges: Vec::new(),
             address: None,
             life: (*kind == b'0').then_some(Duration::ZERO),
+            location: None,
+            session: None,
         };
         bounded(discovery.handle_answer(&Ok(answer)));
     }

@@ -274,6 +274,20 @@ async fn a_failure_says_why_and_where() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_redirect_that_was_followed_is_counted() {
+    let (agent, to) = Agent::start_serving(alone()).await;
+    for dialect in [Dialect::Modern, Dialect::Legacy, Dialect::HttpSse] {
+        let server = server(dialect).await;
+        // The second time its era is known.
+        for _ in 0..2 {
+            let answer = ask(to, &probe_of(&format!("{}/", server.url())), &[]).await;
+            answer.has(&[("probe_success", 1.0), ("probe_http_redirects", 1.0)]);
+        }
+    }
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_agent_says_how_it_is() {
     let server = server(Dialect::Modern).await;
     let coordinator = Coordinator::start().await;

@@ -115,8 +115,8 @@ async fn a_replica_that_lets_strangers_in_is_named() {
     walled.script(|script| script.walled = true);
     let addresses = ips(&["127.0.0.2", "127.0.0.3"]);
     let dns = NameServer::start(&[(NAME, &addresses)], 5).await.unwrap();
-    for has_key in [true, false] {
-        let mut probe = Probe::of(&format!("http://{NAME}:{port}/mcp"));
+    for (has_key, path) in [(true, "mcp"), (false, "mcp"), (true, "mcp/")] {
+        let mut probe = Probe::of(&format!("http://{NAME}:{port}/{path}"));
         probe.name_servers = vec![dns.address()];
         probe.network.all_addresses = true;
         if has_key {
@@ -139,7 +139,7 @@ async fn a_replica_that_lets_strangers_in_is_named() {
         let detail = check.detail.as_deref().unwrap_or_default();
         let said = format!("strangers are let in at {}", open.address());
         assert!(detail.contains(&said), "{detail}");
-        if has_key {
+        if has_key && path == "mcp" {
             let checks = vec![CheckId::AuthAddresses];
             assert_eq!(report.outcome, Outcome::Degraded { checks });
         }

@@ -1,5 +1,6 @@
 //! One request to somewhere, one answer: over [`dial`], without redirects, bounded in bytes and time.
 
+mod challenge;
 mod dress;
 
 use std::collections::BTreeMap;
@@ -86,6 +87,10 @@ pub struct Answer {
     pub address: Option<IpAddr>,
     /// How long it may be used again, if it says so.
     pub life: Option<Duration>,
+    /// Where it redirects to.
+    pub location: Option<String>,
+    /// The session of MCP that it names.
+    pub session: Option<HeaderValue>,
 }
 
 /// Why nothing came back.
@@ -193,16 +198,6 @@ impl Net {
         }
     }
 
-    /// Asks the target itself without a credential, with this body and these headers of MCP, to
-    /// see its challenge.
-    pub async fn challenge(&mut self, headers: HeaderMap, body: String) -> Result<Answer, Fault> {
-        let url = self.home.target.as_url().clone();
-        let mut outgoing = Outgoing::post(&url, "application/json", body);
-        outgoing.headers.extend(headers);
-        outgoing.wants_body = false;
-        self.send(AuthStep::Challenge, outgoing).await
-    }
-
     /// Sends a request and reads its answer.
     pub(crate) async fn send(
         &mut self,
@@ -307,15 +302,19 @@ impl Net {
         let challenges = response.headers().get_all(header::WWW_AUTHENTICATE);
         let challenges = challenges.iter().filter_map(|value| value.to_str().ok());
         let challenges = challenges.take(MAX_CHALLENGES).map(str::to_owned).collect();
+        let location = response.headers().get(header::LOCATION);
+        let head = Answer {
+            status,
+            body: Bytes::new(),
+            challenges,
+            address,
+            life,
+            location: location.and_then(|to| to.to_str().ok().map(str::to_owned)),
+            session: response.headers().get(challenge::SESSION_ID).cloned(),
+        };
         if !wants_body {
             // Whatever follows, a page or a stream that stays open, is of no interest.
-            return Ok(Answer {
-                status,
-                body: Bytes::new(),
-                challenges,
-                address,
-                life,
-            });
+            return Ok(head);
         }
         let body = Limited::new(response.into_body(), MAX_DOCUMENT_BYTES);
         let body = body.collect().await.map_err(|error| {
@@ -326,11 +325,8 @@ impl Net {
             Fault::new(Reason::HttpConnClosed, detail)
         })?;
         Ok(Answer {
-            status,
             body: body.to_bytes(),
-            challenges,
-            address,
-            life,
+            ..head
         })
     }
 

@@ -170,7 +170,7 @@ pub fn challenge(bytes: &[u8]) {
 /// A head as HTTP could bring it.
 fn head(tape: &mut Tape<'_>) -> Head {
     let statuses = [
-        200, 200, 202, 204, 302, 400, 401, 403, 404, 405, 406, 429, 500, 503, 999,
+        200, 200, 202, 204, 307, 400, 401, 403, 404, 405, 406, 429, 500, 503, 999,
     ];
     let status = StatusCode::from_u16(*tape.pick(&statuses)).unwrap_or_default();
     let mut headers = HeaderMap::new();
@@ -197,6 +197,10 @@ fn head(tape: &mut Tape<'_>) -> Head {
         if let Ok(value) = HeaderValue::from_bytes(tape.bytes()) {
             headers.append(HeaderName::from_static(name), value);
         }
+    }
+    if status.is_redirection() {
+        // No search would find the one place that is followed to.
+        headers.append("location", HeaderValue::from_static("/mcp/"));
     }
     Head { status, headers }
 }

@@ -1,5 +1,7 @@
 //! The URL of an MCP endpoint, validated once.
 
+mod redirect;
+
 use std::fmt;
 use std::str::FromStr;
 

@@ -80,7 +80,7 @@ fn metadata(challenges: &[String]) -> Option<String> {
 /// headers are credentials nobody knows.
 pub(crate) async fn ask(dialer: &Dialer, job: &Job, endpoint: Endpoint) -> Wall {
     let (headers, body) = access::opening(&job.plan);
-    let request = mcp::Request {
+    let mut request = mcp::Request {
         method: Method::POST,
         url: job.plan.url.as_url().clone(),
         headers,
@@ -88,14 +88,22 @@ pub(crate) async fn ask(dialer: &Dialer, job: &Job, endpoint: Endpoint) -> Wall 
     };
     let link = Link::new(dialer.clone(), endpoint, job.origin, job.alpn, &job.network);
     let link = Arc::new(link);
-    let head = send(&link, job, request, job.plan.step_timeout).await;
+    let mut head = send(&link, job, request.clone(), job.plan.step_timeout).await;
+    let redirected = |head: &Head| {
+        let location = head.header("location");
+        job.plan.url.redirected(head.status.as_u16(), location)
+    };
+    if let Some(other) = head.as_ref().and_then(redirected) {
+        request.url = other;
+        head = send(&link, job, request.clone(), job.plan.step_timeout).await;
+    }
     let wall = head.as_ref().map(Wall::of).unwrap_or_default();
     // Some SDKs open one for a question that they refuse.
     let session = head.and_then(|mut head| head.headers.remove(SESSION_ID));
     if let Some(session) = session {
         let request = mcp::Request {
             method: Method::DELETE,
-            url: job.plan.url.as_url().clone(),
+            url: request.url,
             headers: HeaderMap::from_iter([(SESSION_ID, session)]),
             body: Vec::new(),
         };

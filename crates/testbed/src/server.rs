@@ -156,5 +156,7 @@ fn routed(dialect: Dialect) -> (Arc<State>, Router, &'static str) {
             (router.with_state(Arc::clone(&state)), "/mcp")
         }
     };
-    (state, router, path)
+    // As Starlette does, on which servers of the Python SDK run.
+    let redirect = any(move || std::future::ready(axum::response::Redirect::temporary(path)));
+    (state, router.route(&format!("{path}/"), redirect), path)
 }

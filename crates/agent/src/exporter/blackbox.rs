@@ -9,7 +9,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use model::report::Tls;
-use model::{Phase, Report, Step};
+use model::{CheckId, Phase, Reason, Report, Step};
 
 use super::Ran;
 use super::page::{Kind, Page, seconds};
@@ -56,15 +56,26 @@ pub(super) fn write(page: &mut Page, ran: &Ran) {
     let version = connection.and_then(|connection| connection.http_version.as_deref());
     let help = "Returns the version of HTTP of the probe response, of the first connection";
     page.gauge("probe_http_version", help, version.unwrap_or("0"));
-    let help =
-        "The number of redirects that were followed: none, an MCP endpoint must answer itself";
-    page.gauge("probe_http_redirects", help, 0);
+    let help = "The number of redirects that were followed: at most one, to the same URL with a \
+                slash more or less";
+    page.gauge(
+        "probe_http_redirects",
+        help,
+        u8::from(is_redirected(report)),
+    );
     let is_tls = status != 0 && report.url.is_https();
     let help = "Indicates if SSL was used for the response";
     page.gauge("probe_http_ssl", help, u8::from(is_tls));
     if let Some(tls) = connection.and_then(|connection| connection.tls.as_ref()) {
         of_tls(page, tls);
     }
+}
+
+/// Whether a redirect was followed, and not the end of the probe.
+fn is_redirected(report: &Report) -> bool {
+    let mut checks = report.checks.iter();
+    let is_met = checks.any(|check| check.id == CheckId::HttpRedirect && !check.passed);
+    is_met && report.outcome.reason() != Some(Reason::HttpRedirect)
 }
 
 fn address(page: &mut Page, report: &Report) {

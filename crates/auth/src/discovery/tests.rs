@@ -17,6 +17,8 @@ fn answer(status: u16, body: &str) -> Result<Answer, Fault> {
         challenges: Vec::new(),
         address: None,
         life: None,
+        location: None,
+        session: None,
     })
 }
 

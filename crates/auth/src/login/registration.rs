@@ -134,6 +134,8 @@ mod tests {
             challenges: Vec::new(),
             address: None,
             life: None,
+            location: None,
+            session: None,
         })
     }
 

@@ -8,6 +8,18 @@ use crate::authorizer;
 use crate::client::{Client, Proof};
 use crate::token::{Grant, Refusal, Terms, Token};
 
+fn home(origin: &str) -> Home {
+    Home {
+        target: format!("{origin}/mcp").parse().unwrap(),
+        origin: Origin::Operator,
+        proxy: None,
+        address: None,
+        typed: Vec::new(),
+        way: Way::default(),
+        user_agent: HeaderValue::from_static("test"),
+    }
+}
+
 /// Asks for a token at a token endpoint, with a [`Net`] whose time ends at `end`.
 async fn ask(
     dialer: &Dialer,
@@ -16,16 +28,7 @@ async fn ask(
     end: Instant,
 ) -> Result<Token, Refusal> {
     let origin = format!("http://{}", server.local_addr().unwrap());
-    let home = Home {
-        target: format!("{origin}/mcp").parse().unwrap(),
-        origin: Origin::Operator,
-        proxy: None,
-        address: None,
-        typed: Vec::new(),
-        way: Way::default(),
-        user_agent: HeaderValue::from_static("test"),
-    };
-    let mut net = Net::new(dialer, home);
+    let mut net = Net::new(dialer, home(&origin));
     net.deadline = end;
     let endpoint = format!("{origin}/token").parse().unwrap();
     let client = Client {
@@ -77,4 +80,40 @@ async fn an_answer_that_cannot_be_had_again_is_awaited_for_longer() {
     assert_eq!(spent.unwrap().refresh, Some(Secret::new("r1")));
     let detail = unspent.unwrap_err().detail;
     assert!(detail.contains("http_timeout_headers"), "{detail}");
+}
+
+#[tokio::test]
+async fn a_challenge_is_followed_to_the_slash_and_leaves_no_session() {
+    let dialer = Dialer::new(DialerOptions::default()).unwrap();
+    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let origin = format!("http://{}", server.local_addr().unwrap());
+    let (heard, mut requests) = tokio::sync::mpsc::channel(3);
+    tokio::spawn(async move {
+        for head in [
+            "307 \r\nlocation: /mcp/",
+            "401 \r\nwww-authenticate: Bearer\r\nmcp-session-id: s-1",
+            "200 ",
+        ] {
+            let (mut stream, _) = server.accept().await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") {
+                assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0);
+            }
+            heard.try_send(String::from_utf8(request).unwrap()).unwrap();
+            let answer = format!("HTTP/1.1 {head}\r\ncontent-length: 0\r\n\r\n");
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+    });
+    let mut net = Net::new(&dialer, home(&origin));
+    let answer = net.challenge(HeaderMap::new(), String::new()).await;
+    assert_eq!(answer.unwrap().challenges, ["Bearer"]);
+    for (line, has_session) in [
+        ("POST /mcp ", false),
+        ("POST /mcp/ ", false),
+        ("DELETE /mcp/ ", true),
+    ] {
+        let request = requests.try_recv().unwrap();
+        assert!(request.starts_with(line), "{request}");
+        assert_eq!(request.contains("mcp-session-id: s-1"), has_session);
+    }
 }

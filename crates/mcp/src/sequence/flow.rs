@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use model::report::StepReport;
-use model::{Era, ListKind, Phase, Profile, Reason, Step, Transport};
+use model::{CheckId, Era, ListKind, Phase, Profile, Reason, Step, Transport};
 use serde_json::Map;
 
 use super::asking::More;
 use super::{Running, Sequence, Stream};
-use crate::exchange::{Command, Head, Request};
+use crate::exchange::{Command, ExchangeId, Head, Request};
 use crate::limits::MAX_DETAIL_CHARS;
 use crate::plan::ToolCall;
 use crate::reply::{Expect, Reader};
@@ -96,7 +96,12 @@ impl Sequence {
             idle_since: None,
             followed_since: None,
         });
-        if step == Step::Stream {
+        self.send(exchange, request, expect);
+    }
+
+    /// Sends a request of the running step. The stream of HTTP+SSE outlasts its step, and has a reader of its own.
+    fn send(&mut self, exchange: ExchangeId, request: Request, expect: Expect) {
+        if let Some(step @ Step::Stream) = self.running.as_ref().map(|running| running.step) {
             self.stream = Some(Stream {
                 exchange,
                 reader: Reader::new(expect, step),
@@ -131,7 +136,7 @@ impl Sequence {
             running.exchanges += 1;
             running.is_open = true;
         }
-        self.commands.push_back(Command::Send { exchange, request });
+        self.send(exchange, request, expect);
     }
 
     /// Gives the connection of the running step's exchange back, and stops its clock.
@@ -328,6 +333,25 @@ impl Sequence {
             self.findings.retry_after = retry_after;
         }
         self.note_session(head);
+        self.examine_buffering(head);
+    }
+
+    /// Event streams of the modern era should tell proxies to pass each event on at once. Which era it is, nobody
+    /// knows at the head of `discover`; and what answers a request that is wrong on purpose, no client meets.
+    fn examine_buffering(&mut self, head: &Head) {
+        let is_usual = |it: &&Running| it.step != Step::Discover && it.trial.is_none();
+        let is_wanted = self.plan.profile == Profile::Strict && self.dialect.era == Era::Modern;
+        if let Some(running) = self.running.as_ref().filter(is_usual)
+            && is_wanted
+            && head.is_success()
+            && running.content_type.as_deref() == Some("text/event-stream")
+        {
+            let said = head.header("x-accel-buffering");
+            let holds = said.is_some_and(|said| said.eq_ignore_ascii_case("no"));
+            let detail = "an event stream comes without `X-Accel-Buffering: no`; send it, unless an nginx on the way took it out";
+            self.findings
+                .demand(holds, CheckId::HttpXAccel, running.step, detail);
+        }
     }
 }
 

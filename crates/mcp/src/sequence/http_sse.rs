@@ -29,6 +29,9 @@ impl Sequence {
                 excerpt: String::new(),
                 is_html,
             };
+            if self.is_redirected(&reply, Step::Stream, now) {
+                return;
+            }
             refusal::of_status(&reply, self.situation(Step::Stream))
         };
         self.fail(fault, now);
@@ -77,7 +80,8 @@ impl Sequence {
     }
 
     fn endpoint_named(&mut self, data: &str, now: Instant) {
-        let target = self.plan.url.as_url();
+        // Where the stream is, after a redirect too (RFC 3986 §5.1.3).
+        let target = &self.dialect.endpoint;
         if self
             .running
             .as_ref()

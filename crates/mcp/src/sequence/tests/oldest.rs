@@ -117,3 +117,33 @@ fn once_the_oldest_transport_is_found_its_failures_are_its_own() {
     });
     assert_eq!(run.failure(), (Step::Initialize, Reason::Server5xx));
 }
+
+/// An agent that knows the transport begins with `GET`: every other probe failed.
+#[test]
+fn a_stream_is_followed_to_its_url_with_a_slash() {
+    let on_stream = |message: Value| Act::OnStream(format!("event: message\ndata: {message}\n\n"));
+    let known = EraRecord {
+        revision: Revision::V2024_11_05,
+        transport: Transport::HttpSse,
+    };
+    for known in [None, Some(known)] {
+        let mut plan = plan();
+        plan.known = known;
+        let run = run(plan, |request| {
+            match (request.url.path(), name_of(request).as_str()) {
+                ("/mcp", _) => Act::Head(307, &[("location", "/mcp/")]),
+                ("/mcp/", "GET") => Act::Open("event: endpoint\ndata: m?s=1\n\n"),
+                ("/mcp/m", "initialize") => {
+                    let result = json!({ "protocolVersion": "2024-11-05", "capabilities": {},
+                        "serverInfo": { "name": "old", "version": "1" } });
+                    on_stream(ok(request, result))
+                }
+                ("/mcp/m", "notifications/initialized") => Act::Head(202, &[]),
+                ("/mcp/m", "ping") => on_stream(ok(request, json!({}))),
+                _ => Act::Head(405, &[]),
+            }
+        });
+        let checks = vec![CheckId::HttpRedirect];
+        assert_eq!(run.outcome, Outcome::Degraded { checks }, "{known:?}");
+    }
+}
