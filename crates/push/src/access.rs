@@ -164,6 +164,11 @@ fn word(field: &str, path: &Path) -> Result<String, String> {
     if word.is_empty() {
         return Err(named("is empty".to_owned()));
     }
+    if model::placeholder::is_placeholder(word) {
+        return Err(named(
+            "has a placeholder; put the real credential there".to_owned(),
+        ));
+    }
     Ok(word.to_owned())
 }
 
@@ -171,6 +176,17 @@ fn word(field: &str, path: &Path) -> Result<String, String> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_placeholder_is_no_credential() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "changeme\n").unwrap();
+        let told = word("password_file", file.path()).unwrap_err();
+        assert!(
+            told.starts_with("password_file: ") && told.contains("placeholder"),
+            "{told}"
+        );
+    }
 
     #[test]
     fn what_a_receiver_repeats_is_hidden() {
