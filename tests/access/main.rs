@@ -9,6 +9,7 @@ mod audit;
 mod keys;
 mod limits;
 mod pipelines;
+mod scrapers;
 
 use std::net::SocketAddr;
 

@@ -59,7 +59,7 @@ use crate::tls::Accepted;
 use access::Shed;
 use connection::{Connections, Peer, Prompt};
 use openapi::Document;
-use operation::Actions;
+use operation::{Actions, Operation};
 use problem::Problem;
 
 /// The largest request body.
@@ -90,15 +90,47 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// After how many minutes it is written when keys were used.
 const USES: u32 = 60;
 
-/// Serves the API until `shutdown` fires, and what is being answered then.
+/// Serves the API until `shutdown` fires, and what is being answered then. Where `scrapers` have a listener of their
+/// own, metrics are open there alone.
 pub(crate) async fn serve<S: Store>(
     hub: Arc<Hub<S>>,
-    mut incoming: mpsc::Receiver<Accepted>,
+    incoming: mpsc::Receiver<Accepted>,
+    scrapers: Option<mpsc::Receiver<Accepted>>,
     open_metrics: bool,
     shutdown: CancellationToken,
 ) {
-    let service = TowerToHyperService::new(router(Arc::clone(&hub), open_metrics));
     let keeping = tokio::spawn(keep(Arc::clone(&hub), shutdown.clone()));
+    let operations = routes::operations(open_metrics && scrapers.is_none());
+    let all = router(
+        Arc::clone(&hub),
+        operations,
+        "no such resource; the API begins at /api/v1",
+    );
+    let metrics = async {
+        let Some(scrapers) = scrapers else { return };
+        let mut operations = routes::operations(open_metrics);
+        operations.retain(|operation| operation.path == "/metrics");
+        let metrics = router(
+            Arc::clone(&hub),
+            operations,
+            "this port has /metrics alone; the API is at http-listen",
+        );
+        answer(&hub, metrics, scrapers, &shutdown).await;
+    };
+    tokio::join!(answer(&hub, all, incoming, &shutdown), metrics);
+    if let Err(error) = keeping.await {
+        tracing::error!(%error, "the task that writes who called failed");
+    }
+}
+
+/// Answers the connections of one listener.
+async fn answer<S: Store>(
+    hub: &Hub<S>,
+    router: Router,
+    mut incoming: mpsc::Receiver<Accepted>,
+    shutdown: &CancellationToken,
+) {
+    let service = TowerToHyperService::new(router);
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -154,9 +186,6 @@ pub(crate) async fn serve<S: Store>(
         });
     }
     graceful.shutdown().await;
-    if let Err(error) = keeping.await {
-        tracing::error!(%error, "the task that writes who called failed");
-    }
 }
 
 /// Writes what is gathered in memory of those who call, now and then and at the end.
@@ -178,8 +207,14 @@ async fn keep<S: Store>(hub: Arc<Hub<S>>, shutdown: CancellationToken) {
     }
 }
 
-fn router<S: Store>(hub: Arc<Hub<S>>, open_metrics: bool) -> Router {
-    let operations = routes::operations(open_metrics);
+/// These operations; whoever asks for another is told `unknown`.
+fn router<S: Store>(
+    hub: Arc<Hub<S>>,
+    operations: Vec<Operation<S>>,
+    unknown: &'static str,
+) -> Router {
+    let unknown =
+        move || std::future::ready(Problem::new(StatusCode::NOT_FOUND, "not-found", unknown));
     let document = Document::of(&operations);
     let actions = Actions::of(&operations);
     let (mut guarded, mut open) = (Router::new(), Router::new());
@@ -209,11 +244,6 @@ fn router<S: Store>(hub: Arc<Hub<S>>, open_metrics: bool) -> Router {
         .layer(admit)
         .layer(axum::middleware::map_response(headers::safe))
         .with_state(hub)
-}
-
-async fn unknown() -> Problem {
-    let detail = "no such resource; the API begins at /api/v1";
-    Problem::new(StatusCode::NOT_FOUND, "not-found", detail)
 }
 
 async fn wrong_method() -> Problem {

@@ -19,6 +19,8 @@ pub struct Config {
     pub grpc_listen: SocketAddr,
     /// Where API and metrics are served.
     pub http_listen: SocketAddr,
+    /// Where metrics are served too, and nothing else; then `open_metrics` holds there alone.
+    pub metrics_listen: Option<SocketAddr>,
     /// Certificate chain and key of API and metrics, PEM files; plain where absent.
     pub http_tls: Option<(PathBuf, PathBuf)>,
     /// Whether the API may be plain where others can reach it.
@@ -97,6 +99,11 @@ pub enum ConfigError {
         "http-listen: {0} is not loopback, and keys would travel in the clear; set --http-tls-cert and --http-tls-key, or say --insecure-bind behind a proxy that has TLS"
     )]
     Insecure(SocketAddr),
+    /// The same of the listener for metrics, where they need a key.
+    #[error(
+        "metrics-listen: {0} is not loopback, and keys would travel in the clear; set --http-tls-cert and --http-tls-key, or say --open-metrics in a private network"
+    )]
+    InsecureMetrics(SocketAddr),
     /// No address.
     #[error("endpoint: `{0}` is no host and port; write it like mesh.example.com:7443")]
     Endpoint(String),
@@ -146,6 +153,7 @@ impl Config {
         Self {
             grpc_listen,
             http_listen,
+            metrics_listen: None,
             http_tls: None,
             insecure_bind: false,
             endpoint: None,
@@ -187,9 +195,15 @@ impl Config {
     /// # Errors
     /// Names the setting, the problem and the way out.
     pub fn check(self) -> Result<Self, ConfigError> {
-        let is_open = !self.http_listen.ip().is_loopback();
-        if is_open && self.http_tls.is_none() && !self.insecure_bind {
+        let is_plain = self.http_tls.is_none() && !self.insecure_bind;
+        let is_insecure = |address: &SocketAddr| is_plain && !address.ip().is_loopback();
+        if is_insecure(&self.http_listen) {
             return Err(ConfigError::Insecure(self.http_listen));
+        }
+        if let Some(address) = self.metrics_listen.filter(is_insecure)
+            && !self.open_metrics
+        {
+            return Err(ConfigError::InsecureMetrics(address));
         }
         if let Some(endpoint) = self
             .endpoint

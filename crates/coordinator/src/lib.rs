@@ -42,6 +42,7 @@ mod judging;
 mod keeper;
 mod latencies;
 mod ledger;
+mod listeners;
 mod loads;
 mod log_cap;
 mod maintenance;
@@ -70,20 +71,19 @@ mod spools;
 mod tls;
 mod upgrades;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use store::Store;
-use tokio::net::TcpListener;
-use tokio::sync::{Mutex, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Mutex, Semaphore, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 pub use audit::AuditOutput;
 pub use config::{Config, ConfigError, Durability, Storage};
 pub use heartbeat::Heartbeat;
+pub use listeners::Bound;
 pub use pipelines::Pipelines;
 pub use pushing::Pushing;
 pub use retention::{Retention, RetentionError};
@@ -104,6 +104,7 @@ use folder::Folder;
 use gate::Gate;
 pub(crate) use hub::Hub;
 use ledger::Ledger;
+use listeners::{Incoming, Listeners};
 use loads::Loads;
 use maintenance::Maintenance;
 use metrics::Exported;
@@ -113,20 +114,8 @@ use paths::Paths;
 use peering::Peering;
 use rollups::Rollups;
 
-/// How long open streams and requests may take to end.
-const SHUTDOWN: Duration = Duration::from_secs(10);
-
 /// How long the store may be held by streams that have ended, in hundredths of a second.
 const CLOSING: u32 = 200;
-
-/// Where a coordinator listens, once it does.
-#[derive(Debug, Clone, Copy)]
-pub struct Bound {
-    /// For agents.
-    pub grpc: SocketAddr,
-    /// For API and metrics.
-    pub http: SocketAddr,
-}
 
 /// Runs a coordinator until `shutdown` fires. `bound` learns where it listens.
 ///
@@ -137,20 +126,8 @@ pub async fn run(
     shutdown: CancellationToken,
     bound: oneshot::Sender<Bound>,
 ) -> anyhow::Result<()> {
-    let grpc = listen(config.grpc_listen).await?;
-    let http = listen(config.http_listen).await?;
-    let addresses = Bound {
-        grpc: grpc.local_addr().context("reading the gRPC address")?,
-        http: http.local_addr().context("reading the HTTP address")?,
-    };
-    let storage = config.storage.clone();
-    let listeners = Listeners {
-        grpc,
-        http,
-        addresses,
-        bound,
-    };
-    match storage {
+    let listeners = Listeners::bind(&config, bound).await?;
+    match config.storage.clone() {
         Storage::Memory(store) => {
             tracing::warn!("everything is kept in memory, and forgotten at exit");
             run_on(store, &config, listeners, shutdown).await
@@ -174,14 +151,6 @@ pub async fn run(
     }
 }
 
-/// Sockets that listen, and who wants to know where.
-struct Listeners {
-    grpc: TcpListener,
-    http: TcpListener,
-    addresses: Bound,
-    bound: oneshot::Sender<Bound>,
-}
-
 async fn run_on<S: Store>(
     store: S,
     config: &Config,
@@ -200,17 +169,12 @@ async fn run_on<S: Store>(
     let audit = Audit::open(&store, config.audit.clone()).await?;
     api::admin_key_file(&store, config.admin_key_file.as_deref()).await?;
     let Listeners {
-        grpc,
-        http,
+        sockets,
         addresses,
         bound,
     } = listeners;
     let certificates = Certificates::begin(&authorities, config.http_tls.clone(), now, &shutdown)?;
-    let (agents, api) = (certificates.agents.clone(), certificates.api.clone());
-    let incoming = Incoming {
-        grpc: tls::incoming(grpc, Some(agents), true, shutdown.clone()),
-        http: tls::incoming(http, api, false, shutdown.clone()),
-    };
+    let incoming = sockets.accept(&certificates, &shutdown);
     let is_reachable = !addresses.grpc.ip().is_unspecified();
     let listens = is_reachable.then(|| addresses.grpc.to_string());
     let hub = Arc::new(Hub {
@@ -324,7 +288,7 @@ async fn run_hub<S: Store>(
     }
     let mut durable = hub.store.durable();
     let (ending, last) = (Arc::clone(&hub), Arc::downgrade(&hub));
-    let serving = serve(hub, incoming, config.open_metrics, shutdown.clone());
+    let serving = listeners::serve(hub, incoming, config.open_metrics, shutdown.clone());
     tokio::pin!(serving);
     let served = tokio::select! {
         served = &mut serving => served,
@@ -353,46 +317,4 @@ async fn run_hub<S: Store>(
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     served
-}
-
-/// Connections as they come.
-struct Incoming {
-    grpc: mpsc::Receiver<tls::Accepted>,
-    http: mpsc::Receiver<tls::Accepted>,
-}
-
-async fn serve<S: Store>(
-    hub: Arc<Hub<S>>,
-    incoming: Incoming,
-    open_metrics: bool,
-    shutdown: CancellationToken,
-) -> anyhow::Result<()> {
-    let agents = grpc::serve(Arc::clone(&hub), incoming.grpc, shutdown.clone());
-    let agents = tokio::spawn(agents);
-    let api = api::serve(hub, incoming.http, open_metrics, shutdown.clone());
-    let api = tokio::spawn(api);
-    telemetry::service::ready();
-    let both = async {
-        let (agents, api) = tokio::join!(agents, api);
-        agents.context("the gRPC task")?.context("serving gRPC")?;
-        api.context("the HTTP task")
-    };
-    tokio::pin!(both);
-    tokio::select! {
-        ended = &mut both => return ended,
-        () = shutdown.cancelled() => {}
-    }
-    tracing::info!("shutting down");
-    if let Ok(ended) = tokio::time::timeout(SHUTDOWN, both).await {
-        ended
-    } else {
-        tracing::warn!("some streams did not end within {} s", SHUTDOWN.as_secs());
-        Ok(())
-    }
-}
-
-async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address)
-        .await
-        .with_context(|| format!("listening on {address}: is the port in use?"))
 }

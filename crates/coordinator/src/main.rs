@@ -43,6 +43,10 @@ struct Cli {
         default_value = "127.0.0.1:7080"
     )]
     http_listen: SocketAddr,
+    /// Where /metrics is served too, and nothing else: for a network that should not reach the API.
+    /// Then --open-metrics holds there alone
+    #[arg(long, env = "PARALLAX_METRICS_LISTEN", value_name = "ADDR")]
+    metrics_listen: Option<SocketAddr>,
     /// Certificate chain of API and metrics, PEM
     #[arg(long, env = "PARALLAX_HTTP_TLS_CERT", value_name = "FILE")]
     http_tls_cert: Option<OsString>,
@@ -282,6 +286,7 @@ fn config(settings: &Settings<Cli>) -> Result<Config, String> {
         return Err(format!("admin-key-file: is not set; {way_out}"));
     }
     let mut config = Config::new(cli.grpc_listen, cli.http_listen, storage);
+    config.metrics_listen = cli.metrics_listen;
     config.http_tls = http_tls(cli.http_tls_cert, cli.http_tls_key)?;
     config.insecure_bind = cli.insecure_bind;
     config.endpoint = cli.endpoint.filter(|text| !text.is_empty());
