@@ -40,7 +40,7 @@ pub(crate) struct Around<'a> {
     pub(crate) watched: &'a [Watched],
     /// Whether slots are due.
     pub(crate) is_probing: bool,
-    /// Whether the target of the first monitor is out.
+    /// Whether the target of the first monitor is out, and that of the second for the first agent.
     pub(crate) is_out: bool,
     /// The coordinator's clock, seconds since the Unix epoch.
     pub(crate) wall: u64,
@@ -64,7 +64,7 @@ enum Link {
 pub(crate) struct Agent {
     number: usize,
     pub(crate) medium: Medium,
-    most_bytes: u64,
+    pub(crate) most_bytes: u64,
     reporter: Option<Reporter>,
     link: Link,
     /// What came while it stood still.
@@ -228,7 +228,7 @@ impl Agent {
                 total_us,
                 ..Default::default()
             };
-            let is_out = around.is_out && n == 0;
+            let is_out = around.is_out && (n == 0 || (n, self.number) == (1, 0));
             let found = if is_out { failed() } else { Outcome::Ok };
             convert::outcome_into(&found, &mut outcome);
             let name = (self.number, watched.id.to_string(), total_us);

@@ -33,6 +33,8 @@ pub(crate) struct Coordinator {
     said: BTreeMap<String, Verdict>,
     /// The monitor whose target was out, and how often somebody was woken for it.
     pub(crate) out: Option<(String, u32)>,
+    /// The monitor whose target one agent alone did not reach.
+    pub(crate) out_for_one: Option<String>,
     sabotage: Option<Sabotage>,
 }
 
@@ -58,6 +60,7 @@ impl Coordinator {
             before: 0,
             said: BTreeMap::new(),
             out: None,
+            out_for_one: None,
             sabotage,
         }
     }
@@ -157,14 +160,19 @@ impl Coordinator {
         lanes.unwrap().iter().map(|(_, lane)| lane.lost()).sum()
     }
 
+    /// How often somebody was woken for the target that was out.
+    pub(crate) fn pages(&self) -> u32 {
+        self.out.as_ref().map_or(0, |(_, pages)| *pages)
+    }
+
     /// What was last said of a monitor.
     pub(crate) fn said(&self, monitor: &str) -> Verdict {
         let said = self.said.get(monitor);
         said.copied().unwrap_or(Verdict::Unknown)
     }
 
-    /// Targets of this world answer, but for one and a while: a silent agent is no outage, and each
-    /// change follows from the one before, over restarts too.
+    /// Targets of this world answer, but for two and a while: neither a silent agent nor a single witness makes
+    /// an outage, and each change follows from the one before, over restarts too.
     fn judge(&mut self, now: Moment) -> Result<(), String> {
         let Some(intake) = &self.intake else {
             return Ok(());
@@ -178,6 +186,9 @@ impl Coordinator {
                 Some((_, pages)) => {
                     *pages += u32::from(change.page);
                     true
+                }
+                None if self.out_for_one.as_ref() == Some(&change.monitor) => {
+                    !change.page && change.verdict != Verdict::Outage
                 }
                 None => !change.page && matches!(change.verdict, Verdict::Up | Verdict::Unknown),
             };

@@ -1,5 +1,7 @@
 //! A world: agents, a coordinator, what is between them and what goes wrong. A step is a second.
 
+mod absence;
+
 use std::fmt;
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -22,7 +24,7 @@ use crate::weather::{Fault, Weather};
 const ROUGH: u64 = 300;
 /// Seconds in which agents go on probing, once nothing goes wrong any more.
 const CALM: u64 = 240;
-/// Of these, the ones in which a target is out, for everybody.
+/// Of these, the ones in which a target is out, for everybody, and another for one agent.
 const OUT: Range<u64> = ROUGH + 40..ROUGH + 140;
 /// Seconds within which everything must have arrived, once nobody probes any more.
 const DRAIN: u64 = 600;
@@ -30,6 +32,9 @@ const DRAIN: u64 = 600;
 const PLACES: [(&str, &str); 3] = [("eu", "alpha"), ("us", "beta"), ("ap", "gamma")];
 /// Monitors share few lanes, so that lanes get long.
 pub(crate) const LANES: u16 = 2;
+
+/// Probed every ten seconds by each agent, they make 300 results a second.
+const MOST_MONITORS: usize = 1000;
 
 /// Which mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,6 +120,9 @@ pub(crate) struct World {
     mode: Mode,
     began: Instant,
     second: u64,
+    /// The seconds in which a target is out, and the one from which nobody probes.
+    out: Range<u64>,
+    probing_until: u64,
     dice: Rng,
     weather: Weather,
     network: Network,
@@ -134,19 +142,28 @@ fn names() -> &'static [MonitorId] {
     NAMES.get_or_init(|| {
         let all = (0..).map(|n| -> MonitorId { format!("monitor-{n}").parse().unwrap() });
         let few = all.filter(|id| id.lane() < LANES);
-        few.take(24).collect()
+        few.take(MOST_MONITORS).collect()
     })
 }
 
 impl World {
     pub(crate) fn new(seed: u64, mode: Mode, sabotage: Option<Sabotage>) -> Self {
         let mut dice = Rng::with_seed(seed);
+        let monitors = *dice.choice(&[4, 8, 24]).unwrap();
+        Self::watching(monitors, (seed, dice), mode, sabotage)
+    }
+
+    fn watching(
+        monitors: usize,
+        (seed, mut dice): (u64, Rng),
+        mode: Mode,
+        sabotage: Option<Sabotage>,
+    ) -> Self {
         let store = MemoryStore::unsynced(seed);
-        let few = *dice.choice(&[4, 8, 24]).unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .build()
             .unwrap();
-        let watched = names().iter().take(few).map(|id| {
+        let watched = names().iter().take(monitors).map(|id| {
             let mut spec = MonitorSpec::new("https://mcp.example.com/mcp".parse().unwrap());
             spec.interval = "10s".parse().unwrap();
             let put = runtime.block_on(store.put_monitor(id, spec)).unwrap();
@@ -169,6 +186,8 @@ impl World {
             mode,
             began: tokio::time::Instant::now().into_std(),
             second: 0,
+            out: OUT,
+            probing_until: ROUGH + CALM,
             weather: Weather::new(PLACES.len(), &mut dice),
             network: Network::default(),
             agents: (0..PLACES.len())
@@ -276,7 +295,7 @@ impl World {
         let restart = self.dice.u64(OUT.start..OUT.end + 30);
         while self.second < ROUGH + CALM {
             if self.second == OUT.start {
-                self.coordinator.out = Some((target.clone(), 0));
+                self.begin_outage();
             }
             if self.second == restart {
                 self.coordinator.starts_at = self.now().ms + self.dice.u64(0..20_000);
@@ -284,7 +303,7 @@ impl World {
             }
             self.step()?;
         }
-        let pages = self.coordinator.out.as_ref().map_or(0, |(_, pages)| *pages);
+        let pages = self.coordinator.pages();
         let said = self.coordinator.said(&target);
         // Errors of some minutes ago degrade a target that answers again.
         let is_over = matches!(said, Verdict::Up | Verdict::Degraded);
@@ -295,6 +314,12 @@ impl World {
             "{target} was out once: somebody was woken {pages} times, and now it is {said}; the \
              coordinator stopped in second {restart}"
         ))
+    }
+
+    /// From now on the judges may speak of the two targets that fail.
+    fn begin_outage(&mut self) {
+        self.coordinator.out = Some((self.watched[0].id.to_string(), 0));
+        self.coordinator.out_for_one = Some(self.watched[1].id.to_string());
     }
 
     fn step(&mut self) -> Result<(), String> {
@@ -337,8 +362,8 @@ impl World {
             weather: &self.weather,
             oracle: &mut self.oracle,
             watched: &self.watched,
-            is_probing: self.second < ROUGH + CALM,
-            is_out: OUT.contains(&self.second),
+            is_probing: self.second < self.probing_until,
+            is_out: self.out.contains(&self.second),
             folder: self.folder.path(),
         };
         act(&mut self.agents[agent], &mut around);
