@@ -17,7 +17,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use store::Store as _;
 use support::eventually;
-use support::flooding::{Report, Silence, Stranger, too_large};
+use support::flooding::{Report, Silence, Stranger, Watched, too_large};
 use support::http_client::send;
 use support::member::Member;
 use support::mesh::Coordinator;
@@ -102,11 +102,12 @@ async fn a_flood_costs_no_memory_and_no_evidence_of_others() {
     )
     .await;
     assert_eq!(put.status, 201, "{}", put.body);
+    let docs = Watched::of(&put.json());
     let honest = served.member("eu", folder.path()).await;
     let hostile = served.member("us", folder.path()).await;
     let large = served.member("ap", folder.path()).await;
     let (mut honest, mut hostile) = (Report::open(&honest).await, Report::open(&hostile).await);
-    assert_eq!(honest.hand_in("docs", HONEST).await, HONEST);
+    assert_eq!(honest.hand_in(&docs, HONEST).await, HONEST);
     let before = served.process.peak_kb();
 
     let many = || (0..SILENT).map(|n| Ipv4Addr::new(127, 0, 2, 1 + (n % 100) as u8));
@@ -117,8 +118,8 @@ async fn a_flood_costs_no_memory_and_no_evidence_of_others() {
     .await;
     let mut stranger = Stranger::connect(Ipv4Addr::LOCALHOST, served.http).await;
     let (handed_in, flooded, code, refused) = tokio::join!(
-        honest.hand_in("docs", HONEST),
-        hostile.hand_in("docs", HONEST * TIMES),
+        honest.hand_in(&docs, HONEST),
+        hostile.hand_in(&docs, HONEST * TIMES),
         too_large(&large),
         stranger.ask(STRANGE),
     );

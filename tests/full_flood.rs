@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
-use support::flooding::{Report, Silence, Stranger, too_large};
+use support::flooding::{Report, Silence, Stranger, Watched, too_large};
 use support::kept::Kept;
 use support::ledger::{Ledger, broken_of, day, guarded, kept, table, told};
 use support::member::Member;
@@ -35,8 +35,8 @@ const OF_ONE: usize = 500;
 /// Requests a second with a key that nobody knows, and the connections that they come over.
 const STRANGE: usize = 5000;
 const STRANGERS: usize = 10;
-/// The monitor of which the flooding agent tells, and another one that hands in beside it.
-const FLOODED: &str = "flooded";
+/// Monitors of the member whose outcomes are timed: one of them has a slot in each tick.
+const TIMED: usize = 100;
 /// How often something is done.
 const TICK: Duration = Duration::from_millis(100);
 /// The agent that is stopped and started while the flood lasts.
@@ -76,11 +76,6 @@ async fn run(seconds: u64, monitors: usize) -> Value {
     let folder = tempfile::tempdir().unwrap();
     let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
     let mut mesh = Mesh::begin(folder.path(), &server, Post::everywhere(monitors)).await;
-    let spec = json!({
-        "url": "http://127.0.0.1:9/mcp", "interval": "1h", "regions": ["witness", "hostile"],
-    });
-    let path = format!("/api/v1/monitors/{FLOODED}");
-    assert_eq!(mesh.call("PUT", &path, &spec).await.status, 201);
     let member = async |region: &str| {
         let token = mesh.token(region).await;
         Member::enrol(mesh.grpc, &token, &mesh.path(region)).await
@@ -90,25 +85,40 @@ async fn run(seconds: u64, monitors: usize) -> Value {
         member("hostile").await,
         member("large").await,
     );
+    let timed = register(&mesh, "witness", TIMED).await;
+    let abused = register(&mesh, "hostile", monitors).await;
     let mut report = Report::open(&witness).await;
     let pid = mesh.coordinator.as_ref().unwrap().pid();
-    let calm = watch(pid, &mut report, seconds).await;
+    let calm = watch(pid, &mut report, &timed, seconds).await;
 
-    let rate = monitors as u64 / INTERVAL.as_secs() * TIMES;
-    let flood = Flood::begin(&mesh, (hostile, large), rate);
+    let flood = Flood::begin(&mesh, (hostile, large), abused);
     let (flooded, back_ms) = tokio::join!(
-        watch(pid, &mut report, seconds),
+        watch(pid, &mut report, &timed, seconds),
         restart(&mut mesh, Duration::from_secs(seconds / 3)),
     );
     let told = flood.end(seconds);
     mesh.end(&server).await;
     let kept = Kept::read(&mesh.path("data")).await;
     let compared = compare(&kept, &server.log().listed());
+    let taken = |agent: &str| kept.outcomes.keys().filter(|slot| slot.0 == agent).count();
+    let handed_in = calm.judged_us.len() + flooded.judged_us.len();
+    assert_eq!(taken("witness-1"), handed_in, "refusals were timed");
     json!({
-        "flood": told, "back_ms": back_ms,
+        "flood": told, "taken_of_flood": taken("hostile-1"), "back_ms": back_ms,
         "produced": compared.produced, "counted": compared.counted(), "gaps": kept.gaps(),
         "before": calm.told(&compared), "during": flooded.told(&compared),
     })
+}
+
+/// Gives the member of a region a schedule of so many monitors.
+async fn register(mesh: &Mesh, region: &str, monitors: usize) -> Vec<Watched> {
+    let spec = json!({ "url": "http://127.0.0.1:9/mcp", "interval": "10s", "regions": [region] });
+    let mut watched = Vec::new();
+    for n in 0..monitors {
+        let path = format!("/api/v1/monitors/{region}-{n}");
+        watched.push(Watched::of(&mesh.call("PUT", &path, &spec).await.json()));
+    }
+    watched
 }
 
 /// Stops an agent in the midst of the flood and starts it again; how long it took to come back.
@@ -131,13 +141,13 @@ struct Seen {
 }
 
 /// Hands in an outcome every moment, and looks how long each takes.
-async fn watch(pid: u32, report: &mut Report, seconds: u64) -> Seen {
+async fn watch(pid: u32, report: &mut Report, timed: &[Watched], seconds: u64) -> Seen {
     let (from_ms, end) = (wall_ms(), Instant::now() + Duration::from_secs(seconds));
     let (mut ticks, mut judged_us) = (interval(TICK), Vec::new());
-    while Instant::now() < end {
+    for monitor in timed.iter().cycle().take_while(|_| Instant::now() < end) {
         ticks.tick().await;
         let begun = Instant::now();
-        report.hand_in(FLOODED, 1).await;
+        report.hand_in(monitor, 1).await;
         judged_us.push(u64::try_from(begun.elapsed().as_micros()).unwrap());
     }
     Seen {
@@ -176,7 +186,8 @@ struct Flood {
 }
 
 impl Flood {
-    fn begin(mesh: &Mesh, (hostile, large): (Member, Member), rate: u64) -> Self {
+    fn begin(mesh: &Mesh, (hostile, large): (Member, Member), abused: Vec<Watched>) -> Self {
+        let rate = abused.len() as u64 * TIMES / INTERVAL.as_secs();
         let many = (0..MANY).map(|n| Ipv4Addr::new(127, 0, 2, 1 + (n % 225) as u8));
         let one = std::iter::repeat_n(Ipv4Addr::new(127, 0, 3, 1), OF_ONE);
         let from: Vec<Ipv4Addr> = many.chain(one).collect();
@@ -186,9 +197,9 @@ impl Flood {
         let count = Arc::clone(&records);
         tasks.spawn(async move {
             let (mut report, mut ticks) = (Report::open(&hostile).await, interval(TICK));
-            loop {
+            for monitor in abused.iter().cycle() {
                 ticks.tick().await;
-                report.hand_in(FLOODED, rate / 10).await;
+                report.hand_in(monitor, rate / 10).await;
                 count.fetch_add(rate / 10, Ordering::Relaxed);
             }
         });

@@ -1,6 +1,7 @@
 //! What floods a coordinator: an agent that says too much, messages that are too large, connections that say
 //! nothing, keys that nobody knows.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,6 +20,27 @@ use crate::member::Member;
 /// Before somebody who was cut off connects again.
 const AGAIN: Duration = Duration::from_secs(1);
 
+/// A monitor as outcomes name it: those of another generation are not judged.
+#[derive(Debug, Clone)]
+pub struct Watched {
+    id: model::MonitorId,
+    generation: u64,
+}
+
+impl Watched {
+    /// The one that the API shows so.
+    ///
+    /// # Panics
+    /// Where that is no monitor.
+    #[must_use]
+    pub fn of(shown: &serde_json::Value) -> Self {
+        Self {
+            id: shown["id"].as_str().unwrap().parse().unwrap(),
+            generation: shown["generation"].as_u64().unwrap(),
+        }
+    }
+}
+
 /// A stream on which a member of the mesh hands outcomes in, as many as it likes.
 pub struct Report {
     requests: mpsc::Sender<v1::ReportRequest>,
@@ -26,7 +48,8 @@ pub struct Report {
     session: u64,
     /// Frames that may be on their way: who sends more is cut off.
     credit: usize,
-    next: u64,
+    /// The next sequence of each lane.
+    next: BTreeMap<u16, u64>,
 }
 
 impl Report {
@@ -45,17 +68,18 @@ impl Report {
             answers,
             session: opened.session,
             credit: opened.credit_records as usize / limits::FRAME_RECORDS,
-            next: 0,
+            next: BTreeMap::new(),
         }
     }
 
-    /// Hands in so many more outcomes of a monitor; how many of all are acknowledged then.
+    /// Hands in so many more outcomes of a monitor; how many of its lane are acknowledged then.
     ///
     /// # Panics
     /// Where the coordinator does not take them.
-    pub async fn hand_in(&mut self, monitor: &str, count: u64) -> u64 {
-        let frames = frames(self.session, monitor, self.next, count);
-        self.next += count;
+    pub async fn hand_in(&mut self, monitor: &Watched, count: u64) -> u64 {
+        let next = self.next.entry(monitor.id.lane()).or_default();
+        let frames = frames(self.session, monitor, *next, count);
+        *next += count;
         let waiting = frames.len();
         let on_the_way = Semaphore::new(self.credit);
         let sending = async {
@@ -81,10 +105,11 @@ impl Report {
 }
 
 /// So many outcomes, from a sequence on, as frames of one lane.
-fn frames(session: u64, monitor: &str, first: u64, count: u64) -> Vec<v1::ReportRequest> {
-    let lane = monitor.parse::<model::MonitorId>().unwrap().lane();
+fn frames(session: u64, monitor: &Watched, first: u64, count: u64) -> Vec<v1::ReportRequest> {
+    let lane = monitor.id.lane();
     let outcome = |seq: u64| v1::ProbeOutcome {
-        monitor_id: monitor.to_owned(),
+        monitor_id: monitor.id.to_string(),
+        generation: monitor.generation,
         slot: seq,
         started_at_us: seq,
         kind: v1::OutcomeKind::Ok.into(),
