@@ -14,6 +14,7 @@ use store::{Kind, Store as _};
 use store_rocksdb::{Durability, Options, RocksStore};
 use support::eventually;
 use support::http_client::{Answer, send};
+use support::member::Member;
 use support::process::Daemon;
 use testbed::free_address;
 
@@ -181,6 +182,37 @@ async fn copies_and_predecessors_have_their_lines() {
         "us-1 was enrolled again with another key",
     ])
     .await;
+}
+
+/// A certificate is no secret; who shows that of another agent lacks its key (RFC 8446 §4.4.3).
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_certificate_of_another_agent_has_its_line() {
+    let folder = tempfile::tempdir().unwrap();
+    let mesh = Mesh::start(folder.path()).await;
+    for agent in ["eu-1", "us-1"] {
+        mesh.member(agent).await;
+    }
+    let thief = Member::showing(mesh.grpc, &mesh.path("eu-1"), &mesh.path("us-1"));
+    assert!(thief.try_report().await.is_err(), "it was let in");
+    mesh.until_said(&["a client certificate is not believed", "BadSignature"])
+        .await;
+}
+
+/// The promise is five seconds. The time is said and not held against a machine that is busy.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn revocation_ends_a_stream_of_evidence() {
+    let folder = tempfile::tempdir().unwrap();
+    let mesh = Mesh::start(folder.path()).await;
+    mesh.member("eu-1").await;
+    let member = Member::showing(mesh.grpc, &mesh.path("eu-1"), &mesh.path("eu-1"));
+    let (_open, mut answers) = member.report().await;
+    assert!(answers.message().await.unwrap().is_some(), "it is open");
+    let began = tokio::time::Instant::now();
+    let revoke = "/api/v1/agents/eu-1/revoke";
+    assert_eq!(mesh.call("POST", revoke, &json!({})).await.status, 204);
+    let ended = answers.message().await.unwrap_err();
+    eprintln!("a revoked stream ended after {:?}", began.elapsed());
+    assert!(ended.message().contains("eu-1 was revoked"), "{ended}");
 }
 
 /// After a restart it would show the one before, as a copy does.

@@ -11,6 +11,7 @@ use rpc::v1;
 use rpc::v1::evidence_service_client::EvidenceServiceClient;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::mpsc;
 use tokio_rustls::TlsConnector;
@@ -46,12 +47,23 @@ impl Member {
         let identity = folder.join("identity.json");
         eventually("it enrols", || identity.exists()).await;
         agent.stop().await;
-        let text = std::fs::read_to_string(identity).unwrap();
-        let row: serde_json::Value = serde_json::from_str(&text).unwrap();
+        Self::showing(to, folder, folder)
+    }
+
+    /// Shows the certificate of one state folder, and signs with the key of that or another.
+    ///
+    /// # Panics
+    /// Where they have no identity.
+    #[must_use]
+    pub fn showing(to: SocketAddr, certificate_of: &Path, key_of: &Path) -> Self {
+        let [row, signer] = [certificate_of, key_of].map(|folder| {
+            let text = std::fs::read_to_string(folder.join("identity.json")).unwrap();
+            serde_json::from_str::<serde_json::Value>(&text).unwrap()
+        });
         let der = |text: &serde_json::Value| STANDARD.decode(text.as_str().unwrap()).unwrap();
         let chain = row["chain"].as_array().unwrap().iter();
         let chain: Vec<CertificateDer<'static>> = chain.map(|text| der(text).into()).collect();
-        let key = row["key_pem"].as_str().unwrap();
+        let key = signer["key_pem"].as_str().unwrap();
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
         Self {
             channel: channel(to, chain, key),
@@ -94,12 +106,13 @@ fn channel(
     let mut roots = RootCertStore::empty();
     roots.add(chain.last().unwrap().clone()).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let key = provider.key_provider.load_private_key(key).unwrap();
+    let shown = SingleCertAndKey::from(CertifiedKey::new(chain, key));
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)
-        .with_client_auth_cert(chain, key)
-        .unwrap();
+        .with_client_cert_resolver(Arc::new(shown));
     config.alpn_protocols = vec![b"h2".to_vec()];
     let tls = TlsConnector::from(Arc::new(config));
     let connector = tower::service_fn(move |_: Uri| {
