@@ -10,17 +10,24 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use support::http_client::send;
 use support::openapi::DOCUMENT;
 use support::process::{Daemon, binary};
 use testbed::ca::Ca;
+use testbed::connect_proxy::{ConnectProxy, Manner};
 use testbed::free_address;
 use testbed::oauth::{CLIENT, Flaw, Walled};
 use testbed::server::Dialect;
 
 const HEADER: &str = "canary-of-a-header";
 const PROBE_TOKEN: &str = "canary-of-the-exporter";
+const PUSH_TOKEN: &str = "canary-of-a-receiver";
+const ID_TOKEN: &str = "canary-of-a-pipeline";
+const BUCKET_KEY: &str = "canary-of-a-bucket";
+const PROXY_PASSWORD: &str = "canary-of-a-proxy";
 const HEARTBEAT: &str = "canary-of-the-heartbeat";
 
 /// What must be found nowhere, and what it is.
@@ -124,8 +131,20 @@ impl Mesh {
         };
         let (grpc, http) = (free_address().to_string(), mesh.http.to_string());
         let heartbeat = format!("http://{}/{HEARTBEAT}", free_address());
-        let data = mesh.name("data");
+        let [data, audit, settings, token] =
+            ["data", "audit.log", "settings.toml", "push-token"].map(|name| mesh.name(name));
+        // Its own API is a receiver that refuses.
+        let push = format!(
+            "[push.own]\nprotocol = 'otlp'\nurl = 'http://{http}/'\nbearer_token_file = '{token}'"
+        );
+        std::fs::write(&settings, push).unwrap();
+        std::fs::write(token, PUSH_TOKEN).unwrap();
+        canaries.plant("token for a receiver", PUSH_TOKEN);
         let args = [
+            ["--config", &settings],
+            ["--push-interval", "1"],
+            ["--audit-output", "file+stdout"],
+            ["--audit-file", &audit],
             ["--grpc-listen", &grpc],
             ["--http-listen", &http],
             ["--data-dir", &data],
@@ -162,8 +181,24 @@ impl Mesh {
         panic!("{what}: {}", self.coordinator.as_ref().unwrap().said());
     }
 
-    /// Enrols an agent that serves `/probe` too.
-    async fn join(&mut self, canaries: &mut Canaries) {
+    /// Enrols an agent that serves `/probe` too, through a proxy that wants a password.
+    async fn join(&mut self, canaries: &mut Canaries) -> ConnectProxy {
+        let basic = STANDARD.encode(format!("user:{PROXY_PASSWORD}"));
+        canaries.plant("proxy's password", PROXY_PASSWORD);
+        canaries.plant("proxy's password", &basic);
+        let proxy = ConnectProxy::start(Manner::Demand(format!("Basic {basic}")));
+        let (proxy, via) = (proxy.await.unwrap(), self.name("proxy"));
+        let url = format!("http://user:{PROXY_PASSWORD}@{}", proxy.address());
+        std::fs::write(&via, url).unwrap();
+        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        let (cert, key, pem) = (
+            self.name("cert"),
+            self.name("key"),
+            made.signing_key.serialize_pem(),
+        );
+        canaries.plant("key of /probe", pem.lines().nth(1).unwrap());
+        std::fs::write(&cert, made.cert.pem()).unwrap();
+        std::fs::write(&key, pem).unwrap();
         let place = json!({ "agent": "eu-1", "region": "eu", "provider": "loopback" });
         let token = self.call("POST", "/api/v1/tokens", &place).await;
         let token = token["token"].as_str().unwrap();
@@ -176,6 +211,9 @@ impl Mesh {
         let (token, probe_token) = (self.name("token"), self.name("probe-token"));
         let args = [
             ["--token-file", &token],
+            ["--link-proxy-file", &via],
+            ["--http-tls-cert", &cert],
+            ["--http-tls-key", &key],
             ["--state-dir", &state],
             ["--allow", "127.0.0.0/8"],
             ["--resolver", "127.0.0.1:9"],
@@ -184,6 +222,7 @@ impl Mesh {
         ];
         let log = self.path("agent.log");
         self.agent = Some(start("parallax-agent", &args.concat(), &log));
+        proxy
     }
 
     async fn until_up(&self, monitor: &str) {
@@ -206,10 +245,8 @@ impl Mesh {
             .iter()
             .filter(|(_, methods)| !methods["get"].is_null());
         for (path, _) in reads {
-            for monitor in ["headers", "client", "user", "signed", "certified"] {
-                let path = path
-                    .replace("{id}", monitor)
-                    .replace("{fingerprint}", "none");
+            for id in ["headers", "client", "user", "signed", "certified", "eu-1"] {
+                let path = path.replace("{id}", id).replace("{fingerprint}", "none");
                 let answer = send(self.http, &self.key(), "GET", &path, "").await;
                 canaries.search(&path, answer.head.as_bytes());
                 canaries.search(&path, format!("{answer:?}").as_bytes());
@@ -217,10 +254,12 @@ impl Mesh {
         }
         let target = format!("/probe?target=http://{}/", self.http);
         for path in ["/metrics", &target] {
-            let url = format!("http://{}{path}", self.exporter);
+            let url = format!("https://{}{path}", self.exporter);
             let asked = Command::new("curl")
                 .args([
                     "-s",
+                    "--cacert",
+                    &self.name("cert"),
                     "-H",
                     &format!("Authorization: Bearer {PROBE_TOKEN}"),
                     &url,
@@ -234,16 +273,21 @@ impl Mesh {
     fn command_line(&self, canaries: &Canaries) {
         let (api, key) = (format!("http://{}", self.http), self.name("data/admin.key"));
         let backup = self.name("backup");
-        let commands: [&[&str]; 6] = [
+        let commands: [&[&str]; 8] = [
+            &["audit"],
             &["status"],
             &["status", "client"],
             &["agents"],
             &["key", "list"],
             &["contract", "show", "headers"],
             &["backup", "--to", &backup],
+            &["backup", "--to", "s3://bucket/backup"],
         ];
         for command in commands {
             let output = Command::new(binary("parallax"))
+                .env("AWS_ENDPOINT_URL", &api)
+                .env("AWS_ACCESS_KEY_ID", "id")
+                .env("AWS_SECRET_ACCESS_KEY", BUCKET_KEY)
                 .args(command)
                 .args(["-vv", "--api", &api, "--api-key-file", &key])
                 .output();
@@ -323,6 +367,11 @@ async fn plant(mesh: &Mesh, walled: &Walled, canaries: &mut Canaries) {
     let key = mesh.call("POST", "/api/v1/keys", &key).await;
     let key = key["key"].as_str().unwrap();
     canaries.plant("key of the API", secret(key));
+    canaries.plant("key of a bucket", BUCKET_KEY);
+    canaries.plant("ID token", ID_TOKEN);
+    let exchange = json!({ "id_token": ID_TOKEN }).to_string();
+    let refused = send(mesh.http, "", "POST", "/api/v1/token", &exchange).await;
+    canaries.search("a refused exchange", refused.body.as_bytes());
 }
 
 /// Searches what the daemons logged, and every file that they and the backup left.
@@ -332,6 +381,10 @@ fn search_files(mesh: &Mesh, canaries: &Canaries) {
         assert!(text(&log).contains("TRACE"), "it logs all");
         canaries.search("a log", &log);
     }
+    canaries.search(
+        "the audit log",
+        &std::fs::read(mesh.path("audit.log")).unwrap(),
+    );
     let own = ["admin.key", "secrets.key", "state.key", "identity.json"];
     for folder in ["data", "agent", "backup"] {
         let files = files(&mesh.path(folder));
@@ -350,7 +403,7 @@ fn search_files(mesh: &Mesh, canaries: &Canaries) {
 async fn no_secret_is_in_anything_that_the_mesh_puts_out() {
     let mut canaries = Canaries::default();
     let mut mesh = Mesh::start(&mut canaries).await;
-    mesh.join(&mut canaries).await;
+    let _proxy = mesh.join(&mut canaries).await;
 
     let walled = Walled::start(Dialect::Modern, Flaw::None).await.unwrap();
     plant(&mesh, &walled, &mut canaries).await;
