@@ -83,7 +83,7 @@ pub(crate) struct Agent {
     /// It does nothing before.
     pub(crate) idle_until: u64,
     /// How many steps the disk takes for its work.
-    disk_steps: u64,
+    pub(crate) disk_steps: u64,
 }
 
 impl Agent {

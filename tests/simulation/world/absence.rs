@@ -8,6 +8,8 @@ use crate::agent::Agent;
 /// What a spool may hold unless told otherwise.
 const SPOOL_BYTES: u64 = 256 << 20;
 const HOUR: u64 = 3600;
+/// A disk of this world reads one slice of 64 records in a step: what an hour left takes two to hand in.
+const PATIENCE: u64 = 3 * HOUR;
 /// Seconds between two slots of a monitor.
 const INTERVAL: u64 = 10;
 
@@ -20,6 +22,7 @@ impl World {
         (world.out, world.probing_until) = (0..0, u64::MAX);
         for agent in &mut world.agents {
             agent.most_bytes = SPOOL_BYTES;
+            agent.disk_steps = 1;
         }
         world
     }
@@ -34,7 +37,7 @@ impl World {
     fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> u64 {
         let began = self.second;
         while !holds(self) {
-            assert!(self.second - began < HOUR, "never: {what}");
+            assert!(self.second - began < PATIENCE, "never: {what}");
             self.pass(1);
         }
         self.second - began
