@@ -91,3 +91,19 @@ async fn one_address_cannot_take_all_connections() {
     drop((connections, other));
     coordinator.stop().await;
 }
+
+/// What accepted connections was left to end by itself, and now and then came too late for the next start.
+#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+async fn the_ports_are_free_once_it_has_stopped() {
+    let mut coordinator = Coordinator::start().await;
+    for round in 0..200 {
+        let bound = coordinator.bound;
+        let stopped = coordinator.stop().await;
+        for address in [bound.grpc, bound.http] {
+            let taken = std::net::TcpListener::bind(address).err();
+            assert!(taken.is_none(), "round {round}: {taken:?}");
+        }
+        coordinator = stopped.start().await;
+    }
+    coordinator.stop().await;
+}

@@ -174,7 +174,8 @@ async fn run_on<S: Store>(
         bound,
     } = listeners;
     let certificates = Certificates::begin(&authorities, config.http_tls.clone(), now, &shutdown)?;
-    let incoming = sockets.accept(&certificates, &shutdown);
+    let mut acceptors = JoinSet::new();
+    let incoming = sockets.accept(&certificates, &shutdown, &mut acceptors);
     let is_reachable = !addresses.grpc.ip().is_unspecified();
     let listens = is_reachable.then(|| addresses.grpc.to_string());
     let hub = Arc::new(Hub {
@@ -214,7 +215,10 @@ async fn run_on<S: Store>(
     tracing::info!(grpc = %addresses.grpc, http = %addresses.http, "listening");
     // A test that did not wait for the addresses has no use for them.
     let _ = bound.send(addresses);
-    run_hub(hub, incoming, config, dialer, shutdown).await
+    let ended = run_hub(hub, incoming, config, dialer, shutdown).await;
+    // Its ports are free when this returns.
+    acceptors.shutdown().await;
+    ended
 }
 
 /// What is known of the monitors before anybody is listened to.

@@ -8,6 +8,7 @@ use anyhow::Context as _;
 use store::Store;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::certificates::Certificates;
@@ -78,12 +79,15 @@ impl Sockets {
         self,
         certificates: &Certificates,
         shutdown: &CancellationToken,
+        acceptors: &mut JoinSet<()>,
     ) -> Incoming {
-        let agents = Some(certificates.agents.clone());
-        let http =
-            |socket| tls::incoming(socket, certificates.api.clone(), false, shutdown.clone());
+        let mut incoming = |socket, tls, for_agents| {
+            tls::incoming(socket, tls, for_agents, shutdown.clone(), acceptors)
+        };
+        let grpc = incoming(self.grpc, Some(certificates.agents.clone()), true);
+        let mut http = |socket| incoming(socket, certificates.api.clone(), false);
         Incoming {
-            grpc: tls::incoming(self.grpc, agents, true, shutdown.clone()),
+            grpc,
             http: http(self.http),
             metrics: self.metrics.map(http),
         }

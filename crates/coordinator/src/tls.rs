@@ -18,6 +18,7 @@ use peer::{KeyHash, key_of};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -156,12 +157,14 @@ struct Doors {
 }
 
 /// Accepts until `shutdown` fires. A handshake that hangs holds up nobody else; where agents are
-/// expected, each has a few connections, and one that serves no member is cut off soon.
+/// expected, each has a few connections, and one that serves no member is cut off soon. The port is free once
+/// `acceptors` have ended.
 pub(crate) fn incoming(
     listener: TcpListener,
     tls: Option<InForce>,
     for_agents: bool,
     shutdown: CancellationToken,
+    acceptors: &mut JoinSet<()>,
 ) -> mpsc::Receiver<Accepted> {
     let (accepted, receiver) = mpsc::channel(QUEUE);
     let doors = Arc::new(Doors {
@@ -172,7 +175,7 @@ pub(crate) fn incoming(
         refusals: LogCap::default(),
     });
     let mut listener = Acceptor::new(listener);
-    tokio::spawn(async move {
+    acceptors.spawn(async move {
         let accept = async {
             // Nobody closes the semaphore.
             while let Ok(permit) = Arc::clone(&doors.connections).acquire_owned().await {

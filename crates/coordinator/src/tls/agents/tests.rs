@@ -207,7 +207,9 @@ async fn an_agent_that_connects_again_and_again_loses_its_oldest_connection() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let to = listener.local_addr().unwrap();
     let stopping = CancellationToken::new();
-    let mut incoming = crate::tls::incoming(listener, Some(tls), true, stopping.clone());
+    let mut acceptors = tokio::task::JoinSet::new();
+    let mut incoming =
+        crate::tls::incoming(listener, Some(tls), true, stopping.clone(), &mut acceptors);
     let [own, namesake] =
         [(); 2].map(|()| TlsConnector::from(client(&roots, &roots, Duration::ZERO)));
     let mut held = Vec::new();
