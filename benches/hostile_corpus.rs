@@ -151,7 +151,11 @@ async fn probe(told: &Told, ca_files: &[String]) -> anyhow::Result<Said> {
         headers: http::HeaderMap::new(),
         origin,
         proxy: None,
-        alpn: Alpn::Any,
+        alpn: if behaviour.is_h3() {
+            Alpn::Http3
+        } else {
+            Alpn::Any
+        },
         authorizer: None,
         is_renewed: false,
         examines_walls: false,

@@ -75,6 +75,8 @@ impl Exporters {
         agent
             .args(["--exporter-only", "--http-listen", AGENT])
             .args(["--allow=127.0.0.0/8", "--resolver=127.0.0.1:53"])
+            // Else it spares the server, and repeats its last result.
+            .arg("--http-max-requests-per-minute=1000000")
             .arg("--extra-roots")
             .arg(ca_file);
         let mut running = Self(Vec::new());
