@@ -107,7 +107,7 @@ async fn a_server_that_limits_is_left_alone_until_it_may_be_asked_again() {
     server.script(|script| (script.status, script.retry_after) = (None, None));
     coordinator.until_verdict("docs", "up").await;
     assert!(requests(&server) > before);
-    let changes = coordinator.transitions("docs").await.into_iter();
+    let changes = coordinator.until_transitions("docs", 3).await.into_iter();
     let verdicts: Vec<String> = changes.map(|(verdict, ..)| verdict).collect();
     assert_eq!(verdicts, ["up", "rate_limited", "up"]);
     stop(agents, coordinator).await;

@@ -231,7 +231,9 @@ async fn an_agent_restarted_in_an_outage_goes_on_and_loses_nothing() {
     let seen = probed();
     eventually("its next life probes on", || probed() > seen).await;
     let coordinator = coordinator.start().await;
-    coordinator.until_connected("eu-1").await;
+    // An agent that stops before its evidence flows leaves it on the disk. A heartbeat takes that way too.
+    let reports = |agents: &Value| agents[0]["clock_offset_seconds"].is_number();
+    coordinator.until("it reports", reports).await;
     agent.stop().await;
     before.and(Counted::by(&coordinator).await).are(probed());
     for file in std::fs::read_dir(folder.path().join("state")).unwrap() {
@@ -316,9 +318,9 @@ async fn a_full_store_stops_no_judging_and_loses_nothing() {
     coordinator.until_state("shop", "eu", "failing").await;
     breaks.script(|script| script.status = None);
     coordinator.until_state("shop", "eu", "ok").await;
-    let seen = server.log().methods()["tools/list"];
     coordinator.memory().set_full(false);
     takes(1.0).await;
+    let seen = server.log().methods()["tools/list"];
     eventually("it probes on", || {
         server.log().methods()["tools/list"] > seen
     })

@@ -67,7 +67,7 @@ async fn maintenance_lasts_until_it_is_over() {
 
     assert_eq!(coordinator.call("DELETE", path, "").await.status, 204);
     coordinator.until_verdict("docs", "outage").await;
-    let said = coordinator.transitions("docs").await;
+    let said = coordinator.until_transitions("docs", 3).await;
     let pages: Vec<_> = said
         .iter()
         .map(|(verdict, _, page)| (&verdict[..], *page))

@@ -140,8 +140,11 @@ async fn five_minutes_of_the_mesh_on_real_servers() {
     for recorder in &recorders {
         let tally = recorder.tally();
         assert_eq!(tally.sessions_left(), Vec::<String>::new());
-        let (opened, closed) = tally.streams();
-        eventually("every GET stream is closed", || opened == closed).await;
+        eventually("every GET stream is closed", || {
+            let (opened, closed) = tally.streams();
+            opened == closed
+        })
+        .await;
     }
     coordinator.stop().await;
     let kept = Kept::read(&data).await;

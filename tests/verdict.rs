@@ -52,6 +52,7 @@ async fn agents(coordinator: &Coordinator, references: Option<&References>) -> V
             extra_roots: references.iter().map(|r| r.ca.path().to_owned()).collect(),
             ..config()
         }));
+        coordinator.until_connected(&name).await;
     }
     agents
 }
@@ -108,7 +109,7 @@ async fn a_dead_server_and_a_dead_tool_are_outages_and_over_when_they_are() {
 
     let outage = |scope: &str, page| ("outage".to_owned(), scope.to_owned(), page);
     let well = ("up".to_owned(), "-".to_owned(), false);
-    let transitions = coordinator.transitions("docs").await;
+    let transitions = coordinator.until_transitions("docs", 5).await;
     // The second outage follows within five minutes: nobody is woken twice.
     assert_eq!(
         transitions,
@@ -144,7 +145,7 @@ async fn a_restart_changes_no_verdict() {
     server.script(|script| script.status = None);
     coordinator.until_verdict("docs", "up").await;
     let said: Vec<String> = coordinator
-        .transitions("docs")
+        .until_transitions("docs", 3)
         .await
         .into_iter()
         .map(|t| t.0)

@@ -135,9 +135,12 @@ async fn an_old_key_opens_nothing_and_its_last_use_is_known() {
         let answer = coordinator.by(key, "GET", "/api/v1/monitors", "").await;
         answer.status == 200
     };
+    // When it was asked: the answer to a key that was good then may come after its end.
+    let mut asked = telemetry::clock::wall();
     while opens().await {
-        assert!(telemetry::clock::wall() <= soon, "it should have ended");
+        assert!(asked <= soon, "it should have ended");
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        asked = telemetry::clock::wall();
     }
     let answer = coordinator.by(key, "GET", "/api/v1/monitors", "").await;
     assert_eq!(answer.status, 401);

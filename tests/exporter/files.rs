@@ -104,9 +104,8 @@ async fn modules_and_credentials_are_read_anew_and_bad_ones_change_nothing() {
     })
     .await;
     assert_eq!(ask(to, &path("late"), &[]).await.status, 200);
-    let said = daemon.said();
     let problem = "what was in force before stays so: modules.worse.era";
-    assert!(said.contains(problem), "{said}");
+    until(problem, async || daemon.said().contains(problem)).await;
     // So does a credential that is gone; and it is mended by itself.
     std::fs::remove_file(&token).unwrap();
     write("mended", "auto");

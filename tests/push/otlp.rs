@@ -43,18 +43,16 @@ async fn operations_and_verdicts_reach_a_collector() {
         );
         let request = otlp::read(&last.body).unwrap();
         seen = format!("{request:?}");
-        if seen.contains("mcp.client.operation.duration") {
+        // A collection may fall between the windows of two steps.
+        let methods = ["\"tools/list\"", "\"initialize\""];
+        let has_both = methods.iter().all(|method| seen.contains(method));
+        if has_both && seen.contains("mcp.client.operation.duration") {
             let resource = request.resource_metrics.last().unwrap();
             let resource = format!("{:?}", resource.resource);
             for word in ["parallax-agent", "eu-1", "cloud.region", "\"loopback\""] {
                 assert!(resource.contains(word), "{word} in {resource}");
             }
-            for word in [
-                "\"tools/list\"",
-                "\"initialize\"",
-                "\"2025-11-25\"",
-                "\"127.0.0.1\"",
-            ] {
+            for word in ["\"2025-11-25\"", "\"127.0.0.1\""] {
                 assert!(seen.contains(word), "{word} in {seen}");
             }
             for name in [

@@ -215,6 +215,21 @@ impl Coordinator {
             .collect()
     }
 
+    /// The same once there are so many, or after a minute: a change is kept a moment after it is shown.
+    pub async fn until_transitions(
+        &self,
+        monitor: &str,
+        count: usize,
+    ) -> Vec<(String, String, bool)> {
+        for _ in 0..600 {
+            if self.transitions(monitor).await.len() >= count {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        self.transitions(monitor).await
+    }
+
     /// Waits until the agents, as the API lists them, are as wanted, for at most a minute: the
     /// longest that an agent leaves a coordinator alone that it could not reach.
     ///
