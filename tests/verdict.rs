@@ -6,6 +6,7 @@
 )]
 
 mod policy;
+mod witnesses;
 
 use std::io::Write as _;
 

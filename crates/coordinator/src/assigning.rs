@@ -144,7 +144,8 @@ pub(crate) async fn members<S: Store>(hub: &Hub<S>) -> Result<Members, StoreErro
             .filter(|agent| !hub.fleet.is_alive(agent, now));
         away.extend(silent.cloned());
     }
-    let domains = hub.fleet.domains();
+    let mut domains = hub.fleet.domains();
+    domains::presume(&mut domains, places.keys());
     Ok(Members {
         places,
         away,

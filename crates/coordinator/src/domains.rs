@@ -64,6 +64,36 @@ impl Domains {
     }
 }
 
+/// Gives members that have named no version yet the version and the resolver that most have.
+///
+/// Otherwise they would seem to have others: what all share would look like one fault that spares some, and all
+/// who were heard would count as one witness.
+pub(crate) fn presume<'a>(
+    known: &mut BTreeMap<String, Domains>,
+    members: impl Iterator<Item = &'a String>,
+) {
+    let heard = known.values().filter(|one| one.version.is_some());
+    let version = commonest(heard.clone().map(|one| one.version.as_deref()));
+    let resolver = commonest(heard.map(|one| one.resolver.as_deref()));
+    for member in members {
+        let one = known.entry(member.clone()).or_default();
+        if one.version.is_none() {
+            one.version.clone_from(&version);
+            one.resolver = one.resolver.take().or_else(|| resolver.clone());
+        }
+    }
+}
+
+/// What is named most often, which may be nothing.
+fn commonest<'a>(names: impl Iterator<Item = Option<&'a str>>) -> Option<String> {
+    let mut counts = BTreeMap::new();
+    for name in names {
+        *counts.entry(name).or_insert(0_usize) += 1;
+    }
+    let (name, _) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+    name.map(str::to_owned)
+}
+
 /// Where an agent is, in thousandths of a degree: a hundred metres.
 #[expect(
     clippy::cast_possible_truncation,

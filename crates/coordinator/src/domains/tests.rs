@@ -80,3 +80,31 @@ fn labels_of_the_roster_name_what_nobody_sees() {
     assert_eq!(labelled.transit.as_deref(), Some("telia"));
     assert_eq!(labelled.network.as_deref(), Some("office"));
 }
+
+#[test]
+fn who_was_not_heard_is_taken_to_be_as_most_are() {
+    let of = |version: &str, resolver: Option<&str>| Domains {
+        version: Some(version.to_owned()),
+        resolver: resolver.map(str::to_owned),
+        network: None,
+    };
+    let (google, own) = (of("1", Some("google")), of("2", None));
+    let unheard = Domains::default();
+    let table = [
+        ([&google, &google, &own], &google),
+        ([&google, &own, &own], &own),
+        ([&unheard, &unheard, &google], &google),
+        ([&unheard, &unheard, &unheard], &unheard),
+    ];
+    let members = ["a", "b", "c", "new"].map(String::from);
+    for (before, expected) in table {
+        let mut known = members
+            .iter()
+            .cloned()
+            .zip(before.map(Clone::clone))
+            .collect();
+        presume(&mut known, members.iter());
+        assert_eq!(&known["new"], expected, "{before:?}");
+        assert_eq!(&known["c"], before[2], "what was heard stays");
+    }
+}
