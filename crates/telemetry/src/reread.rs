@@ -40,18 +40,29 @@ pub trait OfFiles: Send + Sync + 'static {
 /// Follows the files until `stopping` fires; `taken` is called after each reading that is taken.
 pub async fn follow<F: OfFiles>(
     made: Arc<F>,
+    hangup: Hangup,
+    taken: impl Fn() + Send,
+    stopping: CancellationToken,
+) {
+    follow_every(LOOK, made, hangup, taken, stopping).await;
+}
+
+async fn follow_every<F: OfFiles>(
+    period: Duration,
+    made: Arc<F>,
     mut hangup: Hangup,
     taken: impl Fn() + Send,
     stopping: CancellationToken,
 ) {
     let mut held = look(&made).await;
+    catch_up(&made).await;
     let mut before = held;
     let mut said = None;
     loop {
         let is_asked = tokio::select! {
             () = stopping.cancelled() => return,
             () = hangup.recv() => true,
-            () = tokio::time::sleep(LOOK) => false,
+            () = tokio::time::sleep(period) => false,
         };
         let seen = look(&made).await;
         let is_whole = seen == before;
@@ -70,13 +81,8 @@ pub async fn follow<F: OfFiles>(
         };
         let read = reading.await.map_err(|error| format!("reading: {error}"));
         let read = read.and_then(|read| read);
-        // Perhaps of other files than before; a change meanwhile is seen the next time.
-        held = if read.is_ok() {
-            look(&made).await
-        } else {
-            seen
-        };
-        before = held;
+        // What was there before the reading: a change meanwhile is seen the next time.
+        held = seen;
         match read {
             Ok(()) => {
                 taken();
@@ -94,6 +100,18 @@ pub async fn follow<F: OfFiles>(
             service::reloaded();
         }
     }
+}
+
+/// Reads once more what may have changed since the daemon read it at its start, which can be minutes ago.
+async fn catch_up<F: OfFiles>(made: &Arc<F>) {
+    let made = Arc::clone(made);
+    // A pipe has nothing the second time.
+    let read = move || {
+        let are_files = made.files().iter().all(|path| path.is_file());
+        are_files.then(|| made.read())
+    };
+    // What fails is not good, and so is read again, and said, at the next look.
+    let _ = tokio::task::spawn_blocking(read).await;
 }
 
 /// What the files hold, as one number.
@@ -116,3 +134,6 @@ fn content(path: &Path) -> Option<Vec<u8>> {
     file.take(MAX_BYTES).read_to_end(&mut bytes).ok()?;
     Some(bytes)
 }
+
+#[cfg(test)]
+mod tests;

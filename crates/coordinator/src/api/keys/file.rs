@@ -127,8 +127,7 @@ pub(crate) async fn follow_admin_key<S: Store>(hub: Arc<Hub<S>>, path: Option<Pa
         hub,
         path,
         runtime: Handle::current(),
-        // It is read once more: since the start there may be another key in it.
-        is_good: AtomicBool::new(false),
+        is_good: AtomicBool::new(true),
     };
     match Hangup::listen() {
         Ok(hangup) => reread::follow(Arc::new(followed), hangup, || {}, stopping).await,
