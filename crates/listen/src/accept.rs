@@ -5,17 +5,21 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
 
 /// The first pause after a failure; it doubles.
 const SHORTEST: Duration = Duration::from_millis(50);
 /// The longest pause.
 const LONGEST: Duration = Duration::from_secs(1);
+/// Between two warnings: a listener at its limit fails anew after each connection that it takes.
+const QUIET: Duration = Duration::from_secs(60);
 
 /// A listener that goes on, whatever accepting says.
 #[derive(Debug)]
 pub struct Acceptor {
     listener: TcpListener,
     failing: Failing,
+    warning: Warning,
 }
 
 impl Acceptor {
@@ -25,6 +29,7 @@ impl Acceptor {
         Self {
             listener,
             failing: Failing::default(),
+            warning: Warning::default(),
         }
     }
 
@@ -33,7 +38,7 @@ impl Acceptor {
         loop {
             match self.listener.accept().await {
                 Ok((stream, address)) => {
-                    if self.failing.end() {
+                    if self.failing.end() && self.warning.end() {
                         tracing::info!("connections are accepted again");
                     }
                     // It fails only where the peer is gone; reading says so.
@@ -44,7 +49,7 @@ impl Acceptor {
                     let Some(pause) = self.failing.next(&error) else {
                         continue;
                     };
-                    if pause == SHORTEST {
+                    if self.warning.begin(Instant::now()) {
                         tracing::warn!(%error, "connections cannot be accepted");
                     }
                     tokio::time::sleep(pause).await;
@@ -79,9 +84,45 @@ impl Failing {
     }
 }
 
+/// What the log was told of failures.
+#[derive(Debug, Default)]
+struct Warning {
+    said_at: Option<Instant>,
+    stands: bool,
+}
+
+impl Warning {
+    /// It fails. Whether that is to be said.
+    fn begin(&mut self, now: Instant) -> bool {
+        let is_due = !self.stands && self.said_at.is_none_or(|at| now >= at + QUIET);
+        if is_due {
+            (self.said_at, self.stands) = (Some(now), true);
+        }
+        is_due
+    }
+
+    /// It works. Whether the log says otherwise.
+    fn end(&mut self) -> bool {
+        std::mem::take(&mut self.stands)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_listener_at_its_limit_warns_once_a_minute() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut warning = Warning::default();
+        assert!(warning.begin(at(0)) && warning.end());
+        assert!(!warning.begin(at(1)) && !warning.end());
+        // What began in the quiet and lasts is said after it, once.
+        let said = [59, 60, 61, 600].map(|seconds| warning.begin(at(seconds)));
+        assert_eq!(said, [false, true, false, false]);
+        assert!(warning.end());
+    }
 
     /// EMFILE, ENFILE, ENOBUFS and ENOMEM on Linux, and ECONNABORTED.
     #[test]
