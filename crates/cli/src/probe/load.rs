@@ -193,12 +193,14 @@ async fn work(shared: Arc<Shared>) -> Tally {
             return tally;
         };
         let at = shared.begin + due;
+        // Before the wait: that this machine wakes a free worker late is no fault of the server.
+        let is_over = shared.begin.elapsed() >= shared.plan.length;
         tokio::select! {
             biased;
             () = shared.cancel.cancelled() => return tally,
             () = tokio::time::sleep_until(at) => {}
         }
-        if shared.begin.elapsed() >= shared.plan.length {
+        if is_over {
             tally.unstarted(shared.plan.length.saturating_sub(due));
             continue;
         }
