@@ -170,7 +170,7 @@ pub(crate) async fn serve(listener: Listener, served: Served) {
         .max_headers(HEADERS);
     let graceful = GracefulShutdown::new();
     follow(&served);
-    let mut incoming = listener.accept(CONNECTIONS, served.stopping.clone());
+    let (mut incoming, accepting) = listener.accept(CONNECTIONS, served.stopping.clone());
     // A handshake that goes on is not waited for.
     let stopping = served.stopping.clone();
     while let Some(Some(connection)) = stopping.run_until_cancelled(incoming.recv()).await {
@@ -184,6 +184,8 @@ pub(crate) async fn serve(listener: Listener, served: Served) {
             drop(permit);
         });
     }
+    // A panic of it is in the log, and has closed the socket too.
+    let _ = accepting.await;
     served.running.close();
     let ended = async {
         served.running.wait().await;

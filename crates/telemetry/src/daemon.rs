@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio_util::sync::CancellationToken;
 
-use crate::{logs, signal};
+use crate::{logs, service, signal};
 
 /// Bad configuration (sysexits.h `EX_CONFIG`).
 const EX_CONFIG: u8 = 78;
@@ -90,6 +90,7 @@ pub fn run<E: std::fmt::Display>(
                 daemon(shutdown).await.map_err(|error| format!("{error:#}"))
             })
         });
+    service::flush();
     match ran {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -7,6 +7,7 @@ use std::io;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
+use std::time::Duration;
 
 use sd_notify::{NotifyState, notify};
 
@@ -19,12 +20,17 @@ static WAS_READY: AtomicBool = AtomicBool::new(false);
 /// What a daemon that still starts has until it says so again, in microseconds.
 const PATIENCE: u32 = 120_000_000;
 
+/// How long a daemon that ends waits for a manager to take what is left.
+const PARTING: Duration = Duration::from_secs(1);
+
 enum Message {
     Starting,
     Ready,
     Reloading,
     Stopping,
     Alive(String),
+    /// Answered when all before it were passed on.
+    Flush(SyncSender<()>),
 }
 
 /// It still reads what it needs. For a daemon that is not ready yet, every 10 s or so: a manager ends one that takes
@@ -65,6 +71,14 @@ pub fn alive(status: String) {
     tell(Message::Alive(status));
 }
 
+/// Blocks until the manager has what was told so far, for [`PARTING`] at most: the thread ends with the process.
+pub(crate) fn flush() {
+    let (done, flushed) = sync_channel(1);
+    tell(Message::Flush(done));
+    // Without a manager the message is dropped, and this returns at once.
+    let _ = flushed.recv_timeout(PARTING);
+}
+
 fn tell(message: Message) {
     static MANAGER: OnceLock<Option<SyncSender<Message>>> = OnceLock::new();
     let manager = MANAGER.get_or_init(|| {
@@ -93,5 +107,6 @@ fn pass_on(message: &Message) -> io::Result<()> {
         Message::Reloading => notify(&[NotifyState::Reloading, NotifyState::monotonic_usec_now()?]),
         Message::Stopping => notify(&[NotifyState::Stopping]),
         Message::Alive(status) => notify(&[NotifyState::Watchdog, NotifyState::Status(status)]),
+        Message::Flush(done) => done.try_send(()).map_err(io::Error::other),
     }
 }

@@ -9,6 +9,7 @@ use anyhow::Context as _;
 use listen::{Acceptor, Patient};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
@@ -59,20 +60,21 @@ impl Listener {
         })
     }
 
-    /// Accepts until `stopping` fires. A handshake that hangs holds up nobody else.
+    /// Accepts until `stopping` fires. A handshake that hangs holds up nobody else. The port is free
+    /// once the task has ended.
     pub(super) fn accept(
         mut self,
         connections: usize,
         stopping: CancellationToken,
-    ) -> mpsc::Receiver<Accepted> {
+    ) -> (mpsc::Receiver<Accepted>, JoinHandle<()>) {
         let (accepted, incoming) = mpsc::channel(QUEUE);
         let places = Arc::new(Semaphore::new(connections));
-        tokio::spawn(async move {
+        let accepting = tokio::spawn(async move {
             stopping
                 .run_until_cancelled(self.accept_all(&places, &accepted))
                 .await;
         });
-        incoming
+        (incoming, accepting)
     }
 
     async fn accept_all(&mut self, places: &Arc<Semaphore>, accepted: &mpsc::Sender<Accepted>) {
