@@ -225,10 +225,17 @@ impl Discovery {
         let resource = model::text::line(&metadata.resource, 120);
         let problem = match (metadata.fit(&self.target), origin) {
             (Fit::Same, _) | (Fit::Parent, Origin::Root) => None,
-            (Fit::Parent, Origin::Challenge | Origin::Path) => Some(format!(
-                "{} is about {resource}, which is above this URL",
-                place::shown(&url)
-            )),
+            (Fit::Parent, Origin::Challenge | Origin::Path) => {
+                let path = |url: &Url| url.path().trim_end_matches('/').to_owned();
+                let how = match Url::parse(&metadata.resource) {
+                    Ok(own) if path(&own) == path(&self.target) => {
+                        "this URL but for a slash at its end"
+                    }
+                    _ => "above this URL",
+                };
+                let place = place::shown(&url);
+                Some(format!("{place} is about {resource}, which is {how}"))
+            }
             (Fit::Other, _) => {
                 // RFC 9728 §3.3: it must not be used.
                 let problem = format!(

@@ -125,6 +125,19 @@ fn a_root_document_may_be_about_the_whole_host() {
 }
 
 #[test]
+fn a_slash_more_or_less_is_named_as_that() {
+    let slashed = format!("{TARGET}/");
+    for (resource, target) in [(slashed.as_str(), TARGET), (TARGET, slashed.as_str())] {
+        let mut web = Web::good();
+        web.put(PRM, prm(resource, &["https://as.example.com"]));
+        let (found, _) = web.discover(Discovery::new(&target.parse().unwrap(), &named(PRM)));
+        assert!(found.is_healthy(), "{found:?}");
+        let said = found.resource_problem.unwrap();
+        assert!(said.ends_with("but for a slash at its end"), "{said}");
+    }
+}
+
+#[test]
 fn what_is_about_another_resource_or_issuer_is_not_used() {
     let mut web = Web::good();
     web.put(
