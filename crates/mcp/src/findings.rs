@@ -1,6 +1,7 @@
 //! What a probe found, as the sequence goes along.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::report::{CheckReport, ServerInfo, StepReport};
 use model::{CheckId, Era, Failure, ListKind, Revision, Severity, Step, Transport};
@@ -33,6 +34,8 @@ pub struct Findings {
     pub lists: BTreeMap<ListKind, u32>,
     /// The size of the largest answer, bytes.
     pub largest_response: u64,
+    /// The longest that a request waited for the first byte of its answer, and in which step.
+    pub(crate) longest_ttfb: Option<(Duration, Step)>,
     /// The tools themselves, once the list was complete, where the plan keeps them.
     pub listing: Option<Listing>,
     pub(crate) collector: Collector,
@@ -51,6 +54,14 @@ impl Findings {
     pub(crate) fn note_size(&mut self, bytes: usize) {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         self.largest_response = self.largest_response.max(bytes);
+    }
+
+    /// An answer of `step` began so long after its request.
+    pub(crate) fn note_ttfb(&mut self, step: Step, ttfb: Duration) {
+        // A stream that has nothing to say may keep its head until it has.
+        if step != Step::Subscribe {
+            self.longest_ttfb = self.longest_ttfb.max(Some((ttfb, step)));
+        }
     }
 
     /// The check was examined and holds so far.

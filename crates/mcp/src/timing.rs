@@ -13,11 +13,15 @@ pub(crate) struct Timer {
     running: Option<(Phase, Instant)>,
     last: Option<Phase>,
     connected: bool,
+    ttfb: Option<Duration>,
 }
 
 impl Timer {
     /// The step entered `phase`; the phase before it is over.
     pub(crate) fn enter(&mut self, phase: Phase, now: Instant) {
+        if let (Some((Phase::Wait, since)), Phase::Receive) = (self.running, phase) {
+            self.ttfb = self.ttfb.max(Some(now.saturating_duration_since(since)));
+        }
         self.stop(now);
         self.connected |= matches!(phase, Phase::Dns | Phase::Connect);
         self.last = Some(phase);
@@ -46,6 +50,11 @@ impl Timer {
         !self.connected
     }
 
+    /// The longest that one exchange waited for its first byte; none where no answer began.
+    pub(crate) const fn ttfb(&self) -> Option<Duration> {
+        self.ttfb
+    }
+
     /// Whole microseconds of each phase that ran.
     pub(crate) fn micros(&self) -> BTreeMap<Phase, u64> {
         self.spent
@@ -58,6 +67,27 @@ impl Timer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "any instant will do as the origin"
+    )]
+    fn the_time_to_the_first_byte_is_that_of_the_slowest_answer() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let mut timer = Timer::default();
+        timer.enter(Phase::Connect, at(0));
+        timer.enter(Phase::Wait, at(100));
+        timer.stop(at(900));
+        assert_eq!(timer.ttfb(), None, "nothing came");
+        for (asked, waited) in [(1000, 20), (2000, 30), (3000, 10)] {
+            timer.enter(Phase::Wait, at(asked));
+            timer.enter(Phase::Receive, at(asked + waited));
+            timer.stop(at(asked + 500));
+        }
+        assert_eq!(timer.ttfb(), Some(Duration::from_millis(30)));
+    }
 
     #[test]
     #[expect(

@@ -155,6 +155,7 @@ checks! {
     ServerUniform = "server.uniform": Note in Standard, "2026-07-28 basic#_meta", "all results come from one version of the server";
     EraExpected = "era.expected": Fail in Standard, "the monitor's `expect.era` and `protocol_version`", "the era and revision are those that must be spoken";
     OriginExpected = "origin.expected": Fail in Standard, "the monitor's `expect.origin`; 2026-07-28 transports/streamable-http#security-warning", "the origins that must be let in are, and those that must be kept out are";
+    PerfTtfb = "perf.ttfb": Degrade in Standard, "the monitor's `expect.max_ttfb`", "every answer begins no later than it may";
     PerfStep = "perf.step": Degrade in Standard, "the monitor's `expect.max_step` and `calls[].expect.max`", "every step takes no longer than it may";
     PerfTotal = "perf.total": Degrade in Standard, "the monitor's `expect.max_total`", "the probe takes no longer than it may";
     HttpSize = "http.size": Degrade in Standard, "the monitor's `expect.max_response_bytes`", "no answer is larger than it may be";

@@ -57,6 +57,9 @@ pub struct Expect {
     pub max_total: Option<Period>,
     /// How long a step may take, by its name (`perf.step`).
     pub max_step: BTreeMap<Step, Period>,
+    /// How long any one request may wait for the first byte of its answer (`perf.ttfb`).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_ttfb: Option<Period>,
     /// How many bytes one answer may have (`http.size`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_response_bytes: Option<u64>,

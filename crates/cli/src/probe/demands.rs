@@ -78,6 +78,9 @@ pub(crate) struct Demands {
     /// How long a step may take before the target is degraded: `tools_list=500ms`. Repeatable
     #[arg(long, value_name = "STEP=TIME", value_parser = step_time)]
     max_step: Vec<(Step, Period)>,
+    /// How long a request may wait for the first byte of its answer before the target is degraded
+    #[arg(long, value_name = "TIME")]
+    max_ttfb: Option<Period>,
     /// How many bytes one answer may have before the target is degraded
     #[arg(long, value_name = "BYTES")]
     max_response_bytes: Option<u64>,
@@ -135,6 +138,7 @@ impl Demands {
             certificate_days: self.certificate_days,
             max_total: self.max_total,
             max_step: self.max_step.iter().copied().collect(),
+            max_ttfb: self.max_ttfb,
             max_response_bytes: self.max_response_bytes,
         };
         let problems = plan.expect.problems("--expect");

@@ -227,6 +227,12 @@ impl Sequence {
         for (step, detail) in slow {
             self.findings.violate(CheckId::PerfStep, step, detail);
         }
+        if let (Some(most), Some((ttfb, step))) = (expect.max_ttfb, self.findings.longest_ttfb) {
+            let holds = ttfb <= most.duration();
+            let (ttfb, most) = (shown(ttfb), shown(most.duration()));
+            let detail = format!("{step}: the first byte after {ttfb}, {most} are allowed");
+            self.findings.demand(holds, CheckId::PerfTtfb, step, detail);
+        }
         if let Some(most) = expect.max_total {
             let total: u64 = self.findings.steps.iter().map(|step| step.total_us).sum();
             let most = most.duration();

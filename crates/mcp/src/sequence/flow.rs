@@ -181,6 +181,9 @@ impl Sequence {
             Some(_) => detail.map(|detail| self.numbered(detail)),
             None => detail,
         };
+        if let Some(ttfb) = running.timer.ttfb() {
+            self.findings.note_ttfb(running.step, ttfb);
+        }
         let phases_us = running.timer.micros();
         self.findings.steps.push(StepReport {
             step: running.step,

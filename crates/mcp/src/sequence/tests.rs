@@ -58,6 +58,8 @@ enum Act {
     Cut(&'static str),
     /// Opens a stream, is silent for 2 s, then sends everything at once.
     Late(Vec<Value>),
+    /// Is silent for 500 ms, then answers with a JSON body.
+    Slow(Value),
 }
 
 /// What happened in a run.
@@ -221,6 +223,13 @@ fn play(
             sequence.handle_head(exchange, head(status, &[json]), tick());
             sequence.handle_chunk(exchange, body.to_string().as_bytes(), tick());
             sequence.handle_end(exchange, tick());
+        }
+        Act::Slow(body) => {
+            let late = tick() + Duration::from_millis(499);
+            sequence.handle_head(exchange, head(200, &[json]), late);
+            sequence.handle_chunk(exchange, body.to_string().as_bytes(), late);
+            sequence.handle_end(exchange, late);
+            *now = late;
         }
         Act::Session(id, body) => {
             sequence.handle_head(exchange, head(200, &[json, ("mcp-session-id", id)]), tick());

@@ -155,6 +155,9 @@ impl MonitorSpec {
         for (step, most) in &self.expect.max_step {
             performance(&format!("/expect/max_step/{step}"), *most, problems);
         }
+        if let Some(most) = self.expect.max_ttfb {
+            performance("/expect/max_ttfb", most, problems);
+        }
         if let Some(most) = self.expect.max_total {
             performance("/expect/max_total", most, problems);
         }
