@@ -8,7 +8,7 @@
 #   FUZZ_DIR       where corpus, findings and build are kept [~/.cache/parallax/fuzz]
 #
 # Says for each target how much processor time it has had in all runs: on a busy machine, a minute of
-# the clock is less.
+# the clock is less. That time is kept with the corpus, so another machine goes on counting.
 set -eu
 cd "$(dirname "$0")"
 
@@ -21,7 +21,9 @@ triple=$(rustc --print host-tuple)
 export RUST_LIB_BACKTRACE=0
 if [ -w /dev/shm ]; then export TMPDIR=/dev/shm; fi
 
-"${CARGO:-cargo}" build --locked --release --bins
+bins=()
+for target in $targets; do bins+=(--bin "$target"); done
+"${CARGO:-cargo}" build --locked --release "${bins[@]}"
 
 failed=
 # Of the program and of the kernel for it.
@@ -33,6 +35,7 @@ for target in $targets; do
   spent=$kept/seconds/$target
   mkdir -p "$corpus" "$findings" "$kept/seconds"
   packed=$PWD/corpus/$target.tar.xz
+  packed_seconds=$PWD/corpus/$target.seconds
   if [ -f "$packed" ] && [ -z "$(ls -A "$corpus")" ]; then
     tar -C "$corpus" -xJf "$packed"
   fi
@@ -45,13 +48,14 @@ for target in $targets; do
     said=", FAILED: see $log"
     failed="$failed $target"
   }
-  seconds=$(($(cat "$spent" 2>/dev/null || echo 0) + $(tail -1 "$spent.now")))
+  seconds=$(($(cat "$spent" 2>/dev/null || cat "$packed_seconds" 2>/dev/null || echo 0) + $(tail -1 "$spent.now")))
   echo "$seconds" >"$spent"
   if [ -n "${FUZZ_KEEP:-}" ]; then
     least=$(mktemp -d)
     "$CARGO_TARGET_DIR/$triple/release/$target" -merge=1 -max_len=4096 "$least" "$corpus" >/dev/null 2>&1
     tar --sort=name --owner=0 --group=0 --mtime=@0 -C "$least" -cJf "$packed" .
     rm -r "$least"
+    echo "$seconds" >"$packed_seconds"
   fi
   runs=$(sed -n 's/^stat::number_of_executed_units: *//p' "$log")
   known=$(sed -n 's/.*INITED cov: \([0-9]*\) .*/\1/p' "$log")
