@@ -133,10 +133,11 @@ fn item(
 
 /// What an agent is to do of a target, with the credentials for it.
 pub(crate) fn probe(spec: &MonitorSpec) -> v1::ProbeSpec {
+    let calls = spec.calls.iter().zip(model::flow::repeatable(&spec.calls));
     v1::ProbeSpec {
         url: spec.url.to_string(),
         era: spec.era.to_string(),
-        calls: spec.calls.iter().map(tool_call).collect(),
+        calls: calls.map(tool_call).collect(),
         step_timeout_ms: millis(spec.step_timeout.duration()),
         call_timeout_ms: millis(spec.call_timeout.duration()),
         total_timeout_ms: millis(spec.total_timeout.duration()),
@@ -184,13 +185,13 @@ fn client_certificate(spec: &MonitorSpec) -> Option<v1::ClientCertificate> {
     })
 }
 
-fn tool_call(call: &CallSpec) -> v1::ToolCall {
+fn tool_call((call, is_repeatable): (&CallSpec, bool)) -> v1::ToolCall {
     let object = |members: &serde_json::Map<_, _>| serde_json::Value::Object(members.clone());
     let capture = call.capture.iter();
     v1::ToolCall {
         name: call.name.clone(),
         arguments_json: object(&call.arguments).to_string(),
-        idempotent: call.idempotent,
+        idempotent: is_repeatable,
         answers_json: object(&call.answers).to_string(),
         expect_json: demanded(&call.expect),
         capture: capture

@@ -55,6 +55,36 @@ pub fn problems(calls: &[CallSpec]) -> Vec<FieldError> {
     problems
 }
 
+/// For each call, whether a confirmation may repeat it: it is idempotent, what it takes comes from calls
+/// that are repeated, and so is whatever cleans up after it. A clean-up that takes no value may be for any
+/// call before it.
+#[must_use]
+pub fn repeatable(calls: &[CallSpec]) -> Vec<bool> {
+    // The first of each pair is not repeated without the second.
+    let mut needs = Vec::new();
+    for (n, call) in calls.iter().enumerate() {
+        let gives = |name: &String| {
+            calls[..n]
+                .iter()
+                .rposition(|c| c.capture.contains_key(name))
+        };
+        let sources: Vec<usize> = names(&call.arguments).iter().filter_map(gives).collect();
+        needs.extend(sources.iter().map(|source| (n, *source)));
+        if call.cleanup {
+            let is_cleaned = |earlier: &usize| sources.is_empty() || sources.contains(earlier);
+            needs.extend((0..n).filter(is_cleaned).map(|earlier| (earlier, n)));
+        }
+    }
+    let mut repeated: Vec<bool> = calls.iter().map(|call| call.idempotent).collect();
+    while let Some((call, _)) = needs
+        .iter()
+        .find(|(call, needed)| repeated[*call] && !repeated[*needed])
+    {
+        repeated[*call] = false;
+    }
+    repeated
+}
+
 /// The names that arguments take from earlier results.
 #[must_use]
 pub fn names(arguments: &Map<String, Value>) -> BTreeSet<String> {
@@ -210,6 +240,31 @@ mod tests {
             ["/calls/1/arguments", "/calls/3/capture/a b", "/calls/3"]
         );
         assert!(found[0].detail.contains("{{later}}"), "{}", found[0].detail);
+    }
+
+    #[test]
+    fn a_call_is_repeated_with_what_it_needs_or_not_at_all() {
+        let plain = json!({ "name": "plain" });
+        let make = |idempotent| json!({ "name": "make", "capture": { "id": "$.id" }, "idempotent": idempotent });
+        let read = json!({ "name": "read", "arguments": { "id": "{{id}}" } });
+        let clean = |id, idempotent| json!({ "name": "clean", "arguments": { "id": id }, "cleanup": true, "idempotent": idempotent });
+        let table = [
+            (json!([make(true), read, clean("{{id}}", true)]), "yyy"),
+            (json!([plain, make(false), read]), "ynn"),
+            (
+                json!([plain, make(true), read, clean("{{id}}", false)]),
+                "ynnn",
+            ),
+            (json!([plain, make(true), clean("fixed", false)]), "nnn"),
+            (json!([plain, make(false), clean("fixed", true)]), "yny"),
+            // The value of a name is the last that was captured.
+            (json!([make(true), read, make(false), read]), "yynn"),
+        ];
+        for (calls, expected) in table {
+            let specs: Vec<CallSpec> = serde_json::from_value(calls.clone()).unwrap();
+            let expected: Vec<bool> = expected.chars().map(|letter| letter == 'y').collect();
+            assert_eq!(repeatable(&specs), expected, "{calls}");
+        }
     }
 
     proptest! {

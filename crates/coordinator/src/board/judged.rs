@@ -36,8 +36,8 @@ pub(crate) struct Watch {
 pub(super) fn policy(spec: &MonitorSpec, interval: Duration) -> Policy {
     // Evidence names tools, not calls: where one is called more than once, it is judged once.
     let mut calls: Vec<Call> = Vec::new();
-    for call in &spec.calls {
-        let is_repeatable = spec.confirms_calls() && call.idempotent;
+    for (call, is_repeatable) in spec.calls.iter().zip(model::flow::repeatable(&spec.calls)) {
+        let is_repeatable = spec.confirms_calls() && is_repeatable;
         let known = calls.iter_mut().find(|known| known.tool == call.name);
         if let Some(known) = known {
             known.is_repeatable &= is_repeatable;
@@ -413,5 +413,17 @@ mod tests {
             .map(|call| (&call.tool[..], call.is_repeatable))
             .collect();
         assert_eq!(calls, [("execute", false), ("read", true)]);
+    }
+
+    /// Else confirmations, which cannot make the call, would vouch for its tool.
+    #[test]
+    fn what_takes_from_a_call_that_is_not_repeated_is_not_confirmed() {
+        let calls = json!([
+            { "name": "create", "idempotent": false, "capture": { "id": "$.id" } },
+            { "name": "read", "arguments": { "id": "{{id}}" } },
+        ]);
+        let spec = json!({ "url": "https://h.example/mcp", "calls": calls });
+        let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+        assert!(!policy(&spec, Duration::from_secs(60)).calls[1].is_repeatable);
     }
 }
