@@ -74,7 +74,8 @@ impl Findings {
         self.violate_with(id, step, None, detail.as_ref());
     }
 
-    /// The check is violated, but in a way that the field lives with: at most `severity`.
+    /// The check is violated, but in a way that the field lives with: at most `severity`, unless the
+    /// user gave the check one.
     pub fn violate_mildly(
         &mut self,
         id: CheckId,
@@ -103,10 +104,10 @@ impl Findings {
     }
 
     /// The examined checks with the severities that apply, in the order of the check table, and
-    /// for each violation the step in which it was found.
+    /// for each violation the step in which it was found. `given` are those that the user chose.
     pub fn examined(
         &self,
-        severity: impl Fn(CheckId) -> Severity,
+        given: &BTreeMap<CheckId, Severity>,
     ) -> Vec<(CheckReport, Option<Step>)> {
         let mut rows = Vec::with_capacity(self.checks.len());
         for (id, examined) in &self.checks {
@@ -115,7 +116,12 @@ impl Findings {
                 None => (None, None, None),
             };
             // `Fail` sorts before `Note`: the milder one is the larger one.
-            let severity = mild.map_or_else(|| severity(*id), |mild| mild.max(severity(*id)));
+            let usual = id.rule().severity.max(mild.unwrap_or(Severity::Fail));
+            let mut severity = given.get(id).copied().unwrap_or(usual);
+            // That one is mild where a result is beyond our own bounds, which is no failure of the tool.
+            if *id == CheckId::CallExpected {
+                severity = severity.max(usual);
+            }
             let report = CheckReport {
                 id: *id,
                 passed: detail.is_none(),
@@ -140,7 +146,7 @@ mod tests {
         findings.violate_mildly(CheckId::RpcId, Severity::Note, Step::Ping, "type");
         findings.violate(CheckId::RpcId, Step::ToolsList, "value");
         findings.pass(CheckId::RpcId);
-        let rows = findings.examined(|id| id.rule().severity);
+        let rows = findings.examined(&[].into());
         assert_eq!(rows.len(), 1);
         let (row, step) = &rows[0];
         assert_eq!(
@@ -148,5 +154,24 @@ mod tests {
             (false, Severity::Note, Some(Step::Ping))
         );
         assert_eq!(row.detail.as_deref(), Some("type"));
+    }
+
+    #[test]
+    fn a_severity_that_was_given_holds_for_mild_violations_too() {
+        let mut findings = Findings::default();
+        let id = CheckId::HttpRedirect;
+        findings.violate_mildly(id, Severity::Degrade, Step::Discover, "307");
+        let severity = |given| findings.examined(&given)[0].0.severity;
+        assert_eq!(severity(BTreeMap::new()), Severity::Degrade);
+        assert_eq!(severity([(id, Severity::Fail)].into()), Severity::Fail);
+    }
+
+    #[test]
+    fn a_result_that_is_not_judged_fails_no_tool() {
+        let mut findings = Findings::default();
+        let id = CheckId::CallExpected;
+        findings.violate_mildly(id, Severity::Degrade, Step::ToolsCall, "too large");
+        let rows = findings.examined(&[(id, Severity::Fail)].into());
+        assert_eq!(rows[0].0.severity, Severity::Degrade);
     }
 }

@@ -355,8 +355,7 @@ impl Sequence {
     #[must_use]
     pub fn finish(mut self) -> (Findings, Outcome) {
         self.examine_expectations();
-        let severity = |id| self.plan.severity(id);
-        let outcome = ending::outcome(&self.findings, severity);
+        let outcome = ending::outcome(&self.findings, &self.plan.severities);
         (self.findings, outcome)
     }
 

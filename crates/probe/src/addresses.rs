@@ -411,7 +411,7 @@ mod tests {
                 addresses: rows.into_iter().map(|row| row.report).collect(),
             };
             compared.examine(&mut findings);
-            let rows = findings.examined(|id| id.rule().severity);
+            let rows = findings.examined(&[].into());
             let row = rows
                 .into_iter()
                 .find(|(row, _)| row.id == CheckId::AuthAddresses);

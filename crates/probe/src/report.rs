@@ -114,7 +114,7 @@ pub(crate) fn assemble(mut probed: Probed, compared: Option<Compared>) -> Survey
     if let Some(listing) = &mut listing {
         redact::listing(listing, &secrets);
     }
-    let checks = findings.examined(|id| plan.severity(id));
+    let checks = findings.examined(&plan.severities);
     let era = era_of(&findings);
     let total_us: u64 = findings.steps.iter().map(|step| step.total_us).sum();
     let elapsed_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);

@@ -272,7 +272,7 @@ impl Wire {
             let texts = [&step.detail, &step.content_type, &step.tool];
             texts.into_iter().flatten().for_each(|text| harmless(text));
         }
-        for (check, _) in findings.examined(|id| plan.severity(id)) {
+        for (check, _) in findings.examined(&plan.severities) {
             check.detail.iter().for_each(|text| harmless(text));
         }
         if let Some(server) = &findings.server {

@@ -2,7 +2,7 @@ use super::*;
 use serde_json::json;
 
 fn violated(findings: &Findings) -> Vec<String> {
-    let rows = findings.examined(|id| id.rule().severity);
+    let rows = findings.examined(&[].into());
     rows.into_iter()
         .filter(|(row, _)| !row.passed)
         .map(|(row, _)| format!("{}: {}", row.id, row.detail.unwrap_or_default()))
@@ -337,7 +337,7 @@ fn members_that_clients_insist_on_are_more_than_a_note() {
         let mut findings = Findings::default();
         let page = json!({ "tools": [tool] });
         Tools::default().page(&page, era, &mut findings).unwrap();
-        let rows = findings.examined(|id| id.rule().severity);
+        let rows = findings.examined(&[].into());
         let mut rows = rows.into_iter().filter(|(row, _)| !row.passed);
         let found = rows.find(|(row, _)| row.id == CheckId::ListToolsArray);
         found.map(|(row, _)| row.severity)

@@ -1,17 +1,19 @@
 //! What the end of a probe means.
 
+use std::collections::BTreeMap;
+
 use model::{CheckId, Failure, Outcome, Phase, Reason, Severity, Step};
 
 use crate::findings::Findings;
 use crate::reply::Fault;
 
 /// The outcome that follows from a failure or from the violated checks.
-pub(super) fn outcome(findings: &Findings, severity: impl Fn(CheckId) -> Severity) -> Outcome {
+pub(super) fn outcome(findings: &Findings, given: &BTreeMap<CheckId, Severity>) -> Outcome {
     if let Some(failure) = findings.failure {
         return Outcome::of_failure(failure);
     }
     let mut degraded = Vec::new();
-    for (check, step) in findings.examined(severity) {
+    for (check, step) in findings.examined(given) {
         match (check.passed, check.severity) {
             (false, Severity::Fail) => {
                 return Outcome::of_failure(Failure {

@@ -83,7 +83,7 @@ impl Run {
     }
 
     fn violated(&self) -> Vec<&'static str> {
-        let rows = self.findings.examined(|id| id.rule().severity);
+        let rows = self.findings.examined(&[].into());
         let violated = rows.iter().filter(|(row, _)| !row.passed);
         violated.map(|(row, _)| row.id.as_str()).collect()
     }

@@ -183,7 +183,7 @@ fn each_credential_of_the_user_is_warned_of() {
         let first = expiry(ends, wall, &mut findings).unwrap();
         let at: jiff::Timestamp = first.expires_at.parse().unwrap();
         assert_eq!(at.as_second() - now, certificate.0.min(token.0));
-        let (check, _) = findings.examined(|id| id.rule().severity).remove(0);
+        let (check, _) = findings.examined(&[].into()).remove(0);
         let found = check.detail.as_deref().map(|said| (check.severity, said));
         assert_eq!(found, expected);
     }

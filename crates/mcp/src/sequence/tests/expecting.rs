@@ -221,7 +221,7 @@ fn the_target_is_held_against_what_it_must_be() {
         (good.outcome.clone(), good.violated()),
         (Outcome::Ok, vec![])
     );
-    let passed = good.findings.examined(|id| id.rule().severity).len();
+    let passed = good.findings.examined(&[].into()).len();
     assert!(passed > 6);
     let table = [
         (json!({ "tools": ["echo", "gone"] }), "list.expected", true),
@@ -266,7 +266,7 @@ fn an_answer_must_begin_in_time_and_may_then_stream_for_long() {
                 _ => modern(request),
             }
         });
-        let rows = run.findings.examined(|id| id.rule().severity);
+        let rows = run.findings.examined(&[].into());
         let row = rows.iter().find(|(row, _)| row.id == CheckId::PerfTtfb);
         assert_eq!(row.unwrap().0.detail.as_deref(), said);
         let checks = vec![CheckId::PerfTtfb];

@@ -291,7 +291,7 @@ fn a_stream_that_stays_open_after_its_response_is_noted() {
     };
     let ends = run(strict(plan()), streaming(false));
     assert_eq!(ends.violated(), Vec::<&str>::new(), "{:#?}", ends.findings);
-    let rows = ends.findings.examined(|id| id.rule().severity);
+    let rows = ends.findings.examined(&[].into());
     assert!(rows.iter().any(|(row, _)| row.id == CheckId::SseTerminated));
     let stays = run(strict(plan()), streaming(true));
     assert_eq!(stays.violated(), ["sse.terminated"]);
@@ -309,7 +309,7 @@ fn a_stream_that_stays_open_after_its_response_is_noted() {
     assert!(step.total_us < 1_000_000, "the wait is nobody's latency");
     // Without a stream there is nothing to end.
     let plain = run(strict(plan()), guarding);
-    let rows = plain.findings.examined(|id| id.rule().severity);
+    let rows = plain.findings.examined(&[].into());
     assert!(rows.iter().all(|(row, _)| row.id != CheckId::SseTerminated));
 }
 

@@ -41,7 +41,7 @@ fn origins_are_tried_with_the_cheapest_request_of_the_era() {
     let legacy = run(demanding(&[OWN], &[EVIL]), |r| guarding(r, legacy));
     assert_eq!(legacy.outcome, Outcome::Ok, "{:#?}", legacy.findings);
     assert_eq!(legacy.sent()[5..], ["ping", "ping", "DELETE"]);
-    let rows = legacy.findings.examined(|id| id.rule().severity);
+    let rows = legacy.findings.examined(&[].into());
     assert!(
         rows.iter()
             .any(|(row, _)| row.id == CheckId::OriginExpected)

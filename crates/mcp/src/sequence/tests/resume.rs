@@ -39,7 +39,7 @@ fn a_stream_that_closes_early_is_resumed_after_the_time_that_it_names() {
         }),
     );
     assert_eq!(run.outcome, Outcome::Ok, "{:#?}", run.findings);
-    let rows = run.findings.examined(|id| id.rule().severity);
+    let rows = run.findings.examined(&[].into());
     let resumed = rows.iter().find(|(row, _)| row.id == CheckId::SseResume);
     assert!(resumed.is_some_and(|(row, _)| row.passed));
     let calls = run.findings.steps.iter();

@@ -32,7 +32,7 @@ fn progress_that_was_asked_for_is_not_foreign() {
     );
     assert_eq!(run.outcome, Outcome::Ok);
     assert_eq!(run.violated(), Vec::<&str>::new());
-    let rows = run.findings.examined(|id| id.rule().severity);
+    let rows = run.findings.examined(&[].into());
     assert!(rows.iter().any(|(row, _)| row.id == CheckId::SseUnbuffered));
     let body: Value = serde_json::from_slice(&run.requests[2].body).unwrap();
     let meta = &body["params"]["_meta"];
