@@ -162,6 +162,10 @@ async fn repeating_shows_how_results_spread() {
     assert_eq!(steps, ["discover", "tools_list", "total"]);
     assert_eq!(asked(&server, "tools/list"), 5);
     server.script(|script| script.status = Some(429));
-    let output = run(&args).await;
-    assert_eq!(output.status.code(), Some(4));
+    for retry_after in [None, Some("600".to_owned())] {
+        server.script(|script| script.retry_after.clone_from(&retry_after));
+        let output = run(&args).await;
+        assert_eq!(output.status.code(), Some(4));
+        assert_eq!(json(&output)["repeat"]["probes"], 1, "it is left alone");
+    }
 }

@@ -1,9 +1,10 @@
 //! `--repeat N`: the same probe again and again, and how the results spread.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::Args;
-use model::Report;
+use model::{Reason, Report};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -13,6 +14,8 @@ const MAX_PROBES: i64 = 1000;
 const MAX_VALUES: usize = 50;
 /// Servers that one finding names.
 const MAX_NAMED: usize = 8;
+/// The longest pause that a server may ask for between two probes: somebody waits for the result.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Asking more than once.
 #[derive(Debug, Args)]
@@ -23,6 +26,17 @@ pub(crate) struct RepeatArgs {
     #[arg(long, value_name = "N", conflicts_with = "wait",
         value_parser = clap::value_parser!(u32).range(2..=MAX_PROBES))]
     pub(crate) repeat: Option<u32>,
+}
+
+/// The pause after a probe: `interval`, or what the server asks for (RFC 9110 §10.2.3). None where it turned the
+/// probe away for longer than is waited, or limits requests and does not say for how long: then it is asked no more.
+pub(super) fn pause(report: &Report, interval: Duration) -> Option<Duration> {
+    let (failed, longest) = (report.outcome.reason(), PATIENCE.max(interval));
+    match report.retry_after_seconds.map(Duration::from_secs) {
+        Some(wanted) if wanted > longest && failed.is_some() => None,
+        Some(wanted) => Some(wanted.clamp(interval, longest)),
+        None => (failed != Some(Reason::RateLimited)).then_some(interval),
+    }
 }
 
 /// What came of the probes.
@@ -205,6 +219,23 @@ impl Counts {
 mod tests {
     use super::*;
     use crate::sample;
+
+    #[test]
+    fn a_server_gets_the_pause_that_it_asks_for() {
+        for (wanted, interval, expected) in [
+            (None, 2, Some(2)),
+            (Some(1), 2, Some(2)),
+            (Some(30), 0, Some(30)),
+            // Said beside a healthy result: a series that ended here would look like a success.
+            (Some(31), 0, Some(30)),
+            (Some(31), 60, Some(60)),
+        ] {
+            let mut report = sample::healthy();
+            report.retry_after_seconds = wanted;
+            let pause = pause(&report, Duration::from_secs(interval));
+            assert_eq!(pause, expected.map(Duration::from_secs), "{wanted:?}");
+        }
+    }
 
     #[test]
     fn a_mixed_rollout_shows() {

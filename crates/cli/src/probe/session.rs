@@ -72,11 +72,11 @@ impl Session {
         }
     }
 
-    /// Probes so many times.
+    /// Probes so many times, unless the server asks to be left alone.
     pub(super) async fn repeat(
         &mut self,
         times: u32,
-        pause: Duration,
+        interval: Duration,
     ) -> Result<(Document, u8), Error> {
         let mut tally = repeat::Tally::default();
         let mut deciding = None;
@@ -91,9 +91,10 @@ impl Session {
             }
             self.progress
                 .say(&result(&report), &format!("probe {n} of {times}"));
+            let pause = repeat::pause(&report, interval).filter(|_| n < times && !is_cut);
             let document = Document::of(report);
-            let mut is_last = n >= times || is_cut;
-            if !is_last {
+            let mut is_last = true;
+            if let Some(pause) = pause {
                 self.stream(&document)?;
                 is_last = !self.pause(pause).await;
             }
