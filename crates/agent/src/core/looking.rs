@@ -56,6 +56,9 @@ impl Core {
         let item = item.clone();
         let mut plan = item.confirmation(false, TIME);
         plan.lists.clear();
+        // What is demanded for the monitor's credential is not for a stranger, who may be shown less.
+        plan.expect = model::expect::Expect::default();
+        plan.severities.clear();
         plan.has_credential = false;
         plan.known = self.eras.lookup(plan.url.as_url().as_str(), at);
         let job = probe::Job {

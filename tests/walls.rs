@@ -1,0 +1,29 @@
+//! What a stranger meets at a target that the mesh probes with a credential.
+
+use serde_json::json;
+use support::mesh::{Agent, Coordinator};
+use testbed::server::{Dialect, Options, Server};
+
+/// Strangers are often shown fewer tools than the monitor demands, and are served all the same.
+#[tokio::test]
+async fn an_open_server_is_told_whatever_the_monitor_demands() {
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let coordinator = Coordinator::start().await;
+    let agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    let spec = json!({
+        "url": server.url(), "interval": "10s", "headers": { "x-api-key": "7f3a9c0e41d85b26" },
+        "expect": { "tools": ["only_with_a_key"] },
+    });
+    coordinator.put("docs", &spec).await;
+    let mut wall = json!(null);
+    for _ in 0..400 {
+        wall = coordinator.status("docs").await["wall"].take();
+        if !wall.is_null() {
+            break;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    assert_eq!(wall["state"], "open", "{wall:#}");
+    agent.stop().await;
+    coordinator.stop().await;
+}
