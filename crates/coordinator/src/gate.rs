@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use model::MonitorId;
+use prost::Message as _;
 use rpc::v1;
 use rpc::v1::record::Kind;
 use verdict::Ms;
@@ -38,7 +39,7 @@ pub(crate) enum Refusal {
     Lane,
     /// The slot was counted before, from another spool of the agent.
     Repeated,
-    /// The agent could not have probed so often.
+    /// The agent could not have probed so often, or seen so much.
     Excess,
 }
 
@@ -236,7 +237,7 @@ impl State {
             Some(Kind::Missed(missed)) => &missed.monitor_id,
             Some(Kind::SurfaceSeen(seen)) => &seen.monitor_id,
             Some(Kind::SurfacePart(part)) => &part.monitor_id,
-            // Of a lane, and of nothing that can be read.
+            // Of a lane, and of nothing that can be read: neither is kept.
             Some(Kind::Gap(_)) | None => return Ok(()),
         };
         let watched = self.monitors.get_mut(monitor).ok_or(Refusal::Unassigned)?;
@@ -245,6 +246,9 @@ impl State {
         let pair = pair.ok_or(Refusal::Unassigned)?;
         if lane != watched.lane {
             return Err(Refusal::Lane);
+        }
+        if record.encoded_len() > rpc::limits::MAX_RECORD_BYTES {
+            return Err(Refusal::Excess);
         }
         // What waits may be of the time when it was probed more often.
         let interval = Paced::shortest(watched.before, watched.interval, now);

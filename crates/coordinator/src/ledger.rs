@@ -299,7 +299,8 @@ impl Ledger {
             let before = held.decided(seq, &record);
             let counts =
                 before.unwrap_or_else(|| gate.admits(delivery.spool(), lane, &record, now));
-            if counts {
+            // The run table has what a gap says. Anybody may send these, and as many as he likes.
+            if counts && !matches!(record.kind, Some(v1::record::Kind::Gap(_)) | None) {
                 kept.push((seq, record.encode_to_vec()));
             }
             if before.is_none() {

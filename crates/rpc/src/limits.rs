@@ -9,6 +9,8 @@ pub const MAX_MESSAGE_BYTES: usize = 1 << 20;
 pub const MAX_ENROLMENT_BYTES: usize = 16 << 10;
 /// The largest message with evidence.
 pub const MAX_FRAME_BYTES: usize = 256 << 10;
+/// The largest record that counts: an outcome of sixteen calls that violates every check has some 5 KiB.
+pub const MAX_RECORD_BYTES: usize = 16 << 10;
 /// Records of one lane that go together: with the largest records still within a frame.
 pub const SLICE_RECORDS: usize = 64;
 /// A snapshot or delta is cut at so many bytes.

@@ -205,6 +205,21 @@ async fn what_is_lost_is_counted_once_whoever_tells_it() {
     assert_eq!((states.lanes[0].1.lost(), states.lost), (10, 0));
 }
 
+#[tokio::test]
+async fn no_agent_fills_the_store_with_what_is_no_evidence() {
+    let stage = stage().await;
+    let session = stage.fleet.new_session("a");
+    let padded = |record| v1::Record {
+        other_boot_id: "x".repeat(limits::MAX_RECORD_BYTES),
+        ..record
+    };
+    let records = [v1::Record::default(), gap(0, 0), outcome(0)].map(padded);
+    let records = records.into_iter().chain([outcome(1)]).collect();
+    let placed = stage.hand_in(session, 0, records).await.unwrap();
+    assert_eq!(placed.applied.prefix_end(), 4, "none is offered again");
+    assert_eq!((stage.kept().await, stage.counted()), (vec![3], 1));
+}
+
 /// Its agent was with another coordinator before, and has nothing more for this lane.
 #[tokio::test]
 async fn what_another_store_had_is_not_lost_after_a_restart_either() {
