@@ -215,6 +215,23 @@ async fn revocation_ends_a_stream_of_evidence() {
     assert!(ended.message().contains("eu-1 was revoked"), "{ended}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revoked_agent_that_keeps_asking_fills_no_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut mesh = Mesh::start(folder.path()).await;
+    mesh.member("eu-1").await;
+    let revoke = "/api/v1/agents/eu-1/revoke";
+    assert_eq!(mesh.call("POST", revoke, &json!({})).await.status, 204);
+    let member = Member::showing(mesh.grpc, &mesh.path("eu-1"), &mesh.path("eu-1"));
+    for _ in 0..50 {
+        assert!(member.try_report().await.is_err(), "it was let in");
+    }
+    drop(member);
+    mesh.end().await;
+    let said = std::fs::read_to_string(mesh.path("coordinator.log")).unwrap();
+    assert_eq!(said.matches("an agent is refused").count(), 20, "{said}");
+}
+
 /// After a restart it would show the one before, as a copy does.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_certificate_that_the_disk_does_not_keep_is_not_shown() {

@@ -22,6 +22,7 @@ use tonic::{Code, Request, Status};
 use crate::Hub;
 use crate::fleet::Identity;
 use crate::keeper::millis;
+use crate::log_cap::capped;
 use crate::roster::{self, Member, Refusal};
 use crate::tls::{Accepted, InUse, Peer, Shown};
 
@@ -74,10 +75,10 @@ fn named<T>(request: &Request<T>) -> Result<Shown, Status> {
 }
 
 /// The agent that the certificate of a request names, while the certificate lasts.
-fn peer<T>(request: &Request<T>) -> Result<Shown, Status> {
+fn peer<S, T>(hub: &Hub<S>, request: &Request<T>) -> Result<Shown, Status> {
     let shown = named(request)?;
     if shown.left(telemetry::clock::wall()).is_zero() {
-        tracing::warn!(agent = %shown.agent.0, ended_at = %shown.ends_at, "its certificate has expired");
+        capped!(warn, hub.log_caps, shown.agent.0, "its certificate has expired", ended_at = %shown.ends_at);
         return Err(Status::unauthenticated(
             "certificate: has expired; renew it",
         ));
@@ -95,7 +96,7 @@ async fn admit<S: Store>(hub: &Hub<S>, who: &Shown) -> Result<(Member, Vec<u8>),
     let admitted = roster::admit(&hub.store, who, now).await;
     admitted.map_err(|refusal| {
         let address = who.address.map(tracing::field::display);
-        tracing::warn!(agent = %who.agent.0, address, reason = %refusal, "an agent is refused");
+        capped!(warn, hub.log_caps, who.agent.0, "an agent is refused", address, reason = %refusal);
         if matches!(refusal, Refusal::Locked(_)) {
             hub.roster_changes.send_modify(|revision| *revision += 1);
         }

@@ -19,6 +19,7 @@ use crate::gate::Gate;
 use crate::heartbeat::Pulse;
 use crate::ledger::Ledger;
 use crate::loads::Loads;
+use crate::log_cap::AgentLogCaps;
 use crate::maintenance::Maintenance;
 use crate::metrics::Exported;
 use crate::on_demand::OnDemand;
@@ -79,6 +80,8 @@ pub(crate) struct Hub<S> {
     pub(crate) endpoint: Option<String>,
     /// Counts changes of the roster; streams of agents follow it.
     pub(crate) roster_changes: watch::Sender<u64>,
+    /// How much each agent may have written into the log.
+    pub(crate) log_caps: AgentLogCaps,
     /// The folder whose monitors are followed.
     pub(crate) folder: Option<Folder>,
     /// Fires when the coordinator is about to leave.

@@ -1,6 +1,7 @@
-//! Lines of the log that strangers can cause: so many a minute, so that they fill no disk and hide
+//! Lines of the log that strangers and agents can cause: so many a minute, so that they fill no disk and hide
 //! nothing.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -38,9 +39,45 @@ impl LogCap {
     }
 }
 
+/// A cap for each agent and each kind of line, so that none hides what is said of another. Names are
+/// those of certificates that the mesh has signed, which bounds them.
+#[derive(Debug, Default)]
+pub(crate) struct AgentLogCaps(Mutex<BTreeMap<(String, &'static str), LogCap>>);
+
+impl AgentLogCaps {
+    /// As [`LogCap::take`], for lines with this message about this agent.
+    pub(crate) fn take(&self, agent: &str, message: &'static str, now: Instant) -> Option<u64> {
+        let mut caps = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        caps.entry((agent.to_owned(), message))
+            .or_default()
+            .take(now)
+    }
+}
+
+/// Logs what an agent can cause as often as it likes, within its cap: level, caps, agent, message, and
+/// further fields as `tracing` takes them.
+macro_rules! capped {
+    ($level:ident, $caps:expr, $agent:expr, $message:literal, $($field:tt)+) => {
+        if let Some(left_out) = $caps.take(&$agent, $message, tokio::time::Instant::now()) {
+            let left_out = (left_out > 0).then_some(left_out);
+            tracing::$level!(agent = %$agent, $($field)+, left_out, $message);
+        }
+    };
+}
+pub(crate) use capped;
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_agent_that_floods_hides_no_other_line() {
+        let (caps, now) = (AgentLogCaps::default(), Instant::now());
+        let written = (0..100).filter_map(|_| caps.take("a", "refused", now));
+        assert_eq!(written.count(), 20);
+        assert_eq!(caps.take("b", "refused", now), Some(0));
+        assert_eq!(caps.take("a", "renewed", now), Some(0));
+    }
 
     #[test]
     fn a_flood_writes_so_many_lines_a_minute_and_is_counted() {

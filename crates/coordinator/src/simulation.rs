@@ -151,7 +151,8 @@ impl Intake {
         let number = self.fleet.new_session(&identity.agent);
         self.board.hello(&identity.agent, &hello.references, now);
         let (agent_id, lanes) = (&identity.agent, &hello.lanes[..]);
-        let mut spool = spools::open(&self.store, agent_id, hello, token).await?;
+        let log_caps = crate::log_cap::AgentLogCaps::default();
+        let mut spool = spools::open(&self.store, agent_id, hello, token, &log_caps).await?;
         let stream = (&self.fleet, &agent_id[..], number);
         let states = self.ledger.states(&self.store, stream, &spool, lanes);
         let mut states = states.await.map_err(of_store)?;

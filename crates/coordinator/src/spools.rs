@@ -14,6 +14,8 @@ use std::time::Duration;
 use rpc::v1;
 use store::{Store, StoreError};
 
+use crate::log_cap::{AgentLogCaps, capped};
+
 /// How long a stream waits for a token to be kept. A store that is slow must not keep evidence from the judges.
 const PATIENCE: Duration = Duration::from_secs(1);
 
@@ -84,6 +86,7 @@ pub(crate) async fn open<S: Store>(
     agent: &str,
     hello: &v1::ReportHello,
     fresh: u64,
+    log_caps: &AgentLogCaps,
 ) -> Result<Spool, StoreError> {
     let Some(mark) = store.spool_mark(agent, hello.epoch).await? else {
         return begin(store, agent, hello, fresh).await;
@@ -103,20 +106,24 @@ pub(crate) async fn open<S: Store>(
     let opened = if let Some(opened) = tokens.open(told, fresh) {
         opened
     } else if is_store_older(store, agent, hello).await? {
-        tracing::warn!(
-            %agent,
-            epoch = hello.epoch,
-            "the store lacks what it had of the spool: it was restored, or its machine lost power; what is lacking is lost"
+        capped!(
+            warn,
+            log_caps,
+            agent,
+            "the store lacks what it had of the spool: it was restored, or its machine lost power; what is lacking is lost",
+            epoch = hello.epoch
         );
         Tokens {
             last: told,
             next: fresh,
         }
     } else {
-        tracing::warn!(
-            %agent,
-            epoch = hello.epoch,
-            "the spool is a copy of one that was used since: it begins anew, and nothing of it is dropped"
+        capped!(
+            warn,
+            log_caps,
+            agent,
+            "the spool is a copy of one that was used since: it begins anew, and nothing of it is dropped",
+            epoch = hello.epoch
         );
         return begin(store, agent, hello, fresh).await;
     };
@@ -124,7 +131,7 @@ pub(crate) async fn open<S: Store>(
         && let Err(error) = keep(store, agent, hello.epoch, opened).await
     {
         // Evidence for the judges matters more: the spool goes on with the token that it has.
-        tracing::warn!(%agent, %error, "the token of a spool cannot be renewed");
+        capped!(warn, log_caps, agent, "the token of a spool cannot be renewed", %error);
         return Ok(Spool {
             token: told,
             ..known
@@ -233,7 +240,9 @@ mod tests {
 
     async fn opened(store: &MemoryStore, epoch: u64, token: u64, fresh: u64) -> Spool {
         let hello = hello(epoch, Some(token));
-        open(store, "eu-1", &hello, fresh).await.unwrap()
+        open(store, "eu-1", &hello, fresh, &AgentLogCaps::default())
+            .await
+            .unwrap()
     }
 
     #[tokio::test]
@@ -295,7 +304,9 @@ mod tests {
                 lanes: starts.collect(),
                 ..hello(epoch, Some(99))
             };
-            open(&store, "eu-1", &hello, 12).await.unwrap()
+            open(&store, "eu-1", &hello, 12, &AgentLogCaps::default())
+                .await
+                .unwrap()
         };
         // A copy was told no more than the store has; and of what another handed in it may know nothing.
         for copy in [&[(3, 10)][..], &[(3, 4)], &[(3, 4), (5, 7)], &[(5, 7)], &[]] {
@@ -318,7 +329,17 @@ mod tests {
         used(&store, "eu-1", epoch, 11).await.unwrap();
         store.set_full(true);
         assert_eq!(opened(&store, epoch, 11, 12).await.token, 11);
-        assert!(open(&store, "eu-1", &hello(0, Some(0)), 13).await.is_err());
+        assert!(
+            open(
+                &store,
+                "eu-1",
+                &hello(0, Some(0)),
+                13,
+                &AgentLogCaps::default()
+            )
+            .await
+            .is_err()
+        );
         store.set_full(false);
         assert_eq!(opened(&store, epoch, 11, 14).await.token, 14);
     }
@@ -327,9 +348,24 @@ mod tests {
     #[tokio::test]
     async fn an_agent_without_tokens_is_known_by_its_epoch() {
         let store = MemoryStore::new(0);
-        let new = open(&store, "eu-1", &hello(0, None), 11).await.unwrap();
+        let new = open(
+            &store,
+            "eu-1",
+            &hello(0, None),
+            11,
+            &AgentLogCaps::default(),
+        )
+        .await
+        .unwrap();
         assert_eq!(new.token, 0);
-        let again = open(&store, "eu-1", &hello(new.epoch, None), 12).await;
+        let again = open(
+            &store,
+            "eu-1",
+            &hello(new.epoch, None),
+            12,
+            &AgentLogCaps::default(),
+        )
+        .await;
         assert!(again.unwrap().is_known);
         // Once it is upgraded it gets one.
         let upgraded = opened(&store, new.epoch, 0, 13).await;

@@ -13,7 +13,7 @@ use super::{admit, named, refused};
 use crate::Hub;
 use crate::authority::{AuthorityError, Issued, Roots};
 use crate::keeper::millis;
-use crate::log_cap::LogCap;
+use crate::log_cap::{LogCap, capped};
 use crate::roster::{self, Refusal};
 
 pub(super) struct Enrolment<S: Store> {
@@ -72,7 +72,7 @@ impl<S: Store> EnrolmentService for Enrolment<S> {
             let now = Instant::now().into_std();
             hub.board.quarantine(&place.agent, false, now);
         }
-        tracing::info!(agent = %place.agent, region = %place.region, provider = %place.provider, "enrolled");
+        capped!(info, hub.log_caps, place.agent, "enrolled", region = %place.region, provider = %place.provider);
         hub.roster_changes.send_modify(|revision| *revision += 1);
         Ok(Response::new(v1::EnrolResponse {
             agent_id: place.agent,
@@ -96,7 +96,7 @@ impl<S: Store> EnrolmentService for Enrolment<S> {
         let has_ended = who.left(wall).is_zero();
         let (mut member, known) = admit(hub, &who).await?;
         let refuse = |refusal: Refusal| {
-            tracing::warn!(agent = %who.agent.0, reason = %refusal, "a renewal is refused");
+            capped!(warn, hub.log_caps, who.agent.0, "a renewal is refused", reason = %refusal);
             refused(refusal)
         };
         if has_ended {
@@ -119,7 +119,7 @@ impl<S: Store> EnrolmentService for Enrolment<S> {
             // Else a disk that is full for a day would end every certificate. One of the same number needs
             // no writing, and makes nobody a copy.
             Err(Refusal::Store(error)) if !has_ended => {
-                tracing::warn!(%agent, %error, "certificate renewed under its old number");
+                capped!(warn, hub.log_caps, agent, "certificate renewed under its old number", %error);
                 let number = (&agent[..], who.generation);
                 let request = &request.certificate_request;
                 (
@@ -131,9 +131,9 @@ impl<S: Store> EnrolmentService for Enrolment<S> {
         };
         if has_ended {
             let ended_at = who.ends_at;
-            tracing::warn!(%agent, generation, %ended_at, recovered, "an agent came back by its key: its certificate had ended");
+            capped!(warn, hub.log_caps, agent, "an agent came back by its key: its certificate had ended", generation, %ended_at, recovered);
         } else {
-            tracing::info!(%agent, generation, "certificate renewed");
+            capped!(info, hub.log_caps, agent, "certificate renewed", generation);
         }
         Ok(Response::new(v1::RenewResponse {
             certificate_chain: chain(&issued),

@@ -20,6 +20,7 @@ use crate::credentials::rejections;
 use crate::fleet::{Beat, Identity};
 use crate::keeper::millis;
 use crate::ledger::{Delivery, LedgerError, States, lane_state, until};
+use crate::log_cap::capped;
 use crate::spools::{self, Spool};
 use crate::tls::Shown;
 
@@ -49,7 +50,7 @@ impl<S: Store> EvidenceService for Evidence<S> {
         &self,
         request: Request<Streaming<v1::ReportRequest>>,
     ) -> Result<Response<Self::ReportStream>, Status> {
-        let who = peer(&request)?;
+        let who = peer(&self.0, &request)?;
         let mut inbound = request.into_inner();
         let first = inbound.message().await?.and_then(|request| request.message);
         let Some(v1::report_request::Message::Hello(hello)) = first else {
@@ -111,16 +112,18 @@ async fn spool<S: Store>(
     hello: &v1::ReportHello,
 ) -> Result<(Spool, States), LedgerError> {
     let stream = (&hub.fleet, agent, session);
-    let spool = spools::open(&hub.store, agent, hello, fastrand::u64(1..)).await?;
+    let spool = spools::open(&hub.store, agent, hello, fastrand::u64(1..), &hub.log_caps).await?;
     let states = hub.ledger.states(&hub.store, stream, &spool, &hello.lanes);
     let states = states.await?;
     if !states.is_behind {
         return Ok((spool, states));
     }
-    tracing::warn!(
-        %agent,
-        epoch = spool.epoch,
-        "the spool ends before what it handed in: it was restored, and begins anew; nothing of it is dropped"
+    capped!(
+        warn,
+        hub.log_caps,
+        agent,
+        "the spool ends before what it handed in: it was restored, and begins anew; nothing of it is dropped",
+        epoch = spool.epoch
     );
     let spool = spools::begin(&hub.store, agent, hello, fastrand::u64(1..)).await?;
     let states = hub.ledger.states(&hub.store, stream, &spool, &hello.lanes);
@@ -173,7 +176,7 @@ async fn receive<S: Store>(
             // It was sent after the agent had kept the token.
             let used = spools::used(&hub.store, agent, session.spool_epoch, session.token);
             if let Err(error) = used.await {
-                tracing::warn!(%agent, %error, "the token of a spool is not kept yet");
+                capped!(warn, hub.log_caps, agent, "the token of a spool is not kept yet", %error);
             }
         }
         // Read together: they are one moment on two clocks.

@@ -23,6 +23,7 @@ use crate::Hub;
 use crate::credentials::wall;
 use crate::domains;
 use crate::fleet::Identity;
+use crate::log_cap::capped;
 use crate::rotation;
 use crate::sealing::Outlet;
 use told::Told;
@@ -46,7 +47,7 @@ impl<S: Store> ScheduleService for Schedule<S> {
         &self,
         request: Request<Streaming<v1::WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let who = peer(&request)?;
+        let who = peer(&self.0, &request)?;
         let mut inbound = request.into_inner();
         let first = inbound.message().await?.and_then(|request| request.message);
         let Some(Message::Hello(hello)) = first else {
@@ -83,7 +84,7 @@ impl<S: Store> ScheduleService for Schedule<S> {
             let now = tokio::time::Instant::now().into_std();
             hub.peering.left(&identity.agent, now);
             if let Err(status) = ended {
-                tracing::warn!(agent = %identity.agent, %status, "watch stream");
+                capped!(warn, hub.log_caps, identity.agent, "watch stream", %status);
                 // The agent learns why, if it listens.
                 sender.end(status);
             }
@@ -251,11 +252,13 @@ async fn note<S: Store>(
         Some(Message::Trace(result)) => hub.paths.answered(&identity.agent, result),
         Some(Message::Result(result)) => {
             for item in result.rejected.iter().take(limits::MAX_ITEMS) {
-                tracing::warn!(
-                    agent = %identity.agent,
+                capped!(
+                    warn,
+                    hub.log_caps,
+                    identity.agent,
+                    "the agent rejects a monitor",
                     monitor = %model::text::line(&item.monitor_id, 64),
-                    problem = %model::text::line(&item.problem, 200),
-                    "the agent rejects a monitor"
+                    problem = %model::text::line(&item.problem, 200)
                 );
             }
         }
