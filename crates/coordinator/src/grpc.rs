@@ -1,6 +1,7 @@
 //! The services that agents call: status codes live here and nowhere below.
 
 mod acks;
+mod announced;
 mod enrolment;
 mod evidence;
 mod schedule;
@@ -25,6 +26,8 @@ use crate::keeper::millis;
 use crate::log_cap::capped;
 use crate::roster::{self, Member, Refusal};
 use crate::tls::{Accepted, InUse, Peer, Shown};
+
+pub(crate) use announced::Announced;
 
 /// Serves agents until `shutdown` fires.
 pub(crate) async fn serve<S: Store>(
@@ -94,12 +97,14 @@ async fn admit<S: Store>(hub: &Hub<S>, who: &Shown) -> Result<(Member, Vec<u8>),
     }
     let now = millis(telemetry::clock::wall());
     let admitted = roster::admit(&hub.store, who, now).await;
+    if let Err(Refusal::Locked(agent)) = &admitted
+        && let Ok(Some(member)) = roster::find(&hub.store, agent).await
+    {
+        hub.announced.announce(&member, &hub.roster_changes);
+    }
     admitted.map_err(|refusal| {
         let address = who.address.map(tracing::field::display);
         capped!(warn, hub.log_caps, who.agent.0, "an agent is refused", address, reason = %refusal);
-        if matches!(refusal, Refusal::Locked(_)) {
-            hub.roster_changes.send_modify(|revision| *revision += 1);
-        }
         refused(refusal)
     })
 }

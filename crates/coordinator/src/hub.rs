@@ -16,6 +16,7 @@ use crate::credentials::Credentials;
 use crate::fleet::Fleet;
 use crate::folder::Folder;
 use crate::gate::Gate;
+use crate::grpc::Announced;
 use crate::heartbeat::Pulse;
 use crate::ledger::Ledger;
 use crate::loads::Loads;
@@ -80,6 +81,8 @@ pub(crate) struct Hub<S> {
     pub(crate) endpoint: Option<String>,
     /// Counts changes of the roster; streams of agents follow it.
     pub(crate) roster_changes: watch::Sender<u64>,
+    /// Which changes that agents caused are counted there.
+    pub(crate) announced: Announced,
     /// How much each agent may have written into the log.
     pub(crate) log_caps: AgentLogCaps,
     /// The folder whose monitors are followed.

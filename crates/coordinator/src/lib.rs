@@ -205,6 +205,7 @@ async fn run_on<S: Store>(
         certificate_life: Duration::from_secs(3600 * u64::from(config.certificate_hours)),
         endpoint: config.endpoint.clone().or(listens),
         roster_changes: watch::Sender::new(0),
+        announced: grpc::Announced::default(),
         log_caps: log_cap::AgentLogCaps::default(),
         folder: config.monitors_dir.clone().map(Folder::new),
         leaving: shutdown.clone(),

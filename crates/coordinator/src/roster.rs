@@ -193,6 +193,12 @@ pub(crate) async fn member<S: Store>(
     Ok((member, known))
 }
 
+/// The member of this name, however it stands.
+pub(crate) async fn find<S: Store>(store: &S, agent: &str) -> Result<Option<Member>, StoreError> {
+    let known = store.entry(Kind::Agent, agent).await?;
+    known.as_deref().map(row).transpose()
+}
+
 /// All members, by name.
 pub(crate) async fn members<S: Store>(store: &S) -> Result<Vec<Member>, StoreError> {
     let entries = store.entries(Kind::Agent).await?;

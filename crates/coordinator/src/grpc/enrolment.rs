@@ -66,14 +66,14 @@ impl<S: Store> EnrolmentService for Enrolment<S> {
         let member = roster::enrol(&hub.store, &request.token, &issued, millis(wall)).await;
         let member = member.map_err(|refusal| self.turned_away(refusal))?;
         let is_new = member.enrolled_at_ms == millis(wall);
-        let place = member.place;
+        let place = member.place.clone();
         // Who takes the place of a quarantined one has a say; who only asks once more has none.
         if is_new {
             let now = Instant::now().into_std();
             hub.board.quarantine(&place.agent, false, now);
         }
         capped!(info, hub.log_caps, place.agent, "enrolled", region = %place.region, provider = %place.provider);
-        hub.roster_changes.send_modify(|revision| *revision += 1);
+        hub.announced.announce(&member, &hub.roster_changes);
         Ok(Response::new(v1::EnrolResponse {
             agent_id: place.agent,
             certificate_chain: chain(&issued),

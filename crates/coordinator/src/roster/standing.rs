@@ -7,7 +7,7 @@
 
 use store::{Kind, Store, StoreError};
 
-use super::{Member, Refusal, TokenRow, change, member, members, row};
+use super::{Member, Refusal, TokenRow, change, find, member, members, row};
 use crate::secret::hex;
 use crate::tls::Shown;
 
@@ -73,8 +73,7 @@ pub(crate) fn recover(member: &mut Member, now_ms: u64) -> Result<(), Refusal> {
 
 /// Refuses an agent that was turned out: only a new token brings it back.
 async fn is_not_revoked<S: Store>(store: &S, agent: &str) -> Result<(), Refusal> {
-    let known = store.entry(Kind::Agent, agent).await?;
-    let member: Option<Member> = known.as_deref().map(row).transpose()?;
+    let member = find(store, agent).await?;
     if member.is_some_and(|member| member.revoked_at_ms.is_some()) {
         return Err(Refusal::Revoked(agent.to_owned()));
     }
