@@ -63,9 +63,10 @@ async fn take<S: Store>(store: &S, path: &Path) -> anyhow::Result<()> {
 fn read(path: &Path) -> anyhow::Result<String> {
     let mut file = File::open(path)?;
     let mode = file.metadata()?.mode() & 0o777;
+    // Its group may read it, which is how volumes of Kubernetes come.
     anyhow::ensure!(
-        mode & 0o077 == 0,
-        "others may read it; run `chmod 600` on it"
+        mode & 0o027 == 0,
+        "others may read it, or its group change it; give it the mode 600, or 440"
     );
     let mut text = String::new();
     file.read_to_string(&mut text)?;
@@ -163,6 +164,9 @@ mod tests {
         std::fs::write(&path, &second).unwrap();
         take(&store, &path).await.unwrap();
         assert!(opens(&second).await && !opens(&first).await);
+
+        std::fs::set_permissions(&path, Permissions::from_mode(0o640)).unwrap();
+        take(&store, &path).await.unwrap();
 
         let problem = async || format!("{:#}", take(&store, &path).await.unwrap_err());
         std::fs::write(&path, "changeme").unwrap();
