@@ -2,6 +2,10 @@
 
 use super::*;
 
+/// The window of a stream, KiB (RFC 9000 §4.1). Bytes are counted in the socket, where so many may come before
+/// the probe reads the first.
+const WINDOW: u64 = 256;
+
 pub(super) const HTTP3: [Row; 22] = [
     first("h3-unanswered", 0, R::TcpTimeout),
     first("h3-refused", 0, R::TcpRefused),
@@ -22,7 +26,7 @@ pub(super) const HTTP3: [Row; 22] = [
     first("h3-wrong-length", SMALL, R::HttpProtocol),
     first("h3-giant-head", HEAD, R::HttpProtocol),
     first("h3-endless-head", WHOLE, R::HttpBodyTooLarge),
-    first("h3-endless-early-hints", HEAD, R::HttpProtocol),
+    first("h3-endless-early-hints", SMALL + WINDOW, R::HttpProtocol),
     first("h3-bad-head-after-hints", SMALL, R::HttpProtocol),
     first("h3-bad-fields", SMALL, R::HttpProtocol),
     first("h3-no-head", SMALL, R::HttpProtocol),
