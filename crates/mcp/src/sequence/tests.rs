@@ -11,6 +11,7 @@ mod eras;
 mod expecting;
 mod identity;
 mod input;
+mod latency;
 mod oldest;
 mod optional;
 mod origins;
