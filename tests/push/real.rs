@@ -76,9 +76,10 @@ async fn what_was_collected_while_receivers_were_away_is_there_afterwards() {
     for (kind, address) in places {
         running.push(Tsdb::start(kind, folder.path(), address).await);
     }
-    for tsdb in &running {
+    for (tsdb, kind) in running.iter().zip(KINDS) {
         // Of each time it is known how long the oldest had waited then: that is how a reader finds what came late.
-        let oldest = "parallax_push_oldest_timestamp_seconds{target=\"prometheus\"}";
+        let target = kind.program();
+        let oldest = format!("parallax_push_oldest_timestamp_seconds{{target=\"{target}\"}}");
         let lag = format!("max_over_time((timestamp({oldest}) - {oldest})[5m:1s])");
         tsdb.until_value(&lag, |lag| lag > 5.0).await;
     }
