@@ -142,7 +142,9 @@ impl Tally {
         for instance in report.instance.iter().chain(&report.more_instances) {
             self.instances.add(instance.clone());
         }
-        if let Some(connection) = &report.connection {
+        if let Some(connection) = &report.connection
+            && !connection.address.is_empty()
+        {
             self.addresses.add(connection.address.clone());
         }
     }
@@ -235,6 +237,15 @@ mod tests {
             let pause = pause(&report, Duration::from_secs(interval));
             assert_eq!(pause, expected.map(Duration::from_secs), "{wanted:?}");
         }
+    }
+
+    #[test]
+    fn a_connection_that_was_refused_has_no_address() {
+        let mut report = sample::healthy();
+        report.connection = Some(model::report::Connection::default());
+        let mut tally = Tally::default();
+        tally.take(&report, false);
+        assert_eq!(tally.finish().addresses, []);
     }
 
     #[test]
