@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cargo_metadata::{DependencyKind, MetadataCommand};
 
 /// The workspace crates that each crate may depend on. Every crate must be listed.
-const IMPORTS: [(&str, &[&str]); 29] = [
+const IMPORTS: &[(&str, &[&str])] = &[
     ("input", &[]),
     ("model", &["input"]),
     ("api-types", &["model"]),
@@ -17,6 +17,13 @@ const IMPORTS: [(&str, &[&str]); 29] = [
     ("schedule", &["model"]),
     ("verdict", &["model"]),
     ("window", &["model"]),
+    ("incident", &["model", "api-types"]),
+    ("slo", &["model", "api-types"]),
+    ("deploy-gate", &["model", "api-types"]),
+    ("pages", &["model", "api-types"]),
+    // Without access to Parallax's own types, a public page cannot show private data by accident.
+    ("status-page", &[]),
+    ("notify", &["input", "model", "api-types", "dial", "fetch"]),
     ("dial", &["input", "model"]),
     ("auth", &["model", "dial"]),
     ("fetch", &["model", "dial"]),
@@ -85,6 +92,12 @@ const IMPORTS: [(&str, &[&str]); 29] = [
             "fetch",
             "push",
             "vault",
+            "incident",
+            "notify",
+            "slo",
+            "deploy-gate",
+            "pages",
+            "status-page",
         ],
     ),
     ("telemetry", &[]),
@@ -111,7 +124,7 @@ const IMPORTS: [(&str, &[&str]); 29] = [
 ];
 
 /// The sans-IO crates. They may not depend on a library that does IO, sleeps or generates randomness.
-const CORES: [&str; 8] = [
+const CORES: [&str; 13] = [
     "model",
     "api-types",
     "mcp",
@@ -120,6 +133,11 @@ const CORES: [&str; 8] = [
     "schedule",
     "verdict",
     "window",
+    "incident",
+    "slo",
+    "deploy-gate",
+    "pages",
+    "status-page",
 ];
 const NOT_IN_A_CORE: [&str; 8] = [
     "tokio",
@@ -153,7 +171,7 @@ fn crates_import_only_what_the_table_allows() {
         .no_deps()
         .exec()
         .unwrap();
-    let table: BTreeMap<&str, &[&str]> = IMPORTS.into_iter().collect();
+    let table: BTreeMap<&str, &[&str]> = IMPORTS.iter().copied().collect();
     let ours: Vec<&str> = metadata.packages.iter().map(|p| short(&p.name)).collect();
     for package in &metadata.packages {
         let name = short(&package.name);
@@ -185,7 +203,7 @@ fn crates_import_only_what_the_table_allows() {
             }
         }
     }
-    for (name, _) in IMPORTS {
+    for &(name, _) in IMPORTS {
         assert!(
             ours.contains(&name),
             "{name} is in the table but does not exist"

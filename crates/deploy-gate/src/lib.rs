@@ -1,0 +1,1 @@
+//! Decides from probe results whether a deploy is promoted or rolled back, without IO.

@@ -1,0 +1,1 @@
+//! Groups verdict transitions and other conditions into incidents, without IO.

@@ -1,0 +1,1 @@
+//! Notification channels: message formats, requests to each service and the retry policy.

@@ -1,0 +1,1 @@
+//! Renders the operator pages of the web UI.

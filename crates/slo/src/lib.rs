@@ -1,0 +1,1 @@
+//! Error budgets and burn-rate alerts, without IO.
