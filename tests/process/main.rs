@@ -4,13 +4,18 @@
 
 mod backup;
 mod bad_inputs;
+mod browser;
+mod channels;
 mod compatibility;
 mod crash;
 mod demo;
 mod deploy;
+mod gates;
 mod local_agent;
 mod observability;
+mod outbox;
 mod panics;
+mod promql;
 mod rig;
 mod rollups;
 mod secrets;

@@ -17,18 +17,25 @@ const LAYERS: &[&str] = &[
     "scheduling",
     "credentials",
     "diagnostics",
+    "resources",
     "monitors",
     "history",
     "control",
+    "notifications",
+    "deploys",
+    "slos",
+    "incidents",
+    "status_pages",
     "metrics",
     "state",
     "grpc",
     "api",
+    "web",
     "app",
 ];
 
 /// The layers that may name `AppState`: its definition, the request handlers and the startup code.
-const APP_STATE_LAYERS: &[&str] = &["state", "grpc", "api", "app"];
+const APP_STATE_LAYERS: &[&str] = &["state", "grpc", "api", "web", "app"];
 
 fn source_dir() -> PathBuf {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));

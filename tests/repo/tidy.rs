@@ -10,7 +10,8 @@ use cargo_metadata::{DependencyKind, MetadataCommand};
 const IMPORTS: &[(&str, &[&str])] = &[
     ("input", &[]),
     ("model", &["input"]),
-    ("api-types", &["model"]),
+    ("resource", &["input", "model"]),
+    ("api-types", &["model", "resource"]),
     ("mcp", &["model"]),
     ("contract", &["model"]),
     ("delivery", &["model"]),
@@ -18,12 +19,15 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("verdict", &["model"]),
     ("window", &["model"]),
     ("incident", &["model", "api-types"]),
-    ("slo", &["model", "api-types"]),
+    ("slo", &["model", "resource", "api-types"]),
     ("deploy-gate", &["model", "api-types"]),
-    ("pages", &["model", "api-types"]),
+    ("pages", &["model", "resource", "api-types"]),
     // Without access to Parallax's own types, a public page cannot show private data by accident.
     ("status-page", &[]),
-    ("notify", &["input", "model", "api-types", "dial", "fetch"]),
+    (
+        "notify",
+        &["input", "model", "resource", "api-types", "dial", "fetch"],
+    ),
     ("dial", &["input", "model"]),
     ("auth", &["model", "dial"]),
     ("fetch", &["model", "dial"]),
@@ -92,6 +96,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "fetch",
             "push",
             "vault",
+            "resource",
             "incident",
             "notify",
             "slo",
@@ -107,6 +112,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "input",
             "settings",
             "model",
+            "resource",
             "api-types",
             "mcp",
             "probe",
@@ -124,7 +130,8 @@ const IMPORTS: &[(&str, &[&str])] = &[
 ];
 
 /// The sans-IO crates. They may not depend on a library that does IO, sleeps or generates randomness.
-const CORES: [&str; 13] = [
+const CORES: [&str; 14] = [
+    "resource",
     "model",
     "api-types",
     "mcp",

@@ -18,6 +18,8 @@ pub(crate) const UNREACHABLE: u8 = 5;
 pub(crate) const TIMEOUT: u8 = 6;
 /// A configuration or credential file is unreadable or invalid.
 pub(crate) const CONFIG: u8 = 7;
+/// A deploy gate ended without enough evidence to promote or roll back.
+pub(crate) const INCONCLUSIVE: u8 = 8;
 /// An internal error in Parallax.
 pub(crate) const INTERNAL: u8 = 70;
 /// Interrupted by SIGINT or SIGTERM.

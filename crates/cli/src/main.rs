@@ -78,6 +78,29 @@ enum Command {
     Maintenance(maintenance::MaintenanceArgs),
     /// Show, compare, approve or export the tool list that agents see on a monitored server
     Contract(contract::ContractArgs),
+    /// List, show, acknowledge or resolve incidents, or run a drill
+    #[command(visible_alias = "incidents")]
+    Incident(Box<commands::incident::IncidentArgs>),
+    /// List, test or delete notification channels, and inspect their deliveries
+    #[command(visible_alias = "channels")]
+    Channel(Box<commands::channel::ChannelArgs>),
+    /// List, show or delete the routes that choose channels for an incident
+    #[command(visible_alias = "routes")]
+    Route(Box<commands::route::RouteArgs>),
+    /// Show error budgets and monthly reports, or check that budget remains
+    #[command(visible_alias = "slos")]
+    Slo(Box<commands::slo::SloArgs>),
+    /// List, show or delete public status pages
+    #[command(visible_alias = "pages")]
+    Page(Box<commands::page::PageArgs>),
+    /// Record or list deploys, and gate a new version
+    #[command(visible_alias = "deploys")]
+    Deploy(Box<commands::deploy::DeployArgs>),
+    /// Run, show or override a deploy gate
+    #[command(visible_alias = "gates")]
+    Gate(Box<commands::gate::GateArgs>),
+    /// Print a single-use link that logs in to the web UI
+    Ui(Box<commands::ui::UiArgs>),
     /// Create enrolment tokens, which new agents use to join the mesh
     Token(token::TokenArgs),
     /// List, revoke or quarantine agents, plan their upgrades, or rotate the mesh's CA
@@ -198,6 +221,14 @@ fn main() -> ExitCode {
             Ok(code) => ExitCode::from(code),
             Err(error) => fail(error.exit_code(), &error.to_string()),
         },
+        Command::Incident(args) => exit_with(runtime.block_on(commands::incident::run(*args))),
+        Command::Channel(args) => exit_with(runtime.block_on(commands::channel::run(*args))),
+        Command::Route(args) => exit_with(runtime.block_on(commands::route::run(*args))),
+        Command::Slo(args) => exit_with(runtime.block_on(commands::slo::run(*args))),
+        Command::Page(args) => exit_with(runtime.block_on(commands::page::run(*args))),
+        Command::Deploy(args) => exit_with(runtime.block_on(commands::deploy::run(*args))),
+        Command::Gate(args) => exit_with(runtime.block_on(commands::gate::run(*args))),
+        Command::Ui(args) => exit_with(runtime.block_on(commands::ui::run(*args))),
         Command::Token(args) => finish(runtime.block_on(token::token(args))),
         Command::Agents(args) => finish(runtime.block_on(agents::agents(args))),
         Command::Key(args) => finish(runtime.block_on(key::key(args))),
@@ -235,6 +266,13 @@ fn printed(text: &str) -> ExitCode {
 fn finish(result: Result<(), api::Error>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
+        Err(error) => fail(error.exit_code(), &error.to_string()),
+    }
+}
+
+fn exit_with(result: Result<u8, api::Error>) -> ExitCode {
+    match result {
+        Ok(code) => ExitCode::from(code),
         Err(error) => fail(error.exit_code(), &error.to_string()),
     }
 }

@@ -2,6 +2,7 @@
 
 mod background;
 pub(crate) mod config;
+mod features;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 pub(crate) mod heartbeat;
@@ -117,6 +118,7 @@ async fn run_supervised(
     let incoming = sockets.accept(&certificates, &shutdown, &mut listener_tasks);
     restore(&state).await?;
     let mut consumer_tasks = supervisor.group();
+    let consumers = features::add_consumers(&state, consumers);
     consumers.start(&state.store, &mut consumer_tasks).await?;
     let is_new =
         state.monitors.states.len() == 0 && roster::members(&state.store).await?.is_empty();

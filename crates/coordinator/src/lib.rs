@@ -11,8 +11,9 @@
 //!
 //! The top-level modules are layers. Each may import only those before it in this list, which
 //! `tests/repo/layers.rs` enforces: `base`, `access`, `identity`, `fleet`, `status`, `ingest`,
-//! `scheduling`, `credentials`, `diagnostics`, `monitors`, `history`, `control`, `metrics`,
-//! `state`, `grpc`, `api`, `app`.
+//! `scheduling`, `credentials`, `diagnostics`, `resources`, `monitors`, `history`, `control`,
+//! `notifications`, `deploys`, `slos`, `incidents`, `status_pages`, `metrics`, `state`, `grpc`,
+//! `api`, `web`, `app`.
 //!
 //! Invariants:
 //! - A record is counted in the monitor states once, when the ledger applies it. It is acknowledged
@@ -22,7 +23,7 @@
 //!   and the monitor states are rebuilt from them.
 //! - An agent is identified by its certificate. Its region and provider come from the roster, never
 //!   from a message.
-//! - Only `grpc` and `api` deal with status codes.
+//! - Only `grpc`, `api` and `web` deal with status codes.
 
 mod access;
 mod api;
@@ -30,17 +31,24 @@ mod app;
 mod base;
 mod control;
 mod credentials;
+mod deploys;
 mod diagnostics;
 mod fleet;
 mod grpc;
 mod history;
 mod identity;
+mod incidents;
 mod ingest;
 mod metrics;
 mod monitors;
+mod notifications;
+mod resources;
 mod scheduling;
+mod slos;
 mod state;
 mod status;
+mod status_pages;
+mod web;
 
 pub use access::audit::AuditOutput;
 pub use access::oidc_rules::Pipelines;

@@ -6,21 +6,25 @@ mod access;
 mod agents;
 mod contract;
 mod credential;
+mod deploys;
 mod disagreement;
 mod disk_usage;
 mod evidence;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod example;
 mod families;
+mod incidents;
 mod latencies;
 mod load;
 mod monitors;
+mod notifications;
 mod peers;
 mod protocols;
 pub(crate) mod push;
 mod push_targets;
 mod rows;
 mod series_limits;
+mod slos;
 mod verdicts;
 
 use std::collections::BTreeSet;
@@ -44,17 +48,21 @@ use verdict::Ms;
 
 use crate::access::callers::Access;
 use crate::credentials::{CredentialSummary, Credentials};
+use crate::deploys::Deploys;
 use crate::diagnostics::on_demand::OnDemand;
 use crate::diagnostics::traceroute::Traceroutes;
 use crate::fleet::commands::Commands;
 use crate::fleet::connections::{AgentView, Fleet};
 use crate::fleet::peering::{Path, Peering};
 use crate::history::rollups::Rollups;
+use crate::incidents::Incidents;
 use crate::ingest::admission::Admission;
 use crate::ingest::ledger::Ledger;
 use crate::metrics::push::PushTargets;
 use crate::monitors::directory::MonitorDirectory;
+use crate::notifications::Notifier;
 use crate::scheduling::request_budget::RequestBudgets;
+use crate::slos::Slos;
 use crate::status::monitor_states::{MonitorStates, ToolsSummary, VerdictSummary};
 use rows::{Labelled, Row, Rows};
 
@@ -83,6 +91,10 @@ pub(crate) struct Exporter {
     pub(crate) directory: Option<Arc<MonitorDirectory>>,
     pub(crate) rollups: Arc<Rollups>,
     pub(crate) push_targets: Arc<PushTargets>,
+    pub(crate) notifier: Arc<Notifier>,
+    pub(crate) deploys: Arc<Deploys>,
+    pub(crate) slos: Arc<Slos>,
+    pub(crate) incidents: Arc<Incidents>,
 }
 
 impl Exporter {
@@ -183,6 +195,10 @@ struct Snapshot {
     store_ok: bool,
     /// Whether the monitors directory is in sync, if one is configured.
     directory_ok: Option<bool>,
+    notifications: notifications::Values,
+    deploys: deploys::Values,
+    slos: slos::Values,
+    incidents: incidents::Values,
 }
 
 impl Snapshot {
@@ -250,6 +266,10 @@ impl Snapshot {
             refused: exporter.admission.rejection_counts(),
             store_ok: !*exporter.ledger.stalled().borrow(),
             directory_ok: exporter.directory.as_deref().map(MonitorDirectory::is_ok),
+            notifications: notifications::Values::of(&exporter.notifier),
+            deploys: deploys::Values::of(&exporter.deploys),
+            slos: slos::Values::of(&exporter.slos),
+            incidents: incidents::Values::of(&exporter.incidents),
             ..Self::default()
         }
     }
@@ -282,6 +302,10 @@ impl Collector for Scrape {
         self.targets(&mut out)?;
         self.access(&mut out)?;
         self.disk_usage(&mut out)?;
+        self.0.notifications.encode(&mut out)?;
+        self.0.deploys.encode(&mut out)?;
+        self.0.slos.encode(&mut out)?;
+        self.0.incidents.encode(&mut out)?;
         self.coordinator(&mut out)
     }
 }

@@ -1,6 +1,6 @@
 //! The state that request handlers share.
 //!
-//! Only `grpc`, `api` and `app` may use this module. Services hold the components that they need.
+//! Only `grpc`, `api`, `web` and `app` may use this module. Services hold the components that they need.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,7 @@ use crate::control::revocation::Revocations;
 use crate::control::upgrades::UpgradeAdvisor;
 use crate::credentials::Credentials;
 use crate::credentials::auth_check::AuthChecks;
+use crate::deploys::Deploys;
 use crate::diagnostics::on_demand::{OnDemand, OnDemandRunner};
 use crate::diagnostics::traceroute::{Tracer, Traceroutes};
 use crate::fleet::commands::Commands;
@@ -27,6 +28,7 @@ use crate::fleet::peering::Peering;
 use crate::history::rollups::Rollups;
 use crate::identity::announcements::RosterAnnouncements;
 use crate::identity::ca::CaManager;
+use crate::incidents::Incidents;
 use crate::ingest::admission::Admission;
 use crate::ingest::ledger::Ledger;
 use crate::metrics::Exporter;
@@ -35,9 +37,13 @@ use crate::monitors::contracts::Contracts;
 use crate::monitors::directory::{DirectorySync, MonitorDirectory};
 use crate::monitors::maintenance::Maintenance;
 use crate::monitors::registry::Registry;
+use crate::notifications::Notifier;
+use crate::resources::Resources;
 use crate::scheduling::assignment::{Assigner, Assignments};
 use crate::scheduling::request_budget::RequestBudgets;
+use crate::slos::Slos;
 use crate::status::monitor_states::MonitorStates;
+use crate::status_pages::StatusPages;
 
 /// The services and components of a running coordinator, grouped by subject.
 #[derive(Debug)]
@@ -52,6 +58,8 @@ pub(crate) struct AppState {
     pub(crate) scheduling: Scheduling,
     pub(crate) evidence: Evidence,
     pub(crate) diagnostics: Diagnostics,
+    pub(crate) resources: Arc<Resources>,
+    pub(crate) features: Features,
     pub(crate) metrics: Metrics,
     /// Has one permit, so that only one backup runs at a time.
     pub(crate) backups: Arc<Semaphore>,
@@ -142,6 +150,16 @@ pub(crate) struct Diagnostics {
     pub(crate) traceroutes: Arc<Traceroutes>,
     /// Requests traceroutes when agents disagree about a target, and stores the results.
     pub(crate) tracer: Arc<Tracer>,
+}
+
+/// The services that act on verdicts and results.
+#[derive(Debug)]
+pub(crate) struct Features {
+    pub(crate) notifier: Arc<Notifier>,
+    pub(crate) deploys: Arc<Deploys>,
+    pub(crate) slos: Arc<Slos>,
+    pub(crate) incidents: Arc<Incidents>,
+    pub(crate) status_pages: Arc<StatusPages>,
 }
 
 /// Metrics that are scraped or pushed.

@@ -5,6 +5,7 @@ mod certificate;
 mod contract;
 mod diff;
 mod export;
+mod gate;
 mod id;
 mod load;
 mod maintenance;
@@ -28,6 +29,7 @@ use crate::{CheckId, ConnectTo, EraPolicy, ListKind, Profile, Severity, TargetUr
 pub use authorization::{Authorization, Grant};
 pub use contract::{ContractPin, ContractSpec};
 pub use diff::FieldChange;
+pub use gate::{ErrorRateSpec, GateSpec, HistoryCheckSpec, PromqlSpec, ThresholdSpec};
 pub use id::{LANES, MonitorId, MonitorIdError};
 pub use maintenance::{LONGEST_MAINTENANCE, WindowSpec, length_problem, reason_problem};
 pub use policy::{OutageRule, PolicySpec, Preset};
@@ -243,6 +245,16 @@ pub struct MonitorSpec {
     /// omitted, the monitor runs unless it was paused by command. `false` also ends such a pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
+    /// The team or person to contact, which every notification shows. One line of at most 128
+    /// bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// `https` or `http` URL of the runbook, which every notification links to. At most 512 bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runbook: Option<String>,
+    /// Default rules for the deploy gates of this monitor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate: Option<Box<GateSpec>>,
 }
 
 const fn default_profile() -> Profile {

@@ -1,6 +1,14 @@
 //! The table of all API operations, from which the router and the OpenAPI document are built.
 
 mod access;
+mod deliveries;
+mod deploys;
+mod hooks;
+mod incidents;
+mod resources;
+mod sessions;
+mod slos;
+mod status_pages;
 
 use api_types::agents::{AgentList, Token, TokenRequest};
 use api_types::apply::{ApplyOutcome, ApplyRequest};
@@ -56,6 +64,14 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(maintenance());
     all.push(probe());
     all.extend(contracts());
+    all.extend(resources::operations());
+    all.extend(incidents::operations());
+    all.extend(deliveries::operations());
+    all.extend(slos::operations());
+    all.extend(deploys::operations());
+    all.extend(hooks::operations());
+    all.extend(status_pages::operations());
+    all.extend(sessions::operations());
     all.extend(mesh());
     all.extend(access::agent_trust());
     all.extend(access::keys_and_audit());

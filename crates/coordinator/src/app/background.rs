@@ -61,6 +61,7 @@ impl Background {
         spawn_agent_tasks(state, &mut abortable);
         spawn_monitor_tasks(state, &mut abortable);
         spawn_storage_tasks(state, &mut abortable);
+        super::features::spawn(state, &mut abortable);
         if let Some(path) = config.admin_key_file.clone() {
             let watch =
                 keys::watch_admin_key(state.clients.keys.clone(), path, state.shutdown.clone());

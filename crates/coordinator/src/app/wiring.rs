@@ -11,6 +11,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::config::{Config, Storage};
+use super::features::{self, Parts};
 use crate::access::audit::AuditLog;
 use crate::access::callers::{Access, AccessOptions};
 use crate::access::keys::{self, ApiKeys};
@@ -37,10 +38,12 @@ use crate::monitors::contracts::{self, ComparisonCache, Contracts};
 use crate::monitors::directory::{DirectorySync, MonitorDirectory};
 use crate::monitors::maintenance::{Maintenance, MaintenanceSchedule};
 use crate::monitors::registry::Registry;
+use crate::resources::Resources;
 use crate::scheduling::assignment::{Assigner, Assignments};
 use crate::scheduling::request_budget::RequestBudgets;
 use crate::state::{
-    Agents, AppState, Clients, Diagnostics, Evidence, HandlerOptions, Metrics, Monitors, Scheduling,
+    Agents, AppState, Clients, Diagnostics, Evidence, Features, HandlerOptions, Metrics, Monitors,
+    Scheduling,
 };
 use crate::status::monitor_states::MonitorStates;
 
@@ -59,6 +62,7 @@ pub(super) async fn build(
         .context("taking ownership of the shards")?;
     let wiring = Wiring::new(store, config, shutdown);
     let scheduling = wiring.scheduling();
+    let resources = Arc::new(Resources::default());
     let monitors = wiring.monitors(&scheduling).await?;
     let now = telemetry::clock::wall();
     let ca = CaManager::open(&wiring.store, now.into())
@@ -72,7 +76,17 @@ pub(super) async fn build(
         rollups: Arc::new(Rollups::new(config.retention, unix_ms(now))),
     };
     let diagnostics = wiring.diagnostics();
-    let metrics = wiring.metrics(&clients, &agents, &monitors, &evidence, &diagnostics)?;
+    let parts = Parts {
+        config,
+        store: &wiring.store,
+        resources: &resources,
+        agents: &agents,
+        monitors: &monitors,
+        scheduling: &scheduling,
+        evidence: &evidence,
+    };
+    let features = features::build(&parts).await?;
+    let metrics = wiring.metrics(&parts, &clients, &diagnostics, &features)?;
     let listen_address = (!grpc.ip().is_unspecified()).then(|| grpc.to_string());
     Ok(AppState {
         options: HandlerOptions {
@@ -88,6 +102,8 @@ pub(super) async fn build(
         scheduling,
         evidence,
         diagnostics,
+        resources,
+        features,
         metrics,
         backups: Arc::new(Semaphore::new(1)),
     })
@@ -310,12 +326,12 @@ impl<'a> Wiring<'a> {
     /// Opens the queues of the push targets, and creates the exporter.
     fn metrics(
         &self,
+        parts: &Parts<'_>,
         clients: &Clients,
-        agents: &Agents,
-        monitors: &Monitors,
-        evidence: &Evidence,
         diagnostics: &Diagnostics,
+        features: &Features,
     ) -> anyhow::Result<Metrics> {
+        let (agents, monitors, evidence) = (parts.agents, parts.monitors, parts.evidence);
         let config = self.config;
         let data_dir = match &config.storage {
             Storage::Embedded { folder, .. } => Some(folder.as_path()),
@@ -341,6 +357,10 @@ impl<'a> Wiring<'a> {
             directory: directory_sync.map(|sync| sync.directory.clone()),
             rollups: evidence.rollups.clone(),
             push_targets: push_targets.clone(),
+            notifier: features.notifier.clone(),
+            deploys: features.deploys.clone(),
+            slos: features.slos.clone(),
+            incidents: features.incidents.clone(),
         });
         Ok(Metrics {
             exporter,

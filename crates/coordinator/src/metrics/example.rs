@@ -52,6 +52,10 @@ pub(super) fn full_snapshot() -> anyhow::Result<Snapshot> {
     };
     Ok(Snapshot {
         histograms: Histograms::Native,
+        notifications: super::notifications::Values::example(),
+        deploys: super::deploys::Values::example(),
+        slos: super::slos::Values::example(),
+        incidents: super::incidents::Values::example(),
         rows: vec![row()?],
         agents: vec![agent()],
         faults: vec![None],

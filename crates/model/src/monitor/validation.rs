@@ -105,7 +105,38 @@ impl MonitorSpec {
         self.maintenance_problems(&mut problems);
         problems.extend(label_problems("/agent_labels", &self.agent_labels));
         problems.extend(label_problems("/labels", &self.labels));
+        self.contact_problems(&mut problems);
+        problems.extend(self.gate.iter().flat_map(|gate| gate.problems("/gate")));
         problems
+    }
+
+    fn contact_problems(&self, problems: &mut Vec<FieldError>) {
+        let is_line = |text: &str, max| {
+            !text.trim().is_empty() && text.len() <= max && !text.chars().any(char::is_control)
+        };
+        if self
+            .owner
+            .as_ref()
+            .is_some_and(|owner| !is_line(owner, 128))
+        {
+            let detail = "must be a single line of 1 to 128 bytes";
+            problems.push(FieldError::new("/owner", detail));
+        }
+        // Pages and messages link to the runbook, so it must not be a `javascript:` URL or hold a
+        // password.
+        let is_link = |text: &str| {
+            let is_plain = |url: url::Url| {
+                matches!(url.scheme(), "https" | "http")
+                    && url.username().is_empty()
+                    && url.password().is_none()
+            };
+            is_line(text, 512) && !text.contains(' ') && text.parse().is_ok_and(is_plain)
+        };
+        if self.runbook.as_ref().is_some_and(|link| !is_link(link)) {
+            let detail = "must be an https or http URL of at most 512 bytes, without spaces or a \
+                password, such as https://wiki.example.com/docs-mcp";
+            problems.push(FieldError::new("/runbook", detail));
+        }
     }
 
     fn range_problems(&self, problems: &mut Vec<FieldError>) {

@@ -1,0 +1,1 @@
+//! Notifications that were sent, are waiting or have failed.

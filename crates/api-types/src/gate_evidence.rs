@@ -1,0 +1,1 @@
+//! The decision of a deploy gate and the evidence for it.

@@ -1,0 +1,1 @@
+//! The requests that Flagger, Argo CD and Flux send.

@@ -1,0 +1,1 @@
+//! Channels, routes, SLOs and status pages, as the API stores and returns them.

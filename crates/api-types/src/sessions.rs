@@ -1,0 +1,1 @@
+//! Single-use login links for the web UI.

@@ -1,0 +1,1 @@
+//! The state of a public status page, as operators see it.

@@ -1,0 +1,1 @@
+//! Request handlers for channel tests and deliveries.

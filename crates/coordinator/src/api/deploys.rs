@@ -1,0 +1,1 @@
+//! Request handlers for deploy markers and gates.

@@ -1,0 +1,1 @@
+//! Request handlers for the hooks of deployment controllers.

@@ -1,0 +1,1 @@
+//! Request handlers for channels, routes, SLOs and status pages.

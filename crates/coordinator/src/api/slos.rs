@@ -1,0 +1,1 @@
+//! Request handlers for the status and reports of SLOs.

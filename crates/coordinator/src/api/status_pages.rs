@@ -1,0 +1,1 @@
+//! Request handlers for the state of status pages.

@@ -1,0 +1,57 @@
+//! Creates and starts the services that act on verdicts and results.
+
+mod deploys;
+mod incidents;
+mod notifications;
+mod slos;
+mod status_pages;
+
+use std::sync::Arc;
+
+use store::DynStore;
+
+use super::config::Config;
+use crate::base::tasks::TaskGroup;
+use crate::control::feed::FeedConsumers;
+use crate::resources::Resources;
+use crate::state::{Agents, AppState, Evidence, Features, Monitors, Scheduling};
+
+/// The components on which the services are built.
+pub(super) struct Parts<'a> {
+    pub(super) config: &'a Config,
+    pub(super) store: &'a DynStore,
+    pub(super) resources: &'a Arc<Resources>,
+    pub(super) agents: &'a Agents,
+    pub(super) monitors: &'a Monitors,
+    pub(super) scheduling: &'a Scheduling,
+    pub(super) evidence: &'a Evidence,
+}
+
+/// Creates the services and loads their stored state.
+pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Features> {
+    let notifier = notifications::build(parts).await?;
+    let deploys = deploys::build(parts, &notifier).await?;
+    let slos = slos::build(parts).await?;
+    let incidents = incidents::build(parts, &notifier, &deploys, &slos).await?;
+    let status_pages = status_pages::build(parts, &incidents);
+    Ok(Features {
+        notifier,
+        deploys,
+        slos,
+        incidents,
+        status_pages,
+    })
+}
+
+/// Adds the services' consumers of the transition feed to `consumers`.
+pub(super) fn add_consumers(state: &AppState, consumers: FeedConsumers) -> FeedConsumers {
+    incidents::add_consumer(state, consumers)
+}
+
+/// Starts the background tasks of the services. They can be aborted at any await point.
+pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
+    notifications::spawn(state, tasks);
+    deploys::spawn(state, tasks);
+    slos::spawn(state, tasks);
+    incidents::spawn(state, tasks);
+}

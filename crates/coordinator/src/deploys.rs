@@ -1,0 +1,5 @@
+//! Deploy markers and gates.
+
+/// Deploy markers and gates.
+#[derive(Debug, Default)]
+pub(crate) struct Deploys {}

@@ -1,0 +1,26 @@
+//! The metrics of deploys.
+
+use prometheus_client::encoding::DescriptorEncoder;
+
+use super::Result;
+use crate::deploys::Deploys;
+
+/// The values for one scrape.
+#[derive(Debug, Default)]
+pub(super) struct Values {}
+
+impl Values {
+    pub(super) fn of(_service: &Deploys) -> Self {
+        Self {}
+    }
+
+    /// Returns values with which every metric appears, for the reference page.
+    #[cfg(any(test, feature = "simulation"))]
+    pub(super) fn example() -> Self {
+        Self {}
+    }
+
+    pub(super) fn encode(&self, _out: &mut DescriptorEncoder<'_>) -> Result {
+        Ok(())
+    }
+}

@@ -1,0 +1,1 @@
+//! Every channel type, from a stopped server to its receiver.

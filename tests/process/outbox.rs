@@ -1,0 +1,1 @@
+//! Notifications across kills of the coordinator.

@@ -1,0 +1,1 @@
+//! PromQL conditions against a real Prometheus.
