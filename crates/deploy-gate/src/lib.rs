@@ -1,1 +1,39 @@
-//! Decides from probe results whether a deploy is promoted or rolled back, without IO.
+//! Decides from probe results whether a deploy is promoted or rolled back.
+//!
+//! A [`Gate`] receives probes, verdict changes and the results of external conditions, and
+//! [`Gate::advance`] moves it through time. `docs/design/gates.md` explains the statistics.
+//!
+//! The crate does no IO. Times are milliseconds since the Unix epoch, so that a serialised gate
+//! continues after a restart.
+//!
+//! Invariants:
+//! - The statistical tests cannot roll back on the probes of one provider alone.
+//! - Missing evidence never counts towards a promotion.
+//! - A decision is final, except that an armed gate can replace `promote` with `rollback`.
+
+mod agent;
+mod conditions;
+mod evidence;
+mod gate;
+mod promotion;
+mod rollback;
+mod statistics;
+mod text;
+mod thresholds;
+
+pub use agent::{Agent, Probe, ProbeResult};
+pub use conditions::Condition;
+pub use gate::Gate;
+
+/// A duration in milliseconds, or a time in milliseconds since the Unix epoch.
+pub type Ms = u64;
+
+/// Minimum number of successful probes from which an agent's baseline p95 is usable.
+pub const MIN_BASELINE_PROBES: u64 = 30;
+
+fn ms(duration: std::time::Duration) -> Ms {
+    Ms::try_from(duration.as_millis()).unwrap_or(Ms::MAX)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,181 @@
+//! The agents that take part in a gate, and their probes.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use model::monitor::GateSpec;
+use serde::{Deserialize, Serialize};
+
+use crate::Ms;
+use crate::statistics::Count;
+
+/// Default for `p95_factor`.
+const DEFAULT_P95_FACTOR: f64 = 1.3;
+/// A slow probe exceeds the baseline by at least this much. Smaller differences are jitter.
+const MIN_SLOWDOWN: Duration = Duration::from_millis(20);
+/// Maximum number of an agent's probes that wait for a round. Older ones are dropped.
+const MAX_QUEUED: usize = 4;
+/// Number of an agent's probes that a rollback test skips after a bad one. Trouble on one network
+/// path comes in bursts, which would otherwise count as independent evidence.
+const SKIP_AFTER_BAD: u8 = 2;
+
+/// An agent that probes the gated monitor.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Agent {
+    /// Name of the agent.
+    pub name: String,
+    /// Region of the agent.
+    pub region: String,
+    /// Network provider of the agent.
+    pub provider: String,
+    /// The p95 of the agent's successful probes before the deploy. `None` if it has fewer than
+    /// [`MIN_BASELINE_PROBES`](crate::MIN_BASELINE_PROBES).
+    pub baseline_p95: Option<Duration>,
+}
+
+/// One scheduled probe.
+#[derive(Debug, Clone, Copy)]
+pub struct Probe<'a> {
+    /// When the probe started.
+    pub started: Ms,
+    /// The result.
+    pub result: ProbeResult,
+    /// The version that the server reported.
+    pub version: Option<&'a str>,
+}
+
+/// The result of a probe, as far as a gate is concerned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProbeResult {
+    /// The probe succeeded after this time.
+    Ok(Duration),
+    /// The server returned an error or an invalid response.
+    ServerError,
+    /// The connection failed or timed out, which the network may have caused.
+    NetworkError,
+    /// The result is not a vote: the probe was refused or inconclusive, or the agent is unhealthy.
+    Uncounted,
+}
+
+/// A counted probe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Sample {
+    Fast,
+    Slow,
+    /// A success of an agent without a latency limit.
+    Untimed,
+    ServerError,
+    NetworkError,
+}
+
+/// What a test looks for in a probe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Symptom {
+    Failed,
+    Slow,
+    ServerError,
+}
+
+impl Sample {
+    /// Returns whether the probe has the symptom, or `None` if it cannot show that.
+    pub(crate) fn has(self, symptom: Symptom) -> Option<bool> {
+        match symptom {
+            Symptom::Failed => Some(matches!(self, Self::ServerError | Self::NetworkError)),
+            Symptom::ServerError => Some(self == Self::ServerError),
+            Symptom::Slow => matches!(self, Self::Fast | Self::Slow).then_some(self == Self::Slow),
+        }
+    }
+}
+
+/// The failed and the slow probes of an agent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Tally {
+    pub(crate) failed: Count,
+    pub(crate) slow: Count,
+}
+
+impl Tally {
+    pub(crate) fn add(&mut self, sample: Sample) {
+        self.failed.add(sample.has(Symptom::Failed) == Some(true));
+        if let Some(is_slow) = sample.has(Symptom::Slow) {
+            self.slow.add(is_slow);
+        }
+    }
+}
+
+/// An agent and its probes since the warm-up.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Participant {
+    pub(crate) agent: Agent,
+    /// The duration above which a probe is slow.
+    pub(crate) slow_after: Option<Duration>,
+    /// All counted probes.
+    pub(crate) seen: Tally,
+    /// The probes that count towards a promotion. These omit the successes of other versions.
+    pub(crate) candidate: Tally,
+    queue: VecDeque<Sample>,
+    /// Number of probes still to skip, by [`Symptom`].
+    skips: [u8; 3],
+}
+
+impl Participant {
+    pub(crate) fn new(agent: Agent, spec: &GateSpec) -> Self {
+        let factor = spec.p95_factor.unwrap_or(DEFAULT_P95_FACTOR);
+        let from_baseline = |p95: Duration| p95.mul_f64(factor).max(p95 + MIN_SLOWDOWN);
+        let fixed = spec.max_p95.map(model::Period::duration);
+        Self {
+            slow_after: fixed.or_else(|| agent.baseline_p95.map(from_baseline)),
+            agent,
+            seen: Tally::default(),
+            candidate: Tally::default(),
+            queue: VecDeque::new(),
+            skips: [0; 3],
+        }
+    }
+
+    /// Counts a probe and queues it for the next round. Returns `None` if it does not count.
+    pub(crate) fn record(&mut self, result: ProbeResult) -> Option<Sample> {
+        let sample = match (result, self.slow_after) {
+            (ProbeResult::Ok(took), Some(limit)) if took > limit => Sample::Slow,
+            (ProbeResult::Ok(_), Some(_)) => Sample::Fast,
+            (ProbeResult::Ok(_), None) => Sample::Untimed,
+            (ProbeResult::ServerError, _) => Sample::ServerError,
+            (ProbeResult::NetworkError, _) => Sample::NetworkError,
+            (ProbeResult::Uncounted, _) => return None,
+        };
+        self.seen.add(sample);
+        if self.queue.len() == MAX_QUEUED {
+            self.queue.pop_front();
+        }
+        self.queue.push_back(sample);
+        Some(sample)
+    }
+
+    /// Takes the agent's contribution to a round, by [`Symptom`]. A round has at most one probe of
+    /// each agent, so the size of a bet never depends on the results that it is placed on.
+    pub(crate) fn take_round(&mut self) -> [Count; 3] {
+        let mut round = [Count::default(); 3];
+        let Some(sample) = self.queue.pop_front() else {
+            return round;
+        };
+        for symptom in [Symptom::Failed, Symptom::Slow, Symptom::ServerError] {
+            let skips = &mut self.skips[symptom as usize];
+            if *skips > 0 {
+                *skips -= 1;
+            } else if let Some(is_bad) = sample.has(symptom) {
+                round[symptom as usize].add(is_bad);
+                *skips = if is_bad { SKIP_AFTER_BAD } else { 0 };
+            }
+        }
+        round
+    }
+}
+
+/// Returns whether two of the agents differ in both region and provider.
+pub(crate) fn has_independent_pair<'a>(agents: impl Iterator<Item = &'a Agent> + Clone) -> bool {
+    let differ = |a: &Agent, b: &Agent| a.region != b.region && a.provider != b.provider;
+    let others = agents.clone();
+    agents
+        .into_iter()
+        .any(|a| others.clone().any(|b| differ(a, b)))
+}

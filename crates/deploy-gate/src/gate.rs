@@ -1,0 +1,266 @@
+//! The state machine of one gate.
+
+use api_types::gate_evidence::{ConditionState, Decision};
+use model::monitor::GateSpec;
+use serde::{Deserialize, Serialize};
+
+use crate::agent::{Agent, Participant, Probe, ProbeResult};
+use crate::conditions::{Condition, External};
+use crate::rollback::RollbackTests;
+use crate::thresholds::Threshold;
+use crate::{Ms, ms};
+
+/// Maximum number of agents in a gate: twice the most that a monitor can have at one time.
+const MAX_AGENTS: usize = 128;
+
+/// A deploy gate. Serialise it to continue after a restart.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Gate {
+    pub(crate) spec: GateSpec,
+    pub(crate) expect_version: Option<String>,
+    pub(crate) is_version_seen: bool,
+    pub(crate) warmup_until: Ms,
+    pub(crate) agents: Vec<Participant>,
+    pub(crate) uncounted: u64,
+    pub(crate) rollback: RollbackTests,
+    pub(crate) thresholds: Vec<Threshold>,
+    pub(crate) conditions: Vec<External>,
+    /// The latest time that [`Self::advance`] has received.
+    pub(crate) now: Ms,
+    /// When the current round ends.
+    round_end: Ms,
+    pub(crate) decision: Decision,
+    /// The reason for the decision. Empty while the gate is pending.
+    reason: String,
+    decided_at: Option<Ms>,
+    pub(crate) armed_until: Option<Ms>,
+}
+
+impl Gate {
+    /// Starts a gate at `now`. `spec` must be valid.
+    #[must_use]
+    pub fn new(spec: GateSpec, expect_version: Option<String>, now: Ms) -> Self {
+        let warmup_until = now + ms(spec.effective_warmup());
+        Self {
+            expect_version,
+            is_version_seen: false,
+            warmup_until,
+            agents: Vec::new(),
+            uncounted: 0,
+            rollback: RollbackTests::default(),
+            thresholds: spec
+                .thresholds
+                .iter()
+                .copied()
+                .map(Threshold::new)
+                .collect(),
+            conditions: External::all_of(&spec),
+            now,
+            round_end: warmup_until + ms(spec.effective_interval()),
+            decision: Decision::Pending,
+            reason: String::new(),
+            decided_at: None,
+            armed_until: None,
+            spec,
+        }
+    }
+
+    /// Adds an agent, unless it already takes part. A promotion needs evidence from its region.
+    pub fn add_agent(&mut self, agent: Agent) {
+        if self.is_running() && !self.has_agent(&agent.name) && self.agents.len() < MAX_AGENTS {
+            self.rollback.add(&agent);
+            self.agents.push(Participant::new(agent, &self.spec));
+        }
+    }
+
+    /// Returns whether the named agent takes part.
+    #[must_use]
+    pub fn has_agent(&self, name: &str) -> bool {
+        self.agents.iter().any(|known| known.agent.name == name)
+    }
+
+    /// Records a probe that arrived at `now`. Ignores it if it started during the warm-up, or if
+    /// the agent does not take part.
+    pub fn handle_probe(&mut self, agent: &str, probe: Probe<'_>, now: Ms) {
+        if !self.is_running() || probe.started < self.warmup_until {
+            return;
+        }
+        let Some(participant) = self.agents.iter_mut().find(|p| p.agent.name == agent) else {
+            return;
+        };
+        let Some(sample) = participant.record(probe.result) else {
+            self.uncounted += 1;
+            return;
+        };
+        let expected = self.expect_version.as_deref();
+        let is_expected = expected.is_none() || probe.version == expected;
+        self.is_version_seen |= is_expected;
+        // A failed probe often has no version, so it is charged to the new one.
+        if is_expected || (self.is_version_seen && !matches!(probe.result, ProbeResult::Ok(_))) {
+            participant.candidate.add(sample);
+        }
+        for threshold in &mut self.thresholds {
+            threshold.record(probe.result, now.saturating_sub(self.warmup_until));
+        }
+    }
+
+    /// Reports an `outage` verdict that began at `since`. It rolls back, unless it began before the
+    /// end of the warm-up. The probes show whether such an outage continues.
+    pub fn handle_outage(&mut self, since: Ms, now: Ms) {
+        if since >= self.warmup_until {
+            let reason = "An outage began after the warm-up.";
+            self.decide(Decision::Rollback, reason.to_owned(), now);
+        }
+    }
+
+    /// Reports that the tool list has a breaking change that it did not have before the deploy.
+    /// Repeat the call while that holds, because it is ignored during the warm-up.
+    pub fn handle_breaking_drift(&mut self, now: Ms) {
+        if now >= self.warmup_until {
+            let reason = "The tool list has a breaking change since the deploy.";
+            self.decide(Decision::Rollback, reason.to_owned(), now);
+        }
+    }
+
+    /// Records the result of a condition. PromQL results are ignored during the warm-up. `detail`
+    /// gives the value or the error, as a phrase.
+    pub fn handle_condition(
+        &mut self,
+        condition: Condition,
+        state: ConditionState,
+        detail: &str,
+        now: Ms,
+    ) {
+        if !self.is_running() || (now < self.warmup_until && condition != Condition::History) {
+            return;
+        }
+        if let Some(external) = self
+            .conditions
+            .iter_mut()
+            .find(|c| c.condition == condition)
+        {
+            external.set(state, detail, now);
+        }
+    }
+
+    /// Ends the gate because it cannot observe the target, for example during maintenance. A pending
+    /// gate becomes inconclusive with the sentence `reason`, and an armed gate stays promoted.
+    pub fn interrupt(&mut self, reason: &str, now: Ms) {
+        if self.decision == Decision::Pending {
+            self.decide(Decision::Inconclusive, reason.to_owned(), now);
+        }
+        self.armed_until = None;
+    }
+
+    /// Evaluates the evidence at `now`. Call it at least once per probe interval.
+    pub fn advance(&mut self, now: Ms) {
+        if !self.is_running() {
+            return;
+        }
+        self.now = self.now.max(now);
+        let now = self.now;
+        if now >= self.round_end {
+            self.run_round();
+        }
+        for threshold in &mut self.thresholds {
+            threshold.slide(now.saturating_sub(self.warmup_until));
+        }
+        for condition in &mut self.conditions {
+            condition.expire(now);
+        }
+        if let Some(reason) = self.rollback_reason() {
+            self.decide(Decision::Rollback, reason, now);
+        } else if self.decision != Decision::Pending {
+            self.armed_until = self.armed_until.filter(|until| now < *until);
+        } else if now >= self.observe_until() {
+            self.conclude(now);
+        }
+    }
+
+    fn run_round(&mut self) {
+        let interval = ms(self.spec.effective_interval());
+        // Rounds that passed while the coordinator was stopped are skipped.
+        self.round_end += ((self.now - self.round_end) / interval + 1) * interval;
+        // Half of the stake is spread over the rounds. An armed gate divides it between its phases.
+        let (timeout, armed_for) = (self.spec.effective_timeout(), self.spec.armed_for);
+        let (stake, span) = match armed_for {
+            None => (0.5, timeout),
+            Some(_) if self.decision == Decision::Pending => (0.25, timeout),
+            Some(period) => (0.25, period.duration()),
+        };
+        let stake = stake / ms(span).div_ceil(interval).max(1) as f64;
+        let acceptable = self.error_shares().acceptable;
+        self.rollback.run_round(&mut self.agents, acceptable, stake);
+    }
+
+    /// Promotes if nothing is missing, and gives up if waiting cannot help.
+    fn conclude(&mut self, now: Ms) {
+        let missing = self.missing();
+        if missing.is_empty() {
+            self.decide(Decision::Promote, self.promotion_reason(), now);
+            self.armed_until = self
+                .spec
+                .armed_for
+                .map(|period| now + ms(period.duration()));
+        } else if now >= self.timeout_at() || !self.could_have_witnesses() {
+            self.decide(Decision::Inconclusive, missing.join(" "), now);
+        }
+    }
+
+    fn decide(&mut self, decision: Decision, reason: String, now: Ms) {
+        if self.is_running() {
+            self.decision = decision;
+            self.reason = reason;
+            self.decided_at = Some(now);
+            self.armed_until = None;
+        }
+    }
+
+    /// Returns whether the gate still needs probes, because it is pending or armed.
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        self.decision == Decision::Pending || self.armed_until.is_some()
+    }
+
+    /// Returns the current decision.
+    #[must_use]
+    pub const fn decision(&self) -> Decision {
+        self.decision
+    }
+
+    /// Returns when the current decision was made, or `None` while the gate is pending.
+    #[must_use]
+    pub const fn decided_at(&self) -> Option<Ms> {
+        self.decided_at
+    }
+
+    /// Returns the rules of the gate.
+    #[must_use]
+    pub const fn spec(&self) -> &GateSpec {
+        &self.spec
+    }
+
+    /// Returns the reason for the decision in sentences, or what a pending gate is waiting for.
+    #[must_use]
+    pub fn why(&self) -> String {
+        if self.decision != Decision::Pending {
+            return self.reason.clone();
+        }
+        if self.now < self.warmup_until {
+            return "Results are ignored until the warm-up ends.".to_owned();
+        }
+        let missing = self.missing();
+        if missing.is_empty() {
+            return "The evidence supports a promotion when the observation time ends.".to_owned();
+        }
+        missing.join(" ")
+    }
+
+    pub(crate) fn observe_until(&self) -> Ms {
+        self.warmup_until + ms(self.spec.effective_observe())
+    }
+
+    pub(crate) fn timeout_at(&self) -> Ms {
+        self.warmup_until + ms(self.spec.effective_timeout())
+    }
+}

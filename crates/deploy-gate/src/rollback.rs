@@ -1,0 +1,116 @@
+//! The statistical tests that roll back. Each must hold without any one region or provider.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::agent::{Agent, Participant, Symptom};
+use crate::statistics::{Count, EProcess, ROLLBACK_THRESHOLD, Shares};
+
+/// One e-process for each set of agents that omits one region or one provider.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+struct LeaveOneOut {
+    /// The process of all agents. A region or provider that joins later starts from it.
+    all: EProcess,
+    without_region: BTreeMap<String, EProcess>,
+    without_provider: BTreeMap<String, EProcess>,
+}
+
+impl LeaveOneOut {
+    fn add_region(&mut self, region: &str) {
+        self.without_region
+            .entry(region.to_owned())
+            .or_insert(self.all);
+    }
+
+    fn add_provider(&mut self, provider: &str) {
+        self.without_provider
+            .entry(provider.to_owned())
+            .or_insert(self.all);
+    }
+
+    fn update(&mut self, round: &[(&Agent, Count)], acceptable: f64, stake: f64) {
+        let sum = |keep: &dyn Fn(&Agent) -> bool| -> Count {
+            let kept = round.iter().filter(|(agent, _)| keep(agent));
+            kept.map(|(_, count)| *count).sum()
+        };
+        self.all.update(sum(&|_| true), acceptable, stake);
+        for (region, process) in &mut self.without_region {
+            process.update(sum(&|agent| agent.region != *region), acceptable, stake);
+        }
+        for (provider, process) in &mut self.without_provider {
+            process.update(sum(&|agent| agent.provider != *provider), acceptable, stake);
+        }
+    }
+
+    /// Returns the progress of the weakest set. A set without agents never reaches 1.
+    fn progress(&self, threshold: f64) -> f64 {
+        let sets = self
+            .without_region
+            .values()
+            .chain(self.without_provider.values());
+        let progress = sets.map(|process| process.progress(threshold));
+        progress.reduce(f64::min).unwrap_or(0.0)
+    }
+}
+
+/// The state of all rollback tests.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RollbackTests {
+    failed: LeaveOneOut,
+    slow: LeaveOneOut,
+    /// The test of errors that the server returned, within each region.
+    regions: BTreeMap<String, LeaveOneOut>,
+}
+
+impl RollbackTests {
+    pub(crate) fn add(&mut self, agent: &Agent) {
+        for test in [&mut self.failed, &mut self.slow] {
+            test.add_region(&agent.region);
+            test.add_provider(&agent.provider);
+        }
+        let region = self.regions.entry(agent.region.clone()).or_default();
+        region.add_provider(&agent.provider);
+    }
+
+    /// Takes one probe from each agent and updates every test.
+    pub(crate) fn run_round(&mut self, agents: &mut [Participant], acceptable: f64, stake: f64) {
+        let counts: Vec<[Count; 3]> = agents.iter_mut().map(Participant::take_round).collect();
+        let round = |symptom: Symptom, region: Option<&str>| -> Vec<(&Agent, Count)> {
+            let all = agents.iter().zip(&counts);
+            all.map(|(participant, counts)| (&participant.agent, counts[symptom as usize]))
+                .filter(|(agent, _)| region.is_none_or(|region| agent.region == region))
+                .collect()
+        };
+        self.failed
+            .update(&round(Symptom::Failed, None), acceptable, stake);
+        self.slow
+            .update(&round(Symptom::Slow, None), Shares::SLOW.acceptable, stake);
+        for (region, test) in &mut self.regions {
+            test.update(
+                &round(Symptom::ServerError, Some(region)),
+                acceptable,
+                stake,
+            );
+        }
+    }
+
+    /// Returns the progress of the test of failed probes. At 1, it rolls back.
+    pub(crate) fn failed(&self) -> f64 {
+        self.failed.progress(ROLLBACK_THRESHOLD)
+    }
+
+    /// Returns the progress of the test of slow probes.
+    pub(crate) fn slow(&self) -> f64 {
+        self.slow.progress(ROLLBACK_THRESHOLD)
+    }
+
+    /// Returns the region with the most evidence of server errors, and its progress.
+    pub(crate) fn worst_region(&self) -> Option<(&str, f64)> {
+        let threshold = ROLLBACK_THRESHOLD * self.regions.len() as f64;
+        let regions = self.regions.iter();
+        regions
+            .map(|(region, test)| (region.as_str(), test.progress(threshold)))
+            .max_by(|a, b| a.1.total_cmp(&b.1))
+    }
+}

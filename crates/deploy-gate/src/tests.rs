@@ -1,0 +1,306 @@
+use std::time::Duration;
+
+use api_types::gate_evidence::{ConditionState, Decision};
+use serde_json::{Value, json};
+
+use crate::{Agent, Condition, Gate, Ms, Probe, ProbeResult};
+
+const FAST: ProbeResult = ProbeResult::Ok(Duration::from_millis(80));
+const SLOW: ProbeResult = ProbeResult::Ok(Duration::from_millis(300));
+
+/// Returns agent `n` of eight: two in each of four regions, on four providers.
+fn agent(n: u64) -> Agent {
+    Agent {
+        name: n.to_string(),
+        region: format!("r{}", n / 2),
+        provider: format!("p{}", (n / 2 + n % 2) % 4),
+        baseline_p95: Some(Duration::from_millis(100)),
+    }
+}
+
+fn gate_with(spec: Value, version: Option<&str>, agents: impl Iterator<Item = Agent>) -> Gate {
+    let mut gate = Gate::new(
+        serde_json::from_value(spec).unwrap(),
+        version.map(str::to_owned),
+        0,
+    );
+    agents.for_each(|agent| gate.add_agent(agent));
+    gate
+}
+
+fn gate(spec: Value) -> Gate {
+    gate_with(spec, None, (0..8).map(agent))
+}
+
+/// Gives each agent a probe of version `v1` every 5 s. `result` receives the agent and the second.
+fn run(gate: &mut Gate, seconds: std::ops::Range<Ms>, result: impl Fn(u64, Ms) -> ProbeResult) {
+    for second in seconds.step_by(5) {
+        let started = second * 1000;
+        for n in 0..8 {
+            let (result, version) = (result(n, second), Some("v1"));
+            gate.handle_probe(
+                &n.to_string(),
+                Probe {
+                    started,
+                    result,
+                    version,
+                },
+                started,
+            );
+        }
+        gate.advance(started + 5000);
+    }
+}
+
+fn decide(spec: Value, result: impl Fn(u64, Ms) -> ProbeResult) -> Gate {
+    let mut gate = gate(spec);
+    run(&mut gate, 0..1000, result);
+    gate
+}
+
+fn when(is_bad: bool, bad: ProbeResult) -> ProbeResult {
+    if is_bad { bad } else { FAST }
+}
+
+#[test]
+fn promotes_when_the_observation_time_ends_and_ignores_the_warmup() {
+    let gate = decide(json!({}), |_, second| {
+        when(second < 30, ProbeResult::ServerError)
+    });
+    assert_eq!(
+        (gate.decision(), gate.decided_at()),
+        (Decision::Promote, Some(330_000))
+    );
+    let errors = gate.evidence().errors;
+    assert_eq!((errors.probes, errors.bad), (8 * 60, 0));
+}
+
+#[test]
+fn rolls_back_errors_or_slowness_in_all_regions() {
+    for (bad, words) in [
+        (ProbeResult::NetworkError, "Failures remain"),
+        (SLOW, "Slow probes remain"),
+    ] {
+        let gate = decide(json!({}), |n, second| when((n + second / 5) % 3 == 0, bad));
+        assert_eq!(gate.decision(), Decision::Rollback);
+        assert!(gate.why().contains(words), "{}", gate.why());
+    }
+}
+
+#[test]
+fn one_failing_provider_neither_rolls_back_nor_blocks() {
+    for bad in [ProbeResult::ServerError, ProbeResult::NetworkError, SLOW] {
+        let gate = decide(json!({}), |n, _| when(agent(n).provider == "p1", bad));
+        assert_eq!(gate.decision(), Decision::Promote, "{bad:?}");
+    }
+}
+
+#[test]
+fn one_region_rolls_back_only_for_errors_from_the_server() {
+    let gate = decide(json!({}), |n, _| when(n < 2, ProbeResult::ServerError));
+    assert_eq!(gate.decision(), Decision::Rollback);
+    assert!(gate.why().contains("failed in r0"), "{}", gate.why());
+    for bad in [ProbeResult::NetworkError, SLOW] {
+        let gate = decide(json!({}), |n, _| when(n < 2, bad));
+        assert_eq!(
+            (gate.decision(), gate.decided_at()),
+            (Decision::Inconclusive, Some(630_000))
+        );
+    }
+}
+
+#[test]
+fn fifteen_seconds_of_total_failure_do_not_roll_back() {
+    let gate = decide(json!({}), |_, second| {
+        when((30..45).contains(&second), ProbeResult::ServerError)
+    });
+    assert_ne!(gate.decision(), Decision::Rollback);
+}
+
+#[test]
+fn is_inconclusive_without_two_independent_witnesses() {
+    for (agents, words) in [(0, "No agent"), (1, "two agents"), (2, "two agents")] {
+        for result in [FAST, ProbeResult::NetworkError] {
+            let mut gate = gate_with(json!({}), None, (0..agents).map(agent));
+            run(&mut gate, 0..335, |_, _| result);
+            assert_eq!(gate.decision(), Decision::Inconclusive);
+            assert!(gate.why().contains(words), "{}", gate.why());
+        }
+    }
+}
+
+#[test]
+fn refused_probes_and_a_silent_region_prevent_a_promotion() {
+    let gate = decide(json!({}), |_, _| ProbeResult::Uncounted);
+    assert_eq!(gate.decision(), Decision::Inconclusive);
+    assert!(gate.why().contains("not counted"), "{}", gate.why());
+    let gate = decide(json!({}), |n, _| when(n >= 6, ProbeResult::Uncounted));
+    assert_eq!(gate.decision(), Decision::Inconclusive);
+    assert!(gate.why().contains("15% in r3"), "{}", gate.why());
+}
+
+#[test]
+fn probes_of_the_old_version_do_not_promote_the_new_one() {
+    let mut gate = gate_with(json!({}), Some("v2"), (0..8).map(agent));
+    run(&mut gate, 0..400, |_, _| FAST);
+    assert_eq!(gate.why(), "No probe has seen version v2.");
+    let probe = Probe {
+        started: 400_000,
+        result: FAST,
+        version: Some("v2"),
+    };
+    gate.handle_probe("0", probe, 400_000);
+    run(&mut gate, 400..700, |_, _| FAST);
+    assert_eq!(gate.evidence().version_seen, Some(true));
+    assert_eq!(gate.decision(), Decision::Inconclusive);
+
+    let mut gate = gate_with(json!({}), Some("v1"), (0..8).map(agent));
+    run(&mut gate, 0..700, |_, _| FAST);
+    assert_eq!(gate.decision(), Decision::Promote);
+}
+
+#[test]
+fn latency_is_untested_without_a_baseline_or_a_limit() {
+    let new = |n| Agent {
+        baseline_p95: None,
+        ..agent(n)
+    };
+    for (spec, decision) in [
+        (json!({}), Decision::Promote),
+        (json!({"max_p95": "200ms"}), Decision::Rollback),
+    ] {
+        let mut gate = gate_with(spec, None, (0..8).map(new));
+        run(&mut gate, 0..700, |_, _| SLOW);
+        assert_eq!(gate.decision(), decision);
+        assert_eq!(
+            gate.evidence().latency.is_none(),
+            decision == Decision::Promote
+        );
+    }
+}
+
+#[test]
+fn outage_counts_only_if_it_begins_after_the_warmup() {
+    let mut gate = gate(json!({}));
+    gate.handle_breaking_drift(29_000);
+    gate.handle_outage(29_000, 40_000);
+    assert_eq!(gate.decision(), Decision::Pending);
+    let mut drifted = gate.clone();
+    drifted.handle_breaking_drift(30_000);
+    gate.handle_outage(41_000, 42_000);
+    assert_eq!(
+        [gate.decision(), drifted.decision()],
+        [Decision::Rollback; 2]
+    );
+}
+
+#[test]
+fn armed_gate_rolls_back_only_until_its_time_ends() {
+    for (fault, decision) in [(400, Decision::Rollback), (940, Decision::Promote)] {
+        let mut gate = gate(json!({"armed_for": "10m"}));
+        run(&mut gate, 0..1500, |_, second| {
+            when(second >= fault, ProbeResult::ServerError)
+        });
+        assert_eq!(gate.decision(), decision);
+        assert!(!gate.is_running());
+    }
+}
+
+#[test]
+fn interruption_keeps_a_promotion() {
+    let mut gate = gate(json!({"armed_for": "10m"}));
+    let mut pending = gate.clone();
+    pending.interrupt("Maintenance began.", 1000);
+    assert_eq!(
+        (pending.decision(), &*pending.why()),
+        (Decision::Inconclusive, "Maintenance began.")
+    );
+    run(&mut gate, 0..400, |_, _| FAST);
+    gate.interrupt("Maintenance began.", 400_000);
+    gate.handle_outage(401_000, 401_000);
+    assert_eq!(gate.decision(), Decision::Promote);
+}
+
+/// One of eight agents fails, which is 12.5% of the probes.
+#[test]
+fn fixed_threshold_pools_all_agents_and_waits_for_a_whole_window() {
+    let rule = |rate| json!({"thresholds": [{"error_rate": rate, "for": "2m"}]});
+    let gate = decide(rule(0.12), |n, _| when(n == 0, ProbeResult::ServerError));
+    assert_eq!(
+        (gate.decision(), gate.decided_at()),
+        (Decision::Rollback, Some(150_000))
+    );
+    let gate = decide(rule(0.13), |n, _| when(n == 0, ProbeResult::ServerError));
+    assert_eq!(gate.decision(), Decision::Promote);
+    let gate = decide(
+        json!({"thresholds": [{"p95": "250ms", "for": "7m"}]}),
+        |n, _| when(n == 0, SLOW),
+    );
+    assert_eq!(
+        (gate.decision(), gate.decided_at()),
+        (Decision::Rollback, Some(450_000))
+    );
+}
+
+#[test]
+fn promql_condition_needs_a_recent_result_and_fires_after_its_time() {
+    let spec = json!({"promql": [{"name": "memory", "query": "m", "max": 1, "for": "1m"}]});
+    let with = |state: &dyn Fn(Ms) -> Option<ConditionState>| {
+        let mut gate = gate(spec.clone());
+        for second in (0..700).step_by(10) {
+            if let Some(state) = state(second) {
+                gate.handle_condition(Condition::Promql(0), state, "the value is 2", second * 1000);
+            }
+            run(&mut gate, second..second + 10, |_, _| FAST);
+        }
+        gate.decision()
+    };
+    let failing_until = |end| {
+        move |s| {
+            Some(if s <= end {
+                ConditionState::Failing
+            } else {
+                ConditionState::Passing
+            })
+        }
+    };
+    assert_eq!(with(&failing_until(80)), Decision::Promote);
+    assert_eq!(with(&failing_until(90)), Decision::Rollback);
+    assert_eq!(
+        with(&|_| Some(ConditionState::NoData)),
+        Decision::Inconclusive
+    );
+    assert_eq!(
+        with(&|s| (s < 200).then_some(ConditionState::Passing)),
+        Decision::Inconclusive
+    );
+}
+
+#[test]
+fn history_check_must_pass() {
+    for (state, decision) in [
+        (ConditionState::Passing, Decision::Promote),
+        (ConditionState::Failing, Decision::Rollback),
+        (ConditionState::NoData, Decision::Inconclusive),
+    ] {
+        let mut gate = gate(json!({"history": {"availability": 99.9, "for": "24h"}}));
+        gate.handle_condition(Condition::History, state, "", 0);
+        run(&mut gate, 0..700, |_, _| FAST);
+        assert_eq!(gate.decision(), decision);
+    }
+}
+
+#[test]
+fn serialised_gate_reaches_the_same_decision() {
+    let result = |n: u64, second: Ms| when((n + second / 5) % 7 == 0, ProbeResult::ServerError);
+    let whole = decide(json!({}), result);
+    let mut first = gate(json!({}));
+    run(&mut first, 0..45, result);
+    assert_eq!(first.decision(), Decision::Pending);
+    let mut second: Gate = serde_json::from_value(serde_json::to_value(&first).unwrap()).unwrap();
+    run(&mut second, 45..1000, result);
+    assert_eq!(
+        (second.decided_at(), second.why()),
+        (whole.decided_at(), whole.why())
+    );
+}
