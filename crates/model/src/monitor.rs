@@ -357,6 +357,9 @@ impl MonitorSpec {
             trace_context: false,
             labels: BTreeMap::new(),
             paused: None,
+            owner: None,
+            runbook: None,
+            gate: None,
         }
     }
 
