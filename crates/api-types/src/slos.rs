@@ -1,1 +1,195 @@
 //! The status and reports of SLOs.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::Time;
+
+/// The status of all SLOs.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SloStatusList {
+    /// The statuses in name order, without `burn_down` and `report`.
+    pub slos: Vec<SloStatus>,
+}
+
+/// The indicator, error budget and burn rates of an SLO over its rolling window.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SloStatus {
+    /// Name of the SLO.
+    pub name: String,
+    /// The objective, in percent.
+    pub objective: f64,
+    /// Length of the rolling window, in days.
+    pub window_days: u32,
+    /// Probes that take longer than this many milliseconds are bad. Null if there is no limit.
+    pub latency_ms: Option<u64>,
+    /// Whether probes in the scope of a `regional` verdict count.
+    pub include_regional: bool,
+    /// The first 100 selected monitors, in name order.
+    pub monitors: Vec<String>,
+    /// Number of selected monitors.
+    pub monitor_count: usize,
+    /// Results that were received up to this time are counted.
+    pub as_of: Time,
+    /// Whether results from before the SLO was created are still being counted.
+    pub backfilling: bool,
+    /// When `monitors`, `labels`, `latency` or `include_regional` last changed. Earlier probes were
+    /// counted with the earlier settings.
+    pub changed_at: Option<Time>,
+    /// The figures of the rolling window.
+    #[serde(flatten)]
+    pub figures: SloFigures,
+    /// The burn rates over 5m, 30m, 1h, 2h, 6h, 1d and 3d.
+    pub burn_rates: Vec<BurnRate>,
+    /// The burn-rate alerts that are firing, fastest first.
+    pub alerts: Vec<BurnAlert>,
+    /// How the budget was spent over the window, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub burn_down: Vec<BudgetPoint>,
+    /// The report for the requested month, or for the current month.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub report: Option<SloReport>,
+}
+
+impl SloStatus {
+    /// Returns the burn rate over a window such as `1h`, or `None` if there is no data.
+    #[must_use]
+    pub fn burn_rate(&self, window: &str) -> Option<f64> {
+        let mut rates = self.burn_rates.iter();
+        rates.find(|rate| rate.window == window)?.rate
+    }
+}
+
+/// The probes of one period, and the error budget that they leave.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SloFigures {
+    /// Number of counted probes: `good`, `failed` and `slow` together.
+    pub total: u64,
+    /// Number of probes that succeeded within the latency limit.
+    pub good: u64,
+    /// Number of probes that failed.
+    pub failed: u64,
+    /// Number of probes that succeeded but exceeded the latency limit.
+    pub slow: u64,
+    /// The share of good probes, in percent. Null if no probe was counted.
+    pub indicator: Option<f64>,
+    /// The share of the error budget that is left: 1 if none was spent, and negative if it was
+    /// overspent. Null if no probe was counted.
+    pub budget_remaining: Option<f64>,
+    /// The error budget of the whole period, as minutes of complete outage.
+    pub budget_minutes: f64,
+    /// `budget_remaining` times `budget_minutes`.
+    pub budget_remaining_minutes: Option<f64>,
+    /// The scheduled probes that were not counted.
+    pub excluded: SloExclusions,
+}
+
+impl SloFigures {
+    /// Returns whether the whole error budget is spent. Returns `false` if there is no data.
+    #[must_use]
+    pub fn is_exhausted(&self) -> bool {
+        self.budget_remaining.is_some_and(|left| left <= 0.0)
+    }
+}
+
+/// Numbers of excluded probes. A probe is listed under the first cause that applies.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct SloExclusions {
+    /// The monitor was in maintenance.
+    pub maintenance: u64,
+    /// The probe failed because of a problem on the agent.
+    pub inconclusive: u64,
+    /// The target rejected the credential, rate-limited the agent or blocked it.
+    pub blocked: u64,
+    /// The agent was quarantined or overloaded, or failed its self-test.
+    pub no_vote: u64,
+    /// The verdict was `unknown` because of a mesh anomaly.
+    pub mesh_anomaly: u64,
+    /// The agent was in the scope of a `regional` verdict.
+    pub regional: u64,
+}
+
+impl SloExclusions {
+    /// Returns the field name and count of each cause.
+    #[must_use]
+    pub const fn by_cause(&self) -> [(&'static str, u64); 6] {
+        [
+            ("maintenance", self.maintenance),
+            ("inconclusive", self.inconclusive),
+            ("blocked", self.blocked),
+            ("no_vote", self.no_vote),
+            ("mesh_anomaly", self.mesh_anomaly),
+            ("regional", self.regional),
+        ]
+    }
+
+    /// Returns the number of excluded probes.
+    #[must_use]
+    pub fn total(&self) -> u64 {
+        self.by_cause().iter().map(|(_, count)| count).sum()
+    }
+}
+
+/// How fast the error budget was spent over a recent window.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct BurnRate {
+    /// Length of the window, such as `1h`.
+    pub window: String,
+    /// The share of bad probes divided by the share that the objective allows. Null if no probe was
+    /// counted.
+    pub rate: Option<f64>,
+}
+
+/// A burn-rate alert that is firing.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct BurnAlert {
+    /// Whether the alert is critical. Otherwise it is a warning.
+    pub critical: bool,
+    /// The burn rate that both windows exceed.
+    pub threshold: f64,
+    /// Length of the long window, such as `1h`.
+    pub long_window: String,
+    /// The burn rate over the long window, without outages that have paged.
+    pub long_rate: f64,
+    /// Length of the short window, such as `5m`.
+    pub short_window: String,
+    /// The burn rate over the short window, without outages that have paged.
+    pub short_rate: f64,
+    /// Whether the alert rests on a monitor that has only one independent witness. Such an alert is
+    /// never critical.
+    pub single_witness: bool,
+}
+
+/// One point of a burn-down series.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct BudgetPoint {
+    /// Time of the point.
+    pub at: Time,
+    /// The share of the window's error budget that the bad probes up to this time leave.
+    pub budget_remaining: f64,
+}
+
+/// The report for one calendar month, in UTC.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SloReport {
+    /// The month, as `YYYY-MM`.
+    pub month: String,
+    /// Whether the month is over.
+    pub complete: bool,
+    /// The figures of the month.
+    #[serde(flatten)]
+    pub figures: SloFigures,
+    /// The days of the month that have begun, in order.
+    pub days: Vec<SloDay>,
+}
+
+/// One day of a monthly report.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SloDay {
+    /// The day, as `YYYY-MM-DD`.
+    pub date: String,
+    /// The figures of the day. The budget is that of one day.
+    #[serde(flatten)]
+    pub figures: SloFigures,
+}
