@@ -1,0 +1,121 @@
+//! Decides whether a probe is good, bad or excluded.
+
+use model::{Class, Outcome};
+use serde::{Deserialize, Serialize};
+
+use crate::{Counts, Witness};
+
+/// What the monitor's verdict meant for a probe when the probe started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Period {
+    /// The verdict does not affect the probe.
+    Normal,
+    /// The monitor was in maintenance.
+    Maintenance,
+    /// The verdict was `unknown` because of a mesh anomaly.
+    MeshAnomaly,
+    /// The agent was in the scope of a `regional` verdict.
+    Regional,
+    /// The probe belongs to an outage that paged. It spends budget but causes no alert.
+    PagedOutage,
+}
+
+/// A scheduled probe.
+#[derive(Debug, Clone)]
+pub struct Probe {
+    /// The result.
+    pub outcome: Outcome,
+    /// The total duration, in microseconds.
+    pub duration_us: u64,
+    /// The failure domains of the agent.
+    pub witness: Witness,
+    /// Whether the agent was eligible to vote.
+    pub has_vote: bool,
+    /// Whether the monitor has only one independent witness.
+    pub is_single_witness: bool,
+    /// The effect of the monitor's verdict.
+    pub period: Period,
+}
+
+/// The settings of an SLO that decide how a probe is counted. This is a stored format.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Criteria {
+    /// A successful probe that takes longer than this many milliseconds is bad.
+    pub latency_ms: Option<u64>,
+    /// Whether probes in the scope of a `regional` verdict count.
+    pub include_regional: bool,
+}
+
+impl Criteria {
+    /// Adds a probe to `counts`. Returns `true` if the probe is bad.
+    pub fn count(self, probe: &Probe, counts: &mut Counts) -> bool {
+        if let Some(cause) = self.exclusion(probe, counts) {
+            *cause += 1;
+            return false;
+        }
+        let limit_us = self.latency_ms.map(|limit| limit.saturating_mul(1000));
+        let is_failed = matches!(probe.outcome, Outcome::Failed(_));
+        let is_bad = is_failed || limit_us.is_some_and(|limit| probe.duration_us > limit);
+        if is_failed {
+            counts.failed += 1;
+        } else if is_bad {
+            counts.slow += 1;
+        } else {
+            counts.good += 1;
+        }
+        if probe.period == Period::PagedOutage {
+            counts.paged += 1;
+            counts.paged_bad += u64::from(is_bad);
+        } else if is_bad {
+            counts.add_witness(&probe.witness);
+            counts.has_single_witness |= probe.is_single_witness;
+        }
+        is_bad
+    }
+
+    /// Marks a bad probe that was already counted as part of an outage that has paged since.
+    pub fn mark_paged(self, probe: &Probe, counts: &mut Counts) {
+        if self.count(probe, &mut Counts::default()) {
+            counts.paged += 1;
+            counts.paged_bad += 1;
+        }
+    }
+
+    /// Returns the counter of the first cause that excludes the probe.
+    fn exclusion<'a>(self, probe: &Probe, counts: &'a mut Counts) -> Option<&'a mut u64> {
+        let class = match &probe.outcome {
+            Outcome::Ok | Outcome::Degraded { .. } => None,
+            Outcome::Failed(failure) => Some(failure.class()),
+            Outcome::Inconclusive { .. } => Some(Class::Ours),
+        };
+        let excluded = &mut counts.excluded;
+        if probe.period == Period::Maintenance {
+            Some(&mut excluded.maintenance)
+        } else if class == Some(Class::Ours) {
+            Some(&mut excluded.inconclusive)
+        } else if class == Some(Class::Refused) {
+            Some(&mut excluded.blocked)
+        } else if !probe.has_vote {
+            Some(&mut excluded.no_vote)
+        } else if probe.period == Period::MeshAnomaly {
+            Some(&mut excluded.mesh_anomaly)
+        } else if probe.period == Period::Regional && !self.include_regional {
+            Some(&mut excluded.regional)
+        } else {
+            None
+        }
+    }
+}
+
+/// Returns whether a verdict's scope, such as `region:eu + provider:a`, names the region or the
+/// provider of `witness`. If the scope has alternatives (`or`), each of them must.
+#[must_use]
+pub fn is_in_scope(scope: &str, witness: &Witness) -> bool {
+    let names_witness = |domain: &str| match domain.split_once(':') {
+        Some(("region", name)) => name.eq_ignore_ascii_case(&witness.region),
+        Some(("provider", name)) => name.eq_ignore_ascii_case(&witness.provider),
+        _ => false,
+    };
+    let mut alternatives = scope.split(" or ");
+    alternatives.all(|domains| domains.split(" + ").any(names_witness))
+}

@@ -1,0 +1,130 @@
+//! The counts of one SLO by minute, hour and day.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::{Counts, DAY, HOUR, MINUTE};
+
+/// The length of a bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// For burn rates over at most 6 hours.
+    Minute,
+    /// For longer burn rates and the rolling window.
+    Hour,
+    /// For monthly reports.
+    Day,
+}
+
+impl Level {
+    /// All levels, shortest first.
+    pub const ALL: [Self; 3] = [Self::Minute, Self::Hour, Self::Day];
+
+    /// Returns the length of a bucket, in seconds.
+    #[must_use]
+    pub const fn seconds(self) -> u64 {
+        match self {
+            Self::Minute => MINUTE,
+            Self::Hour => HOUR,
+            Self::Day => DAY,
+        }
+    }
+
+    /// Returns the start of the bucket that contains `at`.
+    #[must_use]
+    pub const fn start(self, at: u64) -> u64 {
+        at - at % self.seconds()
+    }
+
+    /// Returns the number of buckets that are retained. Retention is by number instead of age, so
+    /// that a clock jump deletes nothing.
+    const fn capacity(self) -> usize {
+        match self {
+            Self::Minute => 6 * 60 + 10,
+            Self::Hour => 31 * 24,
+            // A month's report stays complete for 400 days after its end.
+            Self::Day => 400 + 32,
+        }
+    }
+}
+
+/// The level and start of a bucket.
+pub type BucketKey = (Level, u64);
+
+/// Buckets of counts. Each probe is in one bucket of every level.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Series {
+    buckets: BTreeMap<BucketKey, Counts>,
+}
+
+impl Series {
+    /// Adds counts to the minute, hour and day that contain `at`. Returns the keys of these buckets.
+    pub fn add(&mut self, at: u64, counts: &Counts) -> [BucketKey; 3] {
+        Level::ALL.map(|level| {
+            let key = (level, level.start(at));
+            self.buckets.entry(key).or_default().merge(counts);
+            key
+        })
+    }
+
+    /// Returns a bucket, or `None` if it is empty or was evicted.
+    #[must_use]
+    pub fn bucket(&self, key: BucketKey) -> Option<&Counts> {
+        self.buckets.get(&key)
+    }
+
+    /// Restores a stored bucket.
+    pub fn restore(&mut self, key: BucketKey, counts: Counts) {
+        self.buckets.insert(key, counts);
+    }
+
+    /// Returns the keys of all buckets.
+    pub fn keys(&self) -> impl Iterator<Item = BucketKey> {
+        self.buckets.keys().copied()
+    }
+
+    /// Evicts the oldest buckets of each level that is over its capacity. Returns their keys.
+    pub fn evict(&mut self) -> Vec<BucketKey> {
+        let mut evicted = Vec::new();
+        for level in Level::ALL {
+            let newest_first = self.range(level, 0..u64::MAX).rev();
+            let excess = newest_first.skip(level.capacity());
+            evicted.extend(excess.map(|(start, _)| (level, start)));
+        }
+        for key in &evicted {
+            self.buckets.remove(key);
+        }
+        evicted
+    }
+
+    /// Returns the buckets of `level` that start within `time`, with their starts.
+    pub(crate) fn range(
+        &self,
+        level: Level,
+        time: Range<u64>,
+    ) -> impl DoubleEndedIterator<Item = (u64, &Counts)> {
+        let buckets = self.buckets.range((level, time.start)..(level, time.end));
+        buckets.map(|((_, start), counts)| (*start, counts))
+    }
+
+    /// Returns the sum of the buckets of `level` that start within `time`.
+    pub(crate) fn sum(&self, level: Level, time: Range<u64>) -> Counts {
+        let mut sum = Counts::default();
+        for (_, counts) in self.range(level, time) {
+            sum.merge(counts);
+        }
+        sum
+    }
+
+    /// Returns the counts of the last `length` seconds. The start is rounded down to a minute, or
+    /// to an hour if `length` is above 6 hours.
+    #[must_use]
+    pub fn last(&self, length: u64, now: u64) -> Counts {
+        let level = if length <= 6 * HOUR {
+            Level::Minute
+        } else {
+            Level::Hour
+        };
+        self.sum(level, level.start(now.saturating_sub(length))..now + 1)
+    }
+}
