@@ -1,1 +1,25 @@
 //! Channels, routes, SLOs and status pages as users configure them.
+//!
+//! Each kind of resource has a spec with defaults and validation. [`Spec`] holds any of them, so
+//! that the API, files and the store need only one implementation. This crate does no IO.
+
+mod channel;
+mod checks;
+mod incident;
+mod route;
+mod set;
+mod slo;
+mod spec;
+mod status_page;
+
+pub use channel::{
+    AlertmanagerSpec, ChannelSpec, ChannelType, DiscordSpec, EmailSpec, NtfySpec, PagerDutySpec,
+    SlackSpec, TeamsSpec, TelegramSpec, WebhookSpec,
+};
+pub use incident::{IncidentKind, IncidentSeverity};
+pub use model::monitor::{FieldError, Secret};
+pub use route::{Escalation, Repeat, RouteEvent, RouteMatch, RouteSpec};
+pub use set::{Resource, ResourceSet};
+pub use slo::{SloSpec, SloWindow};
+pub use spec::{Kind, Spec};
+pub use status_page::{ComponentSpec, StatusPageSpec};
