@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use dial::{AddressPolicy, Allow, Dialer, DialerOptions, SetupError, TlsOptions};
 use ipnet::IpNet;
+use url::Url;
 
 use crate::access::audit::AuditOutput;
 use crate::access::oidc_rules::Pipelines;
@@ -57,7 +58,8 @@ pub struct Config {
     pub pipelines: Pipelines,
     /// Maximum number of per-monitor series in `/metrics`.
     pub max_exported_series: u64,
-    /// Non-public networks in which the coordinator may contact authorization servers.
+    /// Non-public networks in which the coordinator may contact authorization servers, notification
+    /// channels and Prometheus.
     pub allow: Vec<Allow>,
     /// PEM files with CA certificates to trust for those servers, in addition to the system's.
     pub extra_roots: Vec<PathBuf>,
@@ -68,6 +70,16 @@ pub struct Config {
     pub heartbeat: Option<Heartbeat>,
     /// Targets to which metrics are pushed.
     pub pushing: Pushing,
+    /// URL at which operators reach the API and web UI. Links in notifications start with it.
+    pub external_url: Option<Url>,
+    /// URL at which visitors reach the public listener. Links to status pages start with it.
+    pub public_url: Option<Url>,
+    /// Additional listen address that serves only status pages.
+    pub public_listen: Option<SocketAddr>,
+    /// Base URL of the Prometheus server that evaluates the PromQL conditions of gates.
+    pub prometheus_url: Option<Url>,
+    /// File with a bearer token for `prometheus_url`.
+    pub prometheus_token_file: Option<PathBuf>,
 }
 
 /// The storage backend of a coordinator.
@@ -138,6 +150,18 @@ pub enum ConfigError {
     /// A push setting is invalid. The string is the complete message.
     #[error("{0}")]
     Pushing(String),
+    /// The named setting is not a valid base URL. The message omits it, as it may hold a password.
+    #[error(
+        "{0}: must be an https or http URL without a user name, password, query or fragment, such \
+         as https://host.example.com"
+    )]
+    BaseUrl(&'static str),
+    /// `public_listen` is the address of another listener.
+    #[error("public-listen: {0} is also used by another listener; choose another port")]
+    PublicListen(SocketAddr),
+    /// `prometheus_token_file` is set without `prometheus_url`.
+    #[error("prometheus-token-file: has no effect; set --prometheus-url")]
+    PrometheusToken,
 }
 
 impl Config {
@@ -180,6 +204,11 @@ impl Config {
             secrets_key_file: None,
             heartbeat: None,
             pushing: Pushing::default(),
+            external_url: None,
+            public_url: None,
+            public_listen: None,
+            prometheus_url: None,
+            prometheus_token_file: None,
         }
     }
 
@@ -238,7 +267,41 @@ impl Config {
             heartbeat.check()?;
         }
         self.pushing.check().map_err(ConfigError::Pushing)?;
+        self.check_urls()?;
         Ok(self)
+    }
+
+    fn check_urls(&self) -> Result<(), ConfigError> {
+        let is_base = |url: &Url| {
+            matches!(url.scheme(), "https" | "http")
+                && url.username().is_empty()
+                && url.password().is_none()
+                && url.query().is_none()
+                && url.fragment().is_none()
+        };
+        for (setting, url) in [
+            ("external-url", &self.external_url),
+            ("public-url", &self.public_url),
+            ("prometheus-url", &self.prometheus_url),
+        ] {
+            if !url.as_ref().is_none_or(is_base) {
+                return Err(ConfigError::BaseUrl(setting));
+            }
+        }
+        let others = [
+            Some(self.http_listen),
+            Some(self.grpc_listen),
+            self.metrics_listen,
+        ];
+        let is_taken =
+            |address: &SocketAddr| address.port() != 0 && others.contains(&Some(*address));
+        if let Some(address) = self.public_listen.filter(is_taken) {
+            return Err(ConfigError::PublicListen(address));
+        }
+        if self.prometheus_token_file.is_some() && self.prometheus_url.is_none() {
+            return Err(ConfigError::PrometheusToken);
+        }
+        Ok(())
     }
 }
 
@@ -254,6 +317,23 @@ mod tests {
             http.parse().unwrap(),
             Storage::Memory(store),
         )
+    }
+
+    #[test]
+    fn rejects_unusable_base_urls_without_quoting_them() {
+        let mut linked = config("127.0.0.1:7080");
+        linked.external_url = "https://mesh.example.com/parallax".parse().ok();
+        assert!(linked.clone().check().is_ok());
+        for url in ["ftp://a/", "https://me:s3cret@a/", "https://a/?s3cret"] {
+            linked.public_url = url.parse().ok();
+            let error = linked.clone().check().unwrap_err().to_string();
+            assert!(error.starts_with("public-url: must be"), "{error}");
+            assert!(!error.contains("s3cret"), "{error}");
+        }
+        linked.public_url = None;
+        linked.public_listen = Some(linked.http_listen);
+        let error = linked.check().unwrap_err().to_string();
+        assert!(error.starts_with("public-listen: 127.0.0.1:7080 is also"));
     }
 
     #[test]

@@ -1,14 +1,61 @@
 //! Validates the flags that need parsing or that depend on each other.
 
 use std::ffi::OsString;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use parallax_coordinator::{AuditOutput, ConfigError, Heartbeat};
+use parallax_coordinator::{AuditOutput, Config, ConfigError, Heartbeat};
 
 use super::AuditOutputArg;
+
+// The flags for links, status pages and Prometheus. A doc comment would replace the help's summary.
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct UrlArgs {
+    /// URL at which operators reach the API and web UI, such as `https://mesh.example.com`. Links in
+    /// notifications start with it
+    #[arg(long, env = "PARALLAX_EXTERNAL_URL", value_name = "URL")]
+    external_url: Option<String>,
+    /// Additional address that serves only status pages, without requiring an API key
+    #[arg(long, env = "PARALLAX_PUBLIC_LISTEN", value_name = "ADDR")]
+    public_listen: Option<SocketAddr>,
+    /// URL at which visitors reach --public-listen, such as `https://status.example.com`. Links to
+    /// status pages start with it
+    #[arg(long, env = "PARALLAX_PUBLIC_URL", value_name = "URL")]
+    public_url: Option<String>,
+    /// Base URL of the Prometheus server that evaluates the PromQL conditions of gates. A private
+    /// address also requires --allow
+    #[arg(long, env = "PARALLAX_PROMETHEUS_URL", value_name = "URL")]
+    prometheus_url: Option<String>,
+    /// File containing a bearer token for --prometheus-url
+    #[arg(long, env = "PARALLAX_PROMETHEUS_TOKEN_FILE", value_name = "FILE")]
+    prometheus_token_file: Option<OsString>,
+}
+
+impl UrlArgs {
+    /// Parses the flags into `config`. Fails if the token file cannot be read.
+    pub(super) fn apply(self, config: &mut Config) -> Result<(), String> {
+        let parse = |setting, text: Option<String>| {
+            let url = text
+                .filter(|text| !text.is_empty())
+                .map(|text| text.parse());
+            url.transpose()
+                .map_err(|_| ConfigError::BaseUrl(setting).to_string())
+        };
+        config.external_url = parse("external-url", self.external_url)?;
+        config.public_url = parse("public-url", self.public_url)?;
+        config.prometheus_url = parse("prometheus-url", self.prometheus_url)?;
+        config.public_listen = self.public_listen;
+        let token_file = self.prometheus_token_file.filter(|path| !path.is_empty());
+        config.prometheus_token_file = token_file.map(PathBuf::from);
+        if let Some(path) = &config.prometheus_token_file {
+            input::file::secret(path)
+                .map_err(|error| format!("prometheus-token-file: {}: {error}", path.display()))?;
+        }
+        Ok(())
+    }
+}
 
 /// Parses `--trusted-proxies`. Each value is a network or a single address.
 pub(super) fn trusted_proxies(texts: &[String]) -> Result<Vec<IpNet>, String> {

@@ -53,6 +53,8 @@ struct Cli {
     /// If set, --open-metrics applies only to this address
     #[arg(long, env = "PARALLAX_METRICS_LISTEN", value_name = "ADDR")]
     metrics_listen: Option<SocketAddr>,
+    #[command(flatten)]
+    urls: flags::UrlArgs,
     /// PEM file with the TLS certificate chain for the API and /metrics
     #[arg(long, env = "PARALLAX_HTTP_TLS_CERT", value_name = "FILE")]
     http_tls_cert: Option<OsString>,
@@ -78,8 +80,8 @@ struct Cli {
     /// no URLs
     #[arg(long, env = "PARALLAX_PUBLIC_SUMMARY")]
     public_summary: bool,
-    /// Directory of monitor files (.toml, .json, .yaml) to watch. Monitors are created, updated and
-    /// deleted as the files change
+    /// Directory of monitor files (.toml, .json, .yaml) to watch. Monitors, channels, routes, SLOs
+    /// and status pages are created, updated and deleted as the files change
     #[arg(long, env = "PARALLAX_MONITORS_DIR", value_name = "DIR")]
     monitors_dir: Option<OsString>,
     /// Directory for all of the coordinator's data, created if missing. Under systemd, defaults to
@@ -150,8 +152,9 @@ struct Cli {
     #[arg(long, env = "PARALLAX_MAX_EXPORTED_SERIES", value_name = "N",
         default_value_t = Config::MAX_EXPORTED_SERIES)]
     max_exported_series: u64,
-    /// Private network in which the coordinator may contact OAuth authorization servers, in
-    /// addition to public addresses, such as 10.1.0.0/16, or 10.1.0.0/16#8443 for one port. The
+    /// Private network in which the coordinator may contact OAuth authorization servers,
+    /// notification channels and --prometheus-url, in addition to public
+    /// addresses, such as 10.1.0.0/16, or 10.1.0.0/16#8443 for one port. The
     /// local agent may also probe targets there. Other agents have their own --allow. Can be repeated
     #[arg(
         long,
@@ -161,7 +164,8 @@ struct Cli {
     )]
     allow: Vec<String>,
     /// PEM file with CA certificates to trust in addition to the system's, for authorization
-    /// servers, OIDC issuers, --heartbeat-url and the local agent. Can be repeated
+    /// servers, OIDC issuers, notification channels, --prometheus-url, --heartbeat-url and the local
+    /// agent. Can be repeated
     #[arg(
         long,
         env = "PARALLAX_EXTRA_ROOTS",
@@ -309,6 +313,7 @@ fn config(settings: &Settings<Cli>) -> Result<Config, String> {
     }
     let mut config = Config::new(cli.grpc_listen, cli.http_listen, storage);
     config.metrics_listen = cli.metrics_listen;
+    cli.urls.apply(&mut config)?;
     config.http_tls = flags::http_tls(cli.http_tls_cert, cli.http_tls_key)?;
     config.insecure_bind = cli.insecure_bind;
     config.endpoint = cli.endpoint.filter(|text| !text.is_empty());
