@@ -221,7 +221,7 @@ async fn invalid_requests_name_the_field_problem_and_fix() {
             "/api/v1/keys",
             r#"{"name":"ci","scope":"root"}"#,
             422,
-            "/scope: unknown value; the valid values are read, probe, write, agents, admin",
+            "/scope: unknown value; the valid values are read, probe, write, agents, admin, respond, deploy",
         ),
         (
             "DELETE",

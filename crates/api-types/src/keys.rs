@@ -19,12 +19,16 @@ pub enum Scope {
     /// Run on-demand probes.
     Probe,
     /// Create, change and delete monitors, and manage their credentials, maintenance and pinned
-    /// tool lists.
+    /// tool lists. Also create, change and delete SLOs.
     Write,
     /// Enrol, revoke, quarantine and confirm agents.
     Agents,
     /// Do everything, including managing keys and reading the audit log.
     Admin,
+    /// Acknowledge, annotate, open and resolve incidents, and override gates.
+    Respond,
+    /// Record deploys and run gates.
+    Deploy,
 }
 
 impl Scope {
@@ -37,6 +41,8 @@ impl Scope {
             Self::Write => "write",
             Self::Agents => "agents",
             Self::Admin => "admin",
+            Self::Respond => "respond",
+            Self::Deploy => "deploy",
         }
     }
 }

@@ -98,12 +98,16 @@ enum Scope {
     Read,
     /// Run on-demand probes from the mesh
     Probe,
-    /// Create, change and delete monitors
+    /// Create, change and delete monitors and SLOs
     Write,
     /// Enrol and revoke agents
     Agents,
     /// Full access
     Admin,
+    /// Acknowledge, annotate, open and resolve incidents, and override gates
+    Respond,
+    /// Record deploys and run gates
+    Deploy,
 }
 
 impl From<Scope> for keys::Scope {
@@ -114,6 +118,8 @@ impl From<Scope> for keys::Scope {
             Scope::Write => Self::Write,
             Scope::Agents => Self::Agents,
             Scope::Admin => Self::Admin,
+            Scope::Respond => Self::Respond,
+            Scope::Deploy => Self::Deploy,
         }
     }
 }

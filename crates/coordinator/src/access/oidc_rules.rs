@@ -163,7 +163,9 @@ impl Pipeline {
             return Some(format!("monitors: `{shown}` is not a valid monitor name"));
         }
         if self.scopes.contains(&Scope::Admin) || self.scopes.contains(&Scope::Agents) {
-            return Some("scopes: a pipeline can only have read, probe and write".into());
+            return Some(
+                "scopes: a pipeline can only have read, probe, write, respond and deploy".into(),
+            );
         }
         None
     }
@@ -378,7 +380,7 @@ mod tests {
             (
                 "scopes",
                 json!(["admin"]),
-                "scopes: a pipeline can only have read, probe and write",
+                "scopes: a pipeline can only have read, probe, write, respond and deploy",
             ),
             ("scope", json!("read"), "unknown field `scope`"),
         ];

@@ -25,6 +25,8 @@ pub(super) fn scopes(scopes: &BTreeSet<StoredScope>) -> Vec<Lenient<Scope>> {
         StoredScope::Write => Scope::Write,
         StoredScope::Agents => Scope::Agents,
         StoredScope::Admin => Scope::Admin,
+        StoredScope::Respond => Scope::Respond,
+        StoredScope::Deploy => Scope::Deploy,
     });
     scopes.map(Lenient::Known).collect()
 }
@@ -36,5 +38,7 @@ pub(super) const fn stored_scope(scope: Scope) -> StoredScope {
         Scope::Write => StoredScope::Write,
         Scope::Agents => StoredScope::Agents,
         Scope::Admin => StoredScope::Admin,
+        Scope::Respond => StoredScope::Respond,
+        Scope::Deploy => StoredScope::Deploy,
     }
 }

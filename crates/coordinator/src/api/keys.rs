@@ -66,7 +66,8 @@ pub(super) fn new_record(
         }
         Some(scope) => scopes = BTreeSet::from([scope]),
         None if scopes.is_empty() => {
-            let detail = "must contain at least one of: read, probe, write, agents, admin";
+            let detail = "must contain at least one of: read, probe, write, agents, admin, \
+                          respond, deploy";
             problems.push(FieldError::new("/scopes", detail));
         }
         None => {}
@@ -84,7 +85,7 @@ pub(super) fn new_record(
         }
         if scopes.contains(&Scope::Admin) || scopes.contains(&Scope::Agents) {
             let detail = "a key that is restricted to monitors can have only the scopes read, \
-                          probe and write";
+                          probe, write, respond and deploy";
             problems.push(FieldError::new("/scopes", detail));
         }
     }

@@ -14,12 +14,16 @@ pub(crate) enum Scope {
     /// Run probes on demand.
     Probe,
     /// Create, update and delete monitors, and their credentials, maintenance windows and pinned
-    /// contracts.
+    /// contracts. Also create, update and delete SLOs.
     Write,
     /// Enrol and revoke agents.
     Agents,
     /// Full access, including key management and the audit log.
     Admin,
+    /// Acknowledge, annotate, open and resolve incidents, and override gates.
+    Respond,
+    /// Record deploys and run gates.
+    Deploy,
 }
 
 impl Scope {
@@ -28,10 +32,14 @@ impl Scope {
         let is_read = matches!(*method, Method::GET | Method::HEAD);
         let kind = path.strip_prefix("/api/v1/").unwrap_or_default();
         match kind.split('/').next().unwrap_or_default() {
-            "audit" => Self::Admin,
+            "audit" | "deliveries" => Self::Admin,
             _ if is_read => Self::Read,
+            "login-links" => Self::Read,
+            "incidents" => Self::Respond,
+            "gates" if kind.split('/').nth(2) == Some("override") => Self::Respond,
+            "deploys" | "gates" | "hooks" => Self::Deploy,
             "probes" => Self::Probe,
-            "monitors" | "apply" => Self::Write,
+            "monitors" | "apply" | "slos" => Self::Write,
             "agents" | "tokens" => Self::Agents,
             _ => Self::Admin,
         }
@@ -49,6 +57,8 @@ impl Scope {
             Self::Write => "write",
             Self::Agents => "agents",
             Self::Admin => "admin",
+            Self::Respond => "respond",
+            Self::Deploy => "deploy",
         }
     }
 }
@@ -77,6 +87,25 @@ mod tests {
             ("POST", "/api/v1/keys", Scope::Admin),
             ("POST", "/api/v1/something/new", Scope::Admin),
             ("DELETE", "/", Scope::Admin),
+            ("GET", "/api/v1/channels", Scope::Read),
+            ("PUT", "/api/v1/channels/ops", Scope::Admin),
+            ("POST", "/api/v1/channels/ops/test", Scope::Admin),
+            ("DELETE", "/api/v1/routes/all", Scope::Admin),
+            ("PUT", "/api/v1/status-pages/main", Scope::Admin),
+            ("GET", "/api/v1/status-pages/main/status", Scope::Read),
+            ("PUT", "/api/v1/slos/docs", Scope::Write),
+            ("GET", "/api/v1/slos/docs/status", Scope::Read),
+            ("GET", "/api/v1/deliveries", Scope::Admin),
+            ("POST", "/api/v1/deliveries/1/retry", Scope::Admin),
+            ("GET", "/api/v1/incidents/1", Scope::Read),
+            ("POST", "/api/v1/incidents", Scope::Respond),
+            ("POST", "/api/v1/incidents/1/ack", Scope::Respond),
+            ("GET", "/api/v1/deploys", Scope::Read),
+            ("POST", "/api/v1/deploys", Scope::Deploy),
+            ("POST", "/api/v1/gates", Scope::Deploy),
+            ("POST", "/api/v1/gates/1/override", Scope::Respond),
+            ("POST", "/api/v1/hooks/flagger/start", Scope::Deploy),
+            ("POST", "/api/v1/login-links", Scope::Read),
         ];
         for (method, path, needed) in table {
             let method = method.parse().unwrap();

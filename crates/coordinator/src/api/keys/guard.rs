@@ -22,6 +22,17 @@ use crate::api::{apply, headers, probes, unknown_monitor};
 use crate::base::clock::unix_ms;
 use crate::state::AppState;
 
+/// The collections whose paths do not name a monitor. Like those of on-demand probes and batches,
+/// their handlers check a key's restriction to monitors.
+const CHECKED_BY_HANDLER: [&str; 6] = [
+    "incidents",
+    "deploys",
+    "gates",
+    "hooks",
+    "slos",
+    "login-links",
+];
+
 /// The API key that authenticated a request.
 #[derive(Debug, Clone)]
 pub(in crate::api) struct Caller {
@@ -33,6 +44,27 @@ pub(in crate::api) struct Caller {
 impl Caller {
     pub(in crate::api) fn as_str(&self) -> &str {
         &self.id
+    }
+
+    /// Returns whether the key may read or act on this monitor.
+    pub(in crate::api) fn allows(&self, monitor: &str) -> bool {
+        let allowed = self.monitors.as_ref();
+        allowed.is_none_or(|allowed| allowed.contains(monitor))
+    }
+
+    /// Checks that the key may act on all of `monitors`. A restricted key must name at least one.
+    pub(in crate::api) fn require<'a>(
+        &self,
+        monitors: impl IntoIterator<Item = &'a str>,
+    ) -> Result<(), Problem> {
+        let Some(allowed) = &self.monitors else {
+            return Ok(());
+        };
+        let mut monitors = monitors.into_iter().peekable();
+        if monitors.peek().is_some() && monitors.all(|name| allowed.contains(name)) {
+            return Ok(());
+        }
+        Err(restricted_key(allowed))
     }
 }
 
@@ -309,9 +341,10 @@ fn authorize(key: &KeyRecord, method: &Method, path: &str) -> Result<(), Problem
     // Monitor names never need percent-encoding, so an encoded name does not match and is rejected.
     let name = path.strip_prefix("/api/v1/monitors/");
     let name = name.and_then(|rest| rest.split('/').next());
-    // On-demand probes and batches name their monitors in the body, so their handlers check the
-    // restriction.
+    let collection = path.strip_prefix("/api/v1/");
+    let collection = collection.and_then(|rest| rest.split('/').next());
     if [probes::PATH, apply::PATH].contains(&path)
+        || collection.is_some_and(|collection| CHECKED_BY_HANDLER.contains(&collection))
         || name.is_some_and(|name| monitors.contains(name))
     {
         return Ok(());
@@ -389,6 +422,9 @@ mod tests {
             "/api/v1/monitors/docs2",
             "/api/v1/monitors/%64ocs",
             "/api/v1/agents",
+            "/api/v1/channels",
+            "/api/v1/routes/all",
+            "/api/v1/status-pages/main/status",
             "/metrics",
         ] {
             assert!(!allows("GET", path), "{path}");
