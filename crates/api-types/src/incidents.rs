@@ -1,1 +1,355 @@
-//! Incidents and their timelines.
+//! Incidents: problems that a team is notified about, with their evidence and timeline.
+
+use std::collections::BTreeMap;
+
+use model::verdict::Verdict;
+use model::{Reason, Step};
+pub use resource::{IncidentKind, IncidentSeverity};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Lenient, Time};
+
+model::closed_words! {
+    /// Whether an incident still needs attention.
+    pub enum IncidentState ("incident state") {
+        /// Nobody has acknowledged the incident.
+        Open = "open",
+        /// Somebody is working on the incident. Reminders and escalation are stopped.
+        Acknowledged = "acknowledged",
+        /// The incident is over.
+        Resolved = "resolved",
+    }
+}
+
+model::closed_words! {
+    /// The state of one member of an incident.
+    pub enum MemberState ("member state") {
+        /// The problem continues.
+        Failing = "failing",
+        /// The problem has ended.
+        Recovered = "recovered",
+        /// The monitor is in maintenance.
+        Muted = "muted",
+        /// The monitor was paused, and has left the incident.
+        Paused = "paused",
+        /// The monitor was deleted, and has left the incident.
+        Deleted = "deleted",
+        /// The monitor's problem turned out to be part of another incident, which it has joined.
+        Moved = "moved",
+    }
+}
+
+model::closed_words! {
+    /// What an agent reported about a target.
+    pub enum WitnessState ("witness state") {
+        /// The target fails for the agent.
+        Failing = "failing",
+        /// The agent reaches the target.
+        Ok = "ok",
+        /// The agent has no vote.
+        Abstaining = "abstaining",
+    }
+}
+
+model::closed_words! {
+    /// What an entry of a timeline records.
+    pub enum TimelineEvent ("timeline event") {
+        /// The incident was opened.
+        Opened = "opened",
+        /// A member joined the incident.
+        Joined = "joined",
+        /// A member's verdict or condition changed.
+        Transition = "transition",
+        /// A member was paused or deleted, or moved to another incident.
+        Left = "left",
+        /// The incident's severity rose or fell.
+        Severity = "severity",
+        /// Somebody acknowledged the incident.
+        Acknowledged = "acknowledged",
+        /// Somebody added a note.
+        Note = "note",
+        /// A channel received a message.
+        Delivery = "delivery",
+        /// The incident was resolved.
+        Resolved = "resolved",
+        /// The problem recurred within 5 minutes of the resolution.
+        Reopened = "reopened",
+    }
+}
+
+/// A problem with one or more monitors, or with the mesh.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Incident {
+    /// Number of the incident. Numbers start at 1 and are not reused.
+    pub id: u64,
+    /// Increases with every change of the incident, except for deliveries.
+    pub revision: u64,
+    /// What kind of problem this is.
+    pub kind: Lenient<IncidentKind>,
+    /// The highest severity among the members. A resolved incident has its last severity.
+    pub severity: Lenient<IncidentSeverity>,
+    /// Whether the incident is open, acknowledged or resolved.
+    pub state: Lenient<IncidentState>,
+    /// One line that describes the problem, such as `docs is down`. A drill's title starts with
+    /// `DRILL`.
+    pub title: String,
+    /// Names of the affected monitors, sorted. Empty for a problem with the mesh.
+    pub monitors: Vec<String>,
+    /// The affected monitors with their contacts and states, sorted by name.
+    pub members: Vec<IncidentMember>,
+    /// Whether the incident is a drill, which tests alerting and resolves after 2 minutes.
+    pub drill: bool,
+    /// Whether the incident was created through the API. Unless it is a drill, it stays open until
+    /// somebody resolves it.
+    pub manual: bool,
+    /// Whether every member that has not recovered is in maintenance. A muted incident sends no
+    /// updates, reminders or escalations.
+    pub muted: bool,
+    /// When the problem began. This is earlier than `opened_at` by the time that was needed to
+    /// confirm it.
+    pub since: Time,
+    /// When the incident was first opened.
+    pub opened_at: Time,
+    /// When the incident last needed new attention: it was opened or reopened, or its severity
+    /// rose. Reminders and escalation count from this time.
+    pub raised_at: Time,
+    /// When the incident last changed.
+    pub updated_at: Time,
+    /// When the incident was resolved. Null while it is not.
+    pub resolved_at: Option<Time>,
+    /// Who resolved the incident. Null unless it was resolved through the API.
+    pub resolved_by: Option<String>,
+    /// When the incident was acknowledged. It is reset when the severity rises.
+    pub acknowledged_at: Option<Time>,
+    /// Who acknowledged the incident.
+    pub acknowledged_by: Option<String>,
+    /// How often the incident was reopened.
+    pub reopened: u32,
+    /// The hosting provider by which outages are grouped into this incident.
+    pub hosting: Option<String>,
+    /// What is affected, such as `protocol`, `tool NAME` or `region:eu`.
+    pub scope: Option<String>,
+    /// The regions from which the target fails, sorted.
+    pub regions: Vec<String>,
+    /// The failure reason, such as `server_5xx`, or a condition such as `contract_drift`.
+    pub reason: Option<String>,
+    /// The evidence in one sentence, such as `4 of 4 independent witnesses fail: server_5xx at
+    /// initialize`. It can contain text from a target.
+    pub summary: String,
+    /// What each agent reported. Null unless a verdict opened the incident.
+    pub evidence: Option<IncidentEvidence>,
+    /// The latest deploy of a member in the 30 minutes before the incident. Null if there was none.
+    pub deploy: Option<IncidentDeploy>,
+    /// The deploy in one sentence, such as `deploy 1.5.0 by ci, 41 s before the first failure` or
+    /// `no deploy in the preceding 30 minutes`. Empty if the incident has no monitor.
+    pub change: String,
+    /// What happened, oldest first.
+    pub timeline: Vec<TimelineEntry>,
+    /// Number of entries that were dropped from the timeline because it was full.
+    pub timeline_dropped: u64,
+    /// The messages about this incident. Only `GET /incidents/{id}` lists them.
+    #[serde(default)]
+    pub deliveries: Vec<IncidentDelivery>,
+}
+
+impl Incident {
+    /// Returns whether the incident is resolved.
+    #[must_use]
+    pub fn is_resolved(&self) -> bool {
+        self.state == IncidentState::Resolved
+    }
+
+    /// Returns the notes that may be shown on a status page, oldest first.
+    pub fn public_notes(&self) -> impl Iterator<Item = &TimelineEntry> {
+        self.timeline.iter().filter(|entry| entry.public)
+    }
+}
+
+/// A monitor in an incident.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct IncidentMember {
+    /// Name of the monitor.
+    pub monitor: String,
+    /// The monitor's labels, by which routes select it.
+    pub labels: BTreeMap<String, String>,
+    /// The monitor's owner.
+    pub owner: Option<String>,
+    /// URL of the monitor's runbook.
+    pub runbook: Option<String>,
+    /// Host and port of the monitor's target.
+    pub server: String,
+    /// The member's own severity. A member that has recovered or left keeps its last severity.
+    pub severity: Lenient<IncidentSeverity>,
+    /// Whether the problem continues for this monitor.
+    pub state: Lenient<MemberState>,
+    /// The monitor's latest verdict. Null unless a verdict made it a member.
+    pub verdict: Option<Lenient<Verdict>>,
+    /// The most serious verdict that the monitor had during the incident.
+    pub worst_verdict: Option<Lenient<Verdict>>,
+    /// What is affected, such as `protocol`, `tool NAME` or `region:eu`.
+    pub scope: Option<String>,
+    /// The regions from which the target fails, sorted.
+    pub regions: Vec<String>,
+    /// The failure reason or condition.
+    pub reason: Option<String>,
+    /// The evidence for this monitor in one sentence.
+    pub summary: String,
+    /// When the problem began for this monitor.
+    pub since: Time,
+    /// When the monitor recovered or left the incident.
+    pub until: Option<Time>,
+}
+
+/// What the agents reported about the member with the most serious verdict.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct IncidentEvidence {
+    /// Name of the monitor.
+    pub monitor: String,
+    /// Time of the transition.
+    pub at: Time,
+    /// The verdict after the transition.
+    pub verdict: Lenient<Verdict>,
+    /// The full explanation of the verdict.
+    pub why: String,
+    /// Number of independent witnesses among all of the monitor's agents.
+    pub independent: u32,
+    /// Number of independent witnesses that fail.
+    pub independent_failing: u32,
+    /// Number of independent witnesses that reach the target.
+    pub independent_ok: u32,
+    /// The monitor's agents, sorted by region and provider.
+    pub witnesses: Vec<IncidentWitness>,
+}
+
+/// One agent's report about a target.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct IncidentWitness {
+    /// Name of the agent.
+    pub agent: String,
+    /// Region of the agent. Empty if the agent is no longer enrolled.
+    pub region: String,
+    /// Network provider of the agent. Empty if the agent is no longer enrolled.
+    pub provider: String,
+    /// Whether the target fails for the agent.
+    pub state: Lenient<WitnessState>,
+    /// The probe step that failed.
+    pub step: Option<Lenient<Step>>,
+    /// Reason for the failure.
+    pub reason: Option<Lenient<Reason>>,
+}
+
+/// The deploy that preceded an incident.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct IncidentDeploy {
+    /// ID of the deploy.
+    pub id: u64,
+    /// The member that was deployed.
+    pub monitor: String,
+    /// The kind of change, such as `deploy` or `rollback`.
+    pub kind: String,
+    /// The version that was deployed.
+    pub version: Option<String>,
+    /// Who deployed it.
+    pub actor: Option<String>,
+    /// Link to the pipeline run.
+    pub url: Option<String>,
+    /// Time of the deploy.
+    pub at: Time,
+}
+
+/// An entry of an incident's timeline.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct TimelineEntry {
+    /// Time of the event.
+    pub at: Time,
+    /// What happened.
+    pub event: Lenient<TimelineEvent>,
+    /// The note, or a description of the event with its evidence.
+    pub text: String,
+    /// The monitor that the event is about.
+    pub monitor: Option<String>,
+    /// The monitor's verdict after the event.
+    pub verdict: Option<Lenient<Verdict>>,
+    /// Who caused the event, if it came through the API.
+    pub actor: Option<String>,
+    /// Whether this is a note that status pages show.
+    pub public: bool,
+}
+
+/// A message about an incident to one channel.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct IncidentDelivery {
+    /// ID of the delivery.
+    pub id: String,
+    /// Name of the channel.
+    pub channel: String,
+    /// What the message reports, such as `incident.opened`.
+    pub event: String,
+    /// The state of the delivery, as `GET /deliveries` reports it.
+    pub state: String,
+    /// When the channel accepted the message. Null if it has not.
+    pub delivered_at: Option<Time>,
+    /// Why the latest attempt failed.
+    pub error: Option<String>,
+}
+
+/// A page of incidents.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct IncidentList {
+    /// Time of the response.
+    pub as_of: Time,
+    /// The incidents, newest first.
+    pub incidents: Vec<Incident>,
+    /// The value of `after` for the next page. Null on the last page.
+    pub next: Option<String>,
+}
+
+/// A manual incident or a drill.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct NewIncident {
+    /// One line that describes the problem, at most 200 characters. Required except for a drill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
+    /// Names of the affected monitors, by which the incident is routed.
+    pub monitors: Vec<String>,
+    /// The kind by which the incident is routed. The default is `manual`, or `availability` for a
+    /// drill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<IncidentKind>,
+    /// The default is `critical`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub severity: Option<IncidentSeverity>,
+    /// Makes the incident a drill, which is marked `DRILL`, resolves after 2 minutes and appears on
+    /// no status page.
+    pub drill: bool,
+    /// A first note, at most 2,000 characters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// Whether status pages show the note.
+    pub public: bool,
+}
+
+/// An acknowledgement or a resolution.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct IncidentAction {
+    /// A note for the timeline, at most 2,000 characters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// Whether status pages show the note.
+    pub public: bool,
+}
+
+/// A note for an incident's timeline.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewNote {
+    /// The note, at most 2,000 characters.
+    #[serde(alias = "note")]
+    pub text: String,
+    /// Whether status pages show the note.
+    #[serde(default)]
+    pub public: bool,
+}
