@@ -1,6 +1,7 @@
-# Error budgets and latency percentiles. The error budget is 100 % minus the SLO. The SLO is 99.9 %
-# unless the monitor's `slo` label is 99, 99.5, 99.95 or 99.99. Probes that were denied access or
-# rate-limited do not count as failures, because they do not show whether the server works.
+# Error budgets and latency percentiles. The error budget is 100 % minus the objective. A monitor's
+# objective is the highest of the SLOs that select it. Without an SLO, it is 99.9 % unless the
+# monitor's `slo` label is 99, 99.5, 99.95 or 99.99. Probes that were denied access or rate-limited
+# do not count as failures, because they do not show whether the server works.
 groups:
   - name: parallax-budgets
     interval: 1m
@@ -28,7 +29,8 @@ groups:
           unless on (job, monitor) (max_over_time(parallax_monitor_state{state="outage"}[10m]) == 1)
       - record: monitor:parallax_error_budget:ratio
         expr: |
-          0.01   * group by (job, monitor) (parallax_monitor_info{label_slo="99"})
+          (1 - max by (job, monitor) (parallax_monitor_slo_objective_ratio))
+          or 0.01   * group by (job, monitor) (parallax_monitor_info{label_slo="99"})
           or 0.005  * group by (job, monitor) (parallax_monitor_info{label_slo="99.5"})
           or 0.0005 * group by (job, monitor) (parallax_monitor_info{label_slo="99.95"})
           or 0.0001 * group by (job, monitor) (parallax_monitor_info{label_slo="99.99"})

@@ -237,6 +237,40 @@ tests:
       - { expr: 'ALERTS', eval_time: 62m, exp_samples: [] }
       - { expr: 'count_over_time(ALERTS[3h])', eval_time: 200m, exp_samples: [] }
 
+  # 5 % of all probes fail, which is a burn rate of 5 at 99 % and of 50 at 99.9 %. An SLO takes
+  # precedence over the `slo` label and over the default.
+  - name: objective of an SLO
+    interval: 1m
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1+0x60" }
+      - { series: 'parallax_monitor_info{job="p",instance="a",monitor="relaxed"}', values: "1+0x60" }
+      - { series: 'parallax_monitor_slo_objective_ratio{job="p",instance="a",monitor="relaxed"}', values: "0.99+0x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="relaxed",region="eu",outcome="failed"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="relaxed",region="eu",outcome="ok"}', values: "0+95x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="relaxed",region="us",outcome="failed"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="relaxed",region="us",outcome="ok"}', values: "0+95x60" }
+      - { series: 'parallax_monitor_info{job="p",instance="a",monitor="strict",label_slo="99"}', values: "1+0x60" }
+      - { series: 'parallax_monitor_slo_objective_ratio{job="p",instance="a",monitor="strict"}', values: "0.999+0x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="strict",region="eu",outcome="failed"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="strict",region="eu",outcome="ok"}', values: "0+95x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="strict",region="us",outcome="failed"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="strict",region="us",outcome="ok"}', values: "0+95x60" }
+      - { series: 'parallax_monitor_info{job="p",instance="a",monitor="labelled",label_slo="99"}', values: "1+0x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="labelled",region="eu",outcome="failed"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="labelled",region="eu",outcome="ok"}', values: "0+95x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="labelled",region="us",outcome="failed"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",monitor="labelled",region="us",outcome="ok"}', values: "0+95x60" }
+    promql_expr_test:
+      - expr: round(monitor:parallax_error_budget:burn_rate1h)
+        eval_time: 50m
+        exp_samples:
+          - { labels: '{job="p",monitor="relaxed"}', value: 5 }
+          - { labels: '{job="p",monitor="strict"}', value: 50 }
+          - { labels: '{job="p",monitor="labelled"}', value: 5 }
+      - expr: count by (alertname, monitor) (ALERTS{alertstate="firing",alertname=~".*Burns.*"})
+        eval_time: 50m
+        exp_samples: [{ labels: '{alertname="ParallaxErrorBudgetBurnsFast",monitor="strict"}', value: 1 }]
+
   # Only `flaky` pages: 5 % of its probes fail in every region, without an outage. `far` fails in one
   # region only, `walled` denies access, `lax` has a 99 % SLO, and `docs` had an outage. `back` had
   # an outage and one more failure later. `inside` is probed from a single region.
