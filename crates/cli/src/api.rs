@@ -153,6 +153,11 @@ pub(crate) struct Response {
 }
 
 impl Response {
+    /// Returns the body as text, which is not escaped.
+    pub(crate) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+
     /// Parses the JSON body.
     pub(crate) fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
         // The error can quote the response, so it is escaped.

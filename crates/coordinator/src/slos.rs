@@ -1,28 +1,199 @@
 //! Counts the probes of each SLO and evaluates its error budget.
+//!
+//! The counts are derived from stored evidence and transitions instead of live results, so a restart
+//! cannot lose or repeat a probe, and a new SLO starts with the retained evidence.
 
-use api_types::slos::BurnAlert;
+mod alerts;
+mod counter;
+mod definition;
+mod periods;
+mod scan;
+mod storage;
+mod tally;
+mod votes;
 
-/// The most severe burn-rate alert of one SLO.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct SloAlert {
-    /// Name of the SLO.
-    pub(crate) slo: String,
-    /// The selected monitors that had bad probes most recently, in name order. Never empty.
-    pub(crate) monitors: Vec<String>,
-    /// A sentence with the burn rates and the remaining budget.
-    pub(crate) summary: String,
-    pub(crate) alert: BurnAlert,
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use api_types::Time;
+use api_types::slos::{BurnAlert, SloStatus};
+use parking_lot::Mutex;
+use slo::{Month, Series};
+use store::{DynStore, Store as _, StoreError};
+use verdict::Ms;
+
+pub(crate) use alerts::SloAlert;
+pub(crate) use counter::Counter;
+use definition::{Definition, MonitorIndex};
+use storage::{Head, Watermark};
+use votes::VoteHistory;
+
+use crate::base::clock::unix_ms;
+use crate::resources::Resources;
+use crate::scheduling::request_budget::RequestBudgets;
+use crate::status::monitor_states::MonitorStates;
+
+/// Maximum number of monitors that a status or an alert names.
+const MAX_LISTED_MONITORS: usize = 100;
+
+/// The components from which SLOs are calculated.
+#[derive(Debug)]
+pub(crate) struct Sources {
+    pub(crate) store: DynStore,
+    pub(crate) resources: Arc<Resources>,
+    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) budgets: Arc<RequestBudgets>,
 }
 
-/// Counts the probes of each SLO and evaluates its error budget.
-#[derive(Debug, Default)]
+/// The counts and alerts of all SLOs. [`Counter`] updates them.
+#[derive(Debug)]
 pub(crate) struct Slos {
-    alerts: parking_lot::Mutex<Vec<SloAlert>>,
+    sources: Sources,
+    state: Mutex<State>,
+    alerts: Mutex<Vec<SloAlert>>,
+}
+
+#[derive(Debug)]
+struct State {
+    slos: BTreeMap<String, Tracked>,
+    watermark: Watermark,
+    /// The history from the store, until the counter takes it.
+    stored_votes: VoteHistory,
+}
+
+/// The state of one SLO.
+#[derive(Debug, Default)]
+struct Tracked {
+    head: Head,
+    series: Series,
+    /// The selected monitors that exist, in name order.
+    monitors: Arc<[String]>,
+    /// Since when the condition of an alert has held.
+    burning_since: Option<Ms>,
+    alerts: Vec<BurnAlert>,
+}
+
+impl Tracked {
+    fn new(head: Head) -> Self {
+        Self {
+            // An alert that was firing before a restart does not wait again.
+            burning_since: head.backfill.is_none().then_some(0),
+            head,
+            ..Self::default()
+        }
+    }
+
+    fn selects(&self, monitor: &str) -> bool {
+        let found = self
+            .monitors
+            .binary_search_by(|it| it.as_str().cmp(monitor));
+        found.is_ok()
+    }
 }
 
 impl Slos {
-    /// Returns the most severe alert of each SLO that has one, in name order.
-    pub(crate) fn alerts(&self) -> Vec<SloAlert> {
-        self.alerts.lock().clone()
+    /// Loads the stored counts.
+    pub(crate) async fn load(sources: Sources) -> Result<Self, StoreError> {
+        let stored = storage::load(&sources.store).await?;
+        // Without SLOs, there is nothing to catch up on.
+        let watermark = stored.watermark.filter(|_| !stored.slos.is_empty());
+        let watermark = watermark.unwrap_or_else(|| Watermark {
+            position: *sources.store.durable().borrow(),
+            at: now_ms(),
+        });
+        let state = State {
+            slos: stored.slos,
+            watermark,
+            stored_votes: stored.votes,
+        };
+        Ok(Self {
+            sources,
+            state: Mutex::new(state),
+            alerts: Mutex::default(),
+        })
     }
+
+    /// Returns the status of every SLO in name order, without burn-down series and reports.
+    pub(crate) fn statuses(&self) -> Vec<SloStatus> {
+        let definitions = definition::all(&self.sources.resources);
+        let status = |(name, definition): (&String, _)| self.summarise(name, definition, None);
+        definitions.iter().map(status).collect()
+    }
+
+    /// Like [`Self::statuses`], for the SLOs that select a monitor.
+    pub(crate) fn of_monitor(&self, monitor: &str) -> Vec<SloStatus> {
+        let mut definitions = definition::all(&self.sources.resources);
+        let state = self.state.lock();
+        definitions.retain(|name, _| state.slos.get(name).is_some_and(|it| it.selects(monitor)));
+        drop(state);
+        let status = |(name, definition): (&String, _)| self.summarise(name, definition, None);
+        definitions.iter().map(status).collect()
+    }
+
+    /// Returns the status of an SLO with its burn-down series and the report for `month`, which
+    /// defaults to the current one. Returns `None` if the SLO does not exist.
+    pub(crate) fn status(&self, name: &str, month: Option<Month>) -> Option<SloStatus> {
+        let definition = Definition::of(self.sources.resources.snapshot().slos.get(name)?);
+        let month = month.unwrap_or_else(|| Month::containing(now_ms() / 1000));
+        Some(self.summarise(name, &definition, Some(month)))
+    }
+
+    /// Returns the strictest objective, in percent, of each monitor that an SLO selects.
+    pub(crate) fn objectives_by_monitor(&self) -> BTreeMap<String, f64> {
+        let mut objectives = BTreeMap::new();
+        for (name, definition) in definition::all(&self.sources.resources) {
+            let monitors = self
+                .state
+                .lock()
+                .slos
+                .get(&name)
+                .map(|it| it.monitors.clone());
+            for monitor in monitors.unwrap_or_default().iter() {
+                let strictest: &mut f64 = objectives.entry(monitor.clone()).or_default();
+                *strictest = strictest.max(definition.objective.percent);
+            }
+        }
+        objectives
+    }
+
+    fn summarise(&self, name: &str, definition: &Definition, month: Option<Month>) -> SloStatus {
+        let now = now_ms() / 1000;
+        let (objective, rules) = (definition.objective, &definition.rules);
+        let state = self.state.lock();
+        // The counter may not have seen the latest definition yet.
+        let tracked = state.slos.get(name);
+        let tracked = tracked.filter(|slo| slo.head.incarnation == definition.incarnation);
+        let empty = Tracked::default();
+        let slo = tracked.unwrap_or(&empty);
+        let mut status = SloStatus {
+            name: name.to_owned(),
+            objective: objective.percent,
+            window_days: objective.window_days,
+            latency_ms: rules.criteria.latency_ms,
+            include_regional: rules.criteria.include_regional,
+            as_of: Time::from_unix_ms(state.watermark.at),
+            backfilling: tracked.is_none_or(|slo| slo.head.backfill.is_some()),
+            changed_at: slo.head.changed_at.map(Time::from_unix_ms),
+            figures: objective.window(&slo.series, now),
+            burn_rates: slo::burn_rates(objective, &slo.series, now),
+            alerts: slo.alerts.clone(),
+            burn_down: month.map_or_else(Vec::new, |_| objective.burn_down(&slo.series, now)),
+            report: month.map(|month| objective.report(&slo.series, month, now)),
+            ..SloStatus::default()
+        };
+        let is_current = tracked.is_some() && slo.head.rules == *rules;
+        let monitors = is_current.then(|| Arc::clone(&slo.monitors));
+        drop(state);
+        let monitors = monitors.unwrap_or_else(|| {
+            let index = MonitorIndex::new(&self.sources.states, [definition].into_iter());
+            index.select(rules).into()
+        });
+        status.monitor_count = monitors.len();
+        status.monitors = monitors.iter().take(MAX_LISTED_MONITORS).cloned().collect();
+        status
+    }
+}
+
+fn now_ms() -> Ms {
+    unix_ms(telemetry::clock::wall())
 }

@@ -1,11 +1,145 @@
-//! `parallax slo`.
+//! `parallax slo`: error budgets and monthly reports.
 
-use crate::{api, exit};
+mod text;
 
-#[derive(Debug, clap::Args)]
-pub(crate) struct SloArgs {}
+use api_types::slos::{SloStatus, SloStatusList};
+use clap::{Args, Subcommand, ValueEnum};
+use serde_json::Value;
+
+use crate::api::{Error, Options, Request, segment, with_query};
+use crate::data_format::DataFormat;
+use crate::{exit, output, style};
+
+/// Arguments of `parallax slo`.
+#[derive(Debug, Args)]
+pub(crate) struct SloArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List the SLOs with their error budgets
+    List(ListArgs),
+    /// Show an SLO's indicator, error budget, burn rates and exclusions
+    Show(ShowArgs),
+    /// Exit with 1 if an SLO's error budget is spent, and with 8 if it has no data
+    Check(ShowArgs),
+    /// Print the report for a month, by day
+    Report(ReportArgs),
+    /// Delete an SLO with its counts and reports
+    Delete(ShowArgs),
+}
+
+#[derive(Debug, Args)]
+struct ListArgs {
+    #[command(flatten)]
+    output: DataFormat,
+    #[command(flatten)]
+    api: Options,
+}
+
+#[derive(Debug, Args)]
+struct ShowArgs {
+    /// Name of the SLO
+    name: String,
+    #[command(flatten)]
+    output: DataFormat,
+    #[command(flatten)]
+    api: Options,
+}
+
+#[derive(Debug, Args)]
+struct ReportArgs {
+    /// Name of the SLO
+    name: String,
+    /// The month in UTC, such as 2026-11 (default: the current month)
+    #[arg(long, value_name = "YYYY-MM")]
+    month: Option<String>,
+    /// Output format
+    #[arg(long, visible_alias = "output", short = 'o', default_value = "text")]
+    format: ReportFormat,
+    #[command(flatten)]
+    api: Options,
+}
+
+/// Format of a report.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum ReportFormat {
+    Text,
+    Json,
+    Csv,
+}
 
 /// Runs the command and returns its exit status.
-pub(crate) async fn run(_args: SloArgs) -> Result<u8, api::Error> {
+pub(crate) async fn run(args: SloArgs) -> Result<u8, Error> {
+    match args.command {
+        Command::List(args) => list(&args).await?,
+        Command::Show(args) => {
+            print_status(&args, text::status).await?;
+        }
+        Command::Check(args) => {
+            let figures = print_status(&args, text::check).await?.figures;
+            if figures.is_exhausted() {
+                return Ok(exit::UNHEALTHY);
+            } else if figures.total == 0 {
+                return Ok(exit::INCONCLUSIVE);
+            }
+        }
+        Command::Report(args) => report(&args).await?,
+        Command::Delete(args) => {
+            let path = format!("/api/v1/slos/{}", segment(&args.name));
+            args.api.send(&Request::delete(&path)).await?;
+            let text = format!("deleted slo/{}\n", crate::table::text(&args.name));
+            args.output.print(&Value::Null, &text)?;
+        }
+    }
     Ok(exit::HEALTHY)
+}
+
+fn status_path(name: &str) -> String {
+    format!("/api/v1/slos/{}/status", segment(name))
+}
+
+async fn list(args: &ListArgs) -> Result<(), Error> {
+    let response = args.api.send(&Request::get("/api/v1/slo-statuses")).await?;
+    let SloStatusList { slos } = response.parse()?;
+    let hint = "No SLOs. Add one under `slos` in a file, and run `parallax apply -f FILE`.";
+    args.output.explain_empty(slos.is_empty(), hint);
+    Ok(args
+        .output
+        .print(&response.parse::<Value>()?, &text::list(&slos))?)
+}
+
+async fn print_status(
+    args: &ShowArgs,
+    render: fn(&SloStatus) -> String,
+) -> Result<SloStatus, Error> {
+    let response = args
+        .api
+        .send(&Request::get(&status_path(&args.name)))
+        .await?;
+    let status = response.parse()?;
+    args.output
+        .print(&response.parse::<Value>()?, &render(&status))?;
+    Ok(status)
+}
+
+async fn report(args: &ReportArgs) -> Result<(), Error> {
+    let mut params = Vec::from_iter(args.month.clone().map(|month| ("month", month)));
+    if args.format == ReportFormat::Csv {
+        params.push(("format", "csv".to_owned()));
+    }
+    let path = with_query(&status_path(&args.name), &params);
+    let response = args.api.send(&Request::get(&path)).await?;
+    let printed = match args.format {
+        ReportFormat::Text => text::report(&response.parse()?),
+        ReportFormat::Json => output::pretty(&response.parse::<Value>()?),
+        ReportFormat::Csv => {
+            let csv = response.text();
+            let lines = csv.lines().map(|line| crate::table::prose(line) + "\n");
+            lines.collect()
+        }
+    };
+    Ok(style::print(&printed)?)
 }

@@ -147,6 +147,11 @@ fn response_object(status: StatusCode, body: Body, schemas: &mut Schemas) -> Val
             let content = json!({ "application/json": { "schema": schema } });
             json!({ "description": description, "content": content })
         }
+        Body::JsonOrText(body, media) => {
+            let mut object = response_object(status, Body::Json(body), schemas);
+            object["content"][media] = json!({ "schema": { "type": "string" } });
+            object
+        }
         Body::Text(media) => {
             let text = json!({ "schema": { "type": "string" } });
             let content = media

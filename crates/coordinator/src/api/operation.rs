@@ -38,6 +38,8 @@ pub(super) enum Body {
     Json(Type),
     /// A non-JSON body in one of these media types.
     Text(&'static [&'static str]),
+    /// JSON, or text in this media type if the client asks for it.
+    JsonOrText(Type, &'static str),
 }
 
 /// A query parameter.

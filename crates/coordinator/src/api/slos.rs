@@ -1,1 +1,124 @@
 //! Request handlers for the status and reports of SLOs.
+
+use api_types::slos::SloStatusList;
+use axum::Extension;
+use axum::extract::{RawQuery, State};
+use axum::response::{IntoResponse as _, Response};
+use http::{HeaderMap, StatusCode, header};
+use model::MonitorId;
+use resource::SloSpec;
+use slo::Month;
+
+use super::Shared;
+use super::history::invalid_query;
+use super::keys::Caller;
+use super::problem::{Id, Problem};
+use crate::base::clock::unix_ms;
+
+/// The media type of a report.
+pub(super) const CSV: &str = "text/csv; charset=utf-8";
+
+pub(super) async fn list(State(state): Shared, Extension(caller): Extension<Caller>) -> Response {
+    let resources = state.resources.snapshot();
+    let mut slos = state.features.slos.statuses();
+    slos.retain(|status| {
+        let slo = resources.slos.get(&status.name);
+        slo.is_some_and(|slo| authorise(&caller, &slo.spec).is_ok())
+    });
+    axum::Json(SloStatusList { slos }).into_response()
+}
+
+pub(super) async fn status(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Id(name): Id,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let not_found = || {
+        let name = model::text::line(&name, 64);
+        let detail = format!("SLO `{name}` does not exist; `parallax slo list` shows the SLOs");
+        Problem::new(StatusCode::NOT_FOUND, "no-such-slo", detail)
+    };
+    let resources = state.resources.snapshot();
+    authorise(
+        &caller,
+        &resources.slos.get(&name).ok_or_else(not_found)?.spec,
+    )?;
+    let params = Params::parse(query.as_deref().unwrap_or_default())?;
+    let current = Month::containing(unix_ms(telemetry::clock::wall()) / 1000);
+    let month = params.month.unwrap_or(current);
+    if month > current {
+        return Err(invalid_query(format!(
+            "month: {month} has not begun; use {current} or an earlier month"
+        )));
+    }
+    let status = state.features.slos.status(&name, Some(month));
+    let status = status.ok_or_else(not_found)?;
+    let vary = [(header::VARY, "accept")];
+    if !params.is_csv.unwrap_or_else(|| prefers_csv(&headers)) {
+        return Ok((vary, axum::Json(status)).into_response());
+    }
+    let attachment = format!("attachment; filename=\"{name}-{month}.csv\"");
+    let headers = [
+        (header::CONTENT_TYPE, CSV),
+        (header::CONTENT_DISPOSITION, attachment.as_str()),
+    ];
+    Ok((vary, headers, slo::to_csv(&status)).into_response())
+}
+
+/// Rejects a confined key unless the SLO lists only monitors that the key may read.
+fn authorise(caller: &Caller, spec: &SloSpec) -> Result<(), Problem> {
+    caller.require(spec.monitors.iter().map(MonitorId::as_str))
+}
+
+#[derive(Debug, Default)]
+struct Params {
+    month: Option<Month>,
+    is_csv: Option<bool>,
+}
+
+impl Params {
+    fn parse(query: &str) -> Result<Self, Problem> {
+        let mut params = Self::default();
+        for (name, value) in url::form_urlencoded::parse(query.as_bytes()) {
+            let shown = model::text::line(&value, 64);
+            let invalid =
+                |detail: &str| invalid_query(format!("{}: {detail}", model::text::line(&name, 64)));
+            let is_repeated = match (&*name, &*value) {
+                ("month", "") => false,
+                ("month", text) => {
+                    let month = text.parse::<Month>();
+                    let month = month.map_err(|error| invalid(&format!("`{shown}` {error}")))?;
+                    params.month.replace(month).is_some()
+                }
+                ("format", "json" | "csv") => params.is_csv.replace(value == "csv").is_some(),
+                ("format", _) => {
+                    return Err(invalid(&format!("`{shown}` is unknown; use json or csv")));
+                }
+                _ => return Err(invalid("unknown parameter; use month, format")),
+            };
+            if is_repeated {
+                return Err(invalid("is repeated; give it once"));
+            }
+        }
+        Ok(params)
+    }
+}
+
+/// Returns whether the `Accept` header gives CSV a higher weight than JSON.
+fn prefers_csv(headers: &HeaderMap) -> bool {
+    let weight = |media: &str| {
+        let values = headers.get_all(header::ACCEPT).into_iter();
+        let ranges = values.filter_map(|value| value.to_str().ok());
+        let mut ranges = ranges.flat_map(|value| value.split(','));
+        let weight = ranges.find_map(|range| {
+            let mut parts = range.split(';').map(str::trim);
+            parts.next().filter(|it| it.eq_ignore_ascii_case(media))?;
+            let weight = parts.find_map(|part| part.strip_prefix("q=")?.parse::<f32>().ok());
+            Some(weight.unwrap_or(1.0))
+        });
+        weight.unwrap_or_default()
+    };
+    weight("text/csv") > weight("application/json")
+}

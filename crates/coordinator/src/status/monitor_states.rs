@@ -6,6 +6,7 @@ mod backoff;
 mod contract;
 mod counters;
 mod disagreement;
+mod eligibility;
 mod evaluation;
 mod ingest_lag;
 mod losses;
@@ -34,6 +35,7 @@ pub(crate) use backlog::{MAX_BACKLOG, UnstoredTransition};
 pub(crate) use contract::{ReceivedToolList, ToolListSource, ToolsSummary};
 pub(crate) use counters::{Exemplars, ProbeCounter};
 use disagreement::Disagreements;
+pub(crate) use eligibility::{CurrentVerdict, lead_in};
 pub(crate) use pause::PAUSED_EXPLANATION;
 pub(crate) use protocols::ServerProtocol;
 pub(crate) use region::{LastProbe, Percentiles, Region, RegionView};
@@ -42,7 +44,7 @@ pub(crate) use scan::RegionRow;
 pub(crate) use summary::VerdictSummary;
 
 use crate::base::clock::{MonotonicClock, unix_ms};
-use crate::base::latencies;
+use crate::base::{gate_slots, latencies};
 use crate::fleet::connections::Identity;
 use crate::fleet::regions::RegionFilter;
 use crate::status::operations::Operations;
@@ -102,6 +104,8 @@ struct State {
     /// Transitions that the evaluation loop has taken and that are not stored yet, oldest first.
     unstored: VecDeque<Arc<UnstoredTransition>>,
     agent_changes: VecDeque<AgentChange>,
+    /// The same changes, until the SLO counter takes them.
+    health_log: VecDeque<AgentChange>,
     contracts: contract::Contracts,
     disagreements: Disagreements,
     ingest: ingest_lag::IngestLag,
@@ -249,7 +253,9 @@ impl MonitorStates {
             return Ok(());
         };
         let began = unix_ms(context.started_at);
-        if !context.is_replayed {
+        // The extra probes of a gate affect the verdict, but would skew the statistics.
+        let is_extra = !is_confirmation && gate_slots::is_extra(record.slot);
+        if !context.is_replayed && !is_extra {
             region.count(
                 &outcome,
                 is_confirmation,
@@ -257,7 +263,7 @@ impl MonitorStates {
                 context.is_live.then_some(began),
             );
         }
-        if context.is_live && !is_confirmation {
+        if context.is_live && !is_confirmation && !is_extra {
             region.sample(&outcome, record.total_us, context.observed, began);
         }
         // Evidence from an earlier monitor generation or agent process is counted, but does not
@@ -337,7 +343,7 @@ impl MonitorStates {
         let Some((_, region)) = state.region(&monitor, &context.identity.region, received) else {
             return Ok(());
         };
-        if !context.is_replayed {
+        if !context.is_replayed && !gate_slots::is_extra(record.slot) {
             region.count_missed(reason);
         }
         let is_held = record.reason() == v1::MissedReason::Held && record.missed_at_us > 0;

@@ -2,13 +2,23 @@
 
 use std::sync::Arc;
 
+use anyhow::Context as _;
+
 use super::Parts;
 use crate::base::tasks::TaskGroup;
-use crate::slos::Slos;
+use crate::slos::{Counter, Slos, Sources};
 use crate::state::AppState;
 
-pub(super) async fn build(_parts: &Parts<'_>) -> anyhow::Result<Arc<Slos>> {
-    Ok(Arc::default())
+pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Arc<Slos>> {
+    let slos = Slos::load(Sources {
+        store: parts.store.clone(),
+        resources: parts.resources.clone(),
+        states: parts.monitors.states.clone(),
+        budgets: parts.scheduling.budgets.clone(),
+    });
+    Ok(Arc::new(slos.await.context("loading the SLO counters")?))
 }
 
-pub(super) fn spawn(_state: &AppState, _tasks: &mut TaskGroup) {}
+pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
+    tasks.spawn("slos", Counter::new(state.features.slos.clone()).run());
+}

@@ -157,6 +157,7 @@ impl State {
         let mut agents = BTreeSet::new();
         while let Some(change) = self.mesh.poll_change() {
             agents.insert(change.agent.clone());
+            self.log_health(&change);
             self.agent_changes.push_back(change);
         }
         let assigned = agents

@@ -7,6 +7,7 @@ use rpc::convert::{self, ConvertError};
 use rpc::v1;
 use verdict::{Ms, SelfTest};
 
+use crate::status::monitor_states::eligibility::self_test;
 use crate::status::monitor_states::{MonitorStates, RecordContext, State};
 
 impl MonitorStates {
@@ -50,15 +51,7 @@ impl MonitorStates {
         if !context.is_live {
             return Ok(());
         }
-        let test = SelfTest {
-            asked: record.canaries_asked,
-            answered: record.canaries_ok,
-            peers: record.peers_asked.count_ones(),
-            peers_ok: (record.peers_asked & record.peers_ok).count_ones(),
-            others: record.others_asked,
-            others_ok: record.others_ok,
-            lag: record.scheduler_lag_us / 1000,
-        };
+        let test = self_test(record);
         let agent = &context.identity.agent;
         self.update_mesh(context.received, |state, at| {
             // A replayed or late self-test does not describe the agent's current health.

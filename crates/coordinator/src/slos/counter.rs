@@ -1,0 +1,299 @@
+//! The task that counts stored evidence.
+//!
+//! The counts and the watermark are written in one transaction, so each stored probe is counted
+//! exactly once, whenever it arrives and whenever the coordinator stops.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::verdict::Verdict;
+use slo::Period;
+use store::{EntryValue, EvidenceKey, History as _, Store as _, StoreError, Transaction};
+use tokio::time::Instant;
+use verdict::Ms;
+
+use super::definition::{self, MonitorIndex};
+use super::periods::MAX_LEAD_IN;
+use super::scan::{DatedProbe, EvidenceRange, scan};
+use super::storage::{self, Backfill, Head, Watermark};
+use super::tally::Tally;
+use super::votes::VoteHistory;
+use super::{Slos, Tracked, now_ms};
+
+/// How often new evidence is counted.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Evidence is counted this long after it was stored, so that the self-tests of failed probes have
+/// arrived.
+const SETTLE_DELAY: Duration = Duration::from_secs(9);
+/// Number of earlier hours that each scan includes. Evidence is timestamped before it is written,
+/// and the wall clock can be set back.
+const RESCAN_HOURS: u32 = 2;
+/// Maximum number of bad probes that are remembered in case an outage is declared.
+const MAX_RECENT: usize = 100_000;
+
+/// Counts stored evidence. It is the only writer of the state in [`Slos`].
+#[derive(Debug)]
+pub(crate) struct Counter {
+    slos: Arc<Slos>,
+    votes: VoteHistory,
+    /// Recent durable positions, oldest first.
+    unsettled: VecDeque<(Instant, Watermark)>,
+    /// Bad probes of the last [`MAX_LEAD_IN`] that were counted outside an outage.
+    recent: Vec<DatedProbe>,
+    /// Changes that are in memory but not yet in the store.
+    writes: Vec<EntryValue>,
+}
+
+impl Counter {
+    pub(crate) fn new(slos: Arc<Slos>) -> Self {
+        let votes = std::mem::take(&mut slos.state.lock().stored_votes);
+        Self {
+            slos,
+            votes,
+            unsettled: VecDeque::new(),
+            recent: Vec::new(),
+            writes: Vec::new(),
+        }
+    }
+
+    /// Counts evidence until the task is aborted.
+    pub(crate) async fn run(mut self) {
+        let mut changes = self.slos.sources.resources.subscribe();
+        loop {
+            let next = Instant::now() + POLL_INTERVAL;
+            if let Err(error) = self.pass(next).await {
+                tracing::error!(%error, "cannot update the SLOs; retrying");
+            }
+            tokio::select! {
+                () = tokio::time::sleep_until(next) => {}
+                Ok(()) = changes.changed() => {}
+            }
+        }
+    }
+
+    /// Counts new evidence, and then backfills at least one hour and at most until `deadline`.
+    async fn pass(&mut self, deadline: Instant) -> Result<(), StoreError> {
+        // Changes from a failed pass are stored first, so that they cannot accumulate.
+        self.commit().await?;
+        let states = &self.slos.sources.states;
+        let now = states.clock.ms(Instant::now().into_std());
+        for agent in self.votes.update(states, now) {
+            let changes = self.votes.agents.get(&agent);
+            self.writes.push(storage::votes(&agent, changes));
+        }
+        self.apply_definitions();
+        if let Some(through) = self.settled() {
+            self.count_new(through).await?;
+        }
+        self.commit().await?;
+        while self.backfill().await? {
+            self.commit().await?;
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        self.slos.evaluate_alerts(now_ms());
+        Ok(())
+    }
+
+    /// Starts, updates and deletes SLOs so that they match their definitions.
+    fn apply_definitions(&mut self) {
+        let definitions = definition::all(&self.slos.sources.resources);
+        let index = MonitorIndex::new(&self.slos.sources.states, definitions.values());
+        let mut state = self.slos.state.lock();
+        state.slos.retain(|name, slo| {
+            let defined = definitions.get(name);
+            let exists = defined.is_some_and(|it| it.incarnation == slo.head.incarnation);
+            if !exists {
+                self.writes.push(storage::head(name, None));
+                let delete = |key| storage::bucket(name, key, None);
+                self.writes.extend(slo.series.keys().map(delete));
+            }
+            exists
+        });
+        let backfill = Backfill {
+            hour: EvidenceKey::hour_of(now_ms()),
+            through: state.watermark.position,
+        };
+        for (name, definition) in definitions {
+            let slo = state.slos.entry(name.clone()).or_insert_with(|| {
+                let head = Head {
+                    incarnation: definition.incarnation,
+                    rules: definition.rules.clone(),
+                    backfill: Some(backfill),
+                    ..Head::default()
+                };
+                self.writes.push(storage::head(&name, Some(&head)));
+                Tracked::new(head)
+            });
+            slo.monitors = index.select(&definition.rules).into();
+            if slo.head.rules != definition.rules {
+                slo.head.rules = definition.rules;
+                slo.head.changed_at = Some(now_ms());
+                self.writes.push(storage::head(&name, Some(&slo.head)));
+            }
+        }
+    }
+
+    /// Notes the durable position, and returns the newest one that can be counted.
+    fn settled(&mut self) -> Option<Watermark> {
+        let sources = &self.slos.sources;
+        let now = Instant::now();
+        let latest = self.unsettled.back();
+        if latest.is_none_or(|(at, _)| now - *at >= POLL_INTERVAL / 2) {
+            let position = *sources.store.durable().borrow();
+            let at = now_ms();
+            self.unsettled.push_back((now, Watermark { position, at }));
+        }
+        let is_settled = |(at, _): &(Instant, Watermark)| now - *at >= SETTLE_DELAY;
+        let count = self.unsettled.partition_point(is_settled);
+        let (at, through) = self.unsettled.drain(..count).next_back()?;
+        // The transitions up to that time must be stored, because they decide the exclusions.
+        let at = sources.states.clock.ms(at.into_std());
+        let unstored = sources.states.oldest_unstored();
+        let is_waiting = unstored.is_some_and(|oldest| oldest.transition.at <= at);
+        (!is_waiting).then_some(through)
+    }
+
+    /// Counts the evidence between the watermark and `through`.
+    async fn count_new(&mut self, through: Watermark) -> Result<(), StoreError> {
+        let (mut tally, from) = {
+            let state = self.slos.state.lock();
+            (Tally::new(state.slos.iter()), state.watermark)
+        };
+        let sources = &self.slos.sources;
+        let selection = tally.selection();
+        let now = now_ms();
+        let oldest_recent = now.saturating_sub(MAX_LEAD_IN);
+        let capacity = MAX_RECENT.saturating_sub(self.recent.len());
+        let mut recent = Vec::new();
+        let mut visit = |dated: DatedProbe| {
+            let is_bad = tally.count(&selection, &dated);
+            let is_recent = dated.at >= oldest_recent && recent.len() < capacity;
+            if is_bad && is_recent && dated.probe.period != Period::PagedOutage {
+                recent.push(dated);
+            }
+        };
+        if through.position > from.position && !selection.monitors().is_empty() {
+            for hours in self.hours_between(from.at, now).await? {
+                let range = EvidenceRange {
+                    hours,
+                    after: from.position,
+                    through: through.position,
+                };
+                scan(
+                    sources,
+                    &self.votes,
+                    selection.monitors(),
+                    &range,
+                    &mut visit,
+                )
+                .await?;
+            }
+        }
+        self.recent.extend(recent);
+        // The first failures of an outage can be counted before it is declared.
+        self.recent.retain(|dated| {
+            let current = sources.states.current_verdict(&dated.monitor);
+            let is_paged = current.is_some_and(|it| {
+                it.verdict == Verdict::Outage && dated.at.saturating_add(it.lead_in) >= it.since
+            });
+            if is_paged {
+                tally.mark_paged(&selection, dated);
+            }
+            !is_paged && dated.at >= oldest_recent
+        });
+        let mut state = self.slos.state.lock();
+        self.writes.extend(tally.apply(&mut state.slos));
+        state.watermark = Watermark {
+            position: through.position.max(from.position),
+            at: through.at,
+        };
+        Ok(())
+    }
+
+    /// Returns disjoint ranges of the hours in which evidence can have arrived since `from`.
+    async fn hours_between(
+        &self,
+        from: Ms,
+        now: Ms,
+    ) -> Result<Vec<std::ops::RangeInclusive<u32>>, StoreError> {
+        let (from, now) = (EvidenceKey::hour_of(from), EvidenceKey::hour_of(now));
+        let first_recent = now.saturating_sub(RESCAN_HOURS);
+        let mut ranges = vec![first_recent..=now];
+        if from.abs_diff(now) > 1 || from > now {
+            // After downtime or a clock jump, the other hours are read only if they have evidence.
+            let stored = self.slos.sources.store.evidence_bytes().await?.into_iter();
+            let mut hours: Vec<u32> = stored.map(|(hour, _)| hour).collect();
+            hours.extend([from, from.saturating_add(1)]);
+            hours.sort_unstable();
+            hours.dedup();
+            hours.retain(|hour| hour + RESCAN_HOURS >= from && !ranges[0].contains(hour));
+            ranges.extend(hours.into_iter().map(|hour| hour..=hour));
+        }
+        Ok(ranges)
+    }
+
+    /// Counts the newest hour that a new SLO still lacks. Returns `false` if there is none.
+    async fn backfill(&mut self) -> Result<bool, StoreError> {
+        let (mut tally, step) = {
+            let state = self.slos.state.lock();
+            let steps = state.slos.values().filter_map(|slo| slo.head.backfill);
+            let Some(step) = steps.max() else {
+                return Ok(false);
+            };
+            let slos = state.slos.iter();
+            let due = slos.filter(|(_, slo)| slo.head.backfill == Some(step));
+            (Tally::new(due), step)
+        };
+        let sources = &self.slos.sources;
+        let selection = tally.selection();
+        let range = EvidenceRange {
+            hours: step.hour..=step.hour,
+            after: 0,
+            through: step.through,
+        };
+        let mut visit = |dated: DatedProbe| {
+            tally.count(&selection, &dated);
+        };
+        scan(
+            sources,
+            &self.votes,
+            selection.monitors(),
+            &range,
+            &mut visit,
+        )
+        .await?;
+        let stored = sources.store.evidence_bytes().await?.into_iter();
+        // The store's list of hours can lack the last few minutes.
+        let previous = EvidenceKey::hour_of(now_ms()).saturating_sub(1);
+        let hours = stored.map(|(hour, _)| hour).chain([previous]);
+        let next = hours.filter(|hour| *hour < step.hour).max();
+        let mut state = self.slos.state.lock();
+        self.writes.extend(tally.apply(&mut state.slos));
+        for (name, slo) in &mut state.slos {
+            if slo.head.backfill == Some(step) {
+                slo.head.backfill = next.map(|hour| Backfill { hour, ..step });
+                self.writes.push(storage::head(name, Some(&slo.head)));
+            }
+        }
+        Ok(true)
+    }
+
+    /// Stores the pending changes with the watermark. It is safe to call again after an error,
+    /// because the writes hold totals instead of increments.
+    async fn commit(&mut self) -> Result<(), StoreError> {
+        if self.writes.is_empty() {
+            return Ok(());
+        }
+        let mut transaction = Transaction::new();
+        transaction.writes.clone_from(&self.writes);
+        let watermark = self.slos.state.lock().watermark;
+        transaction.writes.push(storage::watermark(watermark));
+        // A transaction without preconditions has no conflicts.
+        let _ = self.slos.sources.store.commit(transaction).await?;
+        self.writes.clear();
+        Ok(())
+    }
+}

@@ -1,0 +1,214 @@
+//! Reads the scheduled probes of selected monitors from the stored evidence.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use model::{MonitorId, Outcome};
+use prost::Message as _;
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
+use slo::{Probe, Witness};
+use store::{History as _, Kept, Position, Provenance, Store as _, StoreError};
+use verdict::Ms;
+
+use super::Sources;
+use super::periods::{Origin, Periods};
+use super::votes::VoteHistory;
+use crate::base::gate_slots;
+use crate::history::rollups::TimestampResolver;
+
+/// Number of evidence batches read at a time. It is also how far past its range a scan looks for
+/// the self-test of a failed probe.
+const PAGE_SIZE: usize = 256;
+/// Maximum duration of a probe, in microseconds. The monitor state also rejects longer ones.
+const MAX_PROBE_US: u64 = 600_000_000;
+
+/// A scheduled probe with its monitor and start time.
+#[derive(Debug)]
+pub(super) struct DatedProbe {
+    pub(super) monitor: String,
+    pub(super) at: Ms,
+    pub(super) probe: Probe,
+}
+
+/// The batches that arrived in `hours`, with positions above `after` and up to `through`.
+#[derive(Debug, Clone)]
+pub(super) struct EvidenceRange {
+    pub(super) hours: RangeInclusive<u32>,
+    pub(super) after: Position,
+    pub(super) through: Position,
+}
+
+/// Passes each scheduled probe of `monitors` within `range` to `visit`, in no particular order.
+///
+/// # Errors
+/// Returns a retryable store error. Evidence that can never be read is logged and skipped.
+pub(super) async fn scan(
+    sources: &Sources,
+    votes: &VoteHistory,
+    monitors: Vec<&str>,
+    range: &EvidenceRange,
+    visit: &mut (dyn FnMut(DatedProbe) + Send),
+) -> Result<(), StoreError> {
+    let mut lanes: BTreeMap<u16, BTreeSet<&str>> = BTreeMap::new();
+    for monitor in monitors {
+        if let Ok(id) = monitor.parse::<MonitorId>() {
+            lanes.entry(id.lane()).or_default().insert(monitor);
+        }
+    }
+    for (lane, monitors) in lanes {
+        let mut scan = LaneScan {
+            sources,
+            votes,
+            monitors,
+            timestamps: TimestampResolver::new(&sources.store, &sources.budgets),
+            periods: Periods::default(),
+            failures: BTreeMap::new(),
+            visit: &mut *visit,
+        };
+        match scan.read(lane, range).await {
+            Ok(()) => {}
+            Err(error) if error.is_retryable() => return Err(error),
+            Err(error) => tracing::error!(
+                %error, lane, "failed to read stored evidence; it will be missing from SLOs"
+            ),
+        }
+        scan.failures.into_values().for_each(scan.visit);
+    }
+    Ok(())
+}
+
+/// The scan of one lane (a partition of the monitors).
+struct LaneScan<'a> {
+    sources: &'a Sources,
+    votes: &'a VoteHistory,
+    monitors: BTreeSet<&'a str>,
+    timestamps: TimestampResolver<'a>,
+    periods: Periods,
+    /// Failed probes whose self-test has not been read yet, by agent, spool and sequence number.
+    failures: BTreeMap<(String, u64, u64), DatedProbe>,
+    visit: &'a mut (dyn FnMut(DatedProbe) + Send),
+}
+
+impl LaneScan<'_> {
+    async fn read(&mut self, lane: u16, range: &EvidenceRange) -> Result<(), StoreError> {
+        let store = &self.sources.store;
+        // The hour after the range is read only for self-tests.
+        for hour in *range.hours.start()..=range.hours.end().saturating_add(1) {
+            let is_in_range = range.hours.contains(&hour);
+            let (mut after, mut beyond) = (range.after, 0);
+            loop {
+                let is_past_range = beyond > 0 || !is_in_range;
+                if is_past_range && (self.failures.is_empty() || beyond >= PAGE_SIZE) {
+                    break;
+                }
+                let page = store.lane_evidence(hour, lane, after, PAGE_SIZE).await?;
+                let Some(last) = page.last() else { break };
+                after = last.key.position;
+                for batch in &page {
+                    let is_counted = is_in_range && batch.key.position <= range.through;
+                    beyond += usize::from(!is_counted);
+                    self.add_batch(batch, is_counted).await?;
+                }
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the self-tests of a batch, and reads its probes if `is_counted` is set.
+    async fn add_batch(&mut self, batch: &Kept, is_counted: bool) -> Result<(), StoreError> {
+        if !is_counted && self.failures.is_empty() {
+            return Ok(());
+        }
+        let from = &batch.provenance;
+        let key = |seq| (from.agent.clone(), from.spool_epoch, seq);
+        for (seq, bytes) in &batch.records {
+            let Ok(record) = v1::Record::decode(&bytes[..]) else {
+                continue;
+            };
+            if let Some(Kind::Attestation(test)) = &record.kind
+                && let Some(mut failure) = self.failures.remove(&key(test.of_seq))
+            {
+                let states = &self.sources.states;
+                failure.probe.has_vote &= !states.is_failed_self_test(&from.agent, test);
+                (self.visit)(failure);
+            } else if let Some(Kind::Outcome(outcome)) = &record.kind
+                && is_counted
+                && let Some(dated) = self.probe(from, &record.other_boot_id, outcome).await?
+            {
+                if matches!(dated.probe.outcome, Outcome::Failed(_)) {
+                    self.failures.insert(key(*seq), dated);
+                } else {
+                    (self.visit)(dated);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Converts a record. Returns `None` unless it is a valid, scheduled probe of a selected monitor.
+    async fn probe(
+        &mut self,
+        from: &Provenance,
+        boot: &str,
+        record: &v1::ProbeOutcome,
+    ) -> Result<Option<DatedProbe>, StoreError> {
+        let monitor = record.monitor_id.as_str();
+        let is_scheduled = record.confirmation_id.is_empty() && !gate_slots::is_extra(record.slot);
+        if !is_scheduled || record.total_us > MAX_PROBE_US || !self.monitors.contains(monitor) {
+            return Ok(None);
+        }
+        let (Ok(outcome), Some(current), Some(at)) = (
+            convert::outcome_from(record),
+            self.sources.states.current_verdict(monitor),
+            self.started_at(from, boot, record).await?,
+        ) else {
+            return Ok(None);
+        };
+        let witness = Witness {
+            region: from.region.to_ascii_lowercase(),
+            provider: from.provider.to_ascii_lowercase(),
+        };
+        let origin = Origin {
+            agent: &from.agent,
+            witness: &witness,
+            at,
+        };
+        let store = &self.sources.store;
+        let period = self.periods.of(store, monitor, current, origin).await?;
+        let probe = Probe {
+            outcome,
+            duration_us: record.total_us,
+            witness,
+            has_vote: self.votes.had_vote(&from.agent, at),
+            is_single_witness: current.independent == 1,
+            period,
+        };
+        let monitor = monitor.to_owned();
+        Ok(Some(DatedProbe { monitor, at, probe }))
+    }
+
+    /// Returns when a probe started, or `None` if its monitor has been deleted.
+    async fn started_at(
+        &mut self,
+        from: &Provenance,
+        boot: &str,
+        record: &v1::ProbeOutcome,
+    ) -> Result<Option<Ms>, StoreError> {
+        // Only a record from an earlier run of the agent needs the monitor's schedule.
+        if boot.is_empty() || boot == from.boot_id {
+            let age_ms = from.sent_at_us.saturating_sub(record.started_at_us) / 1000;
+            return Ok(Some(from.received_at_ms.saturating_sub(age_ms)));
+        }
+        let id = record.monitor_id.parse().map_err(StoreError::permanent)?;
+        let Some(monitor) = self.sources.store.monitor(&id).await? else {
+            return Ok(None);
+        };
+        let at = self
+            .timestamps
+            .outcome(from, boot, &monitor, record)
+            .await?;
+        Ok(Some(at))
+    }
+}

@@ -1,0 +1,126 @@
+//! Collects the counts of one scan, so that a scan that fails changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use slo::{Counts, Criteria, Level};
+use store::EntryValue;
+use verdict::Ms;
+
+use super::scan::DatedProbe;
+use super::{MAX_LISTED_MONITORS, Tracked, storage};
+
+/// The SLOs that select each monitor, as indices into the list of a [`Tally`].
+#[derive(Debug, Default)]
+pub(super) struct Selection(HashMap<String, Vec<usize>>);
+
+impl Selection {
+    pub(super) fn monitors(&self) -> Vec<&str> {
+        self.0.keys().map(String::as_str).collect()
+    }
+
+    fn slos_of(&self, monitor: &str) -> impl Iterator<Item = usize> {
+        self.0.get(monitor).into_iter().flatten().copied()
+    }
+}
+
+/// The new counts of several SLOs.
+#[derive(Debug, Default)]
+pub(super) struct Tally(Vec<NewCounts>);
+
+#[derive(Debug)]
+struct NewCounts {
+    slo: String,
+    criteria: Criteria,
+    monitors: Arc<[String]>,
+    /// By the start of the minute, in seconds since the Unix epoch.
+    minutes: BTreeMap<u64, Counts>,
+    bad_monitors: BTreeMap<String, Ms>,
+}
+
+impl NewCounts {
+    fn minute(&mut self, at: Ms) -> &mut Counts {
+        let start = Level::Minute.start(at / 1000);
+        self.minutes.entry(start).or_default()
+    }
+}
+
+impl Tally {
+    pub(super) fn new<'a>(slos: impl Iterator<Item = (&'a String, &'a Tracked)>) -> Self {
+        let empty = slos.map(|(name, slo)| NewCounts {
+            slo: name.clone(),
+            criteria: slo.head.rules.criteria,
+            monitors: Arc::clone(&slo.monitors),
+            minutes: BTreeMap::new(),
+            bad_monitors: BTreeMap::new(),
+        });
+        Self(empty.collect())
+    }
+
+    pub(super) fn selection(&self) -> Selection {
+        let mut selection = Selection::default();
+        for (index, slo) in self.0.iter().enumerate() {
+            for monitor in slo.monitors.iter() {
+                selection.0.entry(monitor.clone()).or_default().push(index);
+            }
+        }
+        selection
+    }
+
+    /// Counts a probe in every SLO that selects its monitor. Returns whether it is bad in any.
+    pub(super) fn count(&mut self, selection: &Selection, dated: &DatedProbe) -> bool {
+        let mut is_bad = false;
+        for index in selection.slos_of(&dated.monitor) {
+            let slo = &mut self.0[index];
+            let criteria = slo.criteria;
+            if criteria.count(&dated.probe, slo.minute(dated.at)) {
+                let latest = slo.bad_monitors.entry(dated.monitor.clone()).or_default();
+                *latest = dated.at.max(*latest);
+                is_bad = true;
+            }
+        }
+        is_bad
+    }
+
+    /// Marks a probe that was counted earlier as part of an outage.
+    pub(super) fn mark_paged(&mut self, selection: &Selection, dated: &DatedProbe) {
+        for index in selection.slos_of(&dated.monitor) {
+            let slo = &mut self.0[index];
+            let criteria = slo.criteria;
+            criteria.mark_paged(&dated.probe, slo.minute(dated.at));
+        }
+    }
+
+    /// Adds the counts to the SLOs. Returns the writes that store the changes.
+    pub(super) fn apply(self, slos: &mut BTreeMap<String, Tracked>) -> Vec<EntryValue> {
+        let mut writes = Vec::new();
+        for new in self.0.into_iter().filter(|new| !new.minutes.is_empty()) {
+            let Some(slo) = slos.get_mut(&new.slo) else {
+                continue;
+            };
+            let mut changed = BTreeSet::new();
+            for (start, counts) in &new.minutes {
+                changed.extend(slo.series.add(*start, counts));
+            }
+            changed.extend(slo.series.evict());
+            let store = |key| storage::bucket(&new.slo, key, slo.series.bucket(key));
+            writes.extend(changed.into_iter().map(store));
+            if !new.bad_monitors.is_empty() {
+                merge_latest(&mut slo.head.bad_monitors, new.bad_monitors);
+                writes.push(storage::head(&new.slo, Some(&slo.head)));
+            }
+        }
+        writes
+    }
+}
+
+/// Merges the times of bad probes, and evicts all but the most recently failing monitors.
+fn merge_latest(known: &mut BTreeMap<String, Ms>, new: BTreeMap<String, Ms>) {
+    for (monitor, at) in new {
+        let latest = known.entry(monitor).or_default();
+        *latest = at.max(*latest);
+    }
+    let mut all: Vec<(String, Ms)> = std::mem::take(known).into_iter().collect();
+    all.sort_by_key(|(_, at)| std::cmp::Reverse(*at));
+    known.extend(all.into_iter().take(MAX_LISTED_MONITORS));
+}

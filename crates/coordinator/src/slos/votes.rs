@@ -1,0 +1,85 @@
+//! Records when each agent was not eligible to vote, so that stored probes can be judged later.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::verdict::Fault;
+use verdict::Ms;
+
+use crate::status::monitor_states::MonitorStates;
+
+/// Maximum number of changes that are retained for one agent.
+const MAX_CHANGES: usize = 256;
+
+/// The times at which an agent lost (`false`) and regained (`true`) its vote, oldest first. This is
+/// a stored format.
+pub(super) type Changes = Vec<(Ms, bool)>;
+
+/// The changes of every agent that has ever lost its vote.
+#[derive(Debug, Default)]
+pub(super) struct VoteHistory {
+    pub(super) agents: BTreeMap<String, Changes>,
+}
+
+impl VoteHistory {
+    /// Returns whether an agent was eligible to vote at a time.
+    pub(super) fn had_vote(&self, agent: &str, at: Ms) -> bool {
+        let changes = self.agents.get(agent).into_iter().flatten();
+        let latest = changes.rev().find(|(changed_at, _)| *changed_at <= at);
+        latest.is_none_or(|(_, has_vote)| *has_vote)
+    }
+
+    /// Applies the latest changes of agent health. Returns the agents whose history changed.
+    pub(super) fn update(&mut self, states: &MonitorStates, now: Ms) -> BTreeSet<String> {
+        let log = states.take_health_log().into_iter();
+        let mut changed = BTreeSet::new();
+        for change in log {
+            if self.record(&change.agent, change.fault, change.at) {
+                changed.insert(change.agent);
+            }
+        }
+        // A fault from before a restart ends without an entry in the log.
+        let known = self.agents.keys();
+        let faulty = known.filter(|agent| !self.had_vote(agent, Ms::MAX));
+        for agent in faulty.cloned().collect::<Vec<_>>() {
+            if self.record(&agent, states.fault(&agent).0, now) {
+                changed.insert(agent);
+            }
+        }
+        changed
+    }
+
+    /// Records an agent's fault. Returns `true` if its eligibility changed.
+    fn record(&mut self, agent: &str, fault: Option<Fault>, at: Ms) -> bool {
+        let has_vote = match fault {
+            // An agent without a connection still probes, and its results count when they arrive.
+            Some(Fault::Silent) => return false,
+            None | Some(Fault::Minority) => true,
+            Some(Fault::SelfTest | Fault::Lag | Fault::Quarantined) => false,
+        };
+        if has_vote == self.had_vote(agent, Ms::MAX) {
+            return false;
+        }
+        let changes = self.agents.entry(agent.to_owned()).or_default();
+        if changes.len() >= MAX_CHANGES {
+            changes.remove(0);
+        }
+        changes.push((at, has_vote));
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_neither_removes_nor_restores_a_vote() {
+        let mut history = VoteHistory::default();
+        history.record("eu", Some(Fault::Silent), 10);
+        history.record("eu", Some(Fault::SelfTest), 20);
+        history.record("eu", Some(Fault::Silent), 30);
+        history.record("eu", Some(Fault::Minority), 40);
+        let votes = [15, 20, 35, 40].map(|at| history.had_vote("eu", at));
+        assert_eq!(votes, [true, false, false, true]);
+    }
+}
