@@ -98,17 +98,22 @@ const MAX_STREAMS: u32 = 100;
 ///
 /// `scrapers` delivers the connections of a separate metrics listener. If there is one,
 /// `open_metrics` applies only to that listener.
+///
+/// The routes of `ui` are served beside the API. They share its load shedding, body limits and
+/// default response headers, but not its authentication: each must check access itself.
 pub(crate) async fn serve(
     state: Arc<AppState>,
     incoming: mpsc::Receiver<Accepted>,
     scrapers: Option<mpsc::Receiver<Accepted>>,
     open_metrics: bool,
+    ui: Router,
     shutdown: CancellationToken,
 ) {
     let operations = routes::operations(open_metrics && scrapers.is_none());
     let api = router(
         Arc::clone(&state),
         operations,
+        ui,
         "no such resource; API paths start with /api/v1",
     );
     let metrics = async {
@@ -118,6 +123,7 @@ pub(crate) async fn serve(
         let metrics = router(
             Arc::clone(&state),
             operations,
+            Router::new(),
             "this port serves only /metrics; the API is on the --http-listen address",
         );
         serve_listener(&state, metrics, scrapers, &shutdown).await;
@@ -190,8 +196,14 @@ async fn serve_listener(
     graceful.shutdown().await;
 }
 
-/// Builds a router for `operations`. Any other path returns 404 with `not_found` as the detail.
-fn router(state: Arc<AppState>, operations: Vec<Operation>, not_found: &'static str) -> Router {
+/// Builds a router for `operations` and `ui`. Any other path returns 404 with `not_found` as the
+/// detail.
+fn router(
+    state: Arc<AppState>,
+    operations: Vec<Operation>,
+    ui: Router,
+    not_found: &'static str,
+) -> Router {
     let not_found =
         move || std::future::ready(Problem::new(StatusCode::NOT_FOUND, "not-found", not_found));
     let document = Document::new(&operations);
@@ -215,6 +227,7 @@ fn router(state: Arc<AppState>, operations: Vec<Operation>, not_found: &'static 
         .method_not_allowed_fallback(wrong_method)
         .layer(guard)
         .merge(public.layer(anonymous))
+        .merge(ui.with_state(()))
         .fallback(not_found)
         .layer(Extension(document))
         .layer(Extension(actions))

@@ -14,7 +14,7 @@ use crate::base::tasks::TaskGroup;
 use crate::identity::certificates::Certificates;
 use crate::identity::tls;
 use crate::state::AppState;
-use crate::{api, grpc};
+use crate::{api, grpc, web};
 
 /// How long open streams and requests have to finish at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -119,6 +119,7 @@ pub(crate) async fn serve(
         incoming.http,
         incoming.metrics,
         open_metrics,
+        web::router(Arc::clone(state)),
         shutdown.clone(),
     );
     servers.spawn("http-server", http);
