@@ -1,1 +1,26 @@
 //! Renders public status pages, feeds and badges from data that is safe to publish.
+//!
+//! Everything is rendered from a [`Page`]. This crate depends on no other Parallax crate, and a
+//! `Page` has no field for a URL of a target, a monitor, an agent or a failure reason. Its only free
+//! text is [`Text`], which operators write for publication.
+
+mod badge;
+mod feed;
+mod history;
+mod html;
+mod page;
+mod statuspage;
+mod text;
+mod wording;
+
+pub use askama::Error;
+pub use badge::{badge, icon};
+pub use feed::feed;
+pub use history::{Change, Day, days, uptime};
+pub use html::{SCRIPT, STYLESHEET, html};
+pub use page::{Component, Incident, Maintenance, Page, Region, State, Update, UpdateKind};
+pub use statuspage::{status_json, summary_json};
+pub use text::{Text, slugs};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,195 @@
+//! The data from which a status page is rendered.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{Day, Text};
+
+/// The public state of a service, ordered from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    /// The service works.
+    Operational,
+    /// The state is not known.
+    NoData,
+    /// The service is in maintenance.
+    Maintenance,
+    /// The service is slow or has intermittent errors.
+    Degraded,
+    /// The service is unavailable to some users.
+    PartialOutage,
+    /// The service is unavailable.
+    Outage,
+}
+
+impl State {
+    /// Returns the worst of `states`, or [`Self::NoData`] if there are none.
+    pub fn worst(states: impl IntoIterator<Item = Self>) -> Self {
+        states.into_iter().max().unwrap_or(Self::NoData)
+    }
+
+    /// Returns the state's identifier, such as `partial_outage`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Operational => "operational",
+            Self::NoData => "no_data",
+            Self::Maintenance => "maintenance",
+            Self::Degraded => "degraded",
+            Self::PartialOutage => "partial_outage",
+            Self::Outage => "outage",
+        }
+    }
+
+    /// Returns the words that readers see, such as `Partial outage`.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Operational => "Operational",
+            Self::NoData => "No data",
+            Self::Maintenance => "Maintenance",
+            Self::Degraded => "Degraded",
+            Self::PartialOutage => "Partial outage",
+            Self::Outage => "Outage",
+        }
+    }
+}
+
+/// Everything that a status page publishes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Page {
+    /// The name in the page's path.
+    pub name: String,
+    /// The heading.
+    pub title: Text,
+    /// The page's own absolute URL, if it is known. Otherwise the feed uses relative links.
+    pub url: Option<String>,
+    /// When the data was read.
+    pub updated: Timestamp,
+    /// The number of days of history.
+    pub days: usize,
+    /// The components, in display order.
+    pub components: Vec<Component>,
+    /// Active and past incidents, newest first.
+    pub incidents: Vec<Incident>,
+    /// Active and planned maintenance, earliest first.
+    pub maintenance: Vec<Maintenance>,
+}
+
+impl Page {
+    /// Returns the worst state of the components.
+    #[must_use]
+    pub fn state(&self) -> State {
+        State::worst(self.components.iter().map(|component| component.state))
+    }
+
+    /// Returns the components with the given [identifiers](Component::id), in display order.
+    pub(crate) fn select<'a>(&'a self, ids: &'a [String]) -> impl Iterator<Item = &'a Component> {
+        let components = self.components.iter();
+        components.filter(|component| ids.contains(&component.id))
+    }
+
+    pub(crate) fn active_incidents(&self) -> impl Iterator<Item = &Incident> {
+        let incidents = self.incidents.iter();
+        incidents.filter(|incident| incident.resolved.is_none())
+    }
+}
+
+/// A part of the service, as its users know it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Component {
+    /// The identifier in badge paths and JSON, from [`slugs`](crate::slugs).
+    pub id: String,
+    /// The public name.
+    pub name: Text,
+    /// The current state.
+    pub state: State,
+    /// When the state last changed, if it ever did.
+    pub since: Option<Timestamp>,
+    /// The current state in each published region.
+    pub regions: Vec<Region>,
+    /// The history, oldest first. The last day is today.
+    pub days: Vec<Day>,
+}
+
+/// The state of a component in one region.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Region {
+    /// The public name.
+    pub name: Text,
+    /// The current state.
+    pub state: State,
+}
+
+/// A disruption. Its title is derived from its impact and components.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Incident {
+    /// A stable identifier of letters and digits.
+    pub id: String,
+    /// The worst state during the incident.
+    pub impact: State,
+    /// The identifiers of the affected components.
+    pub components: Vec<String>,
+    /// When the incident began.
+    pub started: Timestamp,
+    /// When the incident ended, or `None` while it is active.
+    pub resolved: Option<Timestamp>,
+    /// The public timeline, oldest first.
+    pub updates: Vec<Update>,
+}
+
+impl Incident {
+    /// Returns the time of the latest update.
+    pub(crate) fn updated(&self) -> Timestamp {
+        let times = self.updates.iter().map(|update| update.at);
+        times.chain(self.resolved).max().unwrap_or(self.started)
+    }
+}
+
+/// An entry in an incident's public timeline.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Update {
+    /// When the entry was added.
+    pub at: Timestamp,
+    /// What happened.
+    pub kind: UpdateKind,
+}
+
+/// The kinds of timeline entries. All except notes have fixed wording.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum UpdateKind {
+    /// The disruption began, changed or returned, with this impact.
+    Detected(State),
+    /// An operator acknowledged the incident.
+    Acknowledged,
+    /// An operator published a note.
+    Note(Text),
+    /// The incident ended.
+    Resolved,
+}
+
+/// A period of active or planned maintenance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Maintenance {
+    /// The identifiers of the affected components.
+    pub components: Vec<String>,
+    /// The start of the period.
+    pub from: Timestamp,
+    /// The end of the period.
+    pub until: Timestamp,
+}
+
+impl Maintenance {
+    /// How long before its start a period is published.
+    pub const NOTICE: SignedDuration = SignedDuration::from_hours(14 * 24);
+
+    /// Returns when the period became due for publication. It may have been declared later, but
+    /// this time is the same on every request, so feed readers do not report the period again.
+    pub(crate) fn announced(&self, now: Timestamp) -> Timestamp {
+        self.from.checked_sub(Self::NOTICE).unwrap_or(now).min(now)
+    }
+
+    /// Returns an identifier that is stable while the period does not change.
+    pub(crate) fn id(&self) -> String {
+        format!("{:x}{:x}", self.from.as_second(), self.until.as_second())
+    }
+}
