@@ -164,7 +164,7 @@ async fn figures_match_an_independent_calculation_from_exported_evidence() {
     let is_complete =
         |slo: &Value| slo["as_of"].as_str().unwrap().parse::<Timestamp>().unwrap() > stopped;
     let team = until_slo(&coordinator, "team", is_complete).await;
-    let mut settings = Settings {
+    let settings = Settings {
         latency_ms: 390.0,
         include_regional: false,
         quarantined: QUARANTINED,
@@ -196,14 +196,23 @@ async fn figures_match_an_independent_calculation_from_exported_evidence() {
         (&json!(0.0), &json!([]))
     );
 
+    check_changes(coordinator).await;
+}
+
+/// Checks how the figures of `team` respond to changes, once all evidence has been counted.
+async fn check_changes(coordinator: Coordinator) {
     // An SLO that is created again starts over, from the retained evidence.
     coordinator.call("DELETE", "/api/v1/slos/team", "").await;
     let team = json!({ "monitors": MONITORS, "include_regional": true });
     put_slo(&coordinator, "team", team).await;
-    (settings.latency_ms, settings.include_regional) = (f64::MAX, true);
+    let settings = Settings {
+        latency_ms: f64::MAX,
+        include_regional: true,
+        quarantined: QUARANTINED,
+    };
     let expected = recount(&coordinator, &MONITORS, &settings).await;
     assert_figures(
-        &until_slo(&coordinator, "team", is_complete).await,
+        &until_slo(&coordinator, "team", |_| true).await,
         &expected,
         99.9,
     );

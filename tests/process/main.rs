@@ -20,6 +20,7 @@ mod rig;
 mod rollups;
 mod secrets;
 mod service;
+mod slos;
 mod small_fleets;
 mod soak;
 mod transition_feed;
