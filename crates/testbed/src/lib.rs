@@ -9,6 +9,7 @@
 //! - [`proxy`]: a TCP proxy with faults that can change at runtime.
 //! - [`connect_proxy`]: an HTTP `CONNECT` proxy with selectable failures.
 //! - [`recorder`]: a reverse proxy that counts opened and closed sessions and streams.
+//! - [`receivers`]: strict stand-ins for Slack, PagerDuty, Teams, Discord and Telegram.
 //! - [`hostile`]: a fixed list of malicious or broken server behaviours.
 //! - [`decoy`]: a listener that detects connections to a forbidden address.
 //! - [`ca`]: a private certificate authority (CA) that can issue faulty certificates.
@@ -35,6 +36,7 @@ pub mod oauth;
 mod ports;
 pub mod proxy;
 mod quic;
+pub mod receivers;
 pub mod recorder;
 pub mod sdk;
 pub mod server;
