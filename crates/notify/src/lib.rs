@@ -1,1 +1,28 @@
-//! Notification channels: message formats, requests to each service and the retry policy.
+//! Formats one notification and sends it to one channel.
+//!
+//! A [`Notification`] becomes a neutral message, which each channel type renders within its
+//! service's limits. [`Sender::send`] makes one attempt and returns an [`Outcome`]. The caller
+//! stores, orders, paces and repeats notifications, using [`Capabilities`] and [`retry_delay`].
+//!
+//! Invariants:
+//! - Every connection obeys the address policy of [`dial`], and no redirect is followed.
+//! - Text from targets and users cannot add markup, links, mentions or mail headers.
+//! - An error contains no secret and no channel URL, even if the receiver echoes one.
+
+mod capabilities;
+mod channels;
+mod message;
+mod notification;
+mod outcome;
+mod redact;
+mod sender;
+mod smtp;
+mod state;
+mod text;
+mod transport;
+
+pub use capabilities::{Capabilities, RateLimit, Resend};
+pub use notification::{Change, DigestEntry, Event, Notification};
+pub use outcome::{Outcome, retry_delay};
+pub use sender::{Attempt, Sender};
+pub use state::ChannelState;

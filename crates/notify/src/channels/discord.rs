@@ -1,0 +1,58 @@
+//! Discord, through a webhook.
+
+use resource::DiscordSpec;
+use serde_json::{Value, json};
+
+use super::{Job, Sent};
+use crate::message::{Message, Tone};
+use crate::text::escape_and_fit;
+use crate::transport::{Post, parse_url};
+
+const MAX_CONTENT: usize = 2_000;
+/// The limit of an embed's description. One embed therefore stays below the total of 6,000.
+const MAX_DESCRIPTION: usize = 4_096;
+
+pub(super) async fn send(spec: &DiscordSpec, job: &Job<'_>) -> Sent {
+    // Without `wait=true`, Discord reports success before it has saved the message.
+    let mut url = parse_url(spec.url.expose())?;
+    let pairs = url.query_pairs().into_owned();
+    let others: Vec<_> = pairs.filter(|(name, _)| name != "wait").collect();
+    url.query_pairs_mut()
+        .clear()
+        .extend_pairs(others)
+        .append_pair("wait", "true");
+    let post = Post::json(url.as_str(), &payload(&job.message))?;
+    let response = job.transport.send(post).await?;
+    response.with_retry_after_at("/retry_after").check()
+}
+
+/// Escapes inline Markdown. Headings, lists and quotes need the start of a line, which is ours.
+fn escape(c: char, out: &mut String) {
+    if "\\*_~`|<>@".contains(c) || (c == '(' && out.ends_with(']')) {
+        out.push('\\');
+    }
+    out.push(c);
+}
+
+fn payload(message: &Message) -> Value {
+    let color = match message.tone {
+        Tone::Critical => 0xd9_2d20,
+        Tone::Warning => 0xf7_9009,
+        Tone::Good => 0x12_b76a,
+        Tone::Neutral => 0x2e_90fa,
+    };
+    let links = message.links.iter();
+    let links: Vec<_> = links
+        .map(|(label, url)| format!("[{label}]({url})"))
+        .collect();
+    let links = links.join(" · ");
+    let mut lines = message.lines(MAX_DESCRIPTION - links.len(), |label, value, max| {
+        format!("**{label}:** {}", escape_and_fit(value, max, escape))
+    });
+    lines.push(links);
+    json!({
+        "content": escape_and_fit(&message.headline, MAX_CONTENT, escape),
+        "embeds": [{ "description": lines.join("\n").trim_end(), "color": color }],
+        "allowed_mentions": { "parse": [] },
+    })
+}

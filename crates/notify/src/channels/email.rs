@@ -1,0 +1,86 @@
+//! Email, as plain text.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use lettre::message::Mailbox;
+use lettre::message::header::{ContentType, HeaderName, HeaderValue};
+use resource::EmailSpec;
+
+use super::{Job, Sent};
+use crate::outcome::Outcome;
+use crate::smtp;
+use crate::state::ChannelState;
+use crate::text::{fit, list};
+use crate::transport::parse_url;
+
+const MAX_SUBJECT_BYTES: usize = 250;
+const MAX_BODY_BYTES: usize = 32_000;
+
+pub(super) async fn send(spec: &EmailSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
+    let from = mailbox("from", &spec.from)?;
+    let domain = Some(from.email.domain()).filter(|domain| domain.is_ascii());
+    // The time distinguishes coordinators that share a domain.
+    let id = format!(
+        "<{}.{}.parallax@{}>",
+        job.notification.header_id(),
+        job.notification.at_ms,
+        domain.unwrap_or("parallax.invalid")
+    );
+    let first = state.thread.as_ref().filter(|first| **first != id);
+    let mail = compose(spec, job, from, &id, first)?;
+    let refused = smtp::send(&job.transport, &parse_url(spec.url.expose())?, &mail).await?;
+    state.thread.get_or_insert(id);
+    if refused.is_empty() {
+        return Ok(());
+    }
+    let refused = list(&refused, 2);
+    Err(Outcome::dead_letter(format!(
+        "to: the mail server refused {refused}; the other recipients received the message"
+    )))
+}
+
+fn mailbox(field: &str, text: &str) -> Sent<Mailbox> {
+    // lettre's parser for whole mailboxes rejects some display names, such as `J. Doe`.
+    let named = text.strip_suffix('>').and_then(|text| text.split_once('<'));
+    let (name, address) = named.unwrap_or(("", text));
+    let name = Some(name.trim().trim_matches('"')).filter(|name| !name.is_empty());
+    let invalid = |error| Outcome::dead_letter(format!("{field}: {error}"));
+    let address = address.parse().map_err(invalid)?;
+    Ok(Mailbox::new(name.map(str::to_owned), address))
+}
+
+fn compose(
+    spec: &EmailSpec,
+    job: &Job<'_>,
+    from: Mailbox,
+    id: &str,
+    first: Option<&String>,
+) -> Sent<lettre::Message> {
+    // A mail client would decode an encoded word (RFC 2047) into any text.
+    let subject = fit(
+        &job.message.headline.replace("=?", "= ?"),
+        MAX_SUBJECT_BYTES,
+    );
+    // This header stops automatic replies (RFC 3834).
+    let auto_submitted = HeaderName::new_from_ascii_str("Auto-Submitted");
+    let mut builder = lettre::Message::builder()
+        .from(from)
+        .subject(subject)
+        .date(UNIX_EPOCH + Duration::from_millis(job.notification.at_ms))
+        .message_id(Some(id.to_owned()))
+        .raw_header(HeaderValue::new(auto_submitted, "auto-generated".into()))
+        .raw_header(HeaderValue::new(
+            HeaderName::new_from_ascii_str("MIME-Version"),
+            "1.0".into(),
+        ))
+        .header(ContentType::TEXT_PLAIN);
+    for to in &spec.to {
+        builder = builder.to(mailbox("to", to)?);
+    }
+    if let Some(first) = first {
+        builder = builder.in_reply_to(first.clone()).references(first.clone());
+    }
+    // lettre encodes a body with long lines, which keeps them within SMTP's 1,000 octets.
+    let mail = builder.body(job.message.plain(MAX_BODY_BYTES));
+    mail.map_err(|error| Outcome::dead_letter(format!("cannot compose the mail: {error}")))
+}

@@ -1,0 +1,41 @@
+//! ntfy (<https://docs.ntfy.sh/publish>).
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use resource::NtfySpec;
+
+use super::{Job, Sent};
+use crate::message::Tone;
+use crate::text::fit;
+use crate::transport::Post;
+
+/// ntfy turns a body of 4,096 bytes or more into an attachment.
+const MAX_BODY_BYTES: usize = 4_000;
+const MAX_TITLE_BYTES: usize = 250;
+
+pub(super) async fn send(spec: &NtfySpec, job: &Job<'_>) -> Sent {
+    let message = &job.message;
+    let (priority, tag) = match message.tone {
+        Tone::Critical => ("5", "rotating_light"),
+        Tone::Warning => ("4", "warning"),
+        Tone::Good => ("3", "white_check_mark"),
+        Tone::Neutral => ("3", "information_source"),
+    };
+    let mut title = fit(&message.title, MAX_TITLE_BYTES);
+    // ntfy decodes RFC 2047 in headers, so text that looks encoded is encoded too.
+    if !title.is_ascii() || title.contains("=?") {
+        title = format!("=?UTF-8?B?{}?=", STANDARD.encode(&title));
+    }
+    let (url, body) = (spec.url.expose(), message.plain(MAX_BODY_BYTES));
+    let mut post = Post::new(url.trim_end_matches('/'), "text/plain; charset=utf-8", body)?
+        .header("title", &title)?
+        .header("priority", priority)?
+        .header("tags", tag)?;
+    if let Some(url) = message.url("Details") {
+        post = post.header("click", url)?;
+    }
+    if let Some(token) = &spec.token {
+        post = post.header("authorization", &format!("Bearer {}", token.expose()))?;
+    }
+    job.transport.send(post).await?.check()
+}

@@ -1,0 +1,177 @@
+//! The message that every channel type renders: a headline, labelled facts and links.
+//!
+//! The headline and each fact are one inert line of bounded length. A renderer must still escape
+//! its service's markup.
+
+mod incident;
+mod other;
+
+use api_types::Time;
+use url::Url;
+
+use crate::notification::{Change, Event, Notification};
+use crate::text::{fit, inert};
+
+/// The maximum length of a fact, in characters.
+const MAX_FACT: usize = 400;
+/// Longer links are left out, because a truncated URL is useless.
+const MAX_LINK_BYTES: usize = 600;
+
+/// How urgent a message is. It selects a colour or a priority.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tone {
+    Critical,
+    Warning,
+    Good,
+    Neutral,
+}
+
+#[derive(Debug)]
+pub(crate) struct Message {
+    /// The state and the subject, such as `CRITICAL: docs is down`.
+    pub(crate) title: String,
+    /// The title, followed by where and since when.
+    pub(crate) headline: String,
+    pub(crate) tone: Tone,
+    /// At most 25 labels and values, most important first.
+    pub(crate) facts: Vec<(String, String)>,
+    /// At most 4 labels and `http` or `https` URLs. Parallax's own page is last.
+    pub(crate) links: Vec<(&'static str, Url)>,
+}
+
+impl Message {
+    pub(crate) fn of(notification: &Notification) -> Self {
+        Self::build(notification, None)
+    }
+
+    /// Returns the text for an incident's first message, which is edited to show the current state.
+    pub(crate) fn current(notification: &Notification) -> Self {
+        let change = notification.event.incident().map(|(change, _)| change);
+        let is_open = change != Some(Change::Resolved);
+        Self::build(notification, is_open.then_some(Change::Opened))
+    }
+
+    fn build(notification: &Notification, instead: Option<Change>) -> Self {
+        let now = Time::from_unix_ms(notification.at_ms);
+        let mut message = match &notification.event {
+            Event::Incident { change, incident } => {
+                incident::message(instead.unwrap_or(*change), incident, now)
+            }
+            Event::Digest { incidents, total } => other::digest(incidents, *total),
+            Event::Deploy { deploy } => other::deploy(deploy, now),
+            Event::Gate { gate } => other::gate(gate),
+            Event::Test { channel } => other::test(channel, now),
+        };
+        if notification.event.incident().is_none() {
+            message.fact("Owner", notification.owner.as_deref());
+            message.link("Runbook", notification.runbook.as_deref());
+        }
+        message.link("Details", notification.link.as_deref());
+        message
+    }
+
+    fn new(tone: Tone, title: &str, continuation: &str) -> Self {
+        let title = inert(title, 240);
+        let headline = format!("{title} {}", inert(continuation, 160));
+        Self {
+            headline: headline.trim_end().to_owned(),
+            title,
+            tone,
+            facts: Vec::new(),
+            links: Vec::new(),
+        }
+    }
+
+    /// Adds a fact, unless its value is missing or empty.
+    fn fact<'a>(&mut self, label: &str, value: impl Into<Option<&'a str>>) {
+        let value = inert(value.into().unwrap_or_default(), MAX_FACT);
+        if !value.is_empty() {
+            self.facts.push((label.to_owned(), value));
+        }
+    }
+
+    /// Adds a link, unless its URL is missing or unusable.
+    fn link(&mut self, label: &'static str, url: Option<&str>) {
+        // URL parsing leaves these characters alone in some parts, and they end a link in markup.
+        let mut encoded = url.unwrap_or_default().to_owned();
+        for c in ['(', ')', '|', '<', '>', '\\', '`'] {
+            encoded = encoded.replace(c, &format!("%{:02X}", u32::from(c)));
+        }
+        if let Ok(url) = Url::parse(&encoded)
+            && matches!(url.scheme(), "http" | "https")
+            && url.as_str().len() <= MAX_LINK_BYTES
+        {
+            self.links.push((label, url));
+        }
+    }
+
+    /// Returns the URL of the link with this label.
+    pub(crate) fn url(&self, label: &str) -> Option<&str> {
+        let link = self.links.iter().find(|(own, _)| *own == label);
+        link.map(|(_, url)| url.as_str())
+    }
+
+    /// Renders each fact within a total of `max` bytes. `render` receives the label, the value and
+    /// the line's limit. Long lines are shortened first, so that no fact is lost.
+    pub(crate) fn lines(
+        &self,
+        max: usize,
+        render: impl Fn(&str, &str, usize) -> String,
+    ) -> Vec<String> {
+        let render_all = |limit| -> Vec<String> {
+            let facts = self.facts.iter();
+            facts
+                .map(|(label, value)| render(label, value, limit))
+                .collect()
+        };
+        let mut limit = max.min(2_900);
+        loop {
+            let lines = render_all(limit);
+            if limit == 0 || lines.iter().map(|line| line.len() + 1).sum::<usize>() <= max {
+                return lines;
+            }
+            limit = limit * 3 / 4;
+        }
+    }
+
+    /// Returns the facts as lines of `label: value`, within a total of `max` bytes.
+    pub(crate) fn plain_facts(&self, max: usize) -> Vec<String> {
+        self.lines(max, |label, value, max| {
+            fit(&format!("{label}: {value}"), max)
+        })
+    }
+
+    /// Returns the links as lines of `label: URL`.
+    pub(crate) fn plain_links(&self) -> Vec<String> {
+        let links = self.links.iter();
+        links
+            .map(|(label, url)| format!("{label}: {url}"))
+            .collect()
+    }
+
+    /// Returns the message as plain text of at most `max` bytes. `max` must be at least 4,000.
+    pub(crate) fn plain(&self, max: usize) -> String {
+        let (headline, links) = (fit(&self.headline, 600), self.plain_links());
+        let used = headline.len() + 1 + links.iter().map(|it| it.len() + 1).sum::<usize>();
+        let facts = self.plain_facts(max - used);
+        [vec![headline, String::new()], facts, links]
+            .concat()
+            .join("\n")
+    }
+}
+
+/// Formats `time` in UTC, with its date unless that is the date of `now`.
+fn clock(time: Time, now: Time) -> String {
+    let date = |time: Time| time.0.strftime("%F").to_string();
+    let format = if date(time) == date(now) {
+        "%T UTC"
+    } else {
+        "%F %T UTC"
+    };
+    time.0.strftime(format).to_string()
+}
+
+/// Returns the time from `start` to `end` as text.
+fn elapsed(start: Time, end: Time) -> String {
+    crate::text::duration(end.0.duration_since(start.0).as_secs())
+}

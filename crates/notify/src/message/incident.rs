@@ -1,0 +1,197 @@
+//! The message about one incident.
+
+use std::collections::BTreeSet;
+
+use api_types::Time;
+use api_types::incidents::{
+    Incident, IncidentSeverity, IncidentState, MemberState, TimelineEvent, WitnessState,
+};
+
+use super::{Message, Tone, clock, elapsed};
+use crate::notification::Change;
+use crate::text::list;
+
+pub(super) fn message(change: Change, incident: &Incident, now: Time) -> Message {
+    let mut message = heading(change, incident, now);
+    if incident.drill {
+        let explanation = "This is a drill that tests alerting. Nothing is down.";
+        message.fact("Drill", explanation);
+    }
+    message.fact("Status", status(change, incident, now).as_deref());
+    message.fact("Note", latest_note(incident).as_deref());
+    message.fact("Reason", incident.reason.as_deref());
+    message.fact("Evidence", incident.summary.as_str());
+    if change != Change::Resolved {
+        message.fact("Still reachable from", &*healthy_regions(incident));
+    }
+    affected(&mut message, incident);
+    message.fact("Deploy", &*deploy(incident));
+    contacts(&mut message, incident);
+    let id = incident.id;
+    if change != Change::Resolved && incident.state == IncidentState::Open {
+        let hint = format!("{id} (to acknowledge: parallax incident ack {id})");
+        message.fact("Incident", &*hint);
+    } else {
+        message.fact("Incident", &*id.to_string());
+    }
+    message
+}
+
+/// Creates a message whose first line gives the state, the subject, where and since when.
+fn heading(change: Change, incident: &Incident, now: Time) -> Message {
+    let severity = incident.severity.to_string().to_uppercase();
+    let urgent = if incident.severity == IncidentSeverity::Critical {
+        Tone::Critical
+    } else {
+        Tone::Warning
+    };
+    let (tone, state) = match change {
+        Change::Resolved if incident.is_resolved() => (Tone::Good, "RESOLVED".to_owned()),
+        Change::Resolved => (Tone::Neutral, "RESOLVED for this channel".to_owned()),
+        Change::Acknowledged => (Tone::Neutral, "ACKNOWLEDGED".to_owned()),
+        Change::Opened | Change::Updated if incident.state == IncidentState::Acknowledged => {
+            (Tone::Neutral, format!("{severity} (acknowledged)"))
+        }
+        Change::Opened if incident.reopened > 0 => (urgent, format!("{severity} (reopened)")),
+        Change::Opened => (urgent, severity),
+        Change::Updated => (urgent, format!("{severity} (update)")),
+        Change::Reminder => (urgent, format!("{severity} (reminder)")),
+        Change::Escalation => (urgent, format!("{severity} (escalated)")),
+    };
+    let title = if incident.drill {
+        let subject = incident.title.trim_start_matches("DRILL");
+        format!(
+            "[DRILL] {state}: {}",
+            subject.trim_start_matches([':', ' '])
+        )
+    } else {
+        format!("{state}: {}", incident.title)
+    };
+    let continuation = match incident.resolved_at.filter(|_| change == Change::Resolved) {
+        Some(resolved_at) => {
+            let end = recovery(incident).unwrap_or(resolved_at);
+            let lasted = elapsed(incident.since, end);
+            format!("(ended {} after {lasted})", clock(end, now))
+        }
+        None => format!("{}since {}", origin(incident), clock(incident.since, now)),
+    };
+    Message::new(tone, &title, &continuation)
+}
+
+/// Returns when the last member recovered, if all did. The resolution follows a minute later.
+fn recovery(incident: &Incident) -> Option<Time> {
+    let ends: Option<Vec<_>> = incident.members.iter().map(|it| it.until).collect();
+    ends?.into_iter().max()
+}
+
+/// Returns `from REGIONS `, unless there are none or the title names them.
+fn origin(incident: &Incident) -> String {
+    let is_named = |region: &String| {
+        incident
+            .title
+            .split([' ', ',', ':'])
+            .skip(1)
+            .any(|it| it == region)
+    };
+    if incident.regions.iter().all(is_named) {
+        return String::new();
+    }
+    format!("from {} ", list(&incident.regions, 5))
+}
+
+fn status(change: Change, incident: &Incident, now: Time) -> Option<String> {
+    let by = |action, actor: &String, at: Option<Time>| {
+        format!("{action} by {actor} at {}", clock(at.unwrap_or(now), now))
+    };
+    match change {
+        Change::Resolved if incident.is_resolved() => {
+            let actor = incident.resolved_by.as_ref()?;
+            Some(by("resolved", actor, incident.resolved_at))
+        }
+        Change::Resolved => {
+            Some("the incident is still open, but no longer matches this channel's routes".into())
+        }
+        Change::Reminder | Change::Escalation => {
+            let waited = elapsed(incident.raised_at, now);
+            Some(format!("not acknowledged after {waited}"))
+        }
+        Change::Opened | Change::Updated | Change::Acknowledged => {
+            let actor = incident.acknowledged_by.as_ref()?;
+            Some(by("acknowledged", actor, incident.acknowledged_at))
+        }
+    }
+}
+
+fn latest_note(incident: &Incident) -> Option<String> {
+    let mut entries = incident.timeline.iter();
+    let note = entries.rfind(|entry| entry.event == TimelineEvent::Note)?;
+    Some(match &note.actor {
+        Some(actor) => format!("{actor}: {}", note.text),
+        None => note.text.clone(),
+    })
+}
+
+/// Lists the regions in which an agent reaches the target and none fails.
+fn healthy_regions(incident: &Incident) -> String {
+    let witnesses = incident.evidence.iter().flat_map(|it| &it.witnesses);
+    let regions: BTreeSet<&String> = witnesses
+        .filter(|witness| witness.state == WitnessState::Ok)
+        .map(|witness| &witness.region)
+        .filter(|region| !region.is_empty() && !incident.regions.contains(region))
+        .collect();
+    list(&Vec::from_iter(regions), 8)
+}
+
+fn affected(message: &mut Message, incident: &Incident) {
+    if let [member] = &incident.members[..] {
+        let target = match member.server.as_str() {
+            "" => member.monitor.clone(),
+            server => format!("{} ({server})", member.monitor),
+        };
+        return message.fact("Monitor", &*target);
+    }
+    for (label, is_failing) in [("Failing", true), ("No longer failing", false)] {
+        let members = incident.members.iter();
+        let names: Vec<_> = members
+            .filter(|member| (member.state == MemberState::Failing) == is_failing)
+            .map(|member| &member.monitor)
+            .collect();
+        message.fact(label, &*list(&names, 8));
+    }
+    message.fact("Hosting", incident.hosting.as_deref());
+}
+
+fn deploy(incident: &Incident) -> String {
+    let Some(deploy) = &incident.deploy else {
+        // `change` is empty if no deploy could have been related.
+        return match incident.change.as_str() {
+            "" => String::new(),
+            _ => "no deploy in the last 30 minutes".to_owned(),
+        };
+    };
+    if deploy.at > incident.since {
+        return incident.change.clone();
+    }
+    let delay = elapsed(deploy.at, incident.since);
+    let mut words = vec!["began", &delay, "after", &deploy.kind];
+    words.extend(deploy.version.as_deref().filter(|it| !it.is_empty()));
+    if incident.members.len() > 1 {
+        words.extend(["of", &deploy.monitor]);
+    }
+    if let Some(actor) = &deploy.actor {
+        words.extend(["by", actor]);
+    }
+    words.join(" ")
+}
+
+fn contacts(message: &mut Message, incident: &Incident) {
+    let members = || incident.members.iter();
+    let owners: BTreeSet<_> = members().filter_map(|it| it.owner.as_deref()).collect();
+    message.fact("Owner", &*list(&Vec::from_iter(owners), 5));
+    let runbooks: BTreeSet<_> = members().filter_map(|it| it.runbook.as_deref()).collect();
+    for (label, url) in ["Runbook", "Another runbook"].into_iter().zip(runbooks) {
+        message.link(label, Some(url));
+    }
+    let deploy = incident.deploy.as_ref();
+    message.link("Pipeline", deploy.and_then(|it| it.url.as_deref()));
+}

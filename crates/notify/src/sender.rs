@@ -1,0 +1,102 @@
+//! Makes one attempt to send a notification.
+
+use api_types::incidents::IncidentSeverity;
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use dial::Dialer;
+use resource::ChannelSpec;
+
+use crate::channels::{self, Job};
+use crate::message::Message;
+use crate::notification::{Change, Notification};
+use crate::outcome::Outcome;
+use crate::redact::Redactor;
+use crate::state::ChannelState;
+use crate::transport::Transport;
+
+/// Sends notifications to channels of any type.
+#[derive(Clone)]
+pub struct Sender {
+    dialer: Dialer,
+}
+
+/// The result of [`Sender::send`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Attempt {
+    /// Whether the notification was delivered, and what to do if it was not.
+    pub outcome: Outcome,
+    /// The state for the incident's next attempt on this channel. A failed attempt can change it too.
+    pub state: ChannelState,
+}
+
+impl Sender {
+    /// Creates a sender that obeys the allow list of `dialer` and trusts its CAs.
+    #[must_use]
+    pub const fn new(dialer: Dialer) -> Self {
+        Self { dialer }
+    }
+
+    /// Makes one attempt, without waiting for a rate limit. Each request times out after 15 s.
+    ///
+    /// `state` is the state that the previous attempt for the same incident and channel returned, or
+    /// else the default. `now_ms` is the wall clock in Unix milliseconds.
+    pub async fn send(
+        &self,
+        spec: &ChannelSpec,
+        notification: &Notification,
+        state: &ChannelState,
+        now_ms: u64,
+    ) -> Attempt {
+        let destination = destination(spec);
+        let mut state = if state.destination == destination {
+            state.clone()
+        } else {
+            ChannelState {
+                destination,
+                ..ChannelState::default()
+            }
+        };
+        let job = Job {
+            transport: Transport {
+                dialer: self.dialer.clone(),
+                redactor: Redactor::of(spec),
+                now_ms,
+            },
+            notification,
+            message: Message::of(notification),
+        };
+        let outcome = match Box::pin(channels::send(spec, &job, &mut state)).await {
+            Ok(()) if matches!(spec, ChannelSpec::Teams(_)) => Outcome::Accepted,
+            Ok(()) => Outcome::Delivered,
+            Err(failure) => failure,
+        };
+        if outcome.is_success()
+            && let Some((change, incident)) = notification.event.incident()
+        {
+            state.is_open = change != Change::Resolved;
+            state.is_critical = incident.severity == IncidentSeverity::Critical;
+        }
+        Attempt { outcome, state }
+    }
+}
+
+/// Returns a hash of the settings that determine where stored message IDs are valid.
+fn destination(spec: &ChannelSpec) -> String {
+    let place = match spec {
+        ChannelSpec::Slack(spec) => format!("{} {:?}", spec.base(), spec.channel),
+        ChannelSpec::PagerDuty(spec) => spec.routing_key.expose().to_owned(),
+        ChannelSpec::Telegram(spec) => {
+            let bot = spec.token.expose().split(':').next().unwrap_or_default();
+            format!("{} {bot} {}", spec.base(), spec.chat_id)
+        }
+        ChannelSpec::Teams(_)
+        | ChannelSpec::Discord(_)
+        | ChannelSpec::Ntfy(_)
+        | ChannelSpec::Email(_)
+        | ChannelSpec::Webhook(_)
+        | ChannelSpec::Alertmanager(_) => String::new(),
+    };
+    let identity = format!("{} {place}", spec.channel_type());
+    STANDARD_NO_PAD.encode(&digest(&SHA256, identity.as_bytes()).as_ref()[..6])
+}
