@@ -3,6 +3,7 @@
 //! The top-level key selects one of two layouts:
 //!
 //! - `monitors`: a list of specs that each have a `name`, or a map from names to specs.
+//!   [`parse_with_sections`] accepts more keys beside it or in its place.
 //! - Any key under which an MCP client lists its servers, such as `mcpServers`. Entries that start
 //!   a local program are skipped, because they cannot be probed over the network. So are entries
 //!   with a problem, unless no monitor remains.
@@ -16,8 +17,10 @@
 mod client_config;
 mod entry;
 pub(crate) mod json;
+mod layout;
 mod native;
 mod problem;
+mod sections;
 mod toml;
 mod tree;
 mod variables;
@@ -26,12 +29,13 @@ mod yaml;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use crate::fields::{Map, Node};
+use crate::fields::Map;
 use crate::monitor::FieldError;
 use crate::{MonitorId, MonitorSpec};
 
 use client_config::{Import, Skip};
 pub use problem::{MAX_PROBLEMS, Position, Problem, Problems};
+pub use sections::{ReadEntry, SectionEntry};
 use variables::Variables;
 
 /// Maximum size of a monitor file, in bytes. Claude Code's prompt history does not count.
@@ -157,6 +161,20 @@ pub fn parse_all(
     sources: &[Source<'_>],
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<MonitorFile, Problems> {
+    parse_with_sections(sources, variable, &[], &mut |_| Ok(()))
+}
+
+/// Works like [`parse_all`], but also accepts the top-level keys in `sections`, each with a list or
+/// map of named entries. Passes those entries to `read`. A file with a section needs no `monitors`.
+///
+/// # Errors
+/// Returns all problems found in any of the files, including those that `read` returns.
+pub fn parse_with_sections(
+    sources: &[Source<'_>],
+    variable: &dyn Fn(&str) -> Option<String>,
+    sections: &[&str],
+    read: &mut ReadEntry<'_>,
+) -> Result<MonitorFile, Problems> {
     let mut collector = Collector {
         variables: Variables::new(variable),
         parsed: MonitorFile::default(),
@@ -168,9 +186,23 @@ pub fn parse_all(
     // A monitor file gets a name before a client's entry does, whatever the order of the files.
     let mut clients = Vec::new();
     for source in sources {
-        match read_entries(source, variable, &mut collector.problems) {
-            Ok(contents @ FileEntries::Client(_)) => clients.push((source.name, contents)),
-            Ok(contents) => collector.add_file(source.name, contents),
+        match layout::read_entries(source, variable, sections, &mut collector.problems) {
+            Ok((contents @ FileEntries::Client(_), others)) => {
+                // A client may have settings of its own under the same keys.
+                for key in others.keys() {
+                    let why =
+                        "is ignored in a client's configuration; move it to a file of its own";
+                    collector.skip(source.name, key, Skip::Expected(why.to_owned()));
+                }
+                clients.push((source.name, contents));
+            }
+            Ok((contents, others)) => {
+                collector.add_file(source.name, contents);
+                let (variables, problems) = (&mut collector.variables, &mut collector.problems);
+                for section in others {
+                    sections::read(source.name, section, variables, read, problems);
+                }
+            }
             Err(problems) => collector.problems.extend(problems),
         }
     }
@@ -185,88 +217,6 @@ pub fn parse_all(
     } else {
         Err(collector.problems)
     }
-}
-
-/// Parses a file and extracts its entries according to its layout.
-fn read_entries(
-    source: &Source<'_>,
-    variable: &dyn Fn(&str) -> Option<String>,
-    problems: &mut Problems,
-) -> Result<FileEntries, Problems> {
-    let bad = |detail: String| Problems::of_file(source.name, None, detail);
-    let reduced = match source.format {
-        Format::Json => client_config::without_history(source.text),
-        Format::Toml | Format::Yaml => None,
-    };
-    let text = reduced.as_deref().unwrap_or(source.text);
-    if text.len() > MAX_FILE_BYTES {
-        return Err(bad(format!(
-            "is larger than {MAX_FILE_BYTES} bytes; split it into several files"
-        )));
-    }
-    let tree = tree::read(text, source.format);
-    let tree = tree.map_err(|e| Problems::of_file(source.name, e.position, e.detail))?;
-    let in_file = |pointer: String, detail: &str| Problem {
-        pointer,
-        detail: detail.to_owned(),
-        ..Problem::in_file(source.name)
-    };
-    let Some(root) = tree.as_map() else {
-        let problem = if tree == Node::Null {
-            "is empty"
-        } else {
-            "the top level must be a map"
-        };
-        return Err(bad(with_layout_hint(problem)));
-    };
-    if !root.contains_key("monitors") {
-        let imports =
-            client_config::entries(source.name, &tree, variable).unwrap_or_else(|pointer| {
-                problems.push(in_file(
-                    pointer,
-                    "must be a map from names to servers, and occur once",
-                ));
-                Some(Vec::new())
-            });
-        return imports
-            .map(FileEntries::Client)
-            .ok_or_else(|| bad(no_monitors(root)));
-    }
-    if let Some(error) = tree.find_duplicate() {
-        problems.push(in_file(error.pointer(), error.detail()));
-        return Ok(FileEntries::Native(Vec::new()));
-    }
-    let mut entries = Vec::new();
-    if let Node::Map(root) = tree {
-        for (name, value) in root {
-            if name == "monitors" {
-                entries = native::entries(source.name, value, problems);
-            } else {
-                let detail = "is not allowed next to `monitors`; remove it";
-                problems.push(in_file(pointer_to(&name), detail));
-            }
-        }
-    }
-    Ok(FileEntries::Native(entries))
-}
-
-/// Describes a file that has none of the known top-level keys.
-fn no_monitors(root: &Map) -> String {
-    let known = ["monitors", "mcpServers", "servers"];
-    let near = root
-        .keys()
-        .find_map(|key| Some((key, input::suggest::nearest(key, &known)?)));
-    match near {
-        Some((key, name)) if key != name => {
-            let key = crate::text::line(key, 64);
-            format!("defines no monitors; unknown key `{key}`; did you mean `{name}`?")
-        }
-        Some(_) | None => with_layout_hint("defines no monitors"),
-    }
-}
-
-fn with_layout_hint(problem: &str) -> String {
-    format!("{problem}; add a `monitors` list, or use a client configuration with `mcpServers`")
 }
 
 /// Accumulates the monitors and problems of a set of files.

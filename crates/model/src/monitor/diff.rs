@@ -20,6 +20,16 @@ pub struct FieldChange {
     pub after: Value,
 }
 
+impl FieldChange {
+    /// Returns the fields that differ between two JSON documents.
+    #[must_use]
+    pub fn between(before: &Value, after: &Value) -> Vec<Self> {
+        let mut changes = Vec::new();
+        compare("", before, after, &mut changes);
+        changes
+    }
+}
+
 impl MonitorSpec {
     /// Returns the fields that differ from `before`, sorted by pointer. A secret that is redacted
     /// in either spec counts as unchanged.
@@ -30,8 +40,7 @@ impl MonitorSpec {
             json["paused"] = spec.is_paused().into();
             json
         };
-        let mut changes = Vec::new();
-        compare("", &redacted(before), &redacted(self), &mut changes);
+        let mut changes = FieldChange::between(&redacted(before), &redacted(self));
         let old_secrets = before.secrets();
         for (pointer, new) in self.secrets() {
             let old = old_secrets.get(&pointer);
