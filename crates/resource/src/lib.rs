@@ -5,7 +5,9 @@
 
 mod channel;
 mod checks;
+mod file;
 mod incident;
+mod plan;
 mod route;
 mod set;
 mod slo;
@@ -16,8 +18,10 @@ pub use channel::{
     AlertmanagerSpec, ChannelSpec, ChannelType, DiscordSpec, EmailSpec, NtfySpec, PagerDutySpec,
     SlackSpec, TeamsSpec, TelegramSpec, WebhookSpec,
 };
+pub use file::{Definition, parse_files};
 pub use incident::{IncidentKind, IncidentSeverity};
 pub use model::monitor::{FieldError, Secret};
+pub use plan::{Action, Batch, Context, Effect, Owner, Put, Reason, Rejection};
 pub use route::{Escalation, Repeat, RouteEvent, RouteMatch, RouteSpec};
 pub use set::{Resource, ResourceSet};
 pub use slo::{SloSpec, SloWindow};

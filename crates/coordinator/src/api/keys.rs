@@ -1,5 +1,6 @@
 //! Handlers that create, list, rotate and delete API keys.
 
+mod body_token;
 mod guard;
 
 use std::collections::BTreeSet;

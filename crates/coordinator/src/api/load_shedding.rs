@@ -74,7 +74,7 @@ async fn with_timeout(
     }
 }
 
-fn overload(access: &Access) -> Response {
+pub(super) fn overload(access: &Access) -> Response {
     access.record_shed(ShedReason::Overload);
     let detail = "too many requests are in progress; try again shortly";
     unavailable("overload", detail)

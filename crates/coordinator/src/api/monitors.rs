@@ -145,7 +145,7 @@ async fn set_paused(state: &AppState, id: &str, is_paused: bool) -> Result<Respo
 }
 
 /// Reads the query parameters and the preconditions (RFC 9110, section 13.1) of a request.
-fn put_options(
+pub(super) fn put_options(
     query: Result<Query<PutQuery>, QueryRejection>,
     headers: &HeaderMap,
 ) -> Result<PutOptions<'static>, Problem> {
@@ -156,7 +156,7 @@ fn put_options(
     let generation = |tag: &HeaderValue| tag.to_str().ok()?.trim_matches('"').parse().ok();
     let if_generation = match headers.get(header::IF_MATCH) {
         Some(tag) if tag != "*" => Some(generation(tag).ok_or_else(|| {
-            let detail = "If-Match: must be one ETag of the monitor, such as \"7\"";
+            let detail = "If-Match: must be one ETag from this API, such as \"7\"";
             Problem::new(StatusCode::BAD_REQUEST, "precondition", detail)
         })?),
         Some(_) | None => {

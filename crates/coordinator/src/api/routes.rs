@@ -5,36 +5,29 @@ mod deliveries;
 mod deploys;
 mod hooks;
 mod incidents;
+mod monitors;
 mod resources;
 mod sessions;
 mod slos;
 mod status_pages;
 
 use api_types::agents::{AgentList, Token, TokenRequest};
-use api_types::apply::{ApplyOutcome, ApplyRequest};
 use api_types::contract::{ApprovalRequest, Contract, LockFile};
-use api_types::credential::CredentialRequest;
 use api_types::evidence::EvidencePage;
 use api_types::health::{Health, MonitorsDir};
 use api_types::history::History;
 use api_types::maintenance::{Maintenance, MaintenanceRequest};
-use api_types::monitors::{Monitor, MonitorList, MonitorRequest};
 use api_types::peers::PeerMatrix;
 use api_types::probes::{ProbeRequest, RegionalProbe};
-use api_types::status::Status;
 use api_types::summary::Summary;
-use api_types::transitions::TransitionList;
-use axum::extract::DefaultBodyLimit;
-use axum::handler::Handler as _;
 use http::StatusCode;
-use model::MonitorSpec;
 use serde_json::{Map, Value, json};
 use telemetry::exposition::Format;
 
 use super::operation::{Body, Operation};
 use super::{
-    agents, apply, backup, contract, credential, enrolment, evidence, health, history, maintenance,
-    monitors, openapi, peers, probes, status, summary, transitions,
+    agents, backup, contract, enrolment, evidence, health, history, maintenance, openapi, peers,
+    probes, summary,
 };
 
 /// Media types of `/metrics`.
@@ -58,8 +51,8 @@ const DRY_RUN: &str =
 
 /// Returns all operations. `/metrics` needs no API key if `open_metrics` is set.
 pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
-    let mut all = Vec::from(monitors());
-    all.extend(batches_and_pauses());
+    let mut all = Vec::from(monitors::definitions());
+    all.extend(monitors::batches_and_pauses());
     all.extend(results());
     all.extend(maintenance());
     all.push(probe());
@@ -85,101 +78,6 @@ fn boolean_flag() -> Value {
 
 fn text() -> Value {
     json!({ "type": "string" })
-}
-
-fn monitors() -> [Operation; 8] {
-    let path = "/api/v1/monitors/{id}";
-    [
-        Operation::get("/api/v1/monitors", monitors::list)
-            .named("listMonitors", "List the monitors. Secrets are redacted.")
-            .paged()
-            .with_label_filter()
-            .query_param("source", "Include only the monitors of this source", text())
-            .response::<MonitorList>(OK),
-        Operation::post("/api/v1/monitors", monitors::post)
-            .named(
-                "registerMonitor",
-                "Create or replace a monitor. The default name is derived from the URL.",
-            )
-            .query_param("dry_run", DRY_RUN, boolean_flag())
-            .request_body::<MonitorRequest>()
-            .response::<Monitor>(CREATED)
-            .response::<Monitor>(OK)
-            .with_etag()
-            .errors(&[StatusCode::CONFLICT, OUTDATED, FULL]),
-        Operation::get(path, monitors::show)
-            .named("getMonitor", "Get a monitor. Secrets are redacted.")
-            .response::<Monitor>(OK)
-            .with_etag()
-            .errors(&[INVALID]),
-        Operation::put(path, monitors::put)
-            .named(
-                "putMonitor",
-                "Create a monitor or replace its definition. An equivalent one changes nothing.",
-            )
-            .query_param("dry_run", DRY_RUN, boolean_flag())
-            .request_body::<MonitorSpec>()
-            .response::<Monitor>(CREATED)
-            .response::<Monitor>(OK)
-            .with_etag()
-            .errors(&[StatusCode::CONFLICT, OUTDATED, FULL]),
-        Operation::delete(path, monitors::delete)
-            .named("deleteMonitor", "Delete a monitor and its verdicts.")
-            .response_with(NO_CONTENT, Body::Empty)
-            .errors(&[StatusCode::CONFLICT, INVALID]),
-        Operation::put("/api/v1/monitors/{id}/credential", credential::put)
-            .named(
-                "putCredential",
-                "Replace a monitor's OAuth credential without changing anything else.",
-            )
-            .request_body::<CredentialRequest>()
-            .response_with(NO_CONTENT, Body::Empty),
-        Operation::get("/api/v1/monitors/{id}/status", status::monitor)
-            .named(
-                "getStatus",
-                "Get a monitor's verdict, its evidence and the state of each region.",
-            )
-            .response::<Status>(OK)
-            .errors(&[INVALID]),
-        Operation::get("/api/v1/monitors/{id}/transitions", transitions::list)
-            .named(
-                "listTransitions",
-                "List the most recent changes of a monitor's verdict, oldest first.",
-            )
-            .query_param(
-                "limit",
-                "Maximum number of transitions to return",
-                json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 100 }),
-            )
-            .response::<TransitionList>(OK)
-            .errors(&[INVALID]),
-    ]
-}
-
-fn batches_and_pauses() -> [Operation; 3] {
-    let batch = apply::apply.layer(DefaultBodyLimit::max(apply::MAX_BODY_BYTES));
-    [
-        Operation::post(apply::PATH, batch)
-            .named(
-                "applyMonitors",
-                "Create, replace and prune up to 100 monitors, and report what changed.",
-            )
-            .request_body::<ApplyRequest>()
-            .response::<ApplyOutcome>(OK),
-        Operation::post("/api/v1/monitors/{id}/pause", monitors::pause)
-            .named(
-                "pauseMonitor",
-                "Pause a monitor. It is not probed and raises no alerts until it is resumed.",
-            )
-            .response::<Monitor>(OK)
-            .with_etag()
-            .errors(&[StatusCode::CONFLICT, INVALID]),
-        Operation::post("/api/v1/monitors/{id}/resume", monitors::resume)
-            .named("resumeMonitor", "Resume a paused monitor.")
-            .response::<Monitor>(OK)
-            .with_etag()
-            .errors(&[StatusCode::CONFLICT, INVALID]),
-    ]
 }
 
 /// Returns the operations that read past probe results.

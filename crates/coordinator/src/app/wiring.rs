@@ -62,8 +62,9 @@ pub(super) async fn build(
         .context("taking ownership of the shards")?;
     let wiring = Wiring::new(store, config, shutdown);
     let scheduling = wiring.scheduling();
-    let resources = Arc::new(Resources::default());
-    let monitors = wiring.monitors(&scheduling).await?;
+    let resources = Resources::open(&wiring.store, config.monitors_dir.is_some()).await;
+    let resources = Arc::new(resources.context("reading the channels, routes, SLOs and pages")?);
+    let monitors = wiring.monitors(&scheduling, &resources).await?;
     let now = telemetry::clock::wall();
     let ca = CaManager::open(&wiring.store, now.into())
         .await
@@ -173,7 +174,11 @@ impl<'a> Wiring<'a> {
     }
 
     /// Creates the monitor services, and loads the stored monitors and contracts into them.
-    async fn monitors(&self, scheduling: &Scheduling) -> anyhow::Result<Monitors> {
+    async fn monitors(
+        &self,
+        scheduling: &Scheduling,
+        resources: &Arc<Resources>,
+    ) -> anyhow::Result<Monitors> {
         let credentials = Arc::new(Credentials::default());
         let schedule = MaintenanceSchedule::default();
         let stored = self.store.monitors().await;
@@ -220,6 +225,7 @@ impl<'a> Wiring<'a> {
                 store: self.store.clone(),
                 directory: Arc::new(MonitorDirectory::new(path)),
                 registry: registry.clone(),
+                resources: resources.clone(),
             })
         });
         Ok(Monitors {

@@ -1,4 +1,5 @@
-//! Loads monitors from the files in `--monitors-dir`, such as a mounted ConfigMap.
+//! Loads monitors and other resources from the files in `--monitors-dir`, such as a mounted
+//! ConfigMap.
 //!
 //! The directory is polled, because change notifications differ between volumes, network file
 //! systems and swapped symlinks. If any file is invalid, nothing changes and the last valid
@@ -14,9 +15,11 @@ use std::time::Duration;
 use api_types::health::MonitorsDir;
 use model::file::{MonitorFile, Skipped};
 use parking_lot::{Mutex, MutexGuard};
+use resource::{Action, Batch, Definition, Effect, Owner, Put};
 use store::DynStore;
 
 use crate::monitors::registry::{self, Registry, SyncError, SyncSummary};
+use crate::resources::{ApplyError, ApplyOptions, Resources};
 use read::Contents;
 
 /// How often the directory is read.
@@ -116,6 +119,7 @@ pub(crate) struct DirectorySync {
     pub(crate) store: DynStore,
     pub(crate) directory: Arc<MonitorDirectory>,
     pub(crate) registry: Arc<Registry>,
+    pub(crate) resources: Arc<Resources>,
 }
 
 impl DirectorySync {
@@ -146,7 +150,12 @@ impl DirectorySync {
         }
         if contents.is_empty() {
             let managed = registry::file_managed(&self.store).await;
-            if managed.is_ok_and(|managed| !managed.is_empty()) {
+            let has_resources = !self
+                .resources
+                .snapshot()
+                .owned_by(Owner::Directory)
+                .is_empty();
+            if has_resources || managed.is_ok_and(|managed| !managed.is_empty()) {
                 // An empty directory is indistinguishable from a volume that is not mounted.
                 let hint = "to remove all monitors, leave one file that contains `monitors: []`";
                 return Err(format!(
@@ -154,9 +163,15 @@ impl DirectorySync {
                 ));
             }
         }
-        let file = read::parse(&contents)?;
+        let (file, definitions) = read::parse(&contents)?;
         self.reject_broken_entries(&file).await?;
-        if last.is_some_and(|last| last != contents) && self.removes_monitors(&file).await {
+        let planned = self.apply_resources(&file, &definitions, true).await?;
+        let removes_resources = planned
+            .iter()
+            .any(|effect| effect.action == Action::Deleted);
+        if last.is_some_and(|last| last != contents)
+            && (removes_resources || self.removes_monitors(&file).await)
+        {
             // The files may be in the middle of being copied one by one, and deleting a monitor
             // also deletes the state attached to it. Keep the current status until the next poll
             // confirms the removal.
@@ -164,7 +179,12 @@ impl DirectorySync {
             return problem.map_or(Ok(None), Err);
         }
         match self.registry.sync_files(&file.monitors).await {
-            Ok(summary) => {
+            Ok(mut summary) => {
+                // If the resources fail, the next poll must apply the files even if they are reverted.
+                self.directory.lock().applied = None;
+                for effect in self.apply_resources(&file, &definitions, false).await? {
+                    count_and_log(&effect, &mut summary);
+                }
                 log_warnings(&file);
                 Ok(Some((contents, summary)))
             }
@@ -176,6 +196,33 @@ impl DirectorySync {
                 Err(error.to_string())
             }
         }
+    }
+
+    /// Makes the directory's resources match `definitions`, or only checks that they can.
+    async fn apply_resources(
+        &self,
+        file: &MonitorFile,
+        definitions: &[Definition],
+        dry_run: bool,
+    ) -> Result<Vec<Effect>, String> {
+        let put = |one: &Definition| Put {
+            name: one.name.clone(),
+            spec: one.spec.clone(),
+            if_generation: None,
+        };
+        let batch = Batch {
+            puts: definitions.iter().map(put).collect(),
+            owner: Owner::Directory,
+            prunes: true,
+            ..Batch::default()
+        };
+        let options = ApplyOptions {
+            dry_run,
+            assumed_monitors: file.monitors.iter().map(|(id, _)| id).collect(),
+            may_change: &|_| true,
+        };
+        let result = self.resources.apply(&self.store, batch, &options).await;
+        result.map_err(|error| describe(&error, definitions))
     }
 
     /// Fails if the entry of an active monitor can no longer be imported from a client's file.
@@ -202,6 +249,35 @@ impl DirectorySync {
         let named: BTreeSet<&str> = file.monitors.iter().map(|(id, _)| id.as_str()).collect();
         let managed = registry::file_managed(&self.store).await;
         managed.is_ok_and(|managed| managed.iter().any(|id| !named.contains(id.as_str())))
+    }
+}
+
+/// Formats an error with the name of the file that defines each rejected resource.
+fn describe(error: &ApplyError, definitions: &[Definition]) -> String {
+    let ApplyError::Rejected(rejections) = error else {
+        return error.to_string();
+    };
+    let lines = rejections.iter().map(|rejection| {
+        let mut all = definitions.iter();
+        match all.find(|one| one.name == rejection.name && one.spec.kind() == rejection.kind) {
+            Some(one) => format!("{}: {rejection}", one.file),
+            None => rejection.to_string(),
+        }
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn count_and_log(effect: &Effect, summary: &mut SyncSummary) {
+    match effect.action {
+        Action::Created => summary.created += 1,
+        Action::Changed => summary.changed += 1,
+        Action::Deleted => summary.removed += 1,
+        Action::Unchanged => {}
+    }
+    if let Some(warning) = effect.warnings.first() {
+        let (kind, name) = (effect.resource.spec.kind(), &effect.resource.name);
+        let problem = &warning.detail;
+        tracing::warn!(%kind, %name, %problem, "monitors-dir: an entry needs attention");
     }
 }
 

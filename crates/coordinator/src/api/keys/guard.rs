@@ -39,6 +39,8 @@ pub(in crate::api) struct Caller {
     id: String,
     /// The monitors that the key is restricted to, or `None` if it is not restricted.
     pub(in crate::api) monitors: Option<BTreeSet<String>>,
+    /// Whether the key has the scope `admin`.
+    pub(in crate::api) is_admin: bool,
 }
 
 impl Caller {
@@ -125,9 +127,13 @@ async fn authenticate(
 pub(in crate::api) async fn guard(
     State(state): State<Arc<AppState>>,
     Extension(actions): Extension<Actions>,
-    mut request: Request,
+    request: Request,
     next: Next,
 ) -> Response {
+    let mut request = match super::body_token::to_header(&state.clients.access, request).await {
+        Ok(request) => request,
+        Err(response) => return *response,
+    };
     let close = request
         .extensions()
         .get::<Peer>()
@@ -161,6 +167,7 @@ pub(in crate::api) async fn guard(
             request.extensions_mut().insert(Caller {
                 id: id.clone(),
                 monitors: record.monitors.clone(),
+                is_admin: record.scopes.contains(&Scope::Admin),
             });
             let response = match action {
                 None => next.run(request).await,
@@ -343,7 +350,7 @@ fn authorize(key: &KeyRecord, method: &Method, path: &str) -> Result<(), Problem
     let name = name.and_then(|rest| rest.split('/').next());
     let collection = path.strip_prefix("/api/v1/");
     let collection = collection.and_then(|rest| rest.split('/').next());
-    if [probes::PATH, apply::PATH].contains(&path)
+    if [probes::PATH, apply::PATH, api_types::resources::APPLY_PATH].contains(&path)
         || collection.is_some_and(|collection| CHECKED_BY_HANDLER.contains(&collection))
         || name.is_some_and(|name| monitors.contains(name))
     {

@@ -1,0 +1,77 @@
+//! The stored form of resources. The store encrypts every entry of a named collection.
+
+use resource::{Action, Effect, Kind, Resource, ResourceSet, Spec};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use store::{Collection, DynStore, Store as _, StoreError, Transaction};
+
+/// All resources, with IDs in the form `kind/name`.
+const RESOURCES: Collection = Collection::named("resources");
+
+/// A stored resource. The spec contains secrets, so this type does not implement `Debug`.
+#[derive(Serialize, Deserialize)]
+struct Record {
+    generation: u64,
+    created_at_ms: u64,
+    is_in_file: bool,
+    source: Option<String>,
+    spec: Value,
+}
+
+pub(super) async fn load(store: &DynStore) -> Result<ResourceSet, StoreError> {
+    let mut set = ResourceSet::default();
+    for &kind in Kind::ALL {
+        let prefix = format!("{kind}/");
+        for (id, bytes) in store
+            .entries_page(RESOURCES, &prefix, None, usize::MAX)
+            .await?
+        {
+            let name = id.strip_prefix(&prefix).unwrap_or(&id);
+            let resource = decode(kind, name, &bytes);
+            set.insert(&resource.map_err(|error| StoreError::permanent(format!("{id}: {error}")))?);
+        }
+    }
+    Ok(set)
+}
+
+/// Decodes a record without validating it, so that a stricter rule cannot prevent startup.
+fn decode(kind: Kind, name: &str, bytes: &[u8]) -> Result<Resource<Spec>, String> {
+    let record: Record = serde_json::from_slice(bytes).map_err(|_| "the record is not valid")?;
+    let spec = Spec::decode(kind, record.spec);
+    Ok(Resource {
+        name: name.to_owned(),
+        generation: record.generation,
+        created_at_ms: record.created_at_ms,
+        is_in_file: record.is_in_file,
+        source: record.source,
+        spec: spec.map_err(|error| format!("{}: {}", error.pointer, error.detail))?,
+    })
+}
+
+/// Stores the effects of a batch in one transaction.
+pub(super) async fn save(store: &DynStore, effects: &[Effect]) -> Result<(), StoreError> {
+    let mut transaction = Transaction::new();
+    for Effect {
+        resource, action, ..
+    } in effects
+    {
+        let value = match action {
+            Action::Unchanged => continue,
+            Action::Deleted => None,
+            Action::Created | Action::Changed => {
+                let record = Record {
+                    generation: resource.generation,
+                    created_at_ms: resource.created_at_ms,
+                    is_in_file: resource.is_in_file,
+                    source: resource.source.clone(),
+                    spec: resource.spec.to_json_with_secrets(),
+                };
+                Some(serde_json::to_vec(&record).map_err(StoreError::permanent)?)
+            }
+        };
+        let id = format!("{}/{}", resource.spec.kind(), resource.name);
+        transaction = transaction.write(RESOURCES, id, value);
+    }
+    // A transaction without preconditions cannot conflict.
+    store.commit(transaction).await.map(drop)
+}
