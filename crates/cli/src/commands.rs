@@ -23,6 +23,7 @@ pub(crate) mod maintenance;
 pub(crate) mod monitor;
 pub(crate) mod page;
 pub(crate) mod probe;
+pub(crate) mod resource;
 pub(crate) mod route;
 pub(crate) mod slo;
 pub(crate) mod status;

@@ -182,7 +182,7 @@ impl<'a> Sender<'a> {
 }
 
 /// Returns whether the coordinator, or a gateway in front of it, does not know the batch route.
-fn is_unknown_route(error: &Error) -> bool {
+pub(crate) fn is_unknown_route(error: &Error) -> bool {
     let is_rejected =
         matches!(error, Error::Refused { status, .. } if matches!(status.as_u16(), 404 | 405));
     is_rejected || matches!(error, Error::InvalidResponse(_))

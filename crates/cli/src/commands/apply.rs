@@ -1,17 +1,21 @@
-//! `parallax apply`: creates or updates monitors from files. All files are validated before the
-//! first request is sent. Monitors that already match are left unchanged.
+//! `parallax apply`: creates or updates monitors, channels, routes, SLOs and status pages from
+//! files. The files and their references are validated before the first change. Definitions that
+//! already match are left unchanged.
 
 mod directories;
 mod files;
 mod load;
 pub(crate) mod report;
+mod resources;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::apply::{ApplyRequest, MAX_BATCH};
+use api_types::resources::ResourceOutcome;
 use clap::{ArgGroup, Args};
 use model::MonitorId;
 use model::file::{Format, Problems, Skipped};
+use resource::Definition;
 
 use super::probe::Progress;
 use crate::api::batch::{Change, Sender};
@@ -26,8 +30,8 @@ use report::Report;
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("input").required(true).multiple(true).args(["paths", "files"])))]
 pub(crate) struct ApplyArgs {
-    /// Monitor file (.toml, .json or .yaml), MCP client's configuration file, or directory of such
-    /// files. Use `-` for stdin
+    /// File of monitors, channels, routes, SLOs and status pages (.toml, .json or .yaml), MCP
+    /// client's configuration file, or directory of such files. Use `-` for stdin
     #[arg(value_name = "PATH")]
     paths: Vec<String>,
     /// The same as PATH. Repeatable
@@ -39,13 +43,13 @@ pub(crate) struct ApplyArgs {
     /// Show what would change without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Name of this set of files, such as its repository. It owns the monitors that it creates
+    /// Name of this set of files, such as its repository. It owns the resources that it creates
     #[arg(long, value_name = "NAME", value_parser = source_name)]
     source: Option<String>,
-    /// Delete the monitors that the source owns and that are no longer in the files
+    /// Delete the monitors and other resources that the source owns and that are no longer in the files
     #[arg(long, requires = "source")]
     prune: bool,
-    /// Make the source the owner of the monitors in the files that already exist
+    /// Make the source the owner of the resources in the files that already exist
     #[arg(long, requires = "source")]
     adopt: bool,
     #[command(flatten)]
@@ -83,6 +87,12 @@ pub(crate) enum Error {
         /// Total number of monitors in the files.
         total: usize,
     },
+    /// The channels, routes, SLOs and status pages could not be checked.
+    #[error("nothing was applied: {0}")]
+    Check(api::Error),
+    /// The channels, routes, SLOs and status pages failed after the monitors were applied.
+    #[error("the monitors were applied, but no channel, route, SLO or status page: {0}")]
+    Resources(api::Error),
     /// The monitors to prune could not be listed or deleted.
     #[error("--prune: {0}")]
     Prune(api::Error),
@@ -100,7 +110,7 @@ impl Error {
             Self::Files(_) | Self::Variable(_) | Self::Incomplete(_) => exit::CONFIG,
             Self::Usage(_) => exit::USAGE,
             Self::Monitor { error, .. } => error.exit_code(),
-            Self::Prune(error) => error.exit_code(),
+            Self::Prune(error) | Self::Check(error) | Self::Resources(error) => error.exit_code(),
             Self::Stdout(_) => exit::INTERNAL,
         }
     }
@@ -111,6 +121,7 @@ struct Run<'a> {
     args: &'a ApplyArgs,
     variables: Variables,
     changes: Vec<Change>,
+    definitions: Vec<Definition>,
     /// The variables of each monitor's secrets that are not set.
     unset: BTreeMap<MonitorId, Vec<String>>,
     sender: Sender<'a>,
@@ -123,7 +134,7 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
     let names = directories::expand(args.paths.iter().chain(&args.files));
     let variables = Variables::default();
     let lookup = |name: &str| variables.value(name);
-    let file = files::read(&names.map_err(Error::Files)?, args.format, &lookup)?;
+    let (file, definitions) = files::read(&names.map_err(Error::Files)?, args.format, &lookup)?;
     let (mut changes, mut unset) = (Vec::new(), BTreeMap::new());
     for (id, mut spec) in file.monitors {
         let kept = Variables::mark_kept_secrets(&id, &mut spec).map_err(Error::Variable)?;
@@ -141,6 +152,7 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
         args: &args,
         variables,
         changes,
+        definitions,
         unset,
         sender: Sender::new(&args.api, options),
         progress: Progress::for_stderr(false),
@@ -156,13 +168,13 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
 impl Run<'_> {
     async fn apply_and_prune(&mut self, skipped: &[Skipped]) -> Result<(), Error> {
         let Some(source) = self.args.source.as_ref().filter(|_| self.args.prune) else {
-            return self.apply().await;
+            return self.apply(skipped).await;
         };
         // List first, so that a key that may not list monitors changes nothing.
         let owned = monitors::list(&self.args.api, &Filter::of_source(source)).await;
         let owned = owned.map_err(Error::Prune)?.into_iter();
         self.report.pruned = Some(Vec::new());
-        self.apply().await?;
+        self.apply(skipped).await?;
         if let Some(entry) = skipped.iter().find(|entry| entry.is_problem()) {
             return Err(Error::Incomplete(model::text::line(&entry.name, 64)));
         }
@@ -181,7 +193,31 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn apply(&mut self) -> Result<(), Error> {
+    /// Checks the other resources, then applies the monitors, then the resources that name them.
+    async fn apply(&mut self, skipped: &[Skipped]) -> Result<(), Error> {
+        let prunes = self.args.prune && !skipped.iter().any(Skipped::is_problem);
+        let planned = resources::check(self.args, &self.definitions, prunes, &self.changes).await?;
+        self.apply_monitors().await?;
+        let outcome = match planned {
+            None => return Ok(()),
+            Some(planned) if self.args.dry_run => planned,
+            Some(_) => resources::apply(self.args, &self.definitions, prunes).await?,
+        };
+        self.report_resources(outcome)
+    }
+
+    fn report_resources(&mut self, mut outcome: ResourceOutcome) -> Result<(), Error> {
+        for applied in &mut outcome.resources {
+            self.variables.hide_values(&mut applied.changes);
+            if !self.args.output.is_json() {
+                report::print_resource(applied)?;
+            }
+        }
+        self.report.resources = Some(outcome);
+        Ok(())
+    }
+
+    async fn apply_monitors(&mut self) -> Result<(), Error> {
         while self.report.applied.len() < self.changes.len() {
             let done = self.report.applied.len();
             self.show_progress("applying", done, self.changes.len());

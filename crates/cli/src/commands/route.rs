@@ -1,11 +1,17 @@
-//! `parallax route`.
+//! `parallax route`: lists, shows and deletes notification routes.
 
-use crate::{api, exit};
+use resource::Kind;
 
+use crate::api;
+
+/// Arguments of `parallax route`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct RouteArgs {}
+pub(crate) struct RouteArgs {
+    #[command(subcommand)]
+    command: super::resource::Command,
+}
 
 /// Runs the command and returns its exit status.
-pub(crate) async fn run(_args: RouteArgs) -> Result<u8, api::Error> {
-    Ok(exit::HEALTHY)
+pub(crate) async fn run(args: RouteArgs) -> Result<u8, api::Error> {
+    args.command.run(Kind::Route).await
 }

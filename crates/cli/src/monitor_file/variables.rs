@@ -52,7 +52,6 @@ impl Variables {
         id: &MonitorId,
         spec: &mut MonitorSpec,
     ) -> Result<Vec<String>, String> {
-        let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
         let mut names = Vec::new();
         for (_, secret) in spec.secrets_mut() {
             let name = secret.expose().strip_prefix(KEPT);
@@ -61,15 +60,20 @@ impl Variables {
                 *secret = Secret::hidden();
             }
         }
-        let written = spec.written().to_string();
-        let Some((_, rest)) = written.split_once(KEPT) else {
+        let Some(name) = Self::unset_secret(&spec.written()) else {
             return Ok(names);
         };
-        let name = rest.split(|c| !is_name_char(c)).next().unwrap_or_default();
         Err(format!(
             "monitor {id}: the variable {name} is not set; set it, or use it as the whole value of \
              a secret to keep the stored one"
         ))
+    }
+
+    /// Returns the name of a secret's variable that `fields` uses although it is not set.
+    pub(crate) fn unset_secret(fields: &Value) -> Option<String> {
+        let written = fields.to_string();
+        let (_, rest) = written.split_once(KEPT)?;
+        rest.split(|c| !is_name_char(c)).next().map(str::to_owned)
     }
 
     /// Hides both values of each change whose new value came from a variable. The previous value
@@ -97,6 +101,10 @@ impl Variables {
             Value::Null | Value::Bool(_) | Value::Number(_) => false,
         }
     }
+}
+
+const fn is_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '_'
 }
 
 /// Removes the differences that parsing makes to a value in a URL: case, percent-encoding and

@@ -1,9 +1,10 @@
-//! Prints what happened to each monitor.
+//! Prints what happened to each monitor and other resource.
 
 use std::io;
 
 use api_types::apply::AppliedMonitor;
 use api_types::monitors::PutChange;
+use api_types::resources::{AppliedResource, ResourceOutcome};
 use model::MonitorId;
 use model::file::Skipped;
 use model::monitor::{FieldChange, Secret};
@@ -22,6 +23,8 @@ pub(super) struct Report {
     pub(super) applied: Vec<Applied>,
     /// The deleted monitors, or `None` without `--prune`.
     pub(super) pruned: Option<Vec<MonitorId>>,
+    /// The results for channels, routes, SLOs and status pages, if there are any.
+    pub(super) resources: Option<ResourceOutcome>,
 }
 
 impl Report {
@@ -32,16 +35,19 @@ impl Report {
         skipped: &[Skipped],
         dry_run: bool,
     ) -> io::Result<()> {
+        let others = self.resources.clone().unwrap_or_default();
         let [created, changed, unchanged] =
             [PutChange::Created, PutChange::Changed, PutChange::Unchanged].map(|change| {
-                let all = self.applied.iter();
-                all.filter(|one| one.monitor.result == change).count()
+                let all = self.applied.iter().map(|one| &one.monitor.result);
+                let all = all.chain(others.resources.iter().map(|one| &one.result));
+                all.filter(|result| **result == change).count()
             });
-        let pruned = self.pruned.as_deref().unwrap_or_default();
+        let pruned = self.pruned.iter().flatten().map(MonitorId::to_string);
+        let pruned: Vec<String> = others.pruned.iter().map(text).chain(pruned).collect();
         if format.is_json() {
             let skipped = skipped.iter();
             let skipped = skipped.map(|entry| json!({ "name": entry.name, "why": entry.why }));
-            return style::print(&output::pretty(&json!({
+            let mut document = json!({
                 "dry_run": dry_run,
                 "monitors": self.applied.iter().map(as_json).collect::<Vec<_>>(),
                 "skipped": skipped.collect::<Vec<_>>(),
@@ -49,9 +55,13 @@ impl Report {
                 "created": created,
                 "changed": changed,
                 "unchanged": unchanged,
-            })));
+            });
+            if self.resources.is_some() {
+                document["resources"] = json!(others.resources);
+            }
+            return style::print(&output::pretty(&document));
         }
-        for id in pruned {
+        for id in &pruned {
             style::print(&format!("{:<9}  {id}\n", "deleted"))?;
         }
         for entry in skipped {
@@ -60,7 +70,7 @@ impl Report {
         }
         let dry_run = if dry_run { "dry run: " } else { "" };
         let deleted = self.pruned.as_ref();
-        let deleted = deleted.map_or_else(String::new, |ids| format!(", {} deleted", ids.len()));
+        let deleted = deleted.map_or_else(String::new, |_| format!(", {} deleted", pruned.len()));
         style::eprint(&format!(
             "{dry_run}{created} created, {changed} changed, {unchanged} unchanged, {} \
              skipped{deleted}\n",
@@ -109,6 +119,18 @@ pub(crate) fn print(monitor: &AppliedMonitor, is_paused: bool) -> io::Result<()>
     }
     for warning in &monitor.warnings {
         style::eprint(&format!("warning: {id}: {}\n", prose(&warning.detail)));
+    }
+    Ok(())
+}
+
+/// Prints the result for one channel, route, SLO or status page, with the fields that changed.
+pub(super) fn print_resource(applied: &AppliedResource) -> io::Result<()> {
+    let name = text(format!("{}/{}", applied.kind, applied.id));
+    let mut lines = format!("{:<9}  {name}\n", text(&applied.result));
+    lines.extend(applied.changes.iter().map(describe));
+    style::print(&lines)?;
+    for warning in &applied.warnings {
+        style::eprint(&format!("warning: {name}: {}\n", prose(&warning.detail)));
     }
     Ok(())
 }

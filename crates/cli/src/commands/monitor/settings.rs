@@ -32,6 +32,12 @@ pub(super) struct Settings {
     /// with the environment variable. Repeatable
     #[arg(long, short = 'H', value_name = "NAME: VALUE")]
     header: Vec<String>,
+    /// Team or person to contact, which every notification shows
+    #[arg(long, value_name = "NAME")]
+    owner: Option<String>,
+    /// URL of the runbook, which every notification links to
+    #[arg(long, value_name = "URL")]
+    runbook: Option<String>,
     /// Set any field, such as `max_agents=3` or `calls.0.name=search`. VALUE is parsed as JSON if
     /// possible, and is otherwise a string. Repeatable
     #[arg(long, value_name = "FIELD=VALUE")]
@@ -41,8 +47,15 @@ pub(super) struct Settings {
 impl Settings {
     /// Writes the values into a monitor's fields. No error quotes a value, which may be a secret.
     pub(super) fn apply(&self, fields: &mut Value) -> Result<(), Error> {
-        if let Some(interval) = &self.interval {
-            fields["interval"] = json!(interval);
+        let texts = [
+            ("interval", &self.interval),
+            ("owner", &self.owner),
+            ("runbook", &self.runbook),
+        ];
+        for (field, text) in texts {
+            if let Some(text) = text {
+                fields[field] = json!(text);
+            }
         }
         if !self.regions.is_empty() {
             fields["regions"] = json!(self.regions);
