@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use coordinator::{Bound, Config, Pushing, Storage};
@@ -15,6 +16,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::http_client::{Response, send};
 
+/// Changes a coordinator's configuration before each start.
+type Configure = Arc<dyn Fn(&mut Config) + Send + Sync>;
+
 /// A running coordinator.
 pub struct Coordinator {
     /// The listening addresses.
@@ -26,6 +30,7 @@ pub struct Coordinator {
     monitors_dir: Option<PathBuf>,
     cap: u32,
     pushing: Pushing,
+    configure: Configure,
     stop: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -38,6 +43,7 @@ pub struct Stopped {
     monitors_dir: Option<PathBuf>,
     cap: u32,
     pushing: Pushing,
+    configure: Configure,
 }
 
 impl Coordinator {
@@ -71,6 +77,14 @@ impl Coordinator {
         stopped.start().await
     }
 
+    /// Starts a coordinator whose configuration `configure` has changed.
+    pub async fn start_configured(configure: impl Fn(&mut Config) + Send + Sync + 'static) -> Self {
+        let storage = Storage::Memory(MemoryStore::new(1));
+        let mut stopped = Self::stopped(storage, None, Config::MAX_REQUESTS_PER_MINUTE);
+        stopped.configure = Arc::new(configure);
+        stopped.start().await
+    }
+
     async fn start_by(storage: Storage, monitors_dir: Option<PathBuf>, cap: u32) -> Self {
         Self::stopped(storage, monitors_dir, cap).start().await
     }
@@ -89,6 +103,7 @@ impl Coordinator {
             monitors_dir,
             cap,
             pushing: Pushing::default(),
+            configure: Arc::new(|_| {}),
         }
     }
 
@@ -103,6 +118,7 @@ impl Coordinator {
             monitors_dir: self.monitors_dir,
             cap: self.cap,
             pushing: self.pushing,
+            configure: self.configure,
         }
     }
 
@@ -280,6 +296,7 @@ impl Stopped {
         config.max_requests_per_minute = self.cap;
         config.pushing = self.pushing.clone();
         config.allow = vec!["127.0.0.0/8".parse().unwrap()];
+        (self.configure)(&mut config);
         let stop = CancellationToken::new();
         let (bound, listening) = oneshot::channel();
         let running = coordinator::run(config.check().unwrap(), stop.clone(), bound);
@@ -294,6 +311,7 @@ impl Stopped {
             monitors_dir: self.monitors_dir,
             cap: self.cap,
             pushing: self.pushing,
+            configure: self.configure,
             stop,
             task,
         }
