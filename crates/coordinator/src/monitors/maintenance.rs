@@ -170,6 +170,22 @@ impl MaintenanceSchedule {
         self.lock().monitors.get(id)?.at(now).0
     }
 
+    /// Returns the start and end of the active or next period of each of a monitor's windows.
+    pub(crate) fn periods(&self, id: &MonitorId, now: Timestamp) -> Vec<(Timestamp, Timestamp)> {
+        let windows: Vec<Window> = match self.lock().monitors.get(id) {
+            Some(known) => {
+                let manual = known.manual.clone().map(Window::Once);
+                known.windows.iter().cloned().chain(manual).collect()
+            }
+            None => Vec::new(),
+        };
+        let spans = windows.iter().filter_map(|window| {
+            let (active, next) = window.at(now);
+            active.or_else(|| window.at(next?).0)
+        });
+        spans.map(|span| (span.from, span.until)).collect()
+    }
+
     fn set_manual(&self, id: &MonitorId, span: Option<Span>) {
         self.change(id, |known| known.manual = span);
     }
