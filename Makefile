@@ -45,7 +45,7 @@ BIN = $(TARGET_DIR)/$(PROFILE)
 .PHONY: help up demo down build where env prepare rocksdb tools real \
   check test test-long fmt shellcheck lint-fixtures clippy clippy-lean doc doctest deny build-tests nextest nextest-long \
   generate captures release packages installs containers \
-  live fuzz simulate soak-verdict kill-cycles mixed flood away push-away
+  live fuzz simulate soak-verdict kill-cycles mixed flood page-load away push-away
 
 define HELP
 Run a mesh on this machine
@@ -77,6 +77,7 @@ Stress tests (each run adds to the results of earlier runs)
   make kill-cycles   Kill agents and the coordinator under load, and count the results. KILL_CYCLES=40
   make mixed         Run kill cycles with binaries of another revision. REVISION=HEAD~1
   make flood         Flood every listener of a coordinator at once. FLOOD_SECONDS=60
+  make page-load     Measure the web pages with many monitors. PAGE_SECONDS=20 PAGE_MONITORS=10000
   make away          Stop the coordinator while agents are under load. AWAY_SECONDS=600
   make push-away     Stop the receivers to which a coordinator pushes metrics. PUSH_AWAY_MINUTES=10
 endef
@@ -240,7 +241,7 @@ containers:
 
 # --- Stress tests
 
-live simulate kill-cycles mixed flood away push-away: PROFILE = stress
+live simulate kill-cycles mixed flood page-load away push-away: PROFILE = stress
 
 LIVE_RUNS ?= 10
 LIVE_FAULTS ?=
@@ -296,6 +297,13 @@ FLOOD_MONITORS ?= 300
 flood: build
 	$(BUILD_SCENARIO) full-flood
 	@$(BIN)/full-flood $(FLOOD_DIR) $(FLOOD_SECONDS) $(FLOOD_MONITORS)
+
+# Measures PAGE_SECONDS without load, and then the same time with load.
+PAGE_SECONDS ?= 20
+PAGE_MONITORS ?= 10000
+page-load: build
+	$(BUILD_SCENARIO) page-load
+	@$(BIN)/page-load $(PAGE_SECONDS) $(PAGE_MONITORS)
 
 # Each run adds a line to AWAY_DIR/ledger.jsonl.
 AWAY_DIR ?= $(CACHE)/away
