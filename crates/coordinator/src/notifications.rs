@@ -1,5 +1,209 @@
 //! Routes events to channels and delivers them from a durable outbox.
+//!
+//! A service that changes an incident or records an event adds an entry to the *inbox* in the same
+//! transaction. The [`dispatcher`] task passes these entries to [`Outbox`], stores the resulting
+//! deliveries together with the removal of the entries, and only then sends them.
+
+mod dispatcher;
+mod inbox;
+mod storage;
+
+use std::fmt;
+use std::sync::{Arc, OnceLock, Weak};
+
+use api_types::deliveries::{ChannelHealth, ChannelState, ChannelTest, Delivery, DeliveryList};
+use api_types::incidents::Incident;
+use futures_util::future::BoxFuture;
+pub(crate) use notify::outbox::DeliveryFilter;
+use notify::outbox::{ChannelStats, Dispatch, Outbox};
+use notify::{Attempt, Event, Sender};
+use parking_lot::Mutex;
+use resource::ResourceSet;
+use store::{DynStore, StoreError, Transaction};
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+use self::inbox::{Entry, InboxKeys};
+use self::storage::Unsaved;
+use crate::base::clock::{MonotonicClock, unix_ms};
+use crate::resources::Resources;
+
+/// Maximum number of deliveries that are reported with an incident.
+const MAX_INCIDENT_DELIVERIES: usize = 200;
+
+/// Supplies the incidents that are routed.
+pub(crate) trait IncidentSource: Send + Sync {
+    /// Returns an incident with all its members. The result must include every change whose commit
+    /// has finished.
+    fn incident(&self, id: u64) -> BoxFuture<'_, Result<Option<Incident>, StoreError>>;
+}
+
+/// Why a delivery was not retried.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RetryError {
+    #[error(transparent)]
+    Refused(#[from] notify::outbox::RetryError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+/// The state in memory. One lock covers it, so that it is always stored as a whole.
+struct State {
+    outbox: Outbox,
+    /// Has an unseen value if the outbox does not have the current channels and routes.
+    resources: watch::Receiver<Arc<ResourceSet>>,
+    /// The keys of the inbox entries that the outbox has processed since the last save.
+    consumed: Vec<String>,
+}
 
 /// Routes events to channels and delivers them from a durable outbox.
-#[derive(Debug, Default)]
-pub(crate) struct Notifier {}
+pub(crate) struct Notifier {
+    store: DynStore,
+    sender: Sender,
+    clock: MonotonicClock,
+    source: OnceLock<Weak<dyn IncidentSource>>,
+    state: Mutex<State>,
+    /// Held during a save, so that saves reach the store in order.
+    unsaved: tokio::sync::Mutex<Unsaved>,
+    inbox_keys: InboxKeys,
+    wakeup: Notify,
+}
+
+impl fmt::Debug for Notifier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Notifier").finish_non_exhaustive()
+    }
+}
+
+impl Notifier {
+    /// Loads the outbox. `link_base` is the URL under which operators reach the web UI.
+    pub(crate) async fn load(
+        store: &DynStore,
+        resources: &Resources,
+        sender: Sender,
+        link_base: Option<&str>,
+    ) -> Result<Self, StoreError> {
+        let wall = telemetry::clock::wall();
+        let clock = MonotonicClock::new(Instant::now().into_std(), wall);
+        let mut resources = resources.subscribe();
+        let mut outbox = Outbox::new(Arc::clone(&resources.borrow_and_update()), link_base);
+        storage::restore(store, &mut outbox, unix_ms(wall)).await?;
+        Ok(Self {
+            store: store.clone(),
+            sender,
+            clock,
+            source: OnceLock::new(),
+            state: Mutex::new(State {
+                outbox,
+                resources,
+                consumed: Vec::new(),
+            }),
+            unsaved: tokio::sync::Mutex::default(),
+            inbox_keys: InboxKeys::new(wall),
+            wakeup: Notify::new(),
+        })
+    }
+
+    /// Sets the source of incidents. Only the first call has an effect.
+    pub(crate) fn register(&self, source: Weak<dyn IncidentSource>) {
+        self.source.get_or_init(|| source);
+    }
+
+    /// Marks an incident for routing, atomically with the other writes of `transaction`.
+    pub(crate) fn incident_changed(&self, transaction: Transaction, id: u64) -> Transaction {
+        self.wake();
+        self.inbox_keys.add(transaction, &Entry::Incident(id))
+    }
+
+    /// Adds a deploy or gate event, atomically with the other writes of `transaction`.
+    pub(crate) fn publish(&self, transaction: Transaction, event: Event) -> Transaction {
+        self.wake();
+        self.inbox_keys.add(transaction, &Entry::Event(event))
+    }
+
+    /// Makes the dispatcher read the inbox now. Call it after a commit.
+    pub(crate) fn wake(&self) {
+        self.wakeup.notify_one();
+    }
+
+    /// Returns the latest deliveries about an incident, oldest first.
+    #[expect(
+        clippy::unused_async,
+        reason = "callers need not know that this is in memory"
+    )]
+    pub(crate) async fn deliveries(&self, incident: u64) -> Result<Vec<Delivery>, StoreError> {
+        let filter = DeliveryFilter {
+            incident: Some(incident),
+            limit: Some(MAX_INCIDENT_DELIVERIES),
+            ..DeliveryFilter::default()
+        };
+        Ok(self.list(&filter).deliveries.into_iter().rev().collect())
+    }
+
+    /// Returns a page of deliveries, newest first.
+    pub(crate) fn list(&self, filter: &DeliveryFilter) -> DeliveryList {
+        self.lock().outbox.list(filter)
+    }
+
+    /// Returns the health of every channel, ordered by name.
+    pub(crate) fn channel_health(&self) -> Vec<ChannelHealth> {
+        self.lock().outbox.channel_health()
+    }
+
+    /// Returns the health and counters of every channel, ordered by name.
+    pub(crate) fn channel_stats(&self) -> Vec<(ChannelHealth, ChannelStats)> {
+        self.lock().outbox.channel_stats().collect()
+    }
+
+    /// Queues a dead letter again, or makes a pending delivery due now.
+    pub(crate) async fn retry(&self, id: &str) -> Result<Delivery, RetryError> {
+        let delivery = self.lock().outbox.retry(id, self.now())?;
+        self.wake();
+        self.save().await?;
+        Ok(delivery)
+    }
+
+    /// Sends a test message, bypassing the queue. Returns `None` if the channel does not exist.
+    pub(crate) async fn test(&self, channel: &str) -> Option<ChannelTest> {
+        let started = self.now();
+        let dispatch = self.lock().outbox.start_test(channel, started)?;
+        let outcome = send(&self.sender, &dispatch).await.outcome;
+        let now = self.now();
+        self.lock().outbox.handle_test(&dispatch, &outcome, now);
+        let mut all = self.channel_health().into_iter();
+        let health = all.find(|health| health.channel == channel);
+        self.wake();
+        // The test must work while the disk is full. The dispatcher repeats a failed save.
+        let _ = self.save().await;
+        Some(ChannelTest {
+            channel: channel.to_owned(),
+            ok: outcome.is_success(),
+            detail: outcome.detail().to_owned(),
+            duration_ms: now.saturating_sub(started),
+            state: health.map_or_else(|| ChannelState::Untested.into(), |health| health.state),
+        })
+    }
+
+    /// Locks the state and applies any change of channels and routes, so that a request that
+    /// follows such a change sees it.
+    fn lock(&self) -> parking_lot::MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        if state.resources.has_changed().unwrap_or_default() {
+            let resources = Arc::clone(&state.resources.borrow_and_update());
+            state.outbox.handle_resources(resources, self.now());
+        }
+        state
+    }
+
+    fn now(&self) -> u64 {
+        self.clock.ms(Instant::now().into_std())
+    }
+}
+
+/// Makes one attempt. Signatures and expiry times need the wall clock.
+async fn send(sender: &Sender, dispatch: &Dispatch) -> Attempt {
+    let (spec, wall) = (&dispatch.channel.spec, unix_ms(telemetry::clock::wall()));
+    sender
+        .send(spec, &dispatch.notification, &dispatch.state, wall)
+        .await
+}

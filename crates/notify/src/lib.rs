@@ -13,6 +13,7 @@ mod capabilities;
 mod channels;
 mod message;
 mod notification;
+pub mod outbox;
 mod outcome;
 mod redact;
 mod sender;

@@ -1,0 +1,138 @@
+//! The task that routes the inbox and makes the attempts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use notify::outbox::Dispatch;
+use notify::{Attempt, Outcome};
+use store::StoreError;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::{Notifier, send};
+
+/// The delay before the inbox is read again after a wake-up, which can precede its commit. The delay
+/// doubles up to [`MAX_POLL_INTERVAL`].
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(4);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay before a failed store operation is repeated.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The attempts in progress. Each is a task of its own, so a slow channel delays no other.
+type Attempts = JoinSet<(Dispatch, Attempt)>;
+
+impl Notifier {
+    /// Routes and delivers notifications. Returns only on a store error that cannot be retried.
+    pub(crate) async fn run(self: Arc<Self>) -> anyhow::Result<()> {
+        match self.dispatch().await {
+            Err(error) if error.is_unsupported() => {
+                tracing::warn!(%error, "notifications are turned off");
+                std::future::pending().await
+            }
+            result => Ok(result?),
+        }
+    }
+
+    async fn dispatch(&self) -> Result<(), StoreError> {
+        let mut resources = self.state.lock().resources.clone();
+        let tracked = self.lock().outbox.tracked_incidents();
+        for id in tracked {
+            let incident = with_retries(|| self.incident(id)).await?;
+            self.lock().outbox.handle_incident(id, incident, self.now());
+        }
+        let (mut attempts, mut poll_interval) = (Attempts::new(), MIN_POLL_INTERVAL);
+        loop {
+            while let Some(ended) = attempts.try_join_next() {
+                self.record(ended);
+            }
+            let has_more = with_retries(|| self.route_inbox()).await?;
+            self.lock().outbox.handle_timeout(self.now());
+            let deadline = self.start_attempts(&mut attempts).await?;
+            if has_more {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            let deadline = deadline.min(Instant::now() + poll_interval);
+            tokio::select! {
+                () = self.wakeup.notified() => poll_interval = MIN_POLL_INTERVAL,
+                Some(ended) = attempts.join_next() => self.record(ended),
+                Ok(()) = resources.changed() => {}
+                () = tokio::time::sleep_until(deadline) => {
+                    poll_interval = (poll_interval * 2).min(MAX_POLL_INTERVAL);
+                }
+            }
+        }
+    }
+
+    /// Saves the outbox and starts the attempts that are due. Returns when it next has work.
+    async fn start_attempts(&self, attempts: &mut Attempts) -> Result<Instant, StoreError> {
+        let stored = self.lock().outbox.mark();
+        with_retries(|| self.save()).await?;
+        let mut state = self.state.lock();
+        for dispatch in state.outbox.poll_dispatch(stored, self.now()) {
+            let sender = self.sender.clone();
+            attempts.spawn(async move {
+                let attempt = send(&sender, &dispatch).await;
+                (dispatch, attempt)
+            });
+        }
+        let deadline = if state.outbox.has_writes() {
+            0
+        } else {
+            state.outbox.poll_timeout()
+        };
+        Ok(self.clock.instant(deadline.max(self.now())).into())
+    }
+
+    fn record(&self, ended: Result<(Dispatch, Attempt), tokio::task::JoinError>) {
+        // Attempts are only cancelled together with this task, so an error is a panic.
+        let (dispatch, attempt) =
+            ended.unwrap_or_else(|it| std::panic::resume_unwind(it.into_panic()));
+        let (channel, id) = (&dispatch.channel.name, &dispatch.notification.id);
+        let event = dispatch.notification.event.name();
+        match &attempt.outcome {
+            Outcome::Delivered | Outcome::Accepted => {
+                tracing::debug!(%channel, %id, event, "delivered a notification");
+            }
+            Outcome::Retry { error, .. } => {
+                tracing::debug!(%channel, %id, event, %error, "a notification failed");
+            }
+            Outcome::DeadLetter { error } => {
+                tracing::warn!(%channel, %id, event, %error, "a channel rejected a notification; see `parallax channel deliveries`");
+            }
+            Outcome::Disable { error } => {
+                tracing::error!(%channel, %id, event, %error, "disabling a channel; change it, or run `parallax channel test`");
+            }
+        }
+        let mut state = self.lock();
+        let error = attempt.outcome.error().map(str::to_owned);
+        let was_failing = state.outbox.is_failing(channel);
+        state
+            .outbox
+            .handle_attempt(&dispatch, attempt, fastrand::f64(), self.now());
+        match (was_failing, error) {
+            (false, Some(error)) => tracing::warn!(%channel, %error, "a channel is failing"),
+            (true, None) => tracing::info!(%channel, "a channel works again"),
+            (false, None) | (true, Some(_)) => {}
+        }
+    }
+}
+
+/// Repeats a store operation until it succeeds or fails permanently.
+async fn with_retries<T, F>(operation: impl Fn() -> F) -> Result<T, StoreError>
+where
+    F: Future<Output = Result<T, StoreError>>,
+{
+    let mut is_logged = false;
+    loop {
+        match operation().await {
+            Err(error) if error.is_retryable() => {
+                if !std::mem::replace(&mut is_logged, true) {
+                    tracing::warn!(%error, "notifications are waiting for the store; retrying");
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            result => return result,
+        }
+    }
+}

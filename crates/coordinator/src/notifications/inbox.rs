@@ -1,0 +1,111 @@
+//! The stored queue of changes that have not been routed yet.
+
+use std::collections::BTreeMap;
+use std::sync::Weak;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use api_types::incidents::Incident;
+use model::MonitorId;
+use notify::Event;
+use notify::outbox::Subject;
+use serde::{Deserialize, Serialize};
+use store::{Collection, Store as _, StoreError, Transaction};
+
+use super::Notifier;
+use crate::base::clock::unix_ms;
+
+pub(super) const INBOX: Collection = Collection::named("notification-inbox");
+/// Maximum number of entries that are routed in one transaction.
+const PAGE_SIZE: usize = 256;
+
+/// A change to route.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Entry {
+    Incident(u64),
+    Event(Event),
+}
+
+/// Generates ascending keys. Every entry has its own key, so removing a routed entry can never
+/// remove a later change, and writers need no preconditions.
+#[derive(Debug)]
+pub(super) struct InboxKeys {
+    next: AtomicU64,
+    /// Distinguishes this process from earlier ones, in case the clock was set back.
+    run: u32,
+}
+
+impl InboxKeys {
+    pub(super) fn new(wall: jiff::Timestamp) -> Self {
+        Self {
+            next: AtomicU64::new(unix_ms(wall) * 1000),
+            run: fastrand::u32(..),
+        }
+    }
+
+    pub(super) fn add(&self, transaction: Transaction, entry: &Entry) -> Transaction {
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        // Serialization fails only for a map with non-string keys, which no event has.
+        let value = serde_json::to_vec(entry).unwrap_or_default();
+        transaction.put(INBOX, format!("{number:020}-{:08x}", self.run), value)
+    }
+}
+
+impl Notifier {
+    /// Routes one page of the inbox. Returns `true` if there may be more. The entries are removed by
+    /// the next save, which must succeed before this is called again.
+    pub(super) async fn route_inbox(&self) -> Result<bool, StoreError> {
+        let page = self.store.entries_page(INBOX, "", None, PAGE_SIZE).await?;
+        let (mut incidents, mut events) = (BTreeMap::new(), Vec::new());
+        for (key, value) in &page {
+            match serde_json::from_slice(value) {
+                Ok(Entry::Incident(id)) if incidents.contains_key(&id) => {}
+                Ok(Entry::Incident(id)) => drop(incidents.insert(id, self.incident(id).await?)),
+                Ok(Entry::Event(event)) => events.push((self.subjects(&event).await?, event)),
+                Err(error) => tracing::error!(%key, %error, "skipping an unreadable notification"),
+            }
+        }
+        let (is_full, now) = (page.len() == PAGE_SIZE, self.now());
+        let mut state = self.lock();
+        for (id, incident) in incidents {
+            state.outbox.handle_incident(id, incident, now);
+        }
+        for (subjects, event) in events {
+            state.outbox.handle_event(&event, &subjects, now);
+        }
+        state.consumed.extend(page.into_iter().map(|(key, _)| key));
+        Ok(is_full)
+    }
+
+    /// Returns an incident, or `None` if it does not exist or can never be read.
+    pub(super) async fn incident(&self, id: u64) -> Result<Option<Incident>, StoreError> {
+        let source = self.source.get().and_then(Weak::upgrade);
+        let source = source.ok_or_else(|| StoreError::retryable("incidents are not available"))?;
+        match source.incident(id).await {
+            Err(error @ StoreError::Io(_)) if !error.is_retryable() => {
+                tracing::error!(incident = id, %error, "cannot notify about an unreadable incident");
+                Ok(None)
+            }
+            result => result,
+        }
+    }
+
+    /// Returns the monitors of an event. A monitor that was deleted is routed by its name alone.
+    async fn subjects(&self, event: &Event) -> Result<Vec<Subject>, StoreError> {
+        let mut subjects = Vec::new();
+        for name in Subject::names(event) {
+            let mut subject = Subject {
+                monitor: name.clone(),
+                ..Subject::default()
+            };
+            if let Ok(id) = name.parse::<MonitorId>()
+                && let Some(monitor) = self.store.monitor(&id).await?
+            {
+                subject.labels = monitor.spec.labels;
+                (subject.owner, subject.runbook) = (monitor.spec.owner, monitor.spec.runbook);
+            }
+            subjects.push(subject);
+        }
+        Ok(subjects)
+    }
+}

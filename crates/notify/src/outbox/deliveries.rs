@@ -1,0 +1,274 @@
+//! Queues deliveries, and replaces unsent ones with newer states.
+
+use std::sync::Arc;
+
+use api_types::Time;
+use api_types::deliveries::{Delivery, DeliveryState};
+use api_types::incidents::{Incident, IncidentState};
+use serde::{Deserialize, Serialize};
+
+use super::storage::Key;
+use super::{Ms, Outbox, unix_ms};
+use crate::{Change, Event, Notification};
+
+/// Maximum number of pending deliveries per channel. Beyond it, the oldest become dead letters.
+const MAX_PENDING: usize = 10_000;
+/// Maximum length of a delivery's summary, in characters.
+const MAX_SUMMARY: usize = 200;
+const ID_PREFIX: &str = "msg_";
+
+/// Returns the ID of the delivery with this sequence number.
+pub(super) fn format_id(sequence: u64) -> String {
+    format!("{ID_PREFIX}{sequence:x}")
+}
+
+pub(super) fn parse_id(id: &str) -> Option<u64> {
+    u64::from_str_radix(id.strip_prefix(ID_PREFIX)?, 16).ok()
+}
+
+fn incident_stream(id: u64) -> String {
+    format!("incident/{id}")
+}
+
+/// A delivery without its content.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) delivery: Delivery,
+    pub(super) stream: String,
+    /// When the delivery was queued or last retried on request. Attempts end a day later.
+    pub(super) queued_at: Ms,
+    /// Number of failed attempts since `queued_at`.
+    pub(super) failures: u32,
+    /// No other delivery with this key is queued for the channel.
+    pub(super) once: Option<String>,
+    /// The incidents that the delivery reports.
+    pub(super) covers: Vec<u64>,
+    /// Whether the delivery only repeats a state. It is then neither stored nor listed.
+    #[serde(skip)]
+    pub(super) is_resend: bool,
+}
+
+/// The content of a delivery.
+#[derive(Debug)]
+pub(super) struct Message {
+    pub(super) notification: Arc<Notification>,
+    /// Whether the service may have received the message.
+    pub(super) may_have_arrived: bool,
+}
+
+/// A delivery that is about to be queued.
+#[derive(Debug)]
+pub(super) struct Draft {
+    pub(super) notification: Notification,
+    stream: String,
+    pub(super) once: Option<String>,
+    pub(super) covers: Vec<u64>,
+    incident: Option<u64>,
+    is_resend: bool,
+}
+
+impl Draft {
+    pub(super) fn new(stream: &str, event: Event, link: Option<String>, at: Ms) -> Self {
+        let mut notification = Notification::new("", at, event);
+        notification.link = link;
+        Self {
+            notification,
+            stream: stream.to_owned(),
+            once: None,
+            covers: Vec::new(),
+            incident: None,
+            is_resend: false,
+        }
+    }
+}
+
+const fn is_opening(change: Change) -> bool {
+    matches!(change, Change::Opened | Change::Escalation)
+}
+
+/// Returns whether a message about `new` makes an unsent one about `old` unnecessary.
+///
+/// An update leaves an opening in place. The channel needs an opening, and a second one would have
+/// another ID, so a receiver could not recognise it as a repeat.
+fn replaces(new: Change, old: Change) -> bool {
+    new == Change::Resolved || is_opening(new) || !is_opening(old)
+}
+
+impl Outbox {
+    /// Returns a sequence number that was never used. It is based on the time, so that a store that
+    /// was restored from a backup does not repeat an ID.
+    pub(super) fn next_sequence(&mut self, now: Ms) -> u64 {
+        self.last_sequence = (self.last_sequence + 1).max(now * 1000);
+        self.last_sequence
+    }
+
+    pub(super) fn has_pending(&self, channel: &str, incident: u64) -> bool {
+        let queue = self.queues.get(channel);
+        queue.is_some_and(|queue| !queue.waiting(&incident_stream(incident)).is_empty())
+    }
+
+    /// Queues a message about an incident, in place of the unsent ones that it makes unnecessary.
+    pub(super) fn queue_change(
+        &mut self,
+        channel: &str,
+        mut change: Change,
+        incident: Incident,
+        now: Ms,
+    ) {
+        let (stream, id) = (incident_stream(incident.id), incident.id);
+        let Some(queue) = self.queues.get(channel) else {
+            return;
+        };
+        if change == Change::Reminder && self.has_pending(channel, id) {
+            return;
+        }
+        let is_own = |it: &&u64| self.records.get(it).is_some_and(|it| it.stream == stream);
+        let dead: Vec<u64> = queue.dead.iter().filter(is_own).copied().collect();
+        let mut idle = queue.waiting(&stream);
+        idle.retain(|sequence| !queue.in_flight.contains(sequence));
+        for sequence in dead.iter().chain(&idle) {
+            let Some((old, may_have_arrived)) = self.change_of(*sequence) else {
+                continue;
+            };
+            let is_dead = dead.contains(sequence);
+            let is_new = is_opening(old) && (is_dead || !may_have_arrived);
+            let is_acknowledged =
+                old == Change::Acknowledged && incident.state == IncidentState::Acknowledged;
+            if matches!(change, Change::Updated | Change::Reminder) && (is_new || is_acknowledged) {
+                change = old;
+            }
+            if is_dead || replaces(change, old) {
+                self.finish(*sequence, DeliveryState::Superseded, now);
+            }
+        }
+        let draft = self.incident_draft(change, incident, now);
+        self.enqueue(channel, draft, now);
+    }
+
+    /// Queues a repetition of an incident's state, unless a message is pending anyway.
+    pub(super) fn queue_resend(
+        &mut self,
+        channel: &str,
+        change: Change,
+        incident: Incident,
+        now: Ms,
+    ) {
+        let is_enabled = self
+            .queues
+            .get(channel)
+            .is_some_and(|it| !it.health.is_disabled);
+        if is_enabled && !self.has_pending(channel, incident.id) {
+            let mut draft = self.incident_draft(change, incident, now);
+            (draft.is_resend, draft.covers) = (true, Vec::new());
+            self.enqueue(channel, draft, now);
+        }
+    }
+
+    fn incident_draft(&self, change: Change, incident: Incident, now: Ms) -> Draft {
+        let id = incident.id;
+        let at = incident.resolved_at.map_or(now, unix_ms);
+        let link = self.link(&format!("/incidents/{id}"));
+        let incident = Box::new(incident);
+        Draft {
+            incident: Some(id),
+            covers: vec![id],
+            ..Draft::new(
+                &incident_stream(id),
+                Event::Incident { change, incident },
+                link,
+                at,
+            )
+        }
+    }
+
+    /// Returns what a message about an incident reports, and whether it may have arrived.
+    fn change_of(&self, sequence: u64) -> Option<(Change, bool)> {
+        let message = self.messages.get(&sequence)?;
+        let Event::Incident { change, .. } = &message.notification.event else {
+            return None;
+        };
+        Some((*change, message.may_have_arrived))
+    }
+
+    /// Returns whether a message that was queued behind a failed one takes its place. If the failed
+    /// one is not attempted again, any later message about the incident does.
+    pub(super) fn is_replaced(&self, sequence: u64, is_final: bool) -> bool {
+        let (Some(record), Some((old, _))) =
+            (self.records.get(&sequence), self.change_of(sequence))
+        else {
+            return false;
+        };
+        let queue = self.queues.get(&record.delivery.channel).into_iter();
+        let waiting = queue.flat_map(|queue| queue.waiting(&record.stream));
+        let mut later = waiting
+            .filter(|it| *it > sequence)
+            .filter_map(|it| self.change_of(it));
+        later.any(|(new, _)| is_final || replaces(new, old))
+    }
+
+    /// Gives a message its ID and appends it to its stream.
+    pub(super) fn enqueue(&mut self, channel: &str, mut draft: Draft, now: Ms) {
+        let sequence = self.next_sequence(now);
+        let Some(queue) = self.queues.get_mut(channel) else {
+            return;
+        };
+        queue.push(&draft.stream, sequence, now);
+        let mut idle = queue
+            .pending
+            .iter()
+            .filter(|it| !queue.in_flight.contains(it));
+        let evicted = idle
+            .next()
+            .copied()
+            .filter(|_| queue.pending.len() > MAX_PENDING);
+        draft.notification.id = format_id(sequence);
+        let delivery = Delivery {
+            id: format_id(sequence),
+            channel: channel.to_owned(),
+            event: draft.notification.event.name().to_owned(),
+            incident: draft.incident,
+            summary: model::text::line(&draft.notification.headline(), MAX_SUMMARY),
+            state: DeliveryState::Pending.into(),
+            created_at: Time::from_unix_ms(now),
+            attempts: 0,
+            next_attempt_at: Some(Time::from_unix_ms(now)),
+            finished_at: None,
+            detail: None,
+        };
+        if !draft.is_resend {
+            self.dirty
+                .extend([Key::Record(sequence), Key::Message(sequence)]);
+        }
+        let record = Record {
+            delivery,
+            stream: draft.stream,
+            queued_at: now,
+            failures: 0,
+            once: draft.once,
+            covers: draft.covers,
+            is_resend: draft.is_resend,
+        };
+        self.insert_record(sequence, record);
+        let message = Message {
+            notification: Arc::new(draft.notification),
+            may_have_arrived: false,
+        };
+        self.messages.insert(sequence, message);
+        if let Some(evicted) = evicted {
+            self.give_up(
+                evicted,
+                "too many deliveries were waiting for this channel",
+                now,
+            );
+        }
+    }
+
+    pub(super) fn insert_record(&mut self, sequence: u64, record: Record) {
+        self.by_incident
+            .extend(record.covers.iter().map(|id| (*id, sequence)));
+        let once = record.once.clone();
+        self.sent_once
+            .extend(once.map(|key| (record.delivery.channel.clone(), key)));
+        self.records.insert(sequence, record);
+    }
+}

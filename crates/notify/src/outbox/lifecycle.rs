@@ -1,0 +1,179 @@
+//! Ends, retries and expires deliveries.
+
+use api_types::Time;
+use api_types::deliveries::{Delivery, DeliveryState};
+
+use super::deliveries::{format_id, parse_id};
+use super::storage::Key;
+use super::{DAY, Ms, Outbox, unix_ms};
+
+/// Maximum number of dead letters per channel. Beyond it, the oldest are deleted.
+const MAX_DEAD: usize = 1000;
+/// Maximum number of deliveries that are retained. Beyond it, the oldest that are neither pending
+/// nor dead are deleted.
+const MAX_RECORDS: usize = 50_000;
+/// How long a delivery is retained. Incidents are retained for the same time.
+const RETENTION: Ms = 400 * DAY;
+
+/// Why a delivery cannot be retried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum RetryError {
+    /// No delivery has the ID.
+    #[error("there is no delivery with this ID; `parallax channel deliveries` lists them")]
+    Unknown,
+    /// Sending the delivery would report an outdated state.
+    #[error("a later message about the same incident replaced this delivery; retry that one")]
+    Superseded,
+    /// The delivery has no channel.
+    #[error("the delivery was cancelled, because its channel was deleted")]
+    Cancelled,
+}
+
+impl Outbox {
+    /// Ends a pending delivery or a dead letter. Only a dead letter retains its content.
+    pub(super) fn finish(&mut self, sequence: u64, state: DeliveryState, now: Ms) {
+        let Some(record) = self.records.get_mut(&sequence) else {
+            return;
+        };
+        let is_dead = state == DeliveryState::Dead && !record.is_resend;
+        let mut evicted = None;
+        if let Some(queue) = self.queues.get_mut(&record.delivery.channel) {
+            queue.remove(&record.stream, sequence, now);
+            if is_dead {
+                evicted = queue
+                    .dead
+                    .first()
+                    .copied()
+                    .filter(|_| queue.dead.len() >= MAX_DEAD);
+                queue.dead.insert(sequence);
+            }
+        }
+        if record.is_resend {
+            self.records.remove(&sequence);
+            self.messages.remove(&sequence);
+            return;
+        }
+        record.delivery.state = state.into();
+        record.delivery.next_attempt_at = None;
+        record.delivery.finished_at = Some(Time::from_unix_ms(now));
+        self.dirty.insert(Key::Record(sequence));
+        if !is_dead {
+            self.messages.remove(&sequence);
+            self.dirty.insert(Key::Message(sequence));
+        }
+        if let Some(evicted) = evicted {
+            self.delete(evicted, now);
+        }
+    }
+
+    /// Makes a delivery a dead letter, unless a later message about its incident is pending.
+    pub(super) fn give_up(&mut self, sequence: u64, reason: &str, now: Ms) {
+        if let Some(record) = self.records.get_mut(&sequence) {
+            record.delivery.detail = Some(reason.to_owned());
+        }
+        let is_replaced = self.is_replaced(sequence, true);
+        let state = if is_replaced {
+            DeliveryState::Superseded
+        } else {
+            DeliveryState::Dead
+        };
+        self.finish(sequence, state, now);
+    }
+
+    fn delete(&mut self, sequence: u64, now: Ms) {
+        self.finish(sequence, DeliveryState::Cancelled, now);
+        let Some(record) = self.records.remove(&sequence) else {
+            return;
+        };
+        for id in record.covers {
+            self.by_incident.remove(&(id, sequence));
+        }
+        if let Some(key) = record.once {
+            self.sent_once.remove(&(record.delivery.channel, key));
+        }
+    }
+
+    /// Makes a dead letter or a pending delivery due now, and returns it. It retains its ID and
+    /// content. A delivery that has succeeded is returned unchanged.
+    ///
+    /// # Errors
+    /// If the delivery does not exist, was replaced or has lost its channel.
+    pub fn retry(&mut self, id: &str, now: Ms) -> Result<Delivery, RetryError> {
+        let sequence = parse_id(id).ok_or(RetryError::Unknown)?;
+        let record = self.records.get_mut(&sequence).ok_or(RetryError::Unknown)?;
+        match record.delivery.state.known() {
+            Some(DeliveryState::Pending | DeliveryState::Dead) => {}
+            Some(DeliveryState::Delivered) => return Ok(record.delivery.clone()),
+            Some(DeliveryState::Superseded) => return Err(RetryError::Superseded),
+            Some(DeliveryState::Cancelled) | None => return Err(RetryError::Cancelled),
+        }
+        let queue = self.queues.get_mut(&record.delivery.channel);
+        let queue = queue.ok_or(RetryError::Cancelled)?;
+        if queue.dead.remove(&sequence) {
+            queue.push(&record.stream, sequence, now);
+            (record.queued_at, record.failures) = (now, 0);
+        }
+        queue.schedule(&record.stream, sequence, now);
+        record.delivery.state = DeliveryState::Pending.into();
+        record.delivery.next_attempt_at = Some(Time::from_unix_ms(now));
+        record.delivery.finished_at = None;
+        self.dirty
+            .extend((!record.is_resend).then_some(Key::Record(sequence)));
+        self.report(sequence).ok_or(RetryError::Unknown)
+    }
+
+    /// Enables a channel, and makes its pending deliveries and those that disabled it due now.
+    pub(super) fn resume(&mut self, channel: &str, now: Ms) {
+        let Some(queue) = self.queues.get_mut(channel) else {
+            return;
+        };
+        (queue.health.is_disabled, queue.paused_until) = (false, 0);
+        let mut sequences = std::mem::take(&mut queue.health.rejected);
+        sequences.extend(&queue.pending);
+        self.dirty.insert(Key::Channel(channel.to_owned()));
+        for sequence in sequences {
+            // This fails for a message that has been replaced since, which must not be sent.
+            let _ = self.retry(&format_id(sequence), now);
+        }
+    }
+
+    pub(super) fn delete_channel(&mut self, channel: &str, now: Ms) {
+        let Some(queue) = self.queues.remove(channel) else {
+            return;
+        };
+        self.dirty.insert(Key::Channel(channel.to_owned()));
+        for sequence in queue.pending.into_iter().chain(queue.dead) {
+            self.finish(sequence, DeliveryState::Cancelled, now);
+        }
+    }
+
+    /// Ends deliveries that have waited a day for a disabled channel, and deletes old records.
+    pub(super) fn sweep(&mut self, now: Ms) {
+        let disabled = self.queues.values().filter(|it| it.health.is_disabled);
+        let waiting = disabled.flat_map(|queue| queue.pending.difference(&queue.in_flight));
+        let expired = waiting.filter(|it| {
+            self.records
+                .get(it)
+                .is_some_and(|it| it.queued_at + DAY <= now)
+        });
+        for sequence in expired.copied().collect::<Vec<_>>() {
+            self.give_up(sequence, "the channel was disabled for 24 hours", now);
+        }
+        let mut excess = self.records.len().saturating_sub(MAX_RECORDS);
+        let mut old = Vec::new();
+        for (sequence, record) in &self.records {
+            let is_old = unix_ms(record.delivery.created_at) + RETENTION <= now;
+            if !is_old && excess == 0 {
+                break;
+            }
+            let state = &record.delivery.state;
+            if *state != DeliveryState::Pending && (is_old || *state != DeliveryState::Dead) {
+                old.push(*sequence);
+                excess = excess.saturating_sub(1);
+            }
+        }
+        for sequence in old {
+            self.delete(sequence, now);
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! One channel's pending deliveries, rate limit, digest and health.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use api_types::deliveries::ChannelState;
+use resource::{ChannelSpec, Resource};
+use serde::{Deserialize, Serialize};
+
+use super::reports::ChannelStats;
+use super::{MINUTE, Ms, duration_ms};
+use crate::Capabilities;
+
+/// Maximum number of concurrent attempts on one channel, each for a different stream.
+const MAX_IN_FLIGHT: usize = 8;
+/// Number of new incidents per minute that a chat or email channel receives one by one.
+const MAX_OPENINGS: usize = 10;
+/// How long a digest collects incidents before it is sent.
+const DIGEST_DELAY: Ms = 10_000;
+
+/// Identifies a channel's configuration: its creation time and generation.
+pub(super) type Version = (u64, u64);
+
+pub(super) fn version(channel: &Resource<ChannelSpec>) -> Version {
+    (channel.created_at_ms, channel.generation)
+}
+
+/// The result of the latest attempts on a channel.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Health {
+    /// The configuration with which the attempts were made.
+    pub(super) version: Version,
+    pub(super) last_success_at: Option<Ms>,
+    pub(super) failing_since: Option<Ms>,
+    pub(super) error: Option<String>,
+    pub(super) is_disabled: bool,
+    /// The dead letters that disabled the channel. They are sent when it is enabled again.
+    pub(super) rejected: Vec<u64>,
+}
+
+impl Health {
+    pub(super) const fn state(&self) -> ChannelState {
+        match (self.is_disabled, self.failing_since, self.last_success_at) {
+            (true, ..) => ChannelState::Disabled,
+            (false, Some(_), _) => ChannelState::Failing,
+            (false, None, Some(_)) => ChannelState::Ok,
+            (false, None, None) => ChannelState::Untested,
+        }
+    }
+
+    /// Records the result of an attempt. A disabled channel retains the error that disabled it.
+    pub(super) fn record(&mut self, error: Option<&str>, now: Ms) {
+        if error.is_none() {
+            self.last_success_at = Some(now);
+        }
+        if !self.is_disabled {
+            self.failing_since = error.map(|_| self.failing_since.unwrap_or(now));
+            self.error = error.map(str::to_owned);
+        }
+    }
+}
+
+/// The incidents that wait for a channel's next digest.
+#[derive(Debug, Default)]
+pub(super) struct Digest {
+    /// When the recent incidents that had their own message were opened.
+    openings: VecDeque<Ms>,
+    incidents: BTreeSet<u64>,
+    pub(super) due_at: Option<Ms>,
+    sent_at: Ms,
+}
+
+impl Digest {
+    /// Returns `true`, and counts the incident, if a new incident may have its own message.
+    pub(super) fn admit(&mut self, now: Ms) -> bool {
+        self.openings.retain(|at| at + MINUTE > now);
+        let has_room = self.openings.len() < MAX_OPENINGS;
+        self.openings.extend(has_room.then_some(now));
+        has_room
+    }
+
+    /// Adds an incident to the next digest. Digests are at least a minute apart.
+    pub(super) fn add(&mut self, incident: u64, now: Ms) {
+        self.incidents.insert(incident);
+        let due_at = (now + DIGEST_DELAY).max(self.sent_at + MINUTE);
+        self.due_at.get_or_insert(due_at);
+    }
+
+    /// Returns the incidents of the digest if it is due.
+    pub(super) fn take(&mut self, now: Ms) -> Option<BTreeSet<u64>> {
+        self.due_at.take_if(|at| *at <= now)?;
+        self.sent_at = now;
+        Some(std::mem::take(&mut self.incidents))
+    }
+}
+
+/// The deliveries of one stream, by sequence number. Only the first can be attempted.
+#[derive(Debug, Default)]
+struct Stream {
+    waiting: VecDeque<u64>,
+    /// When the first delivery may be attempted. `None` while it is in flight.
+    due_at: Option<Ms>,
+}
+
+/// The state of one channel.
+#[derive(Debug)]
+pub(super) struct Queue {
+    pub(super) capabilities: Capabilities,
+    pub(super) health: Health,
+    pub(super) digest: Digest,
+    pub(super) counters: ChannelStats,
+    pub(super) pending: BTreeSet<u64>,
+    pub(super) dead: BTreeSet<u64>,
+    pub(super) in_flight: BTreeSet<u64>,
+    /// Nothing is sent before this time, because the service sent `Retry-After`.
+    pub(super) paused_until: Ms,
+    streams: BTreeMap<String, Stream>,
+    /// The streams that are not in flight, by due time and then by age.
+    due: BTreeMap<(Ms, u64), String>,
+    /// When the rate limit's bucket is full again (the generic cell rate algorithm).
+    full_at: Ms,
+}
+
+impl Queue {
+    pub(super) fn new(channel: &Resource<ChannelSpec>) -> Self {
+        Self {
+            capabilities: Capabilities::of(&channel.spec),
+            health: Health {
+                version: version(channel),
+                ..Health::default()
+            },
+            digest: Digest::default(),
+            counters: ChannelStats::default(),
+            pending: BTreeSet::new(),
+            dead: BTreeSet::new(),
+            in_flight: BTreeSet::new(),
+            paused_until: 0,
+            streams: BTreeMap::new(),
+            due: BTreeMap::new(),
+            full_at: 0,
+        }
+    }
+
+    /// Applies a channel's configuration. Returns `true` if it has changed.
+    pub(super) fn update(&mut self, channel: &Resource<ChannelSpec>) -> bool {
+        let has_changed = self.health.version != version(channel);
+        if has_changed {
+            self.capabilities = Capabilities::of(&channel.spec);
+            self.health = Health {
+                version: version(channel),
+                rejected: std::mem::take(&mut self.health.rejected),
+                ..Health::default()
+            };
+            self.full_at = 0;
+        }
+        has_changed
+    }
+
+    /// Returns the pending deliveries of a stream, oldest first.
+    pub(super) fn waiting(&self, stream: &str) -> Vec<u64> {
+        let stream = self.streams.get(stream).into_iter();
+        stream.flat_map(|it| it.waiting.iter().copied()).collect()
+    }
+
+    /// Appends a delivery to a stream. `due_at` applies if the stream was empty.
+    pub(super) fn push(&mut self, name: &str, sequence: u64, due_at: Ms) {
+        self.pending.insert(sequence);
+        let stream = self.streams.entry(name.to_owned()).or_default();
+        stream.waiting.push_back(sequence);
+        if stream.waiting.len() == 1 {
+            self.schedule(name, sequence, due_at);
+        }
+    }
+
+    /// Sets when a delivery is attempted, if it is first in its stream and not in flight.
+    pub(super) fn schedule(&mut self, name: &str, sequence: u64, due_at: Ms) {
+        let stream = self.streams.get_mut(name);
+        let first = stream.filter(|stream| stream.waiting.front() == Some(&sequence));
+        if let Some(stream) = first.filter(|_| !self.in_flight.contains(&sequence)) {
+            if let Some(previous) = stream.due_at.replace(due_at) {
+                self.due.remove(&(previous, sequence));
+            }
+            self.due.insert((due_at, sequence), name.to_owned());
+        }
+    }
+
+    /// Removes a pending delivery or a dead letter. The next delivery of the stream becomes due.
+    pub(super) fn remove(&mut self, name: &str, sequence: u64, now: Ms) {
+        self.dead.remove(&sequence);
+        self.pending.remove(&sequence);
+        self.in_flight.remove(&sequence);
+        let Some(stream) = self.streams.get_mut(name) else {
+            return;
+        };
+        if stream.waiting.front() != Some(&sequence) {
+            return stream.waiting.retain(|other| *other != sequence);
+        }
+        stream.waiting.pop_front();
+        if let Some(due_at) = stream.due_at.take() {
+            self.due.remove(&(due_at, sequence));
+        }
+        match stream.waiting.front().copied() {
+            Some(next) => self.schedule(name, next, now),
+            None => drop(self.streams.remove(name)),
+        }
+    }
+
+    /// Returns when the next attempt may start, if there is one to make.
+    pub(super) fn next_send_at(&self) -> Option<Ms> {
+        if self.health.is_disabled || self.in_flight.len() >= MAX_IN_FLIGHT {
+            return None;
+        }
+        let ((due_at, _), _) = self.due.first_key_value()?;
+        let rate = &self.capabilities.rate;
+        let burst = duration_ms(rate.interval) * Ms::from(rate.burst.saturating_sub(1));
+        let allowed_at = self.full_at.saturating_sub(burst).max(self.paused_until);
+        Some(allowed_at.max(*due_at))
+    }
+
+    /// Returns the delivery to attempt now, and marks it as in flight. Deliveries above `stored` are
+    /// not on disk yet and must wait.
+    pub(super) fn start(&mut self, stored: u64, now: Ms) -> Option<u64> {
+        self.next_send_at().filter(|at| *at <= now)?;
+        self.due.keys().next().filter(|(_, next)| *next <= stored)?;
+        let ((_, sequence), name) = self.due.pop_first()?;
+        self.streams.get_mut(&name)?.due_at = None;
+        self.in_flight.insert(sequence);
+        self.count_request(now);
+        Some(sequence)
+    }
+
+    /// Takes a token from the rate limit's bucket.
+    pub(super) fn count_request(&mut self, now: Ms) {
+        let rate = &self.capabilities.rate;
+        let interval = duration_ms(rate.interval);
+        // Tests ignore the limit, but must not put the bucket into debt.
+        let empty = now + interval * Ms::from(rate.burst.max(1));
+        self.full_at = (self.full_at.max(now) + interval).min(empty);
+    }
+}
