@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use api_types::Time;
 use api_types::gate_evidence::{
     ConditionState, Decision, GateCondition, GateEvidence, GateRegion, ShareTest,
 };
-use api_types::{Lenient, Time};
 
 use crate::agent::{Agent, Participant, has_independent_pair};
 use crate::gate::Gate;
@@ -136,9 +136,9 @@ impl Gate {
             detail,
         } in self.condition_states()
         {
-            if state == Lenient::from(ConditionState::NoData) {
+            if state == ConditionState::NoData {
                 missing.push(format!("The rule `{name}` has no data: {detail}."));
-            } else if state != Lenient::from(ConditionState::Passing) {
+            } else if state != ConditionState::Passing {
                 missing.push(format!("The rule `{name}` is failing: {detail}."));
             }
         }
