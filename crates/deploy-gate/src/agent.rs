@@ -103,6 +103,30 @@ impl Tally {
     }
 }
 
+/// The probes of an agent that count towards a promotion.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Candidate {
+    pub(crate) all: Tally,
+    /// Omits the two probes after each network error. The test of a region rests on one agent, so
+    /// a single burst of trouble on its path would otherwise block the promotion.
+    pub(crate) spaced: Tally,
+    skips: u8,
+}
+
+impl Candidate {
+    pub(crate) fn add(&mut self, sample: Sample) {
+        self.all.add(sample);
+        if self.skips > 0 {
+            self.skips -= 1;
+            return;
+        }
+        self.spaced.add(sample);
+        if sample == Sample::NetworkError {
+            self.skips = SKIP_AFTER_BAD;
+        }
+    }
+}
+
 /// An agent and its probes since the warm-up.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Participant {
@@ -111,8 +135,8 @@ pub(crate) struct Participant {
     pub(crate) slow_after: Option<Duration>,
     /// All counted probes.
     pub(crate) seen: Tally,
-    /// The probes that count towards a promotion. These omit the successes of other versions.
-    pub(crate) candidate: Tally,
+    /// Omits the successes of other versions than the expected one.
+    pub(crate) candidate: Candidate,
     queue: VecDeque<Sample>,
     /// Number of probes still to skip, by [`Symptom`].
     skips: [u8; 3],
@@ -127,7 +151,7 @@ impl Participant {
             slow_after: fixed.or_else(|| agent.baseline_p95.map(from_baseline)),
             agent,
             seen: Tally::default(),
-            candidate: Tally::default(),
+            candidate: Candidate::default(),
             queue: VecDeque::new(),
             skips: [0; 3],
         }

@@ -7,7 +7,7 @@ use api_types::gate_evidence::{
     ConditionState, Decision, GateCondition, GateEvidence, GateRegion, ShareTest,
 };
 
-use crate::agent::{Agent, Participant, has_independent_pair};
+use crate::agent::{Participant, has_independent_pair};
 use crate::gate::Gate;
 use crate::promotion::Support;
 use crate::statistics::{Count, Shares};
@@ -172,17 +172,17 @@ impl Gate {
     }
 
     fn error_support(&self) -> Support<'_> {
-        let counts = self.agents.iter().map(|p| (&p.agent, p.candidate.failed));
-        Support::of(&counts.collect::<Vec<_>>(), self.error_shares())
+        let agents: Vec<&Participant> = self.agents.iter().collect();
+        Support::of(&agents, |tally| tally.failed, self.error_shares())
     }
 
     /// Returns `None` if latency is not tested, because too few agents have a baseline.
     fn latency_support(&self) -> Option<Support<'_>> {
         let timed = self.agents.iter().filter(|p| p.slow_after.is_some());
-        let counts: Vec<(&Agent, Count)> = timed.map(|p| (&p.agent, p.candidate.slow)).collect();
+        let timed: Vec<&Participant> = timed.collect();
         let is_tested =
-            self.spec.max_p95.is_some() || has_independent_pair(counts.iter().map(|c| c.0));
-        is_tested.then(|| Support::of(&counts, Shares::SLOW))
+            self.spec.max_p95.is_some() || has_independent_pair(timed.iter().map(|p| &p.agent));
+        is_tested.then(|| Support::of(&timed, |tally| tally.slow, Shares::SLOW))
     }
 
     fn regions(&self) -> Vec<GateRegion> {

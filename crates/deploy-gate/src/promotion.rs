@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::agent::Agent;
+use crate::agent::{Participant, Tally};
 use crate::statistics::{Count, Shares};
 
 /// How strongly the probes show that the share of bad probes is acceptable. 1 is enough.
@@ -15,18 +15,24 @@ pub(crate) struct Support<'a> {
 }
 
 impl<'a> Support<'a> {
-    pub(crate) fn of(counts: &[(&'a Agent, Count)], shares: Shares) -> Self {
-        let providers: BTreeSet<&str> = counts.iter().map(|(agent, _)| &*agent.provider).collect();
+    /// `count` selects the failed or the slow probes.
+    pub(crate) fn of(
+        agents: &[&'a Participant],
+        count: fn(&Tally) -> Count,
+        shares: Shares,
+    ) -> Self {
+        let providers: BTreeSet<&str> = agents.iter().map(|p| &*p.agent.provider).collect();
         let without = |provider: &str| {
-            let others = counts
-                .iter()
-                .filter(|(agent, _)| agent.provider != provider);
-            shares.support(others.map(|(_, count)| *count).sum())
+            let others = agents.iter().filter(|p| p.agent.provider != provider);
+            shares.support(others.map(|p| count(&p.candidate.all)).sum())
         };
         let fleet = providers.into_iter().map(without).reduce(f64::max);
         let mut regions = BTreeMap::new();
-        for (agent, count) in counts {
-            let support = shares.for_one_agent().support(*count);
+        for Participant {
+            agent, candidate, ..
+        } in agents
+        {
+            let support = shares.for_one_agent().support(count(&candidate.spaced));
             let best = regions.entry(agent.region.as_str()).or_insert(support);
             *best = support.max(*best);
         }
