@@ -1,1 +1,41 @@
 //! Renders the operator pages of the web UI.
+//!
+//! Each page is a struct that borrows API responses and a [`Frame`], and [`Template::render`]
+//! returns its HTML. The struct's documentation gives the page's URL and forms. Every form is sent
+//! with `POST` and has a `csrf` field, except for the login form and the overview's filter.
+//!
+//! This crate does no IO and reads no clock. Pages load only the [`ASSETS`] and have no inline
+//! styles or scripts, so they work with the content security policy `default-src 'self'`. Templates
+//! escape all text, and a URL from a user becomes a link only if it uses `http` or `https`.
+
+mod assets;
+mod charts;
+mod deploys;
+mod evidence;
+mod format;
+mod frame;
+mod gate;
+mod incidents;
+mod login;
+mod mesh;
+mod monitor;
+pub mod overview;
+mod probe;
+mod slos;
+mod state;
+#[cfg(test)]
+mod tests;
+
+pub use askama::Template;
+pub use assets::{ASSETS, Asset};
+pub use charts::Histogram;
+pub use deploys::{DeployPage, DeploysPage};
+pub use frame::{Frame, Notice, Scopes};
+pub use gate::GatePage;
+pub use incidents::{IncidentPage, IncidentsPage};
+pub use login::{ErrorPage, LoginPage};
+pub use mesh::MeshPage;
+pub use monitor::{MonitorPage, Range};
+pub use overview::OverviewPage;
+pub use probe::{AddMonitorPage, MonitorForm, ProbePage};
+pub use slos::{SloPage, SlosPage};

@@ -1,0 +1,234 @@
+// Progressive enhancement of the operator pages: live refresh, chart values and copy buttons.
+// Every page works without this script.
+"use strict";
+
+(() => {
+  const REFRESH_INTERVAL_MS = 5000;
+  const REQUEST_TIMEOUT_MS = 10000;
+  const PAUSE_KEY = "parallax.paused";
+
+  const byId = (id) => document.getElementById(id);
+
+  function element(tag, className, text = "") {
+    const node = document.createElement(tag);
+    node.className = className;
+    node.textContent = text;
+    return node;
+  }
+
+  // Updating the page in place
+
+  /** Returns whether replacing `node` would disturb the user's text selection. */
+  function isSelected(node) {
+    const selection = getSelection();
+    return !selection.isCollapsed && selection.containsNode(node, true);
+  }
+
+  /** Returns whether `node` contains a form field that the user is editing or has changed. */
+  function hasDraft(node) {
+    const fields = node.querySelectorAll?.("textarea, input[type=text]") ?? [];
+    return [...fields].some((f) => f === document.activeElement || f.value !== f.defaultValue);
+  }
+
+  function morphAttributes(current, next) {
+    const isUserState = (name) => name === "open" || name === "aria-busy";
+    for (const name of current.getAttributeNames()) {
+      if (!next.hasAttribute(name) && !isUserState(name)) current.removeAttribute(name);
+    }
+    for (const { name, value } of next.attributes) {
+      if (current.getAttribute(name) !== value && !isUserState(name)) {
+        current.setAttribute(name, value);
+      }
+    }
+  }
+
+  function morph(current, next) {
+    if (current.nodeType !== Node.ELEMENT_NODE) {
+      if (current.data !== next.data && !isSelected(current)) current.data = next.data;
+    } else if (!current.matches("[data-keep], select, textarea, input:not([type=hidden])")) {
+      morphAttributes(current, next);
+      morphChildren(current, next);
+    }
+  }
+
+  /**
+   * Makes the children of `current` equal to those of `next`. Elements with an ID are matched by
+   * it, and other nodes by order and type, so that existing nodes retain their state.
+   */
+  function morphChildren(current, next) {
+    const key = (node) => node.id || node.nodeName;
+    const unused = new Map();
+    for (const node of current.childNodes) {
+      if (!unused.has(key(node))) unused.set(key(node), []);
+      unused.get(key(node)).push(node);
+    }
+    const wanted = [...next.childNodes].map((node) => {
+      const match = unused.get(key(node))?.shift();
+      if (match) morph(match, node);
+      return match ?? document.importNode(node, true);
+    });
+    for (const node of [...unused.values()].flat()) {
+      if (!hasDraft(node)) node.remove();
+    }
+    // Moving an element resets its focus and scroll position, so text nodes move around elements,
+    // and other elements move around the focused one.
+    const elements = wanted.filter((node) => node.nodeType === Node.ELEMENT_NODE);
+    const focused = elements.find((node) => node.contains(document.activeElement));
+    let following = null;
+    for (const node of elements.reverse()) {
+      const isPlaced = node.parentNode === current && node.nextElementSibling === following;
+      if (!isPlaced && node !== focused) current.insertBefore(node, following);
+      following = node;
+    }
+    following = null;
+    for (const node of wanted.reverse()) {
+      const isPlaced = node.parentNode === current && node.nextSibling === following;
+      if (!isPlaced && node.nodeType !== Node.ELEMENT_NODE) current.insertBefore(node, following);
+      following = node;
+    }
+  }
+
+  // Refreshing
+
+  const live = { timer: 0, isLoading: false, isPaused: false, isEnded: false, isStale: false };
+
+  function showLiveState() {
+    let [state, word] = ["live", "Live"];
+    if (live.isEnded) [state, word] = ["ended", "Logged out"];
+    else if (live.isPaused) [state, word] = ["paused", "Paused"];
+    else if (live.isStale) [state, word] = ["stale", "Stale"];
+    document.body.dataset.live = state;
+    byId("live-state").textContent = word;
+    byId("live-toggle").textContent = live.isPaused ? "Resume updates" : "Pause updates";
+    byId("live-toggle").hidden = live.isEnded;
+    byId("stale").hidden = state !== "stale";
+    byId("ended").hidden = state !== "ended";
+    byId("stale-time").textContent = byId("as-of").textContent;
+  }
+
+  function schedule(delay) {
+    clearTimeout(live.timer);
+    if (!live.isPaused && !live.isEnded && !document.hidden) live.timer = setTimeout(refresh, delay);
+  }
+
+  async function load() {
+    const response = await fetch(document.body.dataset.refresh, {
+      cache: "no-store",
+      headers: { Accept: "text/html" },
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+    });
+    if (response.status === 401 || new URL(response.url).pathname === "/ui/login") {
+      live.isEnded = true;
+      return;
+    }
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    if (!response.ok || !page.getElementById("app")) throw new Error(`HTTP ${response.status}`);
+    if (live.isPaused) return;
+    morph(byId("app"), page.getElementById("app"));
+    document.title = page.title;
+    if (hover.chart) showValues(hover.chart, hover.fraction);
+  }
+
+  async function refresh() {
+    if (live.isLoading) return;
+    live.isLoading = true;
+    try {
+      await load();
+      live.isStale = false;
+    } catch {
+      live.isStale = true;
+    }
+    live.isLoading = false;
+    showLiveState();
+    schedule(REFRESH_INTERVAL_MS);
+  }
+
+  /** Runs `action` on the tab's storage, which browser settings can disable. */
+  function withStorage(action) {
+    try {
+      return action(sessionStorage);
+    } catch {
+      return null;
+    }
+  }
+
+  function startRefreshing() {
+    live.isPaused = withStorage((storage) => storage.getItem(PAUSE_KEY)) === "true";
+    byId("live-toggle").addEventListener("click", () => {
+      live.isPaused = !live.isPaused;
+      withStorage((storage) => storage.setItem(PAUSE_KEY, live.isPaused));
+      showLiveState();
+      schedule(0);
+    });
+    document.addEventListener("visibilitychange", () => schedule(0));
+    showLiveState();
+    schedule(REFRESH_INTERVAL_MS);
+  }
+
+  // Chart values. They are read from the chart's table, whose rows have their position in `data-x`.
+
+  const hover = { chart: null, fraction: 0, tip: element("div", "tip"), rule: element("div", "rule") };
+
+  function hideValues() {
+    hover.chart = null;
+    hover.tip.remove();
+    hover.rule.remove();
+  }
+
+  function showValues(chart, fraction) {
+    const table = chart.closest("figure")?.querySelector("table");
+    const rows = [...(table?.querySelectorAll("tr[data-x]") ?? [])];
+    if (!chart.isConnected || rows.length === 0) return hideValues();
+    const distance = (row) => Math.abs(row.dataset.x / 100 - fraction);
+    const row = rows.reduce((best, other) => (distance(other) < distance(best) ? other : best));
+    const { tip, rule } = Object.assign(hover, { chart, fraction });
+    tip.replaceChildren(element("strong", "", row.cells[0].textContent));
+    for (const cell of [...row.cells].slice(1).filter((cell) => cell.textContent)) {
+      const name = table.tHead.rows[0].cells[cell.cellIndex].textContent;
+      tip.append(element("span", "muted", name), element("span", "num", cell.textContent));
+    }
+    document.body.append(rule, tip);
+    const box = chart.getBoundingClientRect();
+    const x = box.left + (box.width * row.dataset.x) / 100;
+    const fitsRight = x + tip.offsetWidth + 24 < document.documentElement.clientWidth;
+    const left = fitsRight ? x + 12 : Math.max(4, x - tip.offsetWidth - 12);
+    const top = `${box.top + scrollY}px`;
+    Object.assign(rule.style, { left: `${x + scrollX}px`, top, height: `${box.height}px` });
+    Object.assign(tip.style, { left: `${left + scrollX}px`, top });
+  }
+
+  function followPointer(event) {
+    const chart = event.target.closest?.("svg.plot");
+    if (!chart) return hideValues();
+    const box = chart.getBoundingClientRect();
+    showValues(chart, (event.clientX - box.left) / box.width);
+  }
+
+  // Small conveniences
+
+  async function copyCommand(button) {
+    try {
+      await navigator.clipboard.writeText(button.previousElementSibling.textContent);
+      button.textContent = "Copied";
+    } catch {
+      // The clipboard is unavailable without TLS. The user can copy the selection instead.
+      getSelection().selectAllChildren(button.previousElementSibling);
+    }
+    setTimeout(() => (button.textContent = "Copy"), 2000);
+  }
+
+  document.documentElement.classList.add("js");
+  hover.tip.setAttribute("aria-hidden", "true");
+  document.addEventListener("pointermove", followPointer);
+  document.addEventListener("pointerdown", followPointer);
+  document.addEventListener("keydown", (event) => event.key === "Escape" && hideValues());
+  document.addEventListener("click", (event) => {
+    if (event.target.matches("button.copy")) copyCommand(event.target);
+  });
+  // A probe takes seconds, so its button shows that the request is under way.
+  document.addEventListener("submit", (event) => event.submitter?.setAttribute("aria-busy", "true"));
+  addEventListener("pageshow", () => {
+    for (const button of document.querySelectorAll("[aria-busy]")) button.removeAttribute("aria-busy");
+  });
+  if (document.body.dataset.refresh) startRefreshing();
+})();

@@ -1,0 +1,73 @@
+//! The bars that show a monitor's last 30 days.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use api_types::Time;
+use api_types::history::History;
+use askama::Template;
+use askama::filters::HtmlSafe;
+
+use super::DAY;
+use crate::state::Tone;
+
+const DAYS: i64 = 30;
+
+/// One bar per day. Worse days are taller, so that they do not differ only in colour.
+#[derive(Template)]
+#[template(path = "charts/days.html")]
+pub(crate) struct Days {
+    /// The path that draws all bars of each tone.
+    paths: BTreeMap<Tone, String>,
+    description: String,
+}
+
+impl HtmlSafe for Days {}
+
+impl Days {
+    /// Draws the 30 days up to `now` from a history with one point per day.
+    pub(crate) fn new(history: Option<&History>, now: Time) -> Self {
+        let first = now.0.as_second() / DAY - (DAYS - 1);
+        let mut tones = [Tone::Unknown; DAYS as usize];
+        for point in history.iter().flat_map(|history| &history.points) {
+            let index = usize::try_from(point.at.0.as_second() / DAY - first).ok();
+            if let (Some(tone), Some(uptime)) =
+                (index.and_then(|i| tones.get_mut(i)), point.summary.uptime)
+            {
+                *tone = match uptime {
+                    ..0.99 => Tone::Down,
+                    ..0.999 => Tone::Warn,
+                    _ => Tone::Up,
+                };
+            }
+        }
+        let mut paths = BTreeMap::<_, String>::new();
+        for (index, tone) in tones.iter().enumerate() {
+            let height = match tone {
+                Tone::Down => 22,
+                Tone::Warn | Tone::Degraded => 17,
+                Tone::Up => 12,
+                Tone::Unknown | Tone::Paused => 4,
+            };
+            let _ = write!(
+                paths.entry(*tone).or_default(),
+                "M{} 24v-{height}",
+                index * 6 + 3
+            );
+        }
+        let kinds = [
+            (Tone::Down, "below 99%"),
+            (Tone::Warn, "below 99.9%"),
+            (Tone::Up, "at 99.9% or more"),
+            (Tone::Unknown, "without data"),
+        ];
+        let parts = kinds.into_iter().filter_map(|(kind, words)| {
+            let count = tones.iter().filter(|tone| **tone == kind).count();
+            (count > 0).then(|| format!("{count} {words}"))
+        });
+        Self {
+            paths,
+            description: format!("Days: {}", parts.collect::<Vec<_>>().join(", ")),
+        }
+    }
+}

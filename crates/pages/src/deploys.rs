@@ -1,0 +1,144 @@
+//! The list of deploys and the page of one deploy.
+
+use api_types::deploys::{Deploy, DeployComparison, DeployDetail, DeployList, DeployResult};
+use api_types::gate_evidence::Decision;
+use api_types::gates::Gate;
+use api_types::incidents::Incident;
+use askama::Template;
+
+use crate::format::{MISSING, Moment as _, Number as _, Text as _, decimal};
+use crate::state::{State, Stateful as _, Tone, states};
+use crate::{Frame, Notice};
+
+states! {
+    DeployResult {
+        Self::Running => Unknown "Running",
+        Self::Succeeded => Up "Succeeded",
+        Self::Failed => Down "Failed",
+    }
+}
+
+/// How a deploy is described.
+pub(crate) trait Named {
+    /// Returns the version, or the kind if there is no version.
+    fn name(&self) -> String;
+    /// Returns the kind and version, such as `Deploy 1.5.0`.
+    fn heading(&self) -> String;
+    /// Returns the sync and health status that a GitOps controller reported, each with its name.
+    fn gitops(&self) -> Vec<(&'static str, State)>;
+}
+
+impl Named for Deploy {
+    fn name(&self) -> String {
+        if self.version.is_empty() {
+            self.kind.to_string()
+        } else {
+            self.version.clone()
+        }
+    }
+
+    fn heading(&self) -> String {
+        self.title().capitalized()
+    }
+
+    fn gitops(&self) -> Vec<(&'static str, State)> {
+        let state = |status: &str| {
+            let tone = match status.to_ascii_lowercase().as_str() {
+                "synced" | "healthy" | "ready" => Tone::Up,
+                "outofsync" | "missing" => Tone::Warn,
+                "degraded" | "failed" => Tone::Down,
+                "suspended" => Tone::Paused,
+                _ => Tone::Unknown,
+            };
+            tone.named(status.cut(24))
+        };
+        let reported = [("Sync", &self.sync), ("Health", &self.health)].into_iter();
+        reported
+            .filter_map(|(name, status)| Some((name, state(status.as_ref()?))))
+            .collect()
+    }
+}
+
+/// `GET /ui/deploys?monitor=NAME&after=ID`.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "deploys.html")]
+pub struct DeploysPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// One page of deploys.
+    pub list: &'a DeployList,
+    /// The latest gates, newest first.
+    pub gates: &'a [Gate],
+    /// The `monitor` parameter, or an empty string.
+    pub monitor: &'a str,
+}
+
+impl DeploysPage<'_> {
+    fn gate_of(&self, deploy: &Deploy) -> Option<&Gate> {
+        self.gates
+            .iter()
+            .find(|gate| gate.deploy == Some(deploy.id))
+    }
+
+    /// Returns the five latest gates, with the pending ones first.
+    fn latest_gates(&self) -> Vec<&Gate> {
+        let mut gates: Vec<_> = self.gates.iter().collect();
+        gates.sort_by_key(|gate| gate.decision != Decision::Pending);
+        gates.truncate(5);
+        gates
+    }
+}
+
+/// `GET /ui/deploys/{id}`.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "deploy.html")]
+pub struct DeployPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The deploy.
+    pub detail: &'a DeployDetail,
+    /// Gates. Those that judge this deploy are shown.
+    pub gates: &'a [Gate],
+    /// Incidents. Those that name this deploy are shown.
+    pub incidents: &'a [Incident],
+}
+
+impl DeployPage<'_> {
+    fn own_gates(&self) -> Vec<&Gate> {
+        self.gates
+            .iter()
+            .filter(|gate| gate.deploy == Some(self.detail.deploy.id))
+            .collect()
+    }
+
+    fn own_incidents(&self) -> Vec<&Incident> {
+        let id = Some(self.detail.deploy.id);
+        self.incidents
+            .iter()
+            .filter(|incident| incident.deploy.as_ref().map(|d| d.id) == id)
+            .collect()
+    }
+}
+
+/// Summarises a comparison. The limits are a gate's defaults, but this is not a statistical test.
+fn change(row: &DeployComparison) -> State {
+    let (Some(before), Some(after)) = (row.before.error_rate, row.after.error_rate) else {
+        return Tone::Unknown.named("No data");
+    };
+    let latencies = row
+        .before
+        .p95_ms
+        .zip(row.after.p95_ms)
+        .filter(|(before, _)| *before > 0.0);
+    match latencies.map(|(before, after)| (after / before, (after - before).abs())) {
+        _ if after - before >= 0.05 => Tone::Down.named("More errors"),
+        _ if after - before >= 0.01 => Tone::Warn.named("More errors"),
+        Some((factor @ 1.3.., 20.0..)) => {
+            Tone::Degraded.named(format!("{}× slower", decimal(factor, 1)))
+        }
+        _ if before - after >= 0.01 => Tone::Up.named("Fewer errors"),
+        _ if after >= 0.05 => Tone::Down.named("Still failing"),
+        Some((..0.77, 20.0..)) => Tone::Up.named("Faster"),
+        Some(_) | None => Tone::Up.named("Similar"),
+    }
+}

@@ -1,0 +1,57 @@
+//! What all pages of a session have in common.
+
+use api_types::Time;
+
+/// The session and request for which a page is rendered. Its only form is `/ui/logout`.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Frame<'a> {
+    /// Time of the response.
+    pub now: Time,
+    /// Path and query with which the script reloads the page every 5 s. In the response to a form,
+    /// this is the page's own URL and not the form's action. Empty disables refreshing. A 401 or a
+    /// redirect to `/ui/login` shows that the session has ended, and any other failure marks the
+    /// page as stale.
+    pub refresh: &'a str,
+    /// Name of the session's API key.
+    pub user: &'a str,
+    /// What the session may do. Controls for other actions are omitted.
+    pub scopes: Scopes,
+    /// Value of each form's `csrf` field.
+    pub csrf: &'a str,
+    /// Number of unresolved incidents, for the navigation.
+    pub open_incidents: usize,
+    /// The result of the user's last action.
+    pub notice: Option<Notice<'a>>,
+    /// The fields of a rejected form. The page shows them again, so that no typed text is lost.
+    pub draft: &'a [(String, String)],
+}
+
+/// The actions that a session may perform.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Scopes {
+    /// Add, pause and resume monitors, and approve tool lists.
+    pub write: bool,
+    /// Run a probe on demand.
+    pub probe: bool,
+    /// Acknowledge, annotate and resolve incidents, and override gates.
+    pub respond: bool,
+    /// Retry deliveries and test channels.
+    pub admin: bool,
+}
+
+/// A message at the top of a page. It stays while the page refreshes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Notice<'a> {
+    /// An action succeeded.
+    Done(&'a str),
+    /// An action failed.
+    Failed(&'a str),
+}
+
+impl Frame<'_> {
+    /// Returns the rejected value of a form field, or an empty string.
+    pub(crate) fn typed(&self, field: &str) -> &str {
+        let found = self.draft.iter().find(|(name, _)| name == field);
+        found.map_or("", |(_, value)| value)
+    }
+}

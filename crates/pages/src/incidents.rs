@@ -1,0 +1,125 @@
+//! The list of incidents and the page of one incident.
+
+use api_types::Time;
+use api_types::deliveries::{Delivery, DeliveryState};
+use api_types::deploys::Deploy;
+use api_types::incidents::{Incident, IncidentState, TimelineEntry, TimelineEvent};
+use api_types::status::{Status, TraceComparison};
+use askama::Template;
+
+use crate::deploys::Named as _;
+use crate::evidence::{Traces, Votes};
+use crate::format::{Moment as _, Number as _, Text as _, encode};
+use crate::state::{Stateful as _, Tone};
+use crate::{Frame, Notice};
+
+/// `GET /ui/incidents?state=open|resolved&monitor=NAME&after=ID`. `open` includes acknowledged
+/// incidents.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "incidents.html")]
+pub struct IncidentsPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// One page of incidents, newest first.
+    pub incidents: &'a [Incident],
+    /// The `state` parameter, or an empty string.
+    pub state: &'a str,
+    /// The `monitor` parameter, or an empty string.
+    pub monitor: &'a str,
+    /// The value of `after` for the next page.
+    pub next: Option<&'a str>,
+}
+
+impl IncidentsPage<'_> {
+    fn url(&self, state: &str) -> String {
+        format!(
+            "/ui/incidents?state={}&monitor={}",
+            encode(state),
+            encode(self.monitor)
+        )
+    }
+
+    /// Returns the unresolved incidents, most severe first, and the resolved ones, with headings.
+    fn groups(&self) -> impl Iterator<Item = (&'static str, Vec<&Incident>)> {
+        let (resolved, mut open): (Vec<_>, Vec<_>) =
+            self.incidents.iter().partition(|i| i.is_resolved());
+        open.sort_by_key(|incident| incident.tone());
+        [("Open", open), ("Resolved", resolved)]
+            .into_iter()
+            .filter(|(_, group)| !group.is_empty())
+    }
+}
+
+fn changed_at(delivery: &Delivery) -> Time {
+    delivery.finished_at.unwrap_or(delivery.created_at)
+}
+
+/// `GET /ui/incidents/{id}`.
+///
+/// | Form | Fields | Scope |
+/// |---|---|---|
+/// | `/ui/incidents/{id}/ack`, `/ui/incidents/{id}/resolve` | | `respond` |
+/// | `/ui/incidents/{id}/notes` | `text`, and `public=true` if it is checked | `respond` |
+/// | `/ui/deliveries/{id}/retry` | `incident`: the incident to return to | `admin` |
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "incident.html")]
+pub struct IncidentPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The incident.
+    pub incident: &'a Incident,
+    /// Its deliveries, oldest first.
+    pub deliveries: &'a [Delivery],
+    /// The current status of the monitor that the evidence is about.
+    pub status: Option<&'a Status>,
+    /// The traceroutes that were run during the incident.
+    pub trace: Option<&'a TraceComparison>,
+    /// The current record of the incident's deploy, which has its GitOps state.
+    pub deploy: Option<&'a Deploy>,
+}
+
+impl IncidentPage<'_> {
+    fn duration(&self) -> String {
+        self.incident
+            .since
+            .until(&self.incident.resolved_at.unwrap_or(self.frame.now))
+    }
+
+    fn votes(&self) -> Option<Votes<'_>> {
+        Some(Votes(&self.incident.evidence.as_ref()?.witnesses))
+    }
+
+    fn traces(&self) -> Option<Traces<'_>> {
+        self.trace.map(Traces)
+    }
+
+    fn entry_heading(&self, entry: &TimelineEntry) -> String {
+        match (&entry.monitor, &entry.verdict) {
+            (Some(monitor), Some(verdict)) if entry.event == TimelineEvent::Transition => {
+                format!("{monitor}: {}", verdict.shown().word)
+            }
+            _ => entry.event.to_string().sentence(),
+        }
+    }
+
+    /// Returns the tone of an entry that changes the state. Other entries have an icon instead.
+    fn entry_tone(&self, entry: &TimelineEntry) -> Option<Tone> {
+        let by_event = match entry.event.known()? {
+            TimelineEvent::Resolved => Tone::Up,
+            TimelineEvent::Opened | TimelineEvent::Reopened | TimelineEvent::Severity => {
+                self.incident.severity.tone()
+            }
+            TimelineEvent::Joined | TimelineEvent::Transition => Tone::Unknown,
+            TimelineEvent::Left => Tone::Paused,
+            TimelineEvent::Acknowledged | TimelineEvent::Note | TimelineEvent::Delivery => {
+                return None;
+            }
+        };
+        Some(
+            entry
+                .verdict
+                .as_ref()
+                .map_or(by_event, |verdict| verdict.tone()),
+        )
+    }
+}

@@ -1,0 +1,40 @@
+//! The pages that need no session.
+
+use askama::Template;
+
+/// `GET /ui/login?next=PATH`. Its form posts `key` and `next` to `/ui/login`.
+#[derive(Debug, Clone, Copy, Default, Template)]
+#[template(path = "login.html")]
+pub struct LoginPage<'a> {
+    /// The page to open after logging in. The handler must check that it is a path under `/ui`.
+    pub next: &'a str,
+    /// Why the previous attempt failed.
+    pub error: Option<&'a str>,
+    /// The token of a single-use link. If it is set, the page has only a button that posts `token`
+    /// and `next` to `/ui/login`, so that a link preview does not use up the link.
+    pub token: Option<&'a str>,
+}
+
+/// The page for a request that failed.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "error.html")]
+pub struct ErrorPage<'a> {
+    /// The HTTP status.
+    pub status: u16,
+    /// What failed and how to fix it.
+    pub detail: &'a str,
+}
+
+impl ErrorPage<'_> {
+    const fn title(&self) -> &'static str {
+        match self.status {
+            401 => "Not logged in",
+            403 => "Not allowed",
+            404 | 410 => "Not found",
+            429 => "Too many requests",
+            400..500 => "The request was rejected",
+            503 => "Temporarily unavailable",
+            _ => "The request failed",
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The page about the agents and the notification channels.
+
+mod peers;
+mod witnesses;
+
+use api_types::Time;
+use api_types::agents::Agent;
+use api_types::deliveries::{ChannelHealth, ChannelState, Delivery, DeliveryState};
+use api_types::peers::PeerMatrix;
+use askama::Template;
+use model::verdict::Fault;
+
+use crate::format::{MISSING, Moment as _, Number as _, Text as _};
+use crate::state::{State, Stateful, Tone};
+use crate::{Frame, Notice};
+use peers::Matrix;
+use witnesses::Witnesses;
+
+impl Stateful for Agent {
+    fn shown(&self) -> State {
+        match self.fault.as_ref().map(|fault| fault.known()) {
+            _ if self.locked_at.is_some() => Tone::Down.named("Locked"),
+            _ if self.quarantined_at.is_some() => Tone::Paused.named("Quarantined"),
+            Some(Some(Fault::Quarantined)) => Tone::Paused.named("Quarantined"),
+            Some(Some(Fault::Silent)) => Tone::Down.named("Silent"),
+            _ if !self.connected => Tone::Down.named("Disconnected"),
+            Some(Some(Fault::SelfTest)) => Tone::Warn.named("Self-test failed"),
+            Some(Some(Fault::Lag)) => Tone::Warn.named("Overloaded"),
+            Some(Some(Fault::Minority)) => Tone::Degraded.named("Disagrees"),
+            Some(None) => Tone::Warn.named("Fault"),
+            None => Tone::Up.named("Healthy"),
+        }
+    }
+}
+
+fn can_vote(agent: &Agent) -> bool {
+    matches!(agent.tone(), Tone::Up | Tone::Degraded)
+}
+
+fn last_message(agent: &Agent) -> Option<Time> {
+    Some(Time::from_unix_ms(
+        (agent.activity.as_ref()?.heard_at * 1000.0) as u64,
+    ))
+}
+
+/// `GET /ui/mesh`.
+///
+/// | Form | Fields | Scope |
+/// |---|---|---|
+/// | `/ui/channels/{name}/test` | | `admin` |
+/// | `/ui/deliveries/{id}/retry` | none, which returns to this page | `admin` |
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "mesh.html")]
+pub struct MeshPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// All agents. Revoked ones are omitted, and at most 200 are listed, problems first.
+    pub agents: &'a [Agent],
+    /// The paths between them.
+    pub peers: &'a PeerMatrix,
+    /// The health of all channels, or `None` if the session may not see it.
+    pub channels: Option<&'a [ChannelHealth]>,
+    /// The latest dead letters, newest first.
+    pub dead_letters: &'a [Delivery],
+}
+
+impl MeshPage<'_> {
+    fn enrolled(&self) -> Vec<&Agent> {
+        let mut agents: Vec<_> = self
+            .agents
+            .iter()
+            .filter(|agent| agent.revoked_at.is_none())
+            .collect();
+        agents.sort_by_cached_key(|agent| (agent.tone() == Tone::Up, &agent.region, &agent.id));
+        agents
+    }
+
+    fn voting(&self) -> usize {
+        self.enrolled()
+            .into_iter()
+            .filter(|agent| can_vote(agent))
+            .count()
+    }
+
+    /// Counts the witnesses of a monitor that selects no agents, and so gets no private ones.
+    fn witnesses(&self) -> Witnesses {
+        let agents = self
+            .enrolled()
+            .into_iter()
+            .filter(|agent| can_vote(agent) && !agent.private);
+        Witnesses::new(agents.map(|agent| (&*agent.region, &*agent.provider)))
+    }
+
+    fn matrix(&self) -> Option<Matrix<'_>> {
+        Matrix::new(self.peers)
+    }
+
+    fn working_channels(&self) -> usize {
+        let channels = self.channels.unwrap_or_default().iter();
+        channels
+            .filter(|channel| channel.state == ChannelState::Ok)
+            .count()
+    }
+}

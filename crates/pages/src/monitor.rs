@@ -1,0 +1,229 @@
+//! The page of one monitor.
+
+mod breakdown;
+
+use api_types::Time;
+use api_types::contract::{Contract, LockFile};
+use api_types::deploys::Deploy;
+use api_types::history::History;
+use api_types::incidents::Incident;
+use api_types::monitors::Monitor;
+use api_types::slos::SloStatus;
+use api_types::status::Status;
+use api_types::transitions::Transition;
+use askama::Template;
+use model::MonitorSpec;
+use model::verdict::Flag;
+
+use crate::charts::{Chart, Histogram};
+use crate::deploys::Named as _;
+use crate::evidence::Traces;
+use crate::format::{MISSING, Moment as _, Number as _, Text as _, encode};
+use crate::state::{State, Stateful as _, Tone};
+use crate::{Frame, Notice};
+pub(crate) use breakdown::{PHASES, phase_group};
+
+/// The period that a monitor's charts cover.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Range {
+    /// `1h`
+    #[default]
+    Hour,
+    /// `24h`
+    Day,
+    /// `30d`
+    Month,
+}
+
+impl Range {
+    const ALL: [Self; 3] = [Self::Hour, Self::Day, Self::Month];
+
+    /// Parses the `range` parameter.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|range| range.as_str() == text)
+    }
+
+    /// Returns the value of the `range` parameter.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Hour => "1h",
+            Self::Day => "24h",
+            Self::Month => "30d",
+        }
+    }
+
+    /// Returns the length of the period.
+    #[must_use]
+    pub const fn seconds(self) -> u64 {
+        match self {
+            Self::Hour => 3600,
+            Self::Day => 86_400,
+            Self::Month => 30 * 86_400,
+        }
+    }
+
+    /// Returns the step that suits the charts. They also work with other steps.
+    #[must_use]
+    pub const fn step_seconds(self) -> u64 {
+        match self {
+            Self::Hour => 60,
+            Self::Day => 900,
+            Self::Month => 6 * 3600,
+        }
+    }
+}
+
+/// `GET /ui/monitors/{name}?range=1h|24h|30d`.
+///
+/// | Form under `/ui/monitors/{name}` | Fields | Scope |
+/// |---|---|---|
+/// | `/pause`, `/resume` | | `write` |
+/// | `/probe`, answered with a [`ProbePage`](crate::ProbePage) | | `probe` |
+/// | `/approve` | `fingerprint`, `comment` | `write` |
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "monitor.html")]
+pub struct MonitorPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The monitor.
+    pub monitor: &'a Monitor,
+    /// Its status.
+    pub status: &'a Status,
+    /// The selected range.
+    pub range: Range,
+    /// Its history over the range. Only the total needs `phases`.
+    pub history: &'a History,
+    /// The probe durations of the history's points, oldest first.
+    pub histograms: &'a [Histogram],
+    /// Its latest transitions, oldest first. The last eight are shown.
+    pub transitions: &'a [Transition],
+    /// Its contract.
+    pub contract: Option<&'a Contract>,
+    /// The pinned tool list, if its content is stored.
+    pub tools: Option<&'a LockFile>,
+    /// Its incidents that overlap the range, newest first.
+    pub incidents: &'a [Incident],
+    /// Its latest deploys, newest first. Those within the range are marked, and five are listed.
+    pub deploys: &'a [Deploy],
+    /// The SLOs that include it.
+    pub slos: &'a [SloStatus],
+}
+
+impl MonitorPage<'_> {
+    fn path(&self) -> String {
+        format!("/ui/monitors/{}", encode(&self.status.monitor))
+    }
+
+    fn deploy_command(&self) -> String {
+        format!(
+            "parallax deploy create {} --version 1.0.0",
+            self.status.monitor
+        )
+    }
+
+    fn spec(&self) -> Option<&MonitorSpec> {
+        self.monitor.spec.known()
+    }
+
+    fn latency_chart(&self) -> Option<Chart> {
+        let mut chart = Chart::percentiles(self.history, self.histograms)?;
+        for deploy in self.deploys {
+            chart.add_marker(deploy.at, deploy.name().cut(10), &deploy.heading().cut(48));
+        }
+        for incident in self.incidents.iter().filter(|incident| !incident.drill) {
+            let end = incident.resolved_at.unwrap_or(self.frame.now);
+            let event = format!("Incident #{}", incident.id);
+            chart.add_band(incident.since, end, incident.severity.tone(), &event);
+        }
+        Some(chart)
+    }
+
+    fn heatmap(&self) -> Option<Chart> {
+        Chart::heatmap(self.history, self.histograms)
+    }
+
+    /// Returns p50, p95 and p99 over the whole range.
+    fn percentiles(&self) -> [String; 3] {
+        let all = Histogram::merged(self.histograms);
+        [50, 95, 99].map(|percent| all.percentile(percent).ms())
+    }
+
+    fn probes(&self) -> u64 {
+        let results = self.history.total.results.iter();
+        results
+            .filter(|count| count.outcome != "missed")
+            .map(|count| count.count)
+            .sum()
+    }
+
+    /// Returns the SLO with the least budget left.
+    fn tightest_slo(&self) -> Option<&SloStatus> {
+        let left = |slo: &SloStatus| slo.figures.budget_remaining.unwrap_or(f64::INFINITY);
+        self.slos.iter().min_by(|a, b| left(a).total_cmp(&left(b)))
+    }
+
+    /// Returns the earliest expiry of a server certificate, and the time that is left.
+    fn certificate(&self) -> Option<(Time, State)> {
+        let regions = self.status.regions.iter();
+        let expiry = regions
+            .filter_map(|region| region.certificate_ends_at)
+            .min()?;
+        let state = match expiry.0.as_second() - self.frame.now.0.as_second() {
+            ..=0 => Tone::Down.named("Expired"),
+            1..604_800 => Tone::Warn.named(self.frame.now.until(&expiry)),
+            seconds => Tone::Up.named((seconds / 86_400).of("day")),
+        };
+        Some((expiry, state))
+    }
+
+    /// Returns the distinct server names, versions and protocol revisions that agents see.
+    fn servers(&self) -> Vec<String> {
+        let probes = self.status.regions.iter().flat_map(|region| &region.agents);
+        let servers = probes.filter_map(|probe| {
+            let server = probe.server.as_ref()?;
+            Some(format!(
+                "{} {} (MCP {})",
+                server.name, server.version, probe.protocol_version
+            ))
+        });
+        let mut servers: Vec<_> = servers.collect();
+        servers.sort();
+        servers.dedup();
+        servers
+    }
+
+    /// Returns the distinct descriptions of the problems that agents currently see, at most three.
+    fn details(&self) -> Vec<&str> {
+        let probes = self.status.regions.iter().flat_map(|region| &region.agents);
+        let mut details: Vec<_> = probes.filter_map(|probe| probe.detail.as_deref()).collect();
+        details.sort_unstable();
+        details.dedup();
+        details.truncate(3);
+        details
+    }
+
+    fn flags(&self) -> impl Iterator<Item = String> {
+        self.status.flags.iter().map(|flag| match flag.known() {
+            Some(Flag::WeakQuorum) => "Few independent witnesses".to_owned(),
+            Some(Flag::WeaklyAttested) => "Self-tests reach too few canaries".to_owned(),
+            Some(Flag::ContractDrift) => "Tool list changed".to_owned(),
+            Some(Flag::CredentialRefused) => "Credential rejected".to_owned(),
+            Some(Flag::Flapping) | None => flag.to_string().sentence(),
+        })
+    }
+
+    fn traces(&self) -> Option<Traces<'_>> {
+        self.status.trace.as_ref().map(Traces)
+    }
+
+    /// Returns the name and description of the first 200 pinned tools.
+    fn tool_list(&self) -> impl Iterator<Item = (String, String)> {
+        let tools = self.tools.into_iter().flat_map(|file| &file.tools);
+        tools.take(200).map(|tool| {
+            let text = |field: &str| tool[field].as_str().unwrap_or_default();
+            (text("name").cut(128), text("description").cut(200))
+        })
+    }
+}

@@ -1,0 +1,306 @@
+//! The list of monitors, and the selection of the ones on a page.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_types::Time;
+use api_types::history::History;
+use api_types::incidents::Incident;
+use api_types::status::Status;
+use askama::Template;
+use model::verdict::Verdict;
+use serde::Deserialize;
+
+use crate::charts::Days;
+use crate::format::{Moment as _, Number as _, Text as _, encode};
+use crate::state::{State, Stateful as _, Tone};
+use crate::{Frame, Notice};
+
+/// Number of monitors on one page.
+pub const PAGE_SIZE: usize = 50;
+const MAX_REGION_COLUMNS: usize = 6;
+
+/// The groups that monitors are counted and filtered by, in the order of the list: the value of
+/// `verdict`, the tone and the word.
+const GROUPS: [(&str, Tone, &str); 6] = [
+    ("outage", Tone::Down, "Outage"),
+    ("regional", Tone::Warn, "Regional"),
+    ("degraded", Tone::Degraded, "Degraded"),
+    ("unknown", Tone::Unknown, "Unknown"),
+    ("up", Tone::Up, "Up"),
+    ("paused", Tone::Paused, "Paused"),
+];
+/// The groups before this index are problems.
+const UP: usize = 4;
+
+/// The query parameters of the overview. An empty parameter matches all monitors.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct Query {
+    /// Words that must each occur in the name, the URL or a label's value, ignoring ASCII case.
+    pub q: String,
+    /// `problems`, `paused` or a verdict. `regional` includes `partial`, `degraded` includes
+    /// `auth_walled` and `rate_limited`, and `paused` includes `maintenance`.
+    pub verdict: String,
+    /// Required labels as `NAME=VALUE` or `NAME`, separated by commas.
+    pub label: String,
+    /// Number of the page, from 1. The nearest page is shown for any other value.
+    pub page: String,
+}
+
+/// What [`Query::select`] needs to know about every monitor.
+#[derive(Debug, Clone, Copy)]
+pub struct Entry<'a> {
+    /// Name of the monitor.
+    pub name: &'a str,
+    /// URL of its target.
+    pub url: &'a str,
+    /// Its labels.
+    pub labels: &'a BTreeMap<String, String>,
+    /// Its verdict.
+    pub verdict: Verdict,
+    /// Whether it is paused.
+    pub paused: bool,
+}
+
+impl Entry<'_> {
+    const fn group(&self) -> usize {
+        match (self.paused, self.verdict) {
+            (false, Verdict::Outage) => 0,
+            (false, Verdict::Regional | Verdict::Partial) => 1,
+            (false, Verdict::Degraded | Verdict::AuthWalled | Verdict::RateLimited) => 2,
+            (false, Verdict::Unknown) => 3,
+            (false, Verdict::Up) => UP,
+            (true, _) | (_, Verdict::Maintenance) => 5,
+        }
+    }
+
+    fn mentions(&self, word: &str) -> bool {
+        let contains = |text: &str| {
+            let mut windows = text.as_bytes().windows(word.len());
+            windows.any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
+        };
+        contains(self.name) || contains(self.url) || self.labels.values().any(|v| contains(v))
+    }
+
+    fn has_label(&self, label: &str) -> bool {
+        match label.split_once('=') {
+            Some((name, value)) => self
+                .labels
+                .get(name.trim())
+                .is_some_and(|v| v == value.trim()),
+            None => self.labels.contains_key(label.trim()),
+        }
+    }
+}
+
+/// The monitors on one page, and counts of all monitors.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Selection {
+    /// Names of at most [`PAGE_SIZE`] monitors, problems first.
+    pub names: Vec<String>,
+    counts: [usize; GROUPS.len()],
+    matched: usize,
+    /// Number of matching monitors on earlier pages.
+    skipped: usize,
+}
+
+impl Query {
+    /// Counts, filters and sorts all monitors that the session may see, and returns one page.
+    pub fn select<'a>(&self, entries: impl IntoIterator<Item = Entry<'a>>) -> Selection {
+        let (mut counts, mut matches) = ([0; GROUPS.len()], Vec::new());
+        for entry in entries {
+            counts[entry.group()] += 1;
+            if self.matches(&entry) {
+                matches.push((entry.group(), entry.name));
+            }
+        }
+        matches.sort_unstable();
+        let pages = matches.len().div_ceil(PAGE_SIZE).max(1);
+        let skipped = (self.page.parse().unwrap_or(1).clamp(1, pages) - 1) * PAGE_SIZE;
+        let shown = matches.iter().skip(skipped).take(PAGE_SIZE);
+        let names = shown.map(|(_, name)| (*name).to_owned()).collect();
+        Selection {
+            names,
+            counts,
+            matched: matches.len(),
+            skipped,
+        }
+    }
+
+    fn matches(&self, entry: &Entry<'_>) -> bool {
+        let has_verdict = match self.verdict.as_str() {
+            "" => true,
+            "problems" => entry.group() < UP,
+            verdict => {
+                verdict == GROUPS[entry.group()].0
+                    || !entry.paused && verdict == entry.verdict.as_str()
+            }
+        };
+        // A single label's value may itself contain a comma.
+        let has_labels = || {
+            let mut labels = self
+                .label
+                .split(',')
+                .filter(|label| !label.trim().is_empty());
+            labels.all(|label| entry.has_label(label)) || entry.has_label(&self.label)
+        };
+        has_verdict && has_labels() && self.q.split_whitespace().all(|word| entry.mentions(word))
+    }
+
+    fn is_filtered(&self) -> bool {
+        !(self.q.is_empty() && self.verdict.is_empty() && self.label.is_empty())
+    }
+
+    fn page_url(&self, page: usize) -> String {
+        let [q, verdict, label] = [&self.q, &self.verdict, &self.label].map(|value| encode(value));
+        format!("/ui?q={q}&verdict={verdict}&label={label}&page={page}")
+    }
+}
+
+/// One monitor on the overview.
+#[derive(Debug, Clone)]
+pub struct Row {
+    /// Its status.
+    pub status: Status,
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+    /// Its last 30 days with a step of one day. Only `uptime` is read from the points and the total.
+    pub days: Option<History>,
+}
+
+impl Row {
+    /// Returns the state in a region. The word is the median latency if the region is healthy.
+    fn cell(&self, region: &str) -> Option<State> {
+        let found = self
+            .status
+            .regions
+            .iter()
+            .find(|found| found.region == region)?;
+        Some(match (found.state.shown(), &found.latency) {
+            (state, Some(latency)) if state.tone == Tone::Up => Tone::Up.named(latency.p50_ms.ms()),
+            (state, _) => state,
+        })
+    }
+
+    /// Returns the first labels that are short enough to show, as `NAME=VALUE`.
+    fn chips(&self) -> impl Iterator<Item = String> {
+        let labels = self
+            .labels
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"));
+        labels.filter(|label| label.len() <= 32).take(2)
+    }
+
+    /// Returns how long the verdict has lasted, and its reason or a change to the tool list.
+    fn note(&self, now: &Time) -> String {
+        let (status, age) = (&self.status, self.status.since.until(now));
+        match status.reason.as_ref().filter(|_| !status.paused) {
+            Some(reason) => format!("{age} · {}", reason.cut(32)),
+            None if status.contract_drift.is_some() => format!("{age} · tools changed"),
+            None => age,
+        }
+    }
+
+    fn host(&self) -> String {
+        let url = &self.status.url;
+        url.split('/').nth(2).unwrap_or(url).cut(48)
+    }
+
+    fn bars(&self, now: &Time) -> Days {
+        Days::new(self.days.as_ref(), *now)
+    }
+
+    fn uptime(&self) -> String {
+        self.days
+            .as_ref()
+            .and_then(|days| days.total.uptime)
+            .uptime()
+    }
+}
+
+/// `GET /ui`, with the parameters of [`Query`].
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "overview.html")]
+pub struct OverviewPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The request's parameters.
+    pub query: &'a Query,
+    /// The result of [`Query::select`].
+    pub selection: &'a Selection,
+    /// The selected monitors, in the order of [`Selection::names`].
+    pub rows: &'a [Row],
+    /// Unresolved incidents, newest first. The five most severe are shown.
+    pub incidents: &'a [Incident],
+    /// Number of connected agents.
+    pub agents: usize,
+}
+
+impl OverviewPage<'_> {
+    fn total(&self) -> usize {
+        self.selection.counts.iter().sum()
+    }
+
+    fn headline(&self) -> State {
+        let counts = &self.selection.counts;
+        let parts = [
+            counts[0].of("outage"),
+            counts[1].of("regional fault"),
+            format!("{} degraded", counts[2].grouped()),
+            format!("{} unknown", counts[3].grouped()),
+        ];
+        let problems: Vec<_> = (0..UP).filter(|group| counts[*group] > 0).collect();
+        let words: Vec<_> = problems.iter().map(|group| &*parts[*group]).collect();
+        match (problems.first(), counts[UP]) {
+            (Some(worst), _) => GROUPS[*worst].1.named(words.join(", ")),
+            (None, 0) => Tone::Paused.named("All monitors are paused or in maintenance"),
+            (None, up) if up == self.total() => Tone::Up.named("All monitors are up"),
+            (None, _) => Tone::Up.named("All active monitors are up"),
+        }
+    }
+
+    /// Returns the value of `verdict`, the state and the count of each group.
+    fn groups(&self) -> impl Iterator<Item = (String, State, usize)> {
+        let groups = GROUPS.into_iter().zip(self.selection.counts);
+        groups.map(|((value, tone, word), count)| (value.to_owned(), tone.named(word), count))
+    }
+
+    fn worst_incidents(&self) -> Vec<&Incident> {
+        let mut incidents: Vec<_> = self.incidents.iter().collect();
+        incidents.sort_by_key(|incident| incident.tone());
+        incidents.truncate(5);
+        incidents
+    }
+
+    /// Returns the regions that get a column, and the number of others. If they do not all fit,
+    /// those with the most problems are chosen.
+    fn regions(&self) -> (BTreeSet<&str>, usize) {
+        let mut problems = BTreeMap::<&str, usize>::new();
+        for region in self.rows.iter().flat_map(|row| &row.status.regions) {
+            *problems.entry(&region.region).or_default() +=
+                usize::from(region.state.tone() < Tone::Unknown);
+        }
+        let mut regions: Vec<_> = problems.into_iter().collect();
+        regions.sort_by_key(|(_, problems)| std::cmp::Reverse(*problems));
+        let shown = regions
+            .iter()
+            .take(MAX_REGION_COLUMNS)
+            .map(|(name, _)| *name);
+        (
+            shown.collect(),
+            regions.len().saturating_sub(MAX_REGION_COLUMNS),
+        )
+    }
+
+    fn previous_url(&self) -> Option<String> {
+        let skipped = self.selection.skipped;
+        (skipped > 0).then(|| self.query.page_url(skipped / PAGE_SIZE))
+    }
+
+    fn next_url(&self) -> Option<String> {
+        let Selection {
+            skipped, matched, ..
+        } = *self.selection;
+        (skipped + PAGE_SIZE < matched).then(|| self.query.page_url(skipped / PAGE_SIZE + 2))
+    }
+}

@@ -1,0 +1,145 @@
+//! Probes on demand, and the form that adds a monitor after a trial probe.
+
+use api_types::FieldError;
+use api_types::probes::RegionalProbe;
+use askama::Template;
+use askama::filters::HtmlSafe;
+use model::report::StepReport;
+use model::{Phase, Report};
+use serde::Deserialize;
+
+use crate::format::{Moment as _, Number as _, Text as _, ratio};
+use crate::monitor::{PHASES, phase_group};
+use crate::state::{Stateful as _, Tone};
+use crate::{Frame, Notice};
+
+/// The fields of the form that adds a monitor, as they were typed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct MonitorForm {
+    /// URL of the target.
+    pub url: String,
+    /// Name of the monitor. Empty derives it from the URL.
+    pub name: String,
+    /// Probe interval, such as `30s`. Empty selects the default.
+    pub interval: String,
+    /// Labels as `NAME=VALUE`, separated by commas.
+    pub labels: String,
+    /// The button that was pressed: `probe` or `save`.
+    pub action: String,
+}
+
+/// `GET /ui/add`. Its form posts a [`MonitorForm`] to `/ui/add`, and needs the `write` scope. A
+/// trial probe or an error is answered with this page again. The page never refreshes.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "add.html")]
+pub struct AddMonitorPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The values of the fields.
+    pub form: &'a MonitorForm,
+    /// What is wrong with them. An error whose pointer starts with `/url`, `/name`, `/interval` or
+    /// `/labels` is shown at that field, and any other above the form.
+    pub errors: &'a [FieldError],
+    /// The result of the trial probe.
+    pub trial: Option<&'a RegionalProbe>,
+}
+
+impl AddMonitorPage<'_> {
+    /// Returns the errors of a field. The empty name returns those that belong to no field.
+    fn errors_of(&self, field: &str) -> String {
+        let errors = self.errors.iter().filter(|error| {
+            let name = error.pointer.split('/').nth(1);
+            name.filter(|name| ["url", "name", "interval", "labels"].contains(name))
+                .unwrap_or("")
+                == field
+        });
+        errors
+            .map(|error| &*error.detail)
+            .collect::<Vec<_>>()
+            .join("; ")
+    }
+
+    fn results(&self) -> Option<Results<'_>> {
+        self.trial.map(Results)
+    }
+}
+
+/// The response to `POST /ui/monitors/{name}/probe`. The page never refreshes.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "probe.html")]
+pub struct ProbePage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// Name of the monitor.
+    pub monitor: &'a str,
+    /// The result.
+    pub probe: &'a RegionalProbe,
+}
+
+impl ProbePage<'_> {
+    const fn results(&self) -> Results<'_> {
+        Results(self.probe)
+    }
+}
+
+/// Each agent's outcome and waterfall.
+#[derive(Template)]
+#[template(path = "parts/probe.html")]
+struct Results<'a>(&'a RegionalProbe);
+
+impl HtmlSafe for Results<'_> {}
+
+/// A phase in a waterfall. `start` and `width` are shares of the time of the slowest probe.
+struct Segment {
+    class: &'static str,
+    title: String,
+    start: Option<f64>,
+    width: Option<f64>,
+}
+
+impl Results<'_> {
+    fn reports(&self) -> impl Iterator<Item = &Report> {
+        self.0
+            .results
+            .iter()
+            .filter_map(|result| result.report.as_ref())
+    }
+
+    /// Returns whether a report starts expanded, which is true for the first of the worst outcome.
+    fn is_expanded(&self, report: &Report) -> bool {
+        let worst = self.reports().min_by_key(|report| report.outcome.tone());
+        worst.is_some_and(|worst| std::ptr::eq(worst, report))
+    }
+
+    /// Returns each step with its phases. All reports use the same scale.
+    fn waterfall<'r>(&self, report: &'r Report) -> Vec<(&'r StepReport, Vec<Segment>)> {
+        let total = |report: &Report| {
+            let phases = report.steps.iter().flat_map(|step| step.phases_us.values());
+            phases.fold(0_u64, |sum, us| sum.saturating_add(*us))
+        };
+        let scale = self.reports().map(total).max().unwrap_or_default();
+        let mut elapsed = 0_u64;
+        let steps = report.steps.iter().map(|step| {
+            let segments = step.phases_us.iter().map(|(phase, us)| {
+                let start = ratio(elapsed, scale);
+                elapsed = elapsed.saturating_add(*us);
+                let (class, group) = PHASES[phase_group(*phase)];
+                let is_transfer = matches!(phase, Phase::Send | Phase::Receive);
+                let name = if is_transfer {
+                    phase.as_str().capitalized()
+                } else {
+                    group.to_owned()
+                };
+                Segment {
+                    class,
+                    title: format!("{name} {}", us.us()),
+                    start,
+                    width: ratio(*us, scale),
+                }
+            });
+            (step, segments.collect())
+        });
+        steps.collect()
+    }
+}

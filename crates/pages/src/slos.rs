@@ -1,0 +1,134 @@
+//! The list of SLOs and the page of one SLO.
+
+use api_types::slos::{BurnAlert, SloExclusions, SloFigures, SloStatus};
+use askama::Template;
+use jiff::ToSpan as _;
+use jiff::civil::Date;
+use jiff::tz::Offset;
+
+use crate::charts::Chart;
+use crate::format::{Moment as _, Number as _, Text as _};
+use crate::state::{State, Stateful, Tone};
+use crate::{Frame, Notice};
+
+impl Stateful for SloFigures {
+    fn shown(&self) -> State {
+        match self.budget_remaining {
+            None => Tone::Unknown.named("No data"),
+            Some(..0.0) => Tone::Down.named("Missed"),
+            Some(_) => Tone::Up.named("Met"),
+        }
+    }
+}
+
+impl Stateful for SloStatus {
+    fn shown(&self) -> State {
+        match self.figures.budget_remaining {
+            None => Tone::Unknown.named("No data"),
+            Some(..=0.0) => Tone::Down.named("Budget spent"),
+            Some(_) if self.alerts.iter().any(|alert| alert.critical) => {
+                Tone::Down.named("Burning fast")
+            }
+            Some(_) if !self.alerts.is_empty() => Tone::Warn.named("Burning"),
+            Some(..0.25) => Tone::Degraded.named("Budget low"),
+            Some(_) => Tone::Up.named("On track"),
+        }
+    }
+}
+
+/// Describes the error budget that is left as time, such as `26m of 43m left`.
+fn time_left(figures: &SloFigures) -> String {
+    let time = |minutes: f64| (minutes.abs() * 60.0).duration();
+    match figures.budget_remaining_minutes {
+        None => "no probes counted".to_owned(),
+        Some(left @ ..0.0) => format!("{} over budget", time(left)),
+        Some(left) => format!("{} of {} left", time(left), time(figures.budget_minutes)),
+    }
+}
+
+fn severity(alert: &BurnAlert) -> State {
+    if alert.critical {
+        Tone::Down.named("Critical")
+    } else {
+        Tone::Warn.named("Warning")
+    }
+}
+
+/// `GET /ui/slos`.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "slos.html")]
+pub struct SlosPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The SLOs. They need no `burn_down` or `report`.
+    pub slos: &'a [SloStatus],
+}
+
+impl SlosPage<'_> {
+    fn sorted(&self) -> Vec<&SloStatus> {
+        let mut slos: Vec<_> = self.slos.iter().collect();
+        slos.sort_by_key(|slo| slo.tone());
+        slos
+    }
+}
+
+/// `GET /ui/slos/{name}?month=YYYY-MM`. It links to `GET /ui/slos/{name}/report.csv?month=YYYY-MM`,
+/// and the list links to the same URL without a month.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "slo.html")]
+pub struct SloPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The SLO, with `burn_down` and `report`.
+    pub slo: &'a SloStatus,
+}
+
+impl SloPage<'_> {
+    fn burn_down(&self) -> Option<Chart> {
+        self.slo.figures.budget_remaining?;
+        let points = self
+            .slo
+            .burn_down
+            .iter()
+            .map(|point| (point.at, point.budget_remaining));
+        Chart::burn_down(&points.collect::<Vec<_>>())
+    }
+
+    /// Returns each cause of exclusion with its counts in the window and in the report's month.
+    fn exclusions(&self) -> [(&'static str, u64, Option<u64>); 7] {
+        let row = |cause, count: fn(&SloExclusions) -> u64| {
+            let month = self
+                .slo
+                .report
+                .as_ref()
+                .map(|report| count(&report.figures.excluded));
+            (cause, count(&self.slo.figures.excluded), month)
+        };
+        [
+            row("Maintenance", |all| all.maintenance),
+            row("Regional network faults", |all| all.regional),
+            row("Blocked or rate limited", |all| all.blocked),
+            row("Agent had no vote", |all| all.no_vote),
+            row("Inconclusive probes", |all| all.inconclusive),
+            row("Mesh anomalies", |all| all.mesh_anomaly),
+            row("Total", SloExclusions::total),
+        ]
+    }
+
+    /// Formats the month that is `offset` months after the report's. Returns `None` for a month in
+    /// the future.
+    fn month(&self, offset: i32, pattern: &str) -> Option<String> {
+        let first: Date = format!("{}-01", self.slo.report.as_ref()?.month)
+            .parse()
+            .ok()?;
+        let first = first.checked_add(offset.months()).ok()?;
+        let today = Offset::UTC.to_datetime(self.frame.now.0).date();
+        (first <= today).then(|| first.strftime(pattern).to_string())
+    }
+
+    /// Returns the length of a burn rate's bar, which is full for the highest rate or for 2×.
+    fn relative(&self, rate: &Option<f64>) -> Option<f64> {
+        let rates = self.slo.burn_rates.iter().filter_map(|burn| burn.rate);
+        Some((*rate)? / rates.fold(2.0, f64::max))
+    }
+}

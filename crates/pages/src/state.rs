@@ -1,0 +1,235 @@
+//! Gives every state a colour, a shape and a word.
+
+use std::fmt;
+
+use api_types::Lenient;
+use api_types::deliveries::{ChannelState, DeliveryState};
+use api_types::incidents::{Incident, IncidentSeverity, MemberState, WitnessState};
+use api_types::status::Status;
+use askama::Template;
+use askama::filters::HtmlSafe;
+use model::contract::ChangeClass;
+use model::credential::CredentialState;
+use model::verdict::Verdict;
+use model::{Outcome, RegionState};
+use serde::Serialize;
+
+use crate::format::Text as _;
+
+/// A colour and a shape, most urgent first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Tone {
+    /// A red square.
+    Down,
+    /// An amber triangle.
+    Warn,
+    /// An amber diamond.
+    Degraded,
+    /// A grey ring.
+    Unknown,
+    /// A blue circle.
+    Up,
+    /// Grey pause bars.
+    Paused,
+}
+
+/// Writes the name of the tone's CSS class and SVG symbol.
+impl fmt::Display for Tone {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Down => "down",
+            Self::Warn => "warn",
+            Self::Degraded => "degraded",
+            Self::Unknown => "unknown",
+            Self::Up => "up",
+            Self::Paused => "paused",
+        })
+    }
+}
+
+impl Tone {
+    /// Pairs the tone with a word.
+    pub(crate) fn named(self, word: impl Into<String>) -> State {
+        State {
+            tone: self,
+            word: word.into(),
+        }
+    }
+
+    /// Returns the shape alone. Screen readers ignore it, so a word must be next to it.
+    pub(crate) const fn shape(self) -> Shape {
+        Shape(self)
+    }
+}
+
+/// The SVG shape of a tone.
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r##"<svg class="shape {{ self.0 }}" aria-hidden="true"><use href="#{{ self.0 }}"/></svg>"##
+)]
+pub(crate) struct Shape(Tone);
+
+impl HtmlSafe for Shape {}
+
+/// A state as it is shown.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct State {
+    pub(crate) tone: Tone,
+    pub(crate) word: String,
+}
+
+/// A state's shape and word.
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<span class="{{ class }} {{ state.tone }}">{{ state.tone.shape() }}{{ state.word }}</span>"#
+)]
+pub(crate) struct Label {
+    class: &'static str,
+    state: State,
+}
+
+impl HtmlSafe for Label {}
+
+/// A value that has a state.
+pub(crate) trait Stateful {
+    /// Returns the state.
+    fn shown(&self) -> State;
+
+    /// Returns the state's tone.
+    fn tone(&self) -> Tone {
+        self.shown().tone
+    }
+
+    /// Returns the state on a tinted background.
+    fn badge(&self) -> Label {
+        Label {
+            class: "badge",
+            state: self.shown(),
+        }
+    }
+
+    /// Returns the state as plain text with a shape.
+    fn label(&self) -> Label {
+        Label {
+            class: "state",
+            state: self.shown(),
+        }
+    }
+}
+
+impl Stateful for State {
+    fn shown(&self) -> State {
+        self.clone()
+    }
+}
+
+impl<T: Stateful + Serialize> Stateful for Lenient<T> {
+    fn shown(&self) -> State {
+        let unknown = || Tone::Unknown.named(self.to_string().cut(32).sentence());
+        self.known().map_or_else(unknown, Stateful::shown)
+    }
+}
+
+/// Implements [`Stateful`] for enumerations from a table of patterns, tones and words.
+macro_rules! states {
+    ($($type:ty { $($value:pat => $tone:ident $word:literal,)+ })+) => {$(
+        impl $crate::state::Stateful for $type {
+            fn shown(&self) -> $crate::state::State {
+                match self { $($value => $crate::state::Tone::$tone.named($word),)+ }
+            }
+        }
+    )+};
+}
+pub(crate) use states;
+
+states! {
+    Verdict {
+        Self::Up => Up "Up",
+        Self::Degraded => Degraded "Degraded",
+        Self::Regional => Warn "Regional",
+        Self::Partial => Warn "Partial",
+        Self::Outage => Down "Outage",
+        Self::AuthWalled => Degraded "Access denied",
+        Self::RateLimited => Degraded "Rate limited",
+        Self::Unknown => Unknown "Unknown",
+        Self::Maintenance => Paused "Maintenance",
+    }
+    RegionState {
+        Self::Ok => Up "OK",
+        Self::Degraded => Degraded "Degraded",
+        Self::Failing => Down "Failing",
+        Self::Blocked => Degraded "Blocked",
+        Self::Unknown => Unknown "No data",
+    }
+    Outcome {
+        Self::Ok => Up "OK",
+        Self::Degraded { .. } => Degraded "Degraded",
+        Self::Failed(_) => Down "Failed",
+        Self::Inconclusive { .. } => Unknown "Inconclusive",
+    }
+    ChangeClass {
+        Self::Breaking => Down "Breaking",
+        Self::SecurityRelevant => Warn "Security",
+        Self::Additive => Degraded "Additive",
+        Self::Cosmetic => Unknown "Cosmetic",
+    }
+    CredentialState {
+        Self::Ok => Up "OK",
+        Self::Expiring => Warn "Expiring",
+        Self::Expired => Down "Expired",
+        Self::Refused => Down "Rejected",
+        Self::NotYet => Unknown "Not used yet",
+    }
+    IncidentSeverity {
+        Self::Critical => Down "Critical",
+        Self::Warning => Warn "Warning",
+    }
+    MemberState {
+        Self::Failing => Down "Failing",
+        Self::Recovered => Up "Recovered",
+        Self::Muted => Paused "Maintenance",
+        Self::Paused => Paused "Paused",
+        Self::Moved => Unknown "Moved",
+        Self::Deleted => Unknown "Deleted",
+    }
+    WitnessState {
+        Self::Failing => Down "Failing",
+        Self::Ok => Up "OK",
+        Self::Abstaining => Unknown "No vote",
+    }
+    DeliveryState {
+        Self::Pending => Unknown "Pending",
+        Self::Delivered => Up "Delivered",
+        Self::Dead => Down "Failed",
+        Self::Superseded => Paused "Superseded",
+        Self::Cancelled => Paused "Cancelled",
+    }
+    ChannelState {
+        Self::Untested => Unknown "Untested",
+        Self::Ok => Up "OK",
+        Self::Failing => Warn "Failing",
+        Self::Disabled => Down "Disabled",
+    }
+}
+
+impl Stateful for Status {
+    fn shown(&self) -> State {
+        if self.paused {
+            Tone::Paused.named("Paused")
+        } else {
+            self.verdict.shown()
+        }
+    }
+}
+
+impl Stateful for Incident {
+    fn shown(&self) -> State {
+        if self.is_resolved() {
+            Tone::Up.named("Resolved")
+        } else {
+            self.severity.shown()
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! Tests of the rendered pages.
+//!
+//! To look at them, set `PARALLAX_PAGES_DIR`, run the tests and serve that directory over HTTP.
+
+mod sample;
+mod site;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use api_types::deploys::DeployDetail;
+use api_types::incidents::Incident;
+
+use crate::overview::{PAGE_SIZE, Query, Row};
+use crate::*;
+use sample::{Decoder, MONITORS};
+use site::{ALL_SCOPES, Site, entry, frame, row};
+
+const PLAIN: Decoder = Decoder { suffix: "" };
+
+/// Returns the values of all attributes with a name.
+fn attributes<'a>(html: &'a str, name: &str) -> Vec<&'a str> {
+    let start = format!(" {name}=\"");
+    html.split(&start)
+        .skip(1)
+        .map(|rest| rest.split('"').next().unwrap())
+        .collect()
+}
+
+#[test]
+fn every_page_is_complete_and_fits_the_content_security_policy() {
+    let site = Site::new(ALL_SCOPES, "");
+    if let Some(directory) = std::env::var_os("PARALLAX_PAGES_DIR") {
+        let directory = Path::new(&directory);
+        std::fs::create_dir_all(directory.join("ui/assets")).unwrap();
+        for asset in ASSETS {
+            std::fs::write(directory.join(&asset.path[1..]), asset.body).unwrap();
+        }
+        for (name, html) in &site.pages {
+            std::fs::write(directory.join(format!("{name}.html")), html).unwrap();
+        }
+    }
+    for (name, html) in &site.pages {
+        assert_eq!(html.matches("<h1>").count(), 1, "{name}");
+        assert_eq!(html.matches("<script").count(), 1, "{name}");
+        for forbidden in [" style=", "<style", " onclick=", "NaN", "inf%", "Some("] {
+            assert!(!html.contains(forbidden), "{name} contains {forbidden}");
+        }
+        for source in attributes(html, "src") {
+            assert!(
+                ASSETS.iter().any(|asset| source.starts_with(asset.path)),
+                "{name}: {source}"
+            );
+        }
+        // The script matches elements by ID when it refreshes a page.
+        let ids = attributes(html, "id");
+        assert_eq!(
+            ids.iter().collect::<BTreeSet<_>>().len(),
+            ids.len(),
+            "{name}: {ids:?}"
+        );
+        for symbol in attributes(html, "href")
+            .iter()
+            .filter_map(|href| href.strip_prefix('#'))
+        {
+            assert!(ids.contains(&symbol), "{name} lacks #{symbol}");
+        }
+        assert_eq!(
+            html.matches("class=\"plot").count(),
+            html.matches("Show as a table").count(),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn markup_in_text_stays_text() {
+    let site = Site::new(ALL_SCOPES, "<xss a='b'>\" xss=\"");
+    for (name, html) in &site.pages {
+        for markup in ["<xss", "a='b'", "\" xss="] {
+            assert!(!html.contains(markup), "{name} contains {markup}");
+        }
+        let has_text =
+            !["overview-empty", "add-empty", "slos-empty", "mesh-empty"].contains(&&**name);
+        assert_eq!(html.contains("&#60;xss"), has_text, "{name}");
+    }
+}
+
+#[test]
+fn only_web_urls_become_links() {
+    for (url, is_link) in [
+        ("https://ci.example.com/1", true),
+        ("javascript:alert(1)", false),
+        ("data:text/html,x", false),
+    ] {
+        let mut detail: DeployDetail = PLAIN.decode(sample::deploy_detail());
+        detail.deploy.url = Some(url.to_owned());
+        let mut incident: Incident = PLAIN.decode(sample::incidents()[0].take());
+        incident.members[0].runbook = Some(url.to_owned());
+        incident.deploy.as_mut().unwrap().url = Some(url.to_owned());
+        let frame = frame(ALL_SCOPES);
+        let deploy = DeployPage {
+            frame,
+            detail: &detail,
+            gates: &[],
+            incidents: &[],
+        };
+        let incident = IncidentPage {
+            frame,
+            incident: &incident,
+            deliveries: &[],
+            status: None,
+            trace: None,
+            deploy: None,
+        };
+        let html = format!("{deploy}{incident}");
+        let links = attributes(&html, "href")
+            .into_iter()
+            .filter(|href| *href == url);
+        assert_eq!(links.count(), if is_link { 3 } else { 0 }, "{url}");
+    }
+}
+
+#[test]
+fn each_scope_shows_only_its_own_actions() {
+    let none = Scopes::default();
+    let cases = [
+        (none, ""),
+        (
+            Scopes {
+                write: true,
+                ..none
+            },
+            "add approve pause",
+        ),
+        (
+            Scopes {
+                probe: true,
+                ..none
+            },
+            "probe",
+        ),
+        (
+            Scopes {
+                respond: true,
+                ..none
+            },
+            "ack notes override resolve",
+        ),
+        (
+            Scopes {
+                admin: true,
+                ..none
+            },
+            "retry test",
+        ),
+    ];
+    for (scopes, expected) in cases {
+        let site = Site::new(scopes, "");
+        let mut actions = BTreeSet::new();
+        for (name, html) in site
+            .pages
+            .iter()
+            .filter(|page| !page.0.starts_with("login"))
+        {
+            for form in html.split(" method=\"post\"").skip(1) {
+                let form = form.split("</form>").next().unwrap();
+                assert!(
+                    form.contains(r#"name="csrf" value="token""#),
+                    "{name}: {form}"
+                );
+                let urls = [attributes(form, "action"), attributes(form, "formaction")].concat();
+                actions.extend(urls.iter().filter_map(|url| url.rsplit('/').next()));
+            }
+        }
+        assert!(actions.remove("logout"));
+        assert_eq!(Vec::from_iter(actions).join(" "), expected);
+    }
+}
+
+#[test]
+fn pages_state_the_essential_facts() {
+    let site = Site::new(ALL_SCOPES, "");
+    let facts = [
+        ("overview", "1 outage, 1 regional fault, 1 degraded"),
+        ("overview-empty", "parallax monitor add"),
+        ("monitor", "Outage for 4m 14s"),
+        ("monitor", "<td>Deploy 1.5.0</td>"),
+        ("monitor", "<td>Incident #42</td>"),
+        ("monitor", "61 days"),
+        ("monitor-drift", "the argument `currency` is now required"),
+        ("monitor-regional", "last shared"),
+        ("add-rejected", "aria-invalid"),
+        (
+            "incident",
+            "Deploy 1.5.0 by ci, 41 s before the first failure.",
+        ),
+        ("incident", "GitOps health"),
+        ("deploy", "More errors"),
+        ("gate", r#"cx="73%""#),
+        ("gate-rollback", r#"cx="100%""#),
+        ("slo", "/ui/slos/docs/report.csv?month=2026-11"),
+        ("slo", "?month=2026-10"),
+        ("slo-empty", "No data"),
+        ("mesh", "4 independent witnesses"),
+        ("mesh", "12% loss"),
+    ];
+    for (page, fact) in facts {
+        assert!(site.page(page).contains(fact), "{page} lacks {fact}");
+    }
+    assert!(!site.page("slo").contains("Next month"));
+}
+
+#[test]
+fn rejected_note_is_shown_again() {
+    let draft = [("text", "a <b> note"), ("public", "true")]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let frame = Frame {
+        draft: &draft,
+        notice: Some(Notice::Failed("<b>")),
+        ..frame(ALL_SCOPES)
+    };
+    let incident = &PLAIN.decode(sample::incidents()[0].take());
+    let html = IncidentPage {
+        frame,
+        incident,
+        deliveries: &[],
+        status: None,
+        trace: None,
+        deploy: None,
+    }
+    .to_string();
+    assert!(html.contains(">a &#60;b&#62; note</textarea>"));
+    assert!(html.contains(r#"value="true" checked"#));
+    assert!(html.contains("<span>&#60;b&#62;</span>"));
+}
+
+#[test]
+fn overview_filters_and_sorts_problems_first() {
+    let rows = MONITORS.map(|monitor| row(PLAIN, monitor));
+    let cases = [
+        ("", "problems", "", "docs tickets search"),
+        ("", "paused", "", "legacy-erp"),
+        ("", "maintenance", "", "legacy-erp"),
+        ("", "nonsense", "", ""),
+        (" PLATFORM ", "", "", "search code-review"),
+        ("platform review.example", "", "", "code-review"),
+        ("", "up", "team=data", "analytics warehouse"),
+        ("", "outage", "team, team = docs", "docs"),
+        ("", "", "team=dat", ""),
+    ];
+    for (q, verdict, label, expected) in cases {
+        let query = Query {
+            q: q.into(),
+            verdict: verdict.into(),
+            label: label.into(),
+            page: "x".into(),
+        };
+        assert_eq!(
+            query.select(rows.iter().map(entry)).names.join(" "),
+            expected,
+            "{query:?}"
+        );
+    }
+}
+
+#[test]
+fn overview_of_ten_thousand_monitors_is_paged_and_small() {
+    let mut template = row(PLAIN, MONITORS[9]);
+    let region = template.status.regions[0].clone();
+    let regions = (0..20).map(|index| api_types::status::RegionStatus {
+        region: format!("region-number-{index}"),
+        ..region.clone()
+    });
+    template.status.regions = regions.collect();
+    template.labels = (0..32)
+        .map(|index| (format!("label-{index}"), "v".repeat(20)))
+        .collect();
+    let names: Vec<_> = (0..10_000).map(|index| format!("{index:064}")).collect();
+    for (page, first, has_next) in [("", 0, true), ("2", 50, true), ("9999", 9950, false)] {
+        let query = &Query {
+            page: page.to_owned(),
+            ..Query::default()
+        };
+        let selection = &query.select(names.iter().map(|name| overview::Entry {
+            name,
+            ..entry(&template)
+        }));
+        assert_eq!(selection.names, names[first..first + PAGE_SIZE]);
+        let named = |name: &String| {
+            let mut row = template.clone();
+            row.status.monitor.clone_from(name);
+            row
+        };
+        let rows: &Vec<Row> = &selection.names.iter().map(named).collect();
+        let html = OverviewPage {
+            frame: frame(ALL_SCOPES),
+            query,
+            selection,
+            rows,
+            incidents: &[],
+            agents: 8,
+        }
+        .to_string();
+        assert!(html.len() < 150_000, "{} bytes", html.len());
+        assert!(html.contains("10,000 degraded"));
+        assert_eq!(html.contains(r#"rel="next""#), has_next);
+    }
+}

@@ -1,0 +1,224 @@
+//! Renders the pages of incidents, deploys, gates, SLOs and the mesh.
+
+use api_types::Lenient;
+use api_types::deliveries::{ChannelHealth, Delivery};
+use api_types::deploys::{DeployDetail, DeployList};
+use api_types::gates::Gate;
+use api_types::incidents::Incident;
+use api_types::slos::{SloFigures, SloStatus};
+use serde_json::json;
+
+use super::Site;
+use crate::tests::sample;
+use crate::*;
+
+impl Site {
+    pub(super) fn add_incidents(&mut self) {
+        let (decoder, frame, incidents) =
+            (self.decoder, self.frame(false), &self.incidents.clone());
+        self.add(
+            "incidents",
+            &IncidentsPage {
+                frame,
+                incidents,
+                state: "",
+                monitor: "",
+                next: Some("38"),
+            },
+        );
+        self.add(
+            "incidents-empty",
+            &IncidentsPage {
+                frame: self.frame(true),
+                incidents: &[],
+                state: "",
+                monitor: decoder.suffix,
+                next: None,
+            },
+        );
+        let deliveries: &Vec<Delivery> = &decoder.decode(sample::deliveries());
+        let status = decoder.decode(sample::status("docs", "outage", 254));
+        let deploy = self.deploys[1].clone();
+        let page = IncidentPage {
+            frame,
+            incident: &incidents[0],
+            deliveries,
+            status: Some(&status),
+            trace: None,
+            deploy: Some(&deploy),
+        };
+        self.add("incident", &page);
+        let (status, trace) = (
+            decoder.decode(sample::status("tickets", "regional", 566)),
+            decoder.decode(sample::trace()),
+        );
+        let frame = Frame {
+            notice: Some(Notice::Done("The incident was acknowledged.")),
+            ..frame
+        };
+        let regional = IncidentPage {
+            frame,
+            incident: &incidents[1],
+            deliveries: &deliveries[1..2],
+            status: Some(&status),
+            trace: Some(&trace),
+            deploy: None,
+        };
+        self.add("incident-regional", &regional);
+        let incident = &Incident {
+            evidence: None,
+            members: Vec::new(),
+            ..incidents[2].clone()
+        };
+        self.add(
+            "incident-empty",
+            &IncidentPage {
+                incident,
+                deliveries: &[],
+                status: None,
+                deploy: None,
+                ..page
+            },
+        );
+    }
+
+    pub(super) fn add_deploys(&mut self) {
+        let (frame, incidents) = (self.frame(false), &self.incidents.clone());
+        let gates: &Vec<Gate> = &self.decoder.decode(sample::gates());
+        let list = &DeployList {
+            deploys: self.deploys.clone(),
+            next_after: Some(2),
+        };
+        self.add(
+            "deploys",
+            &DeploysPage {
+                frame,
+                list,
+                gates,
+                monitor: "",
+            },
+        );
+        let list = &DeployList {
+            deploys: Vec::new(),
+            next_after: None,
+        };
+        self.add(
+            "deploys-empty",
+            &DeploysPage {
+                frame: self.frame(true),
+                list,
+                gates: &[],
+                monitor: self.decoder.suffix,
+            },
+        );
+        self.add(
+            "deploy",
+            &DeployPage {
+                frame,
+                detail: &self.decoder.decode(sample::deploy_detail()),
+                gates,
+                incidents,
+            },
+        );
+        let detail = &DeployDetail {
+            deploy: self.deploys[2].clone(),
+            comparison: Vec::new(),
+        };
+        self.add(
+            "deploy-empty",
+            &DeployPage {
+                frame,
+                detail,
+                gates,
+                incidents,
+            },
+        );
+    }
+
+    pub(super) fn add_gates(&mut self) {
+        let frame = self.frame(false);
+        let gates: &Vec<Gate> = &self.decoder.decode(sample::gates());
+        self.add(
+            "gate",
+            &GatePage {
+                frame,
+                gate: &gates[0],
+            },
+        );
+        self.add(
+            "gate-rollback",
+            &GatePage {
+                frame,
+                gate: &gates[1],
+            },
+        );
+        // A decision that only a newer coordinator knows.
+        let decision = Lenient::Unknown(json!(format!("held{}", self.decoder.suffix)));
+        self.add(
+            "gate-empty",
+            &GatePage {
+                frame,
+                gate: &Gate {
+                    decision,
+                    ..Gate::new(1, "docs", frame.now)
+                },
+            },
+        );
+    }
+
+    pub(super) fn add_slos_and_mesh(&mut self) {
+        let (decoder, frame, slos) = (self.decoder, self.frame(false), &self.slos.clone());
+        self.add("slos", &SlosPage { frame, slos });
+        self.add(
+            "slos-empty",
+            &SlosPage {
+                frame: self.frame(true),
+                slos: &[],
+            },
+        );
+        self.add(
+            "slo",
+            &SloPage {
+                frame,
+                slo: &slos[1],
+            },
+        );
+        let figures: SloFigures = decoder.decode(json!({"total": 0, "good": 0, "failed": 0, "slow": 0, "budget_minutes": 43.2, "excluded": {}}));
+        let slo = &SloStatus {
+            figures,
+            burn_rates: Vec::new(),
+            burn_down: Vec::new(),
+            report: None,
+            ..slos[0].clone()
+        };
+        self.add("slo-empty", &SloPage { frame, slo });
+
+        let channels: Vec<ChannelHealth> = decoder.decode(sample::channels());
+        let deliveries: Vec<Delivery> = decoder.decode(sample::deliveries());
+        let (agents, peers) = (
+            &decoder.decode::<Vec<_>>(sample::agents()),
+            &decoder.decode(sample::peers()),
+        );
+        self.add(
+            "mesh",
+            &MeshPage {
+                frame,
+                agents,
+                peers,
+                channels: Some(&channels),
+                dead_letters: &deliveries[..1],
+            },
+        );
+        let peers = &decoder.decode(json!({"as_of": frame.now, "agents": []}));
+        self.add(
+            "mesh-empty",
+            &MeshPage {
+                frame: self.frame(true),
+                agents: &[],
+                peers,
+                channels: Some(&[]),
+                dead_letters: &[],
+            },
+        );
+    }
+}
