@@ -4,8 +4,10 @@ mod text;
 
 use api_types::slos::{SloStatus, SloStatusList};
 use clap::{Args, Subcommand, ValueEnum};
+use resource::Kind;
 use serde_json::Value;
 
+use super::resource::DeleteArgs;
 use crate::api::{Error, Options, Request, segment, with_query};
 use crate::data_format::DataFormat;
 use crate::{exit, output, style};
@@ -20,6 +22,7 @@ pub(crate) struct SloArgs {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// List the SLOs with their error budgets
+    #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show an SLO's indicator, error budget, burn rates and exclusions
     Show(ShowArgs),
@@ -27,8 +30,9 @@ enum Command {
     Check(ShowArgs),
     /// Print the report for a month, by day
     Report(ReportArgs),
-    /// Delete an SLO with its counts and reports
-    Delete(ShowArgs),
+    /// Delete SLOs with their counts and reports
+    #[command(visible_alias = "rm")]
+    Delete(DeleteArgs),
 }
 
 #[derive(Debug, Args)]
@@ -87,12 +91,7 @@ pub(crate) async fn run(args: SloArgs) -> Result<u8, Error> {
             }
         }
         Command::Report(args) => report(&args).await?,
-        Command::Delete(args) => {
-            let path = format!("/api/v1/slos/{}", segment(&args.name));
-            args.api.send(&Request::delete(&path)).await?;
-            let text = format!("deleted slo/{}\n", crate::table::text(&args.name));
-            args.output.print(&Value::Null, &text)?;
-        }
+        Command::Delete(args) => return args.run(Kind::Slo).await,
     }
     Ok(exit::HEALTHY)
 }

@@ -38,7 +38,7 @@ pub(super) async fn status(
     let not_found = || {
         let name = model::text::line(&name, 64);
         let detail = format!("SLO `{name}` does not exist; `parallax slo list` shows the SLOs");
-        Problem::new(StatusCode::NOT_FOUND, "no-such-slo", detail)
+        Problem::new(StatusCode::NOT_FOUND, "no-such-resource", detail)
     };
     let resources = state.resources.snapshot();
     authorise(
