@@ -125,6 +125,9 @@ pub struct Gate {
     pub monitor: String,
     /// Identifies the gate in repeated requests.
     pub key: String,
+    /// Whether the rollout has ended, so that a request with `key` starts a new gate.
+    #[serde(default)]
+    pub key_released: bool,
     /// ID of the deploy that the gate judges.
     pub deploy: Option<u64>,
     /// The version under test.
@@ -151,6 +154,9 @@ pub struct Gate {
     pub interval_ms: u64,
     /// Number of agents that were assigned to the monitor when the gate started.
     pub agents: u32,
+    /// The agents that are ignored, because they were failing regionally before the deploy.
+    #[serde(default)]
+    pub excluded_agents: Vec<String>,
     /// The rules, including those from the monitor and the default durations.
     pub rules: Lenient<GateSpec>,
     /// The counts and tests behind the decision.
@@ -168,6 +174,7 @@ impl Gate {
             id,
             monitor: monitor.to_owned(),
             key: String::new(),
+            key_released: false,
             deploy: None,
             version: None,
             last_promoted_version: None,
@@ -180,6 +187,7 @@ impl Gate {
             armed_until: None,
             interval_ms: 0,
             agents: 0,
+            excluded_agents: Vec::new(),
             rules: GateSpec::default().into(),
             evidence: GateEvidence::default(),
             overridden: None,

@@ -1,5 +1,122 @@
 //! Deploy markers and gates.
+//!
+//! A marker or a decision is stored in the same transaction as its notification. A gate's decision
+//! is visible only once it is stored. Every method that takes a [`Requester`] enforces its
+//! restriction to monitors.
 
-/// Deploy markers and gates.
-#[derive(Debug, Default)]
-pub(crate) struct Deploys {}
+mod comparison;
+mod conditions;
+mod gates;
+mod markers;
+mod observation;
+mod records;
+mod request;
+mod runner;
+mod start;
+mod stats;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api_types::deploys::Deploy;
+use api_types::gates::Gate;
+use parking_lot::Mutex;
+use store::{DynStore, Store as _, StoreError, Transaction};
+use tokio::sync::Notify;
+
+pub(crate) use records::RecordFilter;
+pub(crate) use request::{DeployError, Requester, Written};
+pub(crate) use stats::DeployStats;
+
+use crate::base::clock::unix_ms;
+use crate::base::sync::WriteLock;
+use crate::history::rollups::Rollups;
+use crate::notifications::Notifier;
+use crate::scheduling::assignment::Assigner;
+use records::Records;
+use runner::RunningGate;
+
+/// How long deploys and gates are retained, in milliseconds.
+const RETENTION_MS: u64 = 400 * 86_400_000;
+const RETENTION_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Records deploys and runs gates.
+#[derive(Debug)]
+pub(crate) struct Deploys {
+    store: DynStore,
+    notifier: Arc<Notifier>,
+    assigner: Arc<Assigner>,
+    rollups: Arc<Rollups>,
+    deploys: Records<Deploy>,
+    gates: Records<Gate>,
+    marker_writes: WriteLock,
+    /// Serialises the start, override and end of gates. Take it before a gate's own lock.
+    gate_writes: WriteLock,
+    /// The gates that are pending or armed, by ID.
+    running: Mutex<BTreeMap<u64, Arc<RunningGate>>>,
+    /// Wakes the runner when a gate starts.
+    gate_started: Notify,
+    stats: Mutex<DeployStats>,
+}
+
+impl Deploys {
+    /// Creates the service, and loads the recent deploys and the running gates.
+    pub(crate) async fn open(
+        store: DynStore,
+        notifier: Arc<Notifier>,
+        assigner: Arc<Assigner>,
+        rollups: Arc<Rollups>,
+    ) -> Result<Self, StoreError> {
+        let service = Self {
+            deploys: Records::new(store.clone()),
+            gates: Records::new(store.clone()),
+            store,
+            notifier,
+            assigner,
+            rollups,
+            marker_writes: WriteLock::default(),
+            gate_writes: WriteLock::default(),
+            running: Mutex::default(),
+            gate_started: Notify::new(),
+            stats: Mutex::default(),
+        };
+        // A store without named collections still runs monitors, and rejects only deploys.
+        match service.restore().await {
+            Err(error) if !error.is_unsupported() => Err(error),
+            Ok(()) | Err(_) => Ok(service),
+        }
+    }
+
+    async fn restore(&self) -> Result<(), StoreError> {
+        self.restore_stats().await?;
+        self.restore_gates().await
+    }
+
+    /// Deletes expired deploys and gates. Runs until it is aborted.
+    pub(crate) async fn run_retention(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(RETENTION_INTERVAL).await;
+            self.stats.lock().expire(now_ms());
+            // The reference time does not follow a jump of the wall clock at once.
+            let cutoff_ms = self.rollups.reference_ms().saturating_sub(RETENTION_MS);
+            let deploys = self
+                .deploys
+                .delete_until(cutoff_ms, &self.marker_writes)
+                .await;
+            let gates = self.gates.delete_until(cutoff_ms, &self.gate_writes).await;
+            if let Err(error) = deploys.and(gates) {
+                tracing::warn!(%error, "failed to delete expired deploys and gates; retrying later");
+            }
+        }
+    }
+
+    /// Commits a transaction without preconditions, which cannot conflict.
+    async fn commit(&self, transaction: Transaction) -> Result<(), StoreError> {
+        self.store.commit(transaction).await.map(drop)
+    }
+}
+
+fn now_ms() -> u64 {
+    unix_ms(telemetry::clock::wall())
+}

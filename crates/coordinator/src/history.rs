@@ -2,5 +2,6 @@
 
 pub(crate) mod aging;
 pub(crate) mod cleanup;
+pub(crate) mod probes;
 pub(crate) mod retention;
 pub(crate) mod rollups;

@@ -1,1 +1,216 @@
-//! Request handlers for deploy markers and gates.
+//! The handlers for deploy markers and gates.
+
+use std::time::Duration;
+
+use api_types::deploys::{DeployDetail, DeployList, DeployRequest};
+use api_types::gates::{Gate, GateList, GateOverrideRequest, GateRequest};
+use axum::extract::{FromRequestParts, RawQuery, State};
+use axum::response::{IntoResponse as _, Response};
+use http::StatusCode;
+use http::request::Parts;
+use serde::Serialize;
+
+use super::Shared;
+use super::history::{invalid_query, parse_query};
+use super::keys::{Actor, Caller, restricted_key};
+use super::monitors::parse_id;
+use super::problem::{Id, Json, Problem};
+use crate::access::audit::{Target, Unchanged};
+use crate::base::clock::unix_ms;
+use crate::deploys::{DeployError, RecordFilter, Requester, Written};
+
+/// Maximum value of `wait`. It leaves time to respond within the request timeout.
+const MAX_WAIT: Duration = Duration::from_secs(25);
+
+/// The API key of a request, as the deploy service needs it.
+#[derive(Debug)]
+pub(super) struct Key(pub(super) Requester);
+
+impl<S: Send + Sync> FromRequestParts<S> for Key {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        let key = parts
+            .extensions
+            .get::<Actor>()
+            .zip(parts.extensions.get::<Caller>());
+        let (actor, caller) = key.ok_or_else(|| Problem::internal("the request has no API key"))?;
+        Ok(Self(Requester {
+            actor: actor.0.clone(),
+            monitors: caller.monitors.clone(),
+        }))
+    }
+}
+
+impl From<DeployError> for Problem {
+    fn from(error: DeployError) -> Self {
+        let detail = error.to_string();
+        match error {
+            DeployError::Fields(errors) => Self::fields(errors),
+            DeployError::Restricted(monitors) => restricted_key(&monitors),
+            DeployError::NoMonitor(name) => Self::no_monitor(&name),
+            DeployError::NotFound(noun, _) => {
+                Self::new(StatusCode::NOT_FOUND, &format!("no-such-{noun}"), detail)
+            }
+            DeployError::TooManyGates(_) => {
+                Self::new(StatusCode::TOO_MANY_REQUESTS, "too-many-gates", detail)
+                    .retry_after(Duration::from_secs(30))
+            }
+            DeployError::Store(error) => error.into(),
+        }
+    }
+}
+
+/// Records a deploy, or updates the one that the request repeats.
+pub(super) async fn create(
+    State(state): Shared,
+    Key(key): Key,
+    Json(request): Json<DeployRequest>,
+) -> Result<Response, Problem> {
+    let (deploy, written) = state.features.deploys.record(&key, request).await?;
+    Ok(respond(&deploy, written, &deploy.monitors.join(" ")))
+}
+
+pub(super) async fn list(
+    State(state): Shared,
+    Key(key): Key,
+    RawQuery(query): RawQuery,
+) -> Result<axum::Json<DeployList>, Problem> {
+    let filter = filter(query.as_deref())?;
+    Ok(axum::Json(
+        state.features.deploys.list(&key, &filter).await?,
+    ))
+}
+
+pub(super) async fn show(
+    State(state): Shared,
+    Key(key): Key,
+    Id(id): Id,
+) -> Result<axum::Json<DeployDetail>, Problem> {
+    let id = number("deploy", &id)?;
+    Ok(axum::Json(state.features.deploys.detail(&key, id).await?))
+}
+
+/// Starts a gate, or returns the one that the request repeats. It never waits for the decision.
+pub(super) async fn start_gate(
+    State(state): Shared,
+    Key(key): Key,
+    Json(request): Json<GateRequest>,
+) -> Result<Response, Problem> {
+    let (gate, written) = state.features.deploys.start_gate(&key, request).await?;
+    Ok(respond(&gate, written, &gate.monitor))
+}
+
+pub(super) async fn list_gates(
+    State(state): Shared,
+    Key(key): Key,
+    RawQuery(query): RawQuery,
+) -> Result<axum::Json<GateList>, Problem> {
+    let filter = filter(query.as_deref())?;
+    Ok(axum::Json(
+        state.features.deploys.gates(&key, &filter).await?,
+    ))
+}
+
+/// Returns a gate. With `wait`, the response is delayed while the gate is pending.
+pub(super) async fn show_gate(
+    State(state): Shared,
+    Key(key): Key,
+    Id(id): Id,
+    RawQuery(query): RawQuery,
+) -> Result<axum::Json<Gate>, Problem> {
+    let (id, wait) = (number("gate", &id)?, wait(query.as_deref())?);
+    let deploys = &state.features.deploys;
+    let gate = tokio::select! {
+        gate = deploys.wait_for_gate(&key, id, wait) => gate,
+        () = state.shutdown.cancelled() => deploys.gate(&key, id).await,
+    };
+    Ok(axum::Json(gate?))
+}
+
+pub(super) async fn override_gate(
+    State(state): Shared,
+    Key(key): Key,
+    Id(id): Id,
+    Json(request): Json<GateOverrideRequest>,
+) -> Result<axum::Json<Gate>, Problem> {
+    let id = number("gate", &id)?;
+    Ok(axum::Json(
+        state
+            .features
+            .deploys
+            .override_gate(&key, id, request)
+            .await?,
+    ))
+}
+
+/// Builds the response to an idempotent request. A request that changed nothing is not audited.
+fn respond(body: &impl Serialize, written: Written, target: &str) -> Response {
+    let mut response = axum::Json(body).into_response();
+    response
+        .extensions_mut()
+        .insert(Target(model::text::line(target, 128)));
+    match written {
+        Written::Created => *response.status_mut() = StatusCode::CREATED,
+        Written::Updated => {}
+        Written::Unchanged => {
+            response.extensions_mut().insert(Unchanged);
+        }
+    }
+    response
+}
+
+fn number(noun: &str, id: &str) -> Result<u64, Problem> {
+    id.parse().map_err(|_| {
+        let id = model::text::line(id, 40);
+        let detail = format!("there is no {noun} with the ID {id}; IDs are numbers, such as 42");
+        Problem::new(StatusCode::NOT_FOUND, &format!("no-such-{noun}"), detail)
+    })
+}
+
+fn filter(query: Option<&str>) -> Result<RecordFilter, Problem> {
+    let params = parse_query(query, &["monitor", "limit", "after"])?;
+    let mut filter = RecordFilter {
+        from_ms: params.from.map(unix_ms),
+        to_ms: params.to.map(unix_ms),
+        ..RecordFilter::default()
+    };
+    if filter
+        .from_ms
+        .zip(filter.to_ms)
+        .is_some_and(|(from, to)| from > to)
+    {
+        return Err(invalid_query("from: must not be later than `to`"));
+    }
+    for (name, value) in params.others {
+        match name.as_str() {
+            "monitor" => filter.monitor = Some(parse_id(&value)?.to_string()),
+            "limit" => {
+                let limit = value
+                    .parse()
+                    .ok()
+                    .filter(|limit| (1..=1000).contains(limit));
+                filter.limit =
+                    limit.ok_or_else(|| invalid_query("limit: must be between 1 and 1000"))?;
+            }
+            _ => {
+                let detail = "after: must be the `next_after` of the previous page";
+                filter.after = Some(value.parse().map_err(|_| invalid_query(detail))?);
+            }
+        }
+    }
+    Ok(filter)
+}
+
+/// Parses `wait`. A longer time is shortened, because the client polls again anyway.
+fn wait(query: Option<&str>) -> Result<Duration, Problem> {
+    let mut wait = Duration::ZERO;
+    for (name, value) in url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
+        let detail = "wait: must be a duration, as in ?wait=25s, and is the only parameter";
+        let parsed = input::duration::parse(&value)
+            .ok()
+            .filter(|_| name == "wait");
+        wait = parsed.ok_or_else(|| invalid_query(detail))?;
+    }
+    Ok(wait.min(MAX_WAIT))
+}

@@ -18,7 +18,7 @@ use crate::history::retention::Retention;
 use crate::scheduling::request_budget::RequestBudgets;
 use aggregation::Aggregator;
 pub(crate) use aggregation::missed_reason;
-pub(crate) use timestamps::TimestampResolver;
+pub(crate) use timestamps::{TimestampResolver, by_age};
 
 /// Number of evidence batches read at a time.
 const PAGE_SIZE: usize = 256;
@@ -72,6 +72,12 @@ impl Rollups {
     pub(crate) fn as_of_ms(&self) -> Option<u64> {
         let at = self.as_of_ms.load(Ordering::Relaxed);
         (at > 0).then_some(at)
+    }
+
+    /// Returns the reference time for retention in milliseconds since the Unix epoch, or 0 before
+    /// the first pass.
+    pub(crate) fn reference_ms(&self) -> u64 {
+        self.reference_ms.load(Ordering::Relaxed)
     }
 
     /// Records the current size of raw evidence and the number of hours that were just evicted.

@@ -1,26 +1,87 @@
-//! The metrics of deploys.
+//! The metrics of deploys and gates.
 
-use prometheus_client::encoding::DescriptorEncoder;
+use api_types::deploys::DeployKind;
+use api_types::gate_evidence::Decision;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::Result;
-use crate::deploys::Deploys;
+use crate::deploys::{DeployStats, Deploys};
 
 /// The values for one scrape.
 #[derive(Debug, Default)]
-pub(super) struct Values {}
+pub(super) struct Values(DeployStats);
 
 impl Values {
-    pub(super) fn of(_service: &Deploys) -> Self {
-        Self {}
+    pub(super) fn of(service: &Deploys) -> Self {
+        Self(service.stats())
     }
 
     /// Returns values with which every metric appears, for the reference page.
     #[cfg(any(test, feature = "simulation"))]
     pub(super) fn example() -> Self {
-        Self {}
+        let at = api_types::Time::from_unix_ms(1_798_000_000_000);
+        let mut stats = DeployStats::default();
+        stats.mark(&api_types::deploys::Deploy::new(
+            1,
+            vec!["docs".to_owned()],
+            "1.5.0",
+            at,
+        ));
+        Self(stats)
     }
 
-    pub(super) fn encode(&self, _out: &mut DescriptorEncoder<'_>) -> Result {
-        Ok(())
+    pub(super) fn encode(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+        let name = "parallax_deploy_timestamp_seconds";
+        let help = "Time of the monitor's latest deploy, in seconds since the Unix epoch. Exported for 24 hours.";
+        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (monitor, marker) in &self.0.latest {
+            let version = label_value(&marker.version);
+            let labels = [
+                ("monitor", monitor),
+                ("kind", &marker.kind),
+                ("version", &version),
+            ];
+            let labels = labels.map(|(name, value)| (name, value.as_str()));
+            let seconds = i64::try_from(marker.at_ms / 1000).unwrap_or_default();
+            ConstGauge::new(seconds).encode(family.encode_family(&labels)?)?;
+        }
+        let (name, help) = (
+            "parallax_coordinator_deploys",
+            "Number of recorded deploys.",
+        );
+        let mut family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+        for kind in DeployKind::ALL.map(DeployKind::as_str) {
+            let count = self.0.deploys.get(kind).copied().unwrap_or_default();
+            ConstCounter::new(count).encode(family.encode_family(&[("kind", kind)])?)?;
+        }
+        let name = "parallax_coordinator_gate_decisions";
+        let help = "Number of gate decisions, including overrides.";
+        let mut family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+        for decision in [
+            Decision::Promote,
+            Decision::Rollback,
+            Decision::Inconclusive,
+        ] {
+            let count = self
+                .0
+                .decisions
+                .get(decision.as_str())
+                .copied()
+                .unwrap_or_default();
+            let labels = [("decision", decision.as_str())];
+            ConstCounter::new(count).encode(family.encode_family(&labels)?)?;
+        }
+        let name = "parallax_coordinator_gates_running";
+        let help = "Number of gates that are pending or armed. The limit is 256.";
+        let family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        ConstGauge::new(i64::try_from(self.0.running_gates).unwrap_or(i64::MAX)).encode(family)
     }
+}
+
+/// Replaces the characters that the text format would need to escape, which the encoder does not do.
+fn label_value(text: &str) -> String {
+    text.replace(['"', '\\'], "_")
 }

@@ -123,6 +123,31 @@ impl Assigner {
         Ok(has_changed? || intervals_changed)
     }
 
+    /// Makes the agents probe a monitor every `interval` within the request caps, or restores the
+    /// regular schedule. The caller must not hold the write lock.
+    ///
+    /// The evaluator keeps the regular interval. Votes therefore do not expire while agents switch
+    /// between the schedules, in either direction.
+    pub(crate) async fn set_gate_interval(
+        &self,
+        id: &MonitorId,
+        interval: Option<Duration>,
+    ) -> Result<(), StoreError> {
+        let _writing = self.writes.lock().await;
+        let Some(monitor) = self.store.monitor(id).await? else {
+            self.budgets.request_gate_interval(id, None);
+            return Ok(());
+        };
+        // A probe that holds a stream open must end before the next one starts.
+        let idle = monitor.spec.idle_stream.map(model::Period::duration);
+        let shortest = idle.unwrap_or_default() + Duration::from_secs(1);
+        let interval = interval.map(|interval| interval.max(shortest));
+        self.budgets.request_gate_interval(id, interval);
+        let assigned = self.assign(&monitor).await;
+        self.schedule_changes.notify();
+        assigned.map(drop)
+    }
+
     /// Returns the agents that `monitor` would be assigned, without changing anything.
     pub(crate) async fn preview(&self, monitor: &Monitor) -> Result<Vec<Witness>, StoreError> {
         let members = self.members().await?;
@@ -175,6 +200,8 @@ impl Assigner {
         let has_changed = known.as_ref() != Some(&chosen);
         self.budgets.set(&monitor.id, &monitor.spec, chosen.len());
         let (interval, now) = (monitor.spec.interval.duration(), self.states.clock.ms(now));
+        let requested = self.budgets.requested_gate_interval(&monitor.id);
+        let interval = requested.map_or(interval, |requested| requested.min(interval));
         let previous = self.admission.assign(&monitor.id, interval, &chosen, now);
         self.assignments.set(&monitor.id, Some(chosen));
         if previous.is_some() {

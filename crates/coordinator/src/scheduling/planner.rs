@@ -8,6 +8,7 @@ use model::{Monitor, MonitorId, MonitorSpec};
 use rpc::v1;
 use store::{DynStore, Store as _, StoreError};
 
+use crate::base::gate_slots;
 use crate::fleet::connections::Identity;
 use crate::scheduling::assignment::Assignments;
 use crate::scheduling::request_budget::RequestBudgets;
@@ -88,7 +89,13 @@ pub(crate) async fn plan_monitor(
     let ordinal = store.ordinal(id, &identity.agent).await?;
     let configured = monitor.spec.interval.duration();
     let interval = budgets.interval(id).unwrap_or(configured);
-    Ok(Some(item(&monitor, interval, ordinal, since_epoch)))
+    let Some(fast) = budgets.gate_interval(id) else {
+        return Ok(Some(item(&monitor, interval, ordinal, since_epoch)));
+    };
+    let mut item = item(&monitor, fast, ordinal, since_epoch);
+    let stride = millis(interval + fast / 2) / millis(fast).max(1);
+    item.next_slot = gate_slots::mark(item.next_slot, stride.into());
+    Ok(Some(item))
 }
 
 /// Returns the items to upsert and the monitors to remove in order to turn `old` into `new`. Slot

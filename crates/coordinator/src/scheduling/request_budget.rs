@@ -1,6 +1,8 @@
 //! Tracks the request rate that the schedule causes at each origin, and throttles monitors to keep
 //! it within the limit. See [`schedule::load`].
 
+mod gates;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -25,6 +27,8 @@ struct State {
     origins: BTreeMap<String, Origin>,
     /// Origins whose intervals must be recomputed.
     changed: BTreeSet<String>,
+    /// The probe interval that the running gates of each monitor request.
+    gates: BTreeMap<MonitorId, Duration>,
 }
 
 #[derive(Debug)]
@@ -33,6 +37,8 @@ struct MonitorLoad {
     demand: Demand,
     /// The effective interval, or `None` until it has been computed.
     interval: Option<Duration>,
+    /// The shorter interval that is in effect while a gate runs.
+    gate_interval: Option<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -61,6 +67,7 @@ impl RequestBudgets {
             return;
         }
         let interval = monitor.and_then(|monitor| monitor.interval);
+        let gate_interval = monitor.and_then(|monitor| monitor.gate_interval);
         state.detach(id);
         state.changed.insert(origin.clone());
         let group = state.origins.entry(origin.clone()).or_default();
@@ -69,6 +76,7 @@ impl RequestBudgets {
             origin,
             demand,
             interval,
+            gate_interval,
         };
         state.monitors.insert(id.clone(), monitor);
     }
@@ -78,9 +86,11 @@ impl RequestBudgets {
         let mut state = self.lock();
         state.detach(id);
         state.monitors.remove(id);
+        state.gates.remove(id);
     }
 
-    /// Recomputes the intervals of changed origins. Returns the monitors whose interval changed.
+    /// Recomputes the intervals of changed origins. Returns the monitors whose regular interval or
+    /// gate interval changed, each with its regular interval.
     pub(crate) fn recompute(&self) -> Vec<(MonitorId, Duration)> {
         let mut state = self.lock();
         let mut changed_intervals = Vec::new();
@@ -116,11 +126,12 @@ impl RequestBudgets {
                 );
             }
             origin.is_throttled = is_throttled;
+            changed_intervals.extend(state.share_among_gates(&name, self.cap));
         }
         changed_intervals
     }
 
-    /// Returns a monitor's effective interval.
+    /// Returns a monitor's effective interval, regardless of gates.
     pub(crate) fn interval(&self, id: &MonitorId) -> Option<Duration> {
         self.lock().monitors.get(id)?.interval
     }
@@ -158,7 +169,7 @@ impl RequestBudgets {
     pub(crate) fn all(&self) -> Vec<(MonitorId, f64, Duration, bool)> {
         let summary = |id: &MonitorId, monitor: &MonitorLoad| {
             let interval = monitor.interval();
-            let load = monitor.demand.per_minute(interval);
+            let load = monitor.requests_per_minute();
             (
                 id.clone(),
                 load,
@@ -179,7 +190,7 @@ impl RequestBudgets {
         let (mut cap, mut all) = (self.cap, 0.0);
         for monitor in monitor {
             cap = monitor.demand.cap.map_or(cap, |own| own.min(cap));
-            all += monitor.demand.per_minute(monitor.interval());
+            all += monitor.requests_per_minute();
         }
         #[expect(
             clippy::cast_possible_truncation,
@@ -239,6 +250,12 @@ impl State {
 impl MonitorLoad {
     fn interval(&self) -> Duration {
         self.interval.unwrap_or(self.demand.interval)
+    }
+
+    /// Returns the current load, including a gate's extra probes.
+    fn requests_per_minute(&self) -> f64 {
+        let interval = self.gate_interval.unwrap_or(self.interval());
+        self.demand.per_minute(interval)
     }
 }
 

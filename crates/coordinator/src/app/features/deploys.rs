@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use anyhow::Context as _;
+
 use super::Parts;
 use crate::base::tasks::TaskGroup;
 use crate::deploys::Deploys;
@@ -9,10 +11,22 @@ use crate::notifications::Notifier;
 use crate::state::AppState;
 
 pub(super) async fn build(
-    _parts: &Parts<'_>,
-    _notifier: &Arc<Notifier>,
+    parts: &Parts<'_>,
+    notifier: &Arc<Notifier>,
 ) -> anyhow::Result<Arc<Deploys>> {
-    Ok(Arc::default())
+    let deploys = Deploys::open(
+        parts.store.clone(),
+        Arc::clone(notifier),
+        Arc::clone(&parts.scheduling.assigner),
+        Arc::clone(&parts.evidence.rollups),
+    );
+    Ok(Arc::new(
+        deploys.await.context("loading deploys and gates")?,
+    ))
 }
 
-pub(super) fn spawn(_state: &AppState, _tasks: &mut TaskGroup) {}
+pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
+    let deploys = &state.features.deploys;
+    tasks.spawn("gates", Arc::clone(deploys).run_gates());
+    tasks.spawn("deploy-retention", Arc::clone(deploys).run_retention());
+}

@@ -11,7 +11,7 @@ use store::{DynStore, Kept, RollupKey, Store as _, StoreError};
 use window::{Counted, Level, MissedReason, Rollup};
 
 use super::timestamps::TimestampResolver;
-use crate::base::latencies;
+use crate::base::{gate_slots, latencies};
 use crate::scheduling::request_budget::RequestBudgets;
 
 /// Maximum number of rollups buffered before they are written.
@@ -113,8 +113,9 @@ impl<'a> Aggregator<'a> {
             self.outcome_time_count += 1;
         }
         // Skip confirmation probes. They run because of a failure, so they would inflate the
-        // failure rate.
-        let is_scheduled = outcome.confirmation_id.is_empty();
+        // failure rate. The extra probes of a gate would give its minutes too much weight.
+        let is_scheduled =
+            outcome.confirmation_id.is_empty() && !gate_slots::is_extra(outcome.slot);
         if let Ok(found) = convert::outcome_from(outcome)
             && is_scheduled
             && outcome.total_us <= MAX_PROBE_US
@@ -131,7 +132,8 @@ impl<'a> Aggregator<'a> {
         boot: &str,
         missed: &v1::Missed,
     ) -> Result<(), StoreError> {
-        let Some(reason) = missed_reason(missed) else {
+        let Some(reason) = missed_reason(missed).filter(|_| !gate_slots::is_extra(missed.slot))
+        else {
             return Ok(());
         };
         let Some(monitor) = self.monitor(&missed.monitor_id).await? else {

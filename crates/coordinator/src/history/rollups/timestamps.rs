@@ -108,7 +108,7 @@ impl<'a> TimestampResolver<'a> {
 
 /// Converts a time on the agent's clock by subtracting its age from the arrival time. Returns
 /// `None` if the record is from an earlier run of the agent.
-fn by_age(from: &Provenance, boot: &str, at_us: u64) -> Option<u64> {
+pub(crate) fn by_age(from: &Provenance, boot: &str, at_us: u64) -> Option<u64> {
     let age_ms = from.sent_at_us.saturating_sub(at_us) / 1000;
     is_running(from, boot).then(|| from.received_at_ms.saturating_sub(age_ms))
 }

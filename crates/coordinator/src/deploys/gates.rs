@@ -1,0 +1,296 @@
+//! Reads, lists and overrides gates.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api_types::Time;
+use api_types::gate_evidence::Decision;
+use api_types::gates::{Gate, GateList, GateOverride, GateOverrideRequest};
+use model::MonitorId;
+use model::monitor::{FieldError, GateSpec};
+use notify::Event;
+use store::{Collection, StoreError, Transaction};
+
+use super::records::{Record, Records};
+use super::request::check_texts;
+use super::runner::{RUNNING_GATES, RunningGate};
+use super::{DeployError, Deploys, RecordFilter, Requester, now_ms};
+use crate::base::clock::unix_ms;
+
+/// Number of a monitor's latest gates that are searched for the last promoted version.
+const MAX_SEARCHED_GATES: usize = 200;
+
+impl Record for Gate {
+    const NOUN: &'static str = "gate";
+    const VALUES: Collection = Collection::named("gates");
+    const INDEX: Collection = Collection::named("gate-index");
+
+    fn id(&self) -> u64 {
+        self.id
+    }
+
+    fn at_ms(&self) -> u64 {
+        unix_ms(self.started_at.0)
+    }
+
+    fn index_names(&self) -> Vec<String> {
+        vec![self.monitor.clone(), key_name(&self.monitor, &self.key)]
+    }
+
+    /// The evidence reveals the latency or availability of the other monitors in the rules.
+    fn is_visible_to(&self, requester: &Requester) -> bool {
+        let mut others = self.rules.known().into_iter().flat_map(other_monitors);
+        requester.allows(&self.monitor) && others.all(|(_, other)| requester.allows(other.as_str()))
+    }
+}
+
+/// Returns the monitors that the rules read, each with the JSON pointer of its field.
+pub(super) fn other_monitors(rules: &GateSpec) -> impl Iterator<Item = (&'static str, &MonitorId)> {
+    let history = rules
+        .history
+        .as_ref()
+        .and_then(|check| check.monitor.as_ref());
+    let named = [
+        ("/baseline", rules.baseline.as_ref()),
+        ("/history/monitor", history),
+    ];
+    named
+        .into_iter()
+        .filter_map(|(pointer, monitor)| Some((pointer, monitor?)))
+}
+
+/// Returns the name under which the gates with a key are indexed. It contains no spaces.
+fn key_name(monitor: &str, key: &str) -> String {
+    let key: String = url::form_urlencoded::byte_serialize(key.as_bytes()).collect();
+    format!("{monitor}/{key}")
+}
+
+impl Deploys {
+    /// Returns a gate with its current evidence.
+    pub(crate) async fn gate(&self, requester: &Requester, id: u64) -> Result<Gate, DeployError> {
+        Ok(self.current(self.gates.read_for(requester, id).await?))
+    }
+
+    /// Returns a gate once it is decided, or after `limit`.
+    pub(crate) async fn wait_for_gate(
+        &self,
+        requester: &Requester,
+        id: u64,
+        limit: Duration,
+    ) -> Result<Gate, DeployError> {
+        self.gates.read_for(requester, id).await?;
+        if let Some(running) = self.running_gate(id) {
+            let mut view = running.view.subscribe();
+            let decided = view.wait_for(|gate| gate.decision != Decision::Pending);
+            drop(tokio::time::timeout(limit, decided).await);
+        }
+        self.gate(requester, id).await
+    }
+
+    /// Returns a page of gates, newest first.
+    pub(crate) async fn gates(
+        &self,
+        requester: &Requester,
+        filter: &RecordFilter,
+    ) -> Result<GateList, DeployError> {
+        let (gates, next_after) = self.gates.list(requester, filter).await?;
+        let gates = gates.into_iter().map(|gate| self.current(gate)).collect();
+        Ok(GateList { gates, next_after })
+    }
+
+    /// Returns the latest gate with a key, however old it is, unless the key was released.
+    pub(crate) async fn gate_by_key(
+        &self,
+        requester: &Requester,
+        monitor: &str,
+        key: &str,
+    ) -> Result<Option<Gate>, DeployError> {
+        requester.require(monitor)?;
+        let latest = self
+            .gates
+            .until(Some(&key_name(monitor, key)), u64::MAX, 1)
+            .await?
+            .pop();
+        match latest.filter(|gate| !gate.key_released) {
+            Some(gate) if !gate.is_visible_to(requester) => Err(requester.forbidden()),
+            gate => Ok(gate.map(|gate| self.current(gate))),
+        }
+    }
+
+    /// Makes the next request with this key start a new gate. A pending gate becomes inconclusive,
+    /// and an armed one stays armed.
+    pub(crate) async fn release_key(
+        &self,
+        requester: &Requester,
+        monitor: &str,
+        key: &str,
+    ) -> Result<(), DeployError> {
+        let Some(gate) = self.gate_by_key(requester, monitor, key).await? else {
+            return Ok(());
+        };
+        let release = |gate: &mut Gate| {
+            gate.key_released = true;
+            if gate.decision == Decision::Pending {
+                let why = "The rollout ended before the gate decided.".to_owned();
+                conclude(gate, Decision::Inconclusive, why);
+            }
+        };
+        self.amend(requester, gate.id, release).await.map(drop)
+    }
+
+    /// Sets a gate's decision and stops the gate.
+    pub(crate) async fn override_gate(
+        &self,
+        requester: &Requester,
+        id: u64,
+        request: GateOverrideRequest,
+    ) -> Result<Gate, DeployError> {
+        let GateOverrideRequest { decision, reason } = request;
+        let mut problems = check_texts(&[("reason", Some(&reason))]);
+        if decision == Decision::Pending {
+            let detail = "must be `promote`, `rollback` or `inconclusive`";
+            problems.push(FieldError::new("/decision", detail));
+        }
+        DeployError::unless_empty(problems)?;
+        let apply = |gate: &mut Gate| {
+            if gate.overridden.is_some() && gate.decision == decision {
+                return;
+            }
+            let (actor, previous) = (requester.actor.clone(), gate.decision.clone());
+            conclude(gate, decision, format!("Overridden by {actor}: {reason}"));
+            gate.overridden = Some(GateOverride {
+                actor,
+                reason,
+                previous,
+            });
+        };
+        self.amend(requester, id, apply).await
+    }
+
+    /// Changes a gate outside of the runner. The gate ends unless it is still pending or armed.
+    async fn amend(
+        &self,
+        requester: &Requester,
+        id: u64,
+        change: impl FnOnce(&mut Gate) + Send,
+    ) -> Result<Gate, DeployError> {
+        let _writing = self.gate_writes.lock().await;
+        let running = self.running_gate(id);
+        let mut progress = match &running {
+            Some(running) => Some(running.progress.lock().await),
+            None => None,
+        };
+        let before = self.gate(requester, id).await?;
+        let mut gate = before.clone();
+        change(&mut gate);
+        if gate == before {
+            return Ok(gate);
+        }
+        let has_ended = gate.decision != Decision::Pending && gate.armed_until.is_none();
+        let mut transaction = Transaction::new();
+        if has_ended {
+            transaction = transaction.delete(RUNNING_GATES, id.to_string());
+        }
+        self.save(transaction, &before, &mut gate).await?;
+        if let (Some(running), Some(progress)) = (&running, &mut progress) {
+            progress.has_ended |= has_ended;
+            progress.gate = gate.clone();
+            running.view.send_replace(gate.clone());
+        }
+        Ok(gate)
+    }
+
+    /// Commits `transaction` with a gate, and with its event if the decision differs from `before`.
+    pub(super) async fn save(
+        &self,
+        mut transaction: Transaction,
+        before: &Gate,
+        gate: &mut Gate,
+    ) -> Result<(), StoreError> {
+        let decision = gate.decision.known().copied();
+        let decision = decision.filter(|decision| before.decision != *decision);
+        if decision.is_some() {
+            gate.last_promoted_version = self.last_promoted(gate).await?;
+            let event = Event::Gate {
+                gate: Box::new(gate.clone()),
+            };
+            transaction = self.notifier.publish(transaction, event);
+        }
+        self.commit(Records::put(transaction, gate)?).await?;
+        if let Some(decision) = decision {
+            self.notifier.wake();
+            self.stats.lock().count_decision(decision);
+            tracing::info!(
+                gate = gate.id, monitor = %gate.monitor, decision = decision.as_str(),
+                why = %gate.why, "a gate was decided"
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the version to restore if `gate` rolls back.
+    pub(super) async fn last_promoted(&self, gate: &Gate) -> Result<Option<String>, StoreError> {
+        let gates = self
+            .gates
+            .until(Some(&gate.monitor), u64::MAX, MAX_SEARCHED_GATES);
+        Ok(last_promoted(gate.version.as_deref(), &gates.await?))
+    }
+
+    pub(super) fn running_gate(&self, id: u64) -> Option<Arc<RunningGate>> {
+        self.running.lock().get(&id).cloned()
+    }
+
+    /// Replaces a stored gate with its latest evidence, if it is running.
+    fn current(&self, stored: Gate) -> Gate {
+        let running = self.running_gate(stored.id);
+        running.map_or(stored, |running| running.view.borrow().clone())
+    }
+}
+
+fn conclude(gate: &mut Gate, decision: Decision, why: String) {
+    gate.decision = decision.into();
+    gate.why = why;
+    gate.decided_at = Some(Time::from_unix_ms(now_ms()));
+    (gate.armed_until, gate.evidence.armed_until) = (None, None);
+    gate.evidence.missing.clear();
+}
+
+/// Returns the newest promoted version, other than `own`, that no later gate rolled back. `gates`
+/// are ordered newest first.
+fn last_promoted(own: Option<&str>, gates: &[Gate]) -> Option<String> {
+    let mut rejected: BTreeSet<&str> = own.into_iter().collect();
+    gates.iter().find_map(|gate| {
+        let version = gate.version.as_deref()?;
+        if gate.decision == Decision::Rollback {
+            rejected.insert(version);
+        }
+        let is_good = gate.decision == Decision::Promote && !rejected.contains(version);
+        is_good.then(|| version.to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_promoted_version_skips_the_own_and_rolled_back_versions() {
+        let gates = [
+            ("5", Decision::Promote),
+            ("4", Decision::Inconclusive),
+            ("3", Decision::Rollback),
+            ("3", Decision::Promote),
+            ("2", Decision::Promote),
+            ("2", Decision::Rollback),
+        ];
+        let gates = gates.map(|(version, decision)| Gate {
+            version: Some(version.to_owned()),
+            decision: decision.into(),
+            ..Gate::new(1, "docs", Time::default())
+        });
+        assert_eq!(last_promoted(Some("6"), &gates).as_deref(), Some("5"));
+        assert_eq!(last_promoted(Some("5"), &gates).as_deref(), Some("2"));
+        assert_eq!(last_promoted(Some("2"), &gates[1..]), None);
+    }
+}

@@ -1,0 +1,233 @@
+//! Records, updates and lists deploy markers.
+
+use api_types::Time;
+use api_types::deploys::{Deploy, DeployKind, DeployList, DeployRequest};
+use model::MonitorId;
+use model::monitor::FieldError;
+use notify::Event;
+use store::{Collection, Store as _, StoreError, Transaction};
+
+use super::records::{Record, Records};
+use super::request::check_texts;
+use super::{DeployError, Deploys, RETENTION_MS, RecordFilter, Requester, Written, now_ms};
+use crate::base::clock::unix_ms;
+
+/// Maximum number of monitors of one deploy.
+const MAX_MONITORS: usize = 100;
+const MAX_URL_BYTES: usize = 2048;
+/// How far a client's clock may be ahead, in milliseconds. Such a time is replaced by the present.
+const MAX_SKEW_MS: u64 = 300_000;
+
+impl Record for Deploy {
+    const NOUN: &'static str = "deploy";
+    const VALUES: Collection = Collection::named("deploys");
+    const INDEX: Collection = Collection::named("deploy-index");
+
+    fn id(&self) -> u64 {
+        self.id
+    }
+
+    fn at_ms(&self) -> u64 {
+        unix_ms(self.at.0)
+    }
+
+    fn index_names(&self) -> Vec<String> {
+        self.monitors.clone()
+    }
+
+    /// The caller removes the names of the other monitors.
+    fn is_visible_to(&self, requester: &Requester) -> bool {
+        self.monitors.iter().any(|name| requester.allows(name))
+    }
+}
+
+impl Deploys {
+    /// Returns a monitor's newest deploy from `before_ms` or earlier, however old it is.
+    pub(crate) async fn latest(
+        &self,
+        monitor: &str,
+        before_ms: u64,
+    ) -> Result<Option<Deploy>, StoreError> {
+        Ok(self.deploys.until(Some(monitor), before_ms, 1).await?.pop())
+    }
+
+    /// Returns a deploy in its current state.
+    pub(crate) async fn deploy(&self, id: u64) -> Result<Option<Deploy>, StoreError> {
+        self.deploys.read(id).await
+    }
+
+    /// Returns a page of deploys, newest first.
+    pub(crate) async fn list(
+        &self,
+        requester: &Requester,
+        filter: &RecordFilter,
+    ) -> Result<DeployList, DeployError> {
+        let (mut deploys, next_after) = self.deploys.list(requester, filter).await?;
+        for deploy in &mut deploys {
+            deploy.monitors.retain(|name| requester.allows(name));
+        }
+        Ok(DeployList {
+            deploys,
+            next_after,
+        })
+    }
+
+    /// Records a deploy, or updates the monitors' latest deploy if the request repeats its key.
+    pub(crate) async fn record(
+        &self,
+        requester: &Requester,
+        request: DeployRequest,
+    ) -> Result<(Deploy, Written), DeployError> {
+        for monitor in &request.monitors {
+            requester.require(monitor.as_str())?;
+        }
+        DeployError::unless_empty(problems(&request, now_ms()))?;
+        for monitor in &request.monitors {
+            let known = self.store.monitor(monitor).await?;
+            known.ok_or_else(|| DeployError::NoMonitor(monitor.to_string()))?;
+        }
+        let _writing = self.marker_writes.lock().await;
+        if let Some(before) = self.repeated(requester, &request).await? {
+            let mut deploy = before.clone();
+            update(&mut deploy, request);
+            if deploy == before {
+                return Ok((deploy, Written::Unchanged));
+            }
+            let transaction = Records::put(Transaction::new(), &deploy)?;
+            self.commit(transaction).await?;
+            self.stats.lock().mark(&deploy);
+            return Ok((deploy, Written::Updated));
+        }
+        let (id, transaction) = self.deploys.allocate().await?;
+        let deploy = create(id, requester, request)?;
+        let event = Event::Deploy {
+            deploy: Box::new(deploy.clone()),
+        };
+        let transaction = Records::put(transaction, &deploy)?;
+        self.commit(self.notifier.publish(transaction, event))
+            .await?;
+        self.notifier.wake();
+        self.stats.lock().count_deploy(&deploy);
+        Ok((deploy, Written::Created))
+    }
+
+    /// Returns the deploy that a request repeats: it has the request's key, and is the latest of
+    /// each of the request's monitors or has exactly the request's time.
+    async fn repeated(
+        &self,
+        requester: &Requester,
+        request: &DeployRequest,
+    ) -> Result<Option<Deploy>, StoreError> {
+        let Some(key) = key_of(request) else {
+            return Ok(None);
+        };
+        for exact_ms in [None, request.at.map(|at| unix_ms(at.0))] {
+            let mut latest = Vec::new();
+            for monitor in &request.monitors {
+                let before_ms = exact_ms.unwrap_or(u64::MAX);
+                latest.push(self.latest(monitor.as_str(), before_ms).await?);
+            }
+            latest.dedup();
+            // A restricted key must not change what the deploy reports for other monitors.
+            if let [Some(deploy)] = &latest[..]
+                && deploy.key == key
+                && exact_ms.is_none_or(|at_ms| at_ms == deploy.at_ms())
+                && deploy.monitors.iter().all(|name| requester.allows(name))
+            {
+                return Ok(Some(deploy.clone()));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn version_of(request: &DeployRequest) -> Option<&String> {
+    request.version.as_ref().or(request.revision.as_ref())
+}
+
+fn key_of(request: &DeployRequest) -> Option<String> {
+    let kind = request.kind.unwrap_or_default().as_str();
+    let derived = version_of(request).map(|version| format!("{kind}:{version}"));
+    request.key.clone().or(derived)
+}
+
+fn create(id: u64, requester: &Requester, request: DeployRequest) -> Result<Deploy, DeployError> {
+    let kind = request.kind.unwrap_or_default();
+    let version = version_of(&request).map_or("", String::as_str);
+    if version.is_empty() && kind == DeployKind::Deploy {
+        let detail = "is required for a new deploy; set it or `revision`";
+        return Err(DeployError::field("/version", detail));
+    }
+    let mut monitors: Vec<String> = request.monitors.iter().map(MonitorId::to_string).collect();
+    monitors.sort();
+    monitors.dedup();
+    let at_ms = request
+        .at
+        .map_or(u64::MAX, |at| unix_ms(at.0))
+        .min(now_ms());
+    let mut deploy = Deploy::new(id, monitors, version, Time::from_unix_ms(at_ms));
+    deploy.key = key_of(&request).unwrap_or_else(|| format!("{}#{id}", kind.as_str()));
+    deploy.actor = Some(requester.actor.clone());
+    update(&mut deploy, request);
+    Ok(deploy)
+}
+
+/// Copies the fields that the request sets. The time, key and monitors never change.
+fn update(deploy: &mut Deploy, request: DeployRequest) {
+    if let Some(version) = request.version {
+        deploy.version = version;
+    }
+    if let Some(kind) = request.kind {
+        deploy.kind = kind.into();
+    }
+    if let Some(result) = request.result {
+        deploy.result = result.into();
+    }
+    for (field, value) in [
+        (&mut deploy.revision, request.revision),
+        (&mut deploy.actor, request.actor),
+        (&mut deploy.url, request.url),
+        (&mut deploy.sync, request.sync),
+        (&mut deploy.health, request.health),
+    ] {
+        *field = value.or(field.take());
+    }
+}
+
+fn problems(request: &DeployRequest, now_ms: u64) -> Vec<FieldError> {
+    let mut problems = check_texts(&[
+        ("version", request.version.as_ref()),
+        ("key", request.key.as_ref()),
+        ("revision", request.revision.as_ref()),
+        ("actor", request.actor.as_ref()),
+        ("sync", request.sync.as_ref()),
+        ("health", request.health.as_ref()),
+    ]);
+    if !(1..=MAX_MONITORS).contains(&request.monitors.len()) {
+        problems.push(FieldError::new("/monitors", "must list 1 to 100 monitors"));
+    }
+    let allowed = now_ms.saturating_sub(RETENTION_MS)..=now_ms + MAX_SKEW_MS;
+    if request
+        .at
+        .is_some_and(|at| !allowed.contains(&unix_ms(at.0)))
+    {
+        let detail = "must be within the last 400 days; omit it to use the current time";
+        problems.push(FieldError::new("/at", detail));
+    }
+    if !request.url.as_deref().is_none_or(is_link) {
+        let detail =
+            "must be an http or https URL of at most 2,048 bytes, without spaces or a password";
+        problems.push(FieldError::new("/url", detail));
+    }
+    problems
+}
+
+/// Returns whether `text` is safe to show as a link. It is checked as written, because the URL
+/// parser drops some control characters.
+fn is_link(text: &str) -> bool {
+    let is_web =
+        |url: url::Url| ["http", "https"].contains(&url.scheme()) && url.password().is_none();
+    text.len() <= MAX_URL_BYTES
+        && !text.chars().any(|c| c.is_whitespace() || c.is_control())
+        && text.parse().is_ok_and(is_web)
+}

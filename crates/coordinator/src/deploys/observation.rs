@@ -1,0 +1,312 @@
+//! Passes a monitor's probes and state to the core of its gate.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use api_types::deploys::DeployKind;
+use api_types::gate_evidence::Decision;
+use api_types::gates::Gate;
+use deploy_gate::{Agent, MIN_BASELINE_PROBES, Probe, ProbeResult};
+use model::contract::ChangeClass;
+use model::verdict::Verdict;
+use model::{Class, MonitorId, Outcome};
+use serde::{Deserialize, Serialize};
+use store::{Store as _, StoreError};
+use window::Distribution;
+
+use super::Deploys;
+use super::records::Record as _;
+use super::runner::Progress;
+use crate::base::clock::unix_ms;
+use crate::control::transitions;
+use crate::history::probes::{self, Stored, StoredProbe};
+
+/// Length of the baseline before a deploy, in milliseconds.
+const BASELINE_MS: u64 = 3 * 3_600_000;
+/// How long a failure waits for its agent's self-test before it is not counted, in milliseconds.
+const SELF_TEST_TIMEOUT_MS: u64 = 10_000;
+/// Number of transitions that are searched for the verdict at the time of the deploy.
+const MAX_TRANSITIONS: usize = 50;
+
+/// A probe that waits for its own self-test, or for that of the agent's earlier probe.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct QueuedProbe {
+    agent: String,
+    seq: u64,
+    started_ms: u64,
+    read_ms: u64,
+    result: QueuedResult,
+    is_self_tested: bool,
+}
+
+/// The stored form of a [`ProbeResult`].
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+enum QueuedResult {
+    Ok(Duration),
+    ServerError,
+    NetworkError,
+    Uncounted,
+}
+
+impl QueuedProbe {
+    fn new(probe: &StoredProbe<'_>, read_ms: u64) -> Self {
+        let result = match &probe.outcome {
+            Outcome::Ok | Outcome::Degraded { .. } => {
+                QueuedResult::Ok(Duration::from_micros(probe.total_us))
+            }
+            Outcome::Inconclusive { .. } => QueuedResult::Uncounted,
+            Outcome::Failed(failure) => match failure.class() {
+                Class::Refused | Class::Ours => QueuedResult::Uncounted,
+                Class::Network => QueuedResult::NetworkError,
+                Class::Http | Class::Protocol | Class::Tool | Class::Contract => {
+                    if failure.reason.is_timeout() {
+                        QueuedResult::NetworkError
+                    } else {
+                        QueuedResult::ServerError
+                    }
+                }
+            },
+        };
+        Self {
+            agent: probe.from.agent.clone(),
+            seq: probe.seq,
+            started_ms: probe.at_ms,
+            read_ms,
+            result,
+            is_self_tested: false,
+        }
+    }
+
+    /// Returns the result for the core, or `None` while the self-test may still arrive.
+    fn result(&self, now_ms: u64) -> Option<ProbeResult> {
+        let failure = match self.result {
+            QueuedResult::Ok(duration) => return Some(ProbeResult::Ok(duration)),
+            QueuedResult::Uncounted => return Some(ProbeResult::Uncounted),
+            QueuedResult::ServerError => ProbeResult::ServerError,
+            QueuedResult::NetworkError => ProbeResult::NetworkError,
+        };
+        if self.is_self_tested {
+            return Some(failure);
+        }
+        (now_ms.abs_diff(self.read_ms) > SELF_TEST_TIMEOUT_MS).then_some(ProbeResult::Uncounted)
+    }
+}
+
+impl Deploys {
+    /// Passes the probes that were stored since the last call to the core.
+    pub(super) async fn read_probes(
+        &self,
+        progress: &mut Progress,
+        now_ms: u64,
+    ) -> Result<(), StoreError> {
+        if progress.baseline.is_none() {
+            progress.baseline = Some(self.baseline(progress).await?);
+        }
+        let (queue, started_ms) = (&mut progress.queue, progress.gate.at_ms());
+        let enqueue = |record: Stored<'_>| match record {
+            Stored::Probe(probe) if probe.at_ms < started_ms => {}
+            Stored::Probe(probe) => queue.push(QueuedProbe::new(&probe, now_ms)),
+            Stored::SelfTest { agent, of_seq } => {
+                let mut newest_first = queue.iter_mut().rev();
+                if let Some(probe) = newest_first.find(|p| p.seq == of_seq && p.agent == agent) {
+                    probe.is_self_tested = true;
+                }
+            }
+        };
+        progress
+            .cursor
+            .read(&self.store, &progress.monitor, now_ms, enqueue)
+            .await?;
+        self.add_agents(progress);
+        let states = &self.assigner.states;
+        // Agents report the server's version only when it changes.
+        let latest = states.last_probes(progress.monitor.as_str());
+        let mut waiting = BTreeSet::new();
+        progress.queue.retain(|probe| {
+            let agent = &probe.agent;
+            let Some(result) = probe.result(now_ms).filter(|_| !waiting.contains(agent)) else {
+                waiting.insert(agent.clone());
+                return true;
+            };
+            // A failed self-test has given the agent a fault by now.
+            let may_vote = states.fault(agent).0.is_none();
+            let responder = latest.get(agent).and_then(|last| last.responder.as_ref());
+            let probe = Probe {
+                started: probe.started_ms,
+                result: if may_vote {
+                    result
+                } else {
+                    ProbeResult::Uncounted
+                },
+                version: responder.and_then(|it| Some(it.server.as_ref()?.version.as_str())),
+            };
+            progress.core.handle_probe(agent, probe, now_ms);
+            false
+        });
+        Ok(())
+    }
+
+    /// Adds the assigned agents that are connected, may vote and are not excluded.
+    fn add_agents(&self, progress: &mut Progress) {
+        let (states, fleet) = (&self.assigner.states, &self.assigner.fleet);
+        for witness in states
+            .witnesses(progress.monitor.as_str())
+            .unwrap_or_default()
+        {
+            let name = witness.agent;
+            let is_new = !progress.core.has_agent(&name);
+            if is_new
+                && !progress.gate.excluded_agents.contains(&name)
+                && fleet.is_connected(&name)
+                && states.fault(&name).0.is_none()
+            {
+                let baseline = progress.baseline.as_ref();
+                progress.core.add_agent(Agent {
+                    baseline_p95: baseline.and_then(|p95s| p95s.get(&name).copied()),
+                    name,
+                    region: witness.region,
+                    provider: witness.provider,
+                });
+            }
+        }
+    }
+
+    /// Returns the p95 of each agent that had enough successful probes before the deploy.
+    async fn baseline(
+        &self,
+        progress: &Progress,
+    ) -> Result<BTreeMap<String, Duration>, StoreError> {
+        let monitor = progress.core.spec().baseline.as_ref();
+        let range = progress.deployed_ms.saturating_sub(BASELINE_MS)..progress.deployed_ms;
+        let mut durations: BTreeMap<String, Distribution> = BTreeMap::new();
+        let add = |probe: StoredProbe<'_>| {
+            if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
+                durations
+                    .entry(probe.from.agent.clone())
+                    .or_default()
+                    .add(probe.total_us);
+            }
+        };
+        probes::read(
+            &self.store,
+            monitor.unwrap_or(&progress.monitor),
+            range,
+            add,
+        )
+        .await?;
+        durations.retain(|_, durations| durations.count() >= MIN_BASELINE_PROBES);
+        let p95 = |(agent, durations): (String, Distribution)| {
+            Some((agent, Duration::from_micros(durations.quantile(0.95)?)))
+        };
+        Ok(durations.into_iter().filter_map(p95).collect())
+    }
+
+    /// Returns the agents that a `regional` verdict covered at the time of a deploy.
+    pub(super) async fn failing_regionally(
+        &self,
+        monitor: &MonitorId,
+        deployed_ms: u64,
+    ) -> Result<Vec<String>, StoreError> {
+        let recent = transitions::recent(&self.store, monitor, MAX_TRANSITIONS).await?;
+        let then = recent
+            .iter()
+            .map(|(_, change)| change)
+            .find(|change| change.at <= deployed_ms);
+        let Some(change) = then.filter(|change| change.verdict == Verdict::Regional) else {
+            return Ok(Vec::new());
+        };
+        let witnesses = self
+            .assigner
+            .states
+            .witnesses(monitor.as_str())
+            .unwrap_or_default();
+        let failing = witnesses.into_iter().filter(|witness| {
+            let scopes = [
+                format!("region:{}", witness.region),
+                format!("provider:{}", witness.provider),
+            ];
+            change
+                .scope
+                .as_ref()
+                .is_some_and(|scope| scopes.contains(scope))
+                || change
+                    .evidence
+                    .failing
+                    .iter()
+                    .any(|vote| vote.agent == witness.agent)
+        });
+        Ok(failing.map(|witness| witness.agent).collect())
+    }
+
+    /// Reports an outage, breaking drift, or anything that ends the observation.
+    pub(super) async fn observe_monitor(
+        &self,
+        progress: &mut Progress,
+        now_ms: u64,
+    ) -> Result<(), StoreError> {
+        let (states, name) = (&self.assigner.states, progress.monitor.as_str());
+        let monitor = self.store.monitor(&progress.monitor).await?;
+        let now = tokio::time::Instant::now().into_std();
+        let interruption = match (monitor, states.view(name, now)) {
+            (None, _) | (_, None) => Some("The monitor was deleted."),
+            (Some(monitor), _) if monitor.spec.is_paused() => Some("The monitor is paused."),
+            (_, Some(view)) if view.verdict.verdict == Verdict::Maintenance => {
+                Some("The monitor is in maintenance.")
+            }
+            (_, Some(view)) if view.assigned == 0 => Some("No agent is assigned to the monitor."),
+            _ if self.is_superseded(&progress.gate).await? => Some("A later deploy has started."),
+            (_, Some(view)) => {
+                if view.verdict.verdict == Verdict::Outage {
+                    // Verdicts use the monotonic clock, and gates the wall clock.
+                    let age_ms = states.clock.ms(now).saturating_sub(view.verdict.since);
+                    progress
+                        .core
+                        .handle_outage(now_ms.saturating_sub(age_ms), now_ms);
+                }
+                None
+            }
+        };
+        if let Some(reason) = interruption {
+            progress.core.interrupt(reason, now_ms);
+        }
+        let contract = states.contract(name);
+        let breaking = contract.filter(|contract| contract.worst() == Some(ChangeClass::Breaking));
+        let Some(since_ms) = breaking.and_then(|contract| contract.drift_since_ms()) else {
+            progress.was_compatible = true;
+            return Ok(());
+        };
+        if progress.was_compatible || since_ms >= progress.deployed_ms {
+            progress.core.handle_breaking_drift(now_ms);
+        }
+        Ok(())
+    }
+
+    /// Returns whether another version was deployed or gated after an armed gate's promotion. That
+    /// version's faults must not roll back the promoted one.
+    async fn is_superseded(&self, gate: &Gate) -> Result<bool, StoreError> {
+        let Some(promoted) = gate
+            .decided_at
+            .filter(|_| gate.decision == Decision::Promote)
+        else {
+            return Ok(false);
+        };
+        let is_other = |at_ms: u64, version: Option<&String>| {
+            at_ms > unix_ms(promoted.0) && (version.is_none() || version != gate.version.as_ref())
+        };
+        let deploy = self
+            .latest(&gate.monitor, u64::MAX)
+            .await?
+            .filter(|deploy| {
+                deploy.kind == DeployKind::Deploy || deploy.kind == DeployKind::Rollback
+            });
+        let newest = self
+            .gates
+            .until(Some(&gate.monitor), u64::MAX, 1)
+            .await?
+            .pop();
+        Ok(
+            deploy.is_some_and(|deploy| is_other(deploy.at_ms(), Some(&deploy.version)))
+                || newest.is_some_and(|gate| is_other(gate.at_ms(), gate.version.as_ref())),
+        )
+    }
+}

@@ -1,0 +1,274 @@
+//! Stores deploys and gates by number, with an index by monitor and time.
+
+use std::marker::PhantomData;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use store::{Collection, DynStore, Store as _, StoreError, Transaction};
+
+use super::{DeployError, Requester};
+use crate::base::sync::WriteLock;
+
+/// Maximum number of records of one type. A new record evicts the oldest.
+const MAX_RECORDS: u64 = 200_000;
+/// Number of records that are deleted in one transaction.
+const DELETE_BATCH: usize = 100;
+/// The name under which every record is indexed. It is not a valid monitor name.
+const ALL_MONITORS: &str = "*";
+/// The ID of the entry in the index that holds the last assigned number.
+const LAST_ID: &str = "#last";
+
+/// A stored value with a number, a time and at least one monitor.
+pub(super) trait Record: Serialize + DeserializeOwned {
+    const NOUN: &'static str;
+    const VALUES: Collection;
+    const INDEX: Collection;
+
+    fn id(&self) -> u64;
+    fn at_ms(&self) -> u64;
+    /// Returns the names under which the record is indexed: its monitors, and any other keys.
+    fn index_names(&self) -> Vec<String>;
+    fn is_visible_to(&self, requester: &Requester) -> bool;
+}
+
+/// Selects a page of deploys or gates. Times are in milliseconds since the Unix epoch.
+#[derive(Debug, Clone)]
+pub(crate) struct RecordFilter {
+    pub(crate) monitor: Option<String>,
+    /// The earliest time, inclusive.
+    pub(crate) from_ms: Option<u64>,
+    /// The latest time, inclusive.
+    pub(crate) to_ms: Option<u64>,
+    /// The last record of the previous page.
+    pub(crate) after: Option<u64>,
+    pub(crate) limit: usize,
+}
+
+impl Default for RecordFilter {
+    fn default() -> Self {
+        Self {
+            monitor: None,
+            from_ms: None,
+            to_ms: None,
+            after: None,
+            limit: 100,
+        }
+    }
+}
+
+/// A record's place in the index: its time, then its number.
+pub(super) type Place = (u64, u64);
+
+/// The stored records of one type. The caller serialises writes.
+#[derive(Debug)]
+pub(super) struct Records<T> {
+    store: DynStore,
+    record: PhantomData<fn() -> T>,
+}
+
+impl<T: Record> Records<T> {
+    pub(super) const fn new(store: DynStore) -> Self {
+        Self {
+            store,
+            record: PhantomData,
+        }
+    }
+
+    pub(super) async fn read(&self, id: u64) -> Result<Option<T>, StoreError> {
+        read_json(&self.store, T::VALUES, &id.to_string()).await
+    }
+
+    /// Returns a record that `requester` may access.
+    pub(super) async fn read_for(&self, requester: &Requester, id: u64) -> Result<T, DeployError> {
+        let record = self.read(id).await?;
+        let record = record.ok_or(DeployError::NotFound(T::NOUN, id))?;
+        if record.is_visible_to(requester) {
+            return Ok(record);
+        }
+        Err(requester.forbidden())
+    }
+
+    /// Returns the next number, and a transaction that takes it and evicts the oldest record.
+    pub(super) async fn allocate(&self) -> Result<(u64, Transaction), StoreError> {
+        let last: Option<u64> = read_json(&self.store, T::INDEX, LAST_ID).await?;
+        let id = last.unwrap_or_default() + 1;
+        let transaction = Transaction::new().put(T::INDEX, LAST_ID, encode(&id)?);
+        let evicted = self.read(id.saturating_sub(MAX_RECORDS)).await?;
+        Ok((id, evicted.iter().fold(transaction, Self::delete)))
+    }
+
+    /// Adds a record and its index entries to a transaction.
+    pub(super) fn put(transaction: Transaction, record: &T) -> Result<Transaction, StoreError> {
+        let transaction = transaction.put(T::VALUES, record.id().to_string(), encode(record)?);
+        let put = |transaction: Transaction, id| transaction.put(T::INDEX, id, Vec::new());
+        Ok(index_ids(record).fold(transaction, put))
+    }
+
+    /// Adds the deletion of a record and its index entries to a transaction.
+    pub(super) fn delete(transaction: Transaction, record: &T) -> Transaction {
+        let transaction = transaction.delete(T::VALUES, record.id().to_string());
+        index_ids(record).fold(transaction, |transaction, id| {
+            transaction.delete(T::INDEX, id)
+        })
+    }
+
+    /// Returns up to `limit` places that are older than `below`, newest first. Without a monitor, it
+    /// covers all records.
+    pub(super) async fn places(
+        &self,
+        monitor: Option<&str>,
+        below: Place,
+        limit: usize,
+    ) -> Result<Vec<Place>, StoreError> {
+        let monitor = monitor.unwrap_or(ALL_MONITORS);
+        let (prefix, after) = (format!("{monitor} "), index_id(monitor, below));
+        let page = self
+            .store
+            .entries_page(T::INDEX, &prefix, Some(&after), limit);
+        Ok(page
+            .await?
+            .iter()
+            .filter_map(|(id, _)| place_of(id))
+            .collect())
+    }
+
+    /// Returns up to `limit` records from `to_ms` or earlier, newest first.
+    pub(super) async fn until(
+        &self,
+        monitor: Option<&str>,
+        to_ms: u64,
+        limit: usize,
+    ) -> Result<Vec<T>, StoreError> {
+        let places = self.places(monitor, (to_ms, u64::MAX), limit).await?;
+        self.read_all(&places).await
+    }
+
+    /// Returns a page of the records that `requester` may access, and the `after` of the next page.
+    pub(super) async fn list(
+        &self,
+        requester: &Requester,
+        filter: &RecordFilter,
+    ) -> Result<(Vec<T>, Option<u64>), DeployError> {
+        let monitors: Vec<Option<&str>> = match (&filter.monitor, &requester.monitors) {
+            (Some(monitor), _) => {
+                requester.require(monitor)?;
+                vec![Some(monitor)]
+            }
+            (None, Some(allowed)) => allowed.iter().map(|name| Some(name.as_str())).collect(),
+            (None, None) => vec![None],
+        };
+        let mut below = (filter.to_ms.unwrap_or(u64::MAX), u64::MAX);
+        if let Some(after) = filter.after {
+            let last = self
+                .read(after)
+                .await?
+                .ok_or(DeployError::NotFound(T::NOUN, after))?;
+            below = below.min((last.at_ms(), after));
+        }
+        let mut places = Vec::new();
+        for monitor in monitors {
+            places.extend(self.places(monitor, below, filter.limit + 1).await?);
+        }
+        places.retain(|(at_ms, _)| *at_ms >= filter.from_ms.unwrap_or_default());
+        places.sort_unstable_by(|a, b| b.cmp(a));
+        places.dedup();
+        let has_more = places.len() > filter.limit;
+        places.truncate(filter.limit);
+        let next = places.last().filter(|_| has_more).map(|(_, id)| *id);
+        let mut records = self.read_all(&places).await?;
+        records.retain(|record| record.is_visible_to(requester));
+        Ok((records, next))
+    }
+
+    /// Deletes the records from `to_ms` or earlier. Holds `writes` for one batch at a time.
+    pub(super) async fn delete_until(
+        &self,
+        to_ms: u64,
+        writes: &WriteLock,
+    ) -> Result<(), StoreError> {
+        loop {
+            let _writing = writes.lock().await;
+            let expired = self.until(None, to_ms, DELETE_BATCH).await?;
+            if expired.is_empty() {
+                return Ok(());
+            }
+            let transaction = expired.iter().fold(Transaction::new(), Self::delete);
+            self.store.commit(transaction).await.map(drop)?;
+        }
+    }
+
+    pub(super) async fn read_all(&self, places: &[Place]) -> Result<Vec<T>, StoreError> {
+        let mut records = Vec::new();
+        for (_, id) in places {
+            records.extend(self.read(*id).await?);
+        }
+        Ok(records)
+    }
+}
+
+fn index_ids<T: Record>(record: &T) -> impl Iterator<Item = String> {
+    let monitors = record.index_names().into_iter();
+    let place = (record.at_ms(), record.id());
+    monitors
+        .chain([ALL_MONITORS.to_owned()])
+        .map(move |name| index_id(&name, place))
+}
+
+/// Inverts both numbers, because the store reads IDs only in ascending order.
+fn index_id(monitor: &str, (at_ms, id): Place) -> String {
+    format!("{monitor} {:016x} {:016x}", !at_ms, !id)
+}
+
+fn place_of(index_id: &str) -> Option<Place> {
+    let mut numbers = index_id.split(' ').skip(1);
+    let mut next = || Some(!u64::from_str_radix(numbers.next()?, 16).ok()?);
+    Some((next()?, next()?))
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Result<Vec<u8>, StoreError> {
+    serde_json::to_vec(value).map_err(StoreError::permanent)
+}
+
+/// Reads an entry. A corrupt one is logged and treated as absent, so that it cannot block a list.
+async fn read_json<T: DeserializeOwned>(
+    store: &DynStore,
+    collection: Collection,
+    id: &str,
+) -> Result<Option<T>, StoreError> {
+    let bytes = store.read_entry(collection, id).await?;
+    Ok(bytes.and_then(|bytes| {
+        let skip = |error: &_| tracing::warn!(%error, ?collection, id, "skipping a corrupt entry");
+        serde_json::from_slice(&bytes).inspect_err(skip).ok()
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::Time;
+    use api_types::deploys::Deploy;
+    use store::MemoryStore;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn retention_deletes_old_records_with_their_index_and_never_reuses_an_id() {
+        let store = DynStore::new(MemoryStore::new(0));
+        let records: Records<Deploy> = Records::new(store.clone());
+        for at_ms in (1..=250).rev() {
+            let (id, transaction) = records.allocate().await.unwrap();
+            let deploy = Deploy::new(id, vec!["docs".to_owned()], "1", Time::from_unix_ms(at_ms));
+            let transaction = Records::put(transaction, &deploy).unwrap();
+            assert!(store.commit(transaction).await.unwrap().is_committed());
+        }
+        records
+            .delete_until(248, &WriteLock::default())
+            .await
+            .unwrap();
+        for monitor in [None, Some("docs")] {
+            let places = records.places(monitor, (u64::MAX, 0), 10).await.unwrap();
+            assert_eq!(places, [(250, 1), (249, 2)]);
+        }
+        assert_eq!(records.read(3).await.unwrap(), None);
+        assert_eq!(records.allocate().await.unwrap().0, 251);
+    }
+}

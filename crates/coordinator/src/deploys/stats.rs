@@ -1,0 +1,91 @@
+//! The values behind the metrics of deploys and gates.
+
+use std::collections::BTreeMap;
+
+use api_types::deploys::{Deploy, DeployKind};
+use api_types::gate_evidence::Decision;
+use store::StoreError;
+
+use super::records::Record as _;
+use super::{Deploys, now_ms};
+
+/// How long a monitor's latest deploy is exported, in milliseconds.
+const EXPORT_MS: u64 = 86_400_000;
+/// Maximum number of deploys that are read at start-up.
+const MAX_RESTORED: usize = 10_000;
+
+/// The latest deploy of a monitor.
+#[derive(Debug, Clone)]
+pub(crate) struct Marker {
+    pub(crate) at_ms: u64,
+    pub(crate) kind: String,
+    pub(crate) version: String,
+}
+
+/// Counters since the coordinator started, and the recent deploys.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct DeployStats {
+    /// The deploys of the last day, by monitor.
+    pub(crate) latest: BTreeMap<String, Marker>,
+    /// Number of recorded deploys, by kind.
+    pub(crate) deploys: BTreeMap<&'static str, u64>,
+    /// Number of stored decisions, by decision.
+    pub(crate) decisions: BTreeMap<&'static str, u64>,
+    pub(crate) running_gates: usize,
+}
+
+impl DeployStats {
+    /// Makes `deploy` the latest of each of its monitors that has no later one.
+    pub(crate) fn mark(&mut self, deploy: &Deploy) {
+        let marker = Marker {
+            at_ms: deploy.at_ms(),
+            kind: deploy.kind.to_string(),
+            version: deploy.version.clone(),
+        };
+        for monitor in &deploy.monitors {
+            let known = self.latest.get(monitor);
+            if known.is_none_or(|known| known.at_ms <= marker.at_ms) {
+                self.latest.insert(monitor.clone(), marker.clone());
+            }
+        }
+    }
+
+    pub(super) fn count_deploy(&mut self, deploy: &Deploy) {
+        self.mark(deploy);
+        let kind = deploy.kind.known().copied().map_or("", DeployKind::as_str);
+        *self.deploys.entry(kind).or_default() += 1;
+    }
+
+    pub(super) fn count_decision(&mut self, decision: Decision) {
+        *self.decisions.entry(decision.as_str()).or_default() += 1;
+    }
+
+    pub(super) fn expire(&mut self, now_ms: u64) {
+        self.latest
+            .retain(|_, marker| marker.at_ms + EXPORT_MS > now_ms);
+    }
+}
+
+impl Deploys {
+    /// Returns the current values of the metrics.
+    pub(crate) fn stats(&self) -> DeployStats {
+        let running_gates = self.running.lock().len();
+        DeployStats {
+            running_gates,
+            ..self.stats.lock().clone()
+        }
+    }
+
+    pub(super) async fn restore_stats(&self) -> Result<(), StoreError> {
+        let mut places = self
+            .deploys
+            .places(None, (u64::MAX, u64::MAX), MAX_RESTORED)
+            .await?;
+        let oldest_ms = now_ms().saturating_sub(EXPORT_MS);
+        places.retain(|(at_ms, _)| *at_ms > oldest_ms);
+        for deploy in self.deploys.read_all(&places).await?.iter().rev() {
+            self.stats.lock().mark(deploy);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,141 @@
+//! Reads the probes of one monitor from the raw evidence, which is more recent and more detailed
+//! than the rollups. Only the monitor's lane is read.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use model::{MonitorId, Outcome};
+use prost::Message as _;
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
+use serde::{Deserialize, Serialize};
+use store::{DynStore, EvidenceKey, History as _, Kept, Position, Provenance, StoreError};
+
+use super::rollups::by_age;
+
+/// Number of evidence batches read at a time.
+const PAGE_SIZE: usize = 256;
+/// Maximum duration of a probe, in microseconds. The monitor state also rejects longer ones.
+const MAX_PROBE_US: u64 = 600_000_000;
+/// How long after its timestamp a batch can still be appended, in milliseconds.
+const APPEND_DELAY_MS: u64 = 60_000;
+/// How long after its start a probe is still expected to arrive, in milliseconds.
+const UPLOAD_DELAY_MS: u64 = 600_000;
+
+/// A scheduled probe. The extra probes of gates are included, and confirmations are not.
+#[derive(Debug)]
+pub(crate) struct StoredProbe<'a> {
+    pub(crate) from: &'a Provenance,
+    /// The sequence number in the agent's lane.
+    pub(crate) seq: u64,
+    /// When the probe started, in milliseconds since the Unix epoch.
+    pub(crate) at_ms: u64,
+    pub(crate) outcome: Outcome,
+    pub(crate) total_us: u64,
+}
+
+/// A stored record of a monitor.
+#[derive(Debug)]
+pub(crate) enum Stored<'a> {
+    Probe(StoredProbe<'a>),
+    /// The agent has run the self-test for its failed probe with this sequence number.
+    SelfTest {
+        agent: &'a str,
+        of_seq: u64,
+    },
+}
+
+/// How far a monitor's evidence has been read: the last position in each recent hour.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EvidenceCursor {
+    first_hour: u32,
+    positions: BTreeMap<u32, Position>,
+}
+
+impl EvidenceCursor {
+    /// Creates a cursor at the start of the hour that contains `from_ms`.
+    pub(crate) fn new(from_ms: u64) -> Self {
+        Self {
+            first_hour: EvidenceKey::hour_of(from_ms),
+            positions: BTreeMap::new(),
+        }
+    }
+
+    /// Visits each unread record that arrived by the end of the hour that contains `until_ms`. After
+    /// an error, the next call continues with the first record that was not visited.
+    pub(crate) async fn read(
+        &mut self,
+        store: &DynStore,
+        monitor: &MonitorId,
+        until_ms: u64,
+        mut visit: impl FnMut(Stored<'_>) + Send,
+    ) -> Result<(), StoreError> {
+        for hour in self.first_hour..=EvidenceKey::hour_of(until_ms) {
+            let after = self.positions.entry(hour).or_default();
+            loop {
+                let page = store.lane_evidence(hour, monitor.lane(), *after, PAGE_SIZE);
+                let page = page.await?;
+                for batch in &page {
+                    visit_batch(batch, monitor.as_str(), &mut visit);
+                    *after = batch.key.position;
+                }
+                if page.is_empty() {
+                    break;
+                }
+                tokio::task::yield_now().await;
+            }
+        }
+        let open_hour = EvidenceKey::hour_of(until_ms.saturating_sub(APPEND_DELAY_MS));
+        self.first_hour = self.first_hour.max(open_hour);
+        self.positions = self.positions.split_off(&self.first_hour);
+        Ok(())
+    }
+}
+
+/// Visits the probes of a monitor that started in `range`, in milliseconds since the Unix epoch.
+pub(crate) async fn read(
+    store: &DynStore,
+    monitor: &MonitorId,
+    range: Range<u64>,
+    mut visit: impl FnMut(StoredProbe<'_>) + Send,
+) -> Result<(), StoreError> {
+    let until_ms = range.end.saturating_add(UPLOAD_DELAY_MS);
+    let mut cursor = EvidenceCursor::new(range.start);
+    let visit = |record: Stored<'_>| match record {
+        Stored::Probe(probe) if range.contains(&probe.at_ms) => visit(probe),
+        Stored::Probe(_) | Stored::SelfTest { .. } => {}
+    };
+    cursor.read(store, monitor, until_ms, visit).await
+}
+
+/// Skips invalid records, and those of an earlier agent process, whose exact time is unknown.
+fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) {
+    let from = &batch.provenance;
+    for (seq, bytes) in &batch.records {
+        let Ok(record) = v1::Record::decode(&bytes[..]) else {
+            continue;
+        };
+        if let Some(Kind::Outcome(probe)) = &record.kind
+            && probe.monitor_id == monitor
+            && probe.confirmation_id.is_empty()
+            && probe.total_us <= MAX_PROBE_US
+            && let Some(at_ms) = by_age(from, &record.other_boot_id, probe.started_at_us)
+            && let Ok(outcome) = convert::outcome_from(probe)
+        {
+            visit(Stored::Probe(StoredProbe {
+                from,
+                seq: *seq,
+                at_ms,
+                outcome,
+                total_us: probe.total_us,
+            }));
+        } else if let Some(Kind::Attestation(test)) = &record.kind
+            && test.monitor_id == monitor
+        {
+            visit(Stored::SelfTest {
+                agent: &from.agent,
+                of_seq: test.of_seq,
+            });
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Gives an origin's unused requests to the monitors that have a running deploy gate.
+//!
+//! Gates share the unused requests equally. They never throttle another monitor.
+
+use std::time::Duration;
+
+use model::MonitorId;
+
+use super::{MonitorLoad, RequestBudgets, State};
+
+impl RequestBudgets {
+    /// Requests a shorter interval for a monitor, or ends the request. Takes effect at the next
+    /// [`Self::recompute`].
+    pub(crate) fn request_gate_interval(&self, id: &MonitorId, interval: Option<Duration>) {
+        let mut state = self.lock();
+        match interval {
+            Some(interval) => state.gates.insert(id.clone(), interval),
+            None => state.gates.remove(id),
+        };
+        if let Some(origin) = state.monitors.get(id).map(|load| load.origin.clone()) {
+            state.changed.insert(origin);
+        }
+    }
+
+    /// Returns the interval that a monitor's gates request, before the caps are applied.
+    pub(crate) fn requested_gate_interval(&self, id: &MonitorId) -> Option<Duration> {
+        self.lock().gates.get(id).copied()
+    }
+
+    /// Returns a monitor's interval during its gate. Returns `None` if no gate runs, or if the caps
+    /// allow no more than the regular probes.
+    pub(crate) fn gate_interval(&self, id: &MonitorId) -> Option<Duration> {
+        self.lock().monitors.get(id)?.gate_interval
+    }
+}
+
+impl State {
+    /// Sets the gate intervals of an origin. Returns the monitors for which it changed, each with
+    /// its regular interval.
+    pub(super) fn share_among_gates(
+        &mut self,
+        origin: &str,
+        cap: u32,
+    ) -> Vec<(MonitorId, Duration)> {
+        let Some(origin) = self.origins.get(origin) else {
+            return Vec::new();
+        };
+        let ids = &origin.monitors;
+        let loads = ids.iter().filter_map(|id| self.monitors.get(id));
+        let regular: f64 = loads
+            .map(|load| load.demand.per_minute(load.interval()))
+            .sum();
+        let gated = self.gates.keys().filter(|id| ids.contains(*id)).count();
+        let gated = u32::try_from(gated).unwrap_or(u32::MAX).max(1);
+        let spare = (f64::from(cap) - regular).max(0.0) / f64::from(gated);
+        let mut changed = Vec::new();
+        for id in ids {
+            let Some(load) = self.monitors.get_mut(id) else {
+                continue;
+            };
+            let requested = self.gates.get(id);
+            let interval = requested.and_then(|requested| load.accelerate(*requested, spare));
+            if std::mem::replace(&mut load.gate_interval, interval) != interval {
+                changed.push((id.clone(), load.interval()));
+            }
+        }
+        changed
+    }
+}
+
+impl MonitorLoad {
+    /// Returns the interval nearest to `requested` that adds at most `spare` requests per minute and
+    /// meets the monitor's own cap. Returns `None` if that is not shorter than the regular one.
+    fn accelerate(&self, requested: Duration, spare: f64) -> Option<Duration> {
+        let allowed = self.demand.per_minute(self.interval()) + spare;
+        let allowed = self
+            .demand
+            .cap
+            .map_or(allowed, |cap| allowed.min(cap.into()));
+        let seconds = self.demand.per_minute(Duration::from_secs(1)) / allowed.max(1.0);
+        // The tolerance keeps a rounding error from adding a second.
+        let shortest = Duration::try_from_secs_f64((seconds - 1e-9).max(0.0).ceil()).ok()?;
+        Some(requested.max(shortest)).filter(|interval| *interval < self.interval())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::MonitorSpec;
+
+    use super::*;
+
+    /// Eight agents with six requests per probe send 48 requests per minute, or 576 every 5 s.
+    #[test]
+    fn gates_share_the_unused_requests_without_throttling_other_monitors() {
+        let budgets = RequestBudgets::new(600);
+        let mut spec = MonitorSpec::new("https://x/mcp".parse().unwrap());
+        spec.era = model::EraPolicy::Legacy;
+        let [a, b]: [MonitorId; 2] = ["a", "b"].map(|name| name.parse().unwrap());
+        let intervals = || {
+            budgets.recompute();
+            assert!(budgets.origin_budget("https://x").1 <= 600);
+            assert_eq!(budgets.interval(&a), Some(Duration::from_secs(60)));
+            [&a, &b].map(|id| budgets.gate_interval(id).map(|interval| interval.as_secs()))
+        };
+        let fast = Some(Duration::from_secs(5));
+        budgets.set(&a, &spec, 8);
+        budgets.request_gate_interval(&a, fast);
+        assert_eq!(intervals(), [Some(5), None]);
+        budgets.set(&b, &spec, 8);
+        assert_eq!(intervals(), [Some(6), None]);
+        budgets.request_gate_interval(&b, fast);
+        assert_eq!(intervals(), [Some(10), Some(10)]);
+        spec.max_requests_per_minute = Some(96);
+        budgets.set(&b, &spec, 8);
+        assert_eq!(intervals(), [Some(10), Some(30)]);
+        spec.max_requests_per_minute = Some(48);
+        budgets.set(&b, &spec, 8);
+        budgets.request_gate_interval(&a, None);
+        assert_eq!(intervals(), [None, None]);
+    }
+}
