@@ -4,6 +4,7 @@
 mod args;
 mod document;
 mod finding;
+pub(crate) mod gate;
 mod github;
 mod gitlab;
 mod human;

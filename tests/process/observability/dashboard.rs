@@ -39,7 +39,7 @@ pub(crate) fn dashboard(source: &Source) -> Value {
             "includeVars": true, "keepTime": true, "targetBlank": false, "icon": "external link",
         }],
         "templating": { "list": variables },
-        "annotations": { "list": [annotation(&names)] },
+        "annotations": { "list": [annotation(&names), deploys(&names)] },
         "panels": panels.map(|(n, source)| panel(n + 1, source)).collect::<Vec<_>>(),
     })
 }
@@ -79,5 +79,23 @@ fn annotation(variables: &[&str]) -> Value {
         "name": "Verdicts", "datasource": datasource(), "enable": true, "hide": false, "iconColor": "red",
         "expr": expr, "step": "30s", "titleFormat": "{{monitor}}: {{state}}", "textFormat": "", "tagKeys": "",
         "useValueForTime": "false",
+    })
+}
+
+/// Marks each deploy at its recorded time, which is the value of the series in milliseconds.
+fn deploys(variables: &[&str]) -> Value {
+    let monitors = if variables.contains(&"monitor") {
+        "$monitor"
+    } else {
+        ".+"
+    };
+    let series = format!("parallax_deploy_timestamp_seconds{{monitor=~\"{monitors}\"}}");
+    let expr = with_job(&format!(
+        "max by (monitor, kind, version) ({series}) * 1000"
+    ));
+    json!({
+        "name": "Deploys", "datasource": datasource(), "enable": true, "hide": false, "iconColor": "blue",
+        "expr": expr, "step": "30s", "titleFormat": "{{monitor}}: {{kind}} {{version}}", "textFormat": "",
+        "tagKeys": "", "useValueForTime": true,
     })
 }

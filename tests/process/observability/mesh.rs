@@ -122,6 +122,9 @@ async fn inject_faults(mesh: &Mesh) {
     let path = format!("/api/v1/monitors/{MONITOR}");
     let result = send(mesh.http, &mesh.key(), "PUT", &path, &spec.to_string()).await;
     assert_eq!(result.status, 201, "{}", result.body);
+    let deploy = json!({ "monitors": [MONITOR], "version": "1.0.0" }).to_string();
+    let result = send(mesh.http, &mesh.key(), "POST", "/api/v1/deploys", &deploy).await;
+    assert_eq!(result.status, 201, "{}", result.body);
     let results = |min: u8| {
         format!(
             "min(sum by (region) (parallax_probe_results_total{{monitor=\"{MONITOR}\"}})) > {min}"

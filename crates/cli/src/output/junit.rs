@@ -3,6 +3,8 @@
 //! Source: `junit-10.xsd` from Jenkins' xUnit plugin. A test case fails only if the run does, so a
 //! pipeline's test counts agree with the exit status.
 
+pub(super) mod gates;
+
 use model::report::{CheckReport, StepReport};
 use model::{Outcome, Severity};
 use quick_xml::Writer;
