@@ -1,5 +1,278 @@
 //! Opens, updates and resolves incidents.
+//!
+//! The rules are in the `incident` crate. This service gives its engine the transition feed, the
+//! results of periodic scans and the actions of users, and stores each change atomically with the
+//! mark that makes the notifier route it.
+
+mod actions;
+mod conditions;
+mod counts;
+mod listing;
+mod rows;
+mod tasks;
+mod verdicts;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use api_types::deliveries::DeliveryState;
+use api_types::incidents::{
+    Incident, IncidentDelivery, IncidentDeploy, TimelineEntry, TimelineEvent,
+};
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use incident::{Engine, MonitorInfo, Ms, Write};
+use model::MonitorId;
+use store::{CommitOutcome, DynStore, Store as _, StoreError, Transaction};
+use tokio::sync::{Mutex, MutexGuard};
+
+pub(crate) use actions::ActionError;
+pub(crate) use counts::Counts;
+pub(crate) use listing::Filter;
+pub(crate) use verdicts::Consumer;
+
+use crate::credentials::Credentials;
+use crate::deploys::Deploys;
+use crate::fleet::connections::Fleet;
+use crate::notifications::{IncidentSource, Notifier};
+use crate::slos::Slos;
+use crate::status::monitor_states::MonitorStates;
+
+/// Decides which monitors a reader may see.
+pub(crate) type Visibility<'a> = &'a (dyn Fn(&str) -> bool + Sync);
+
+/// The components that the service reads and notifies.
+#[derive(Debug)]
+pub(crate) struct Sources {
+    pub(crate) store: DynStore,
+    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) fleet: Arc<Fleet>,
+    pub(crate) credentials: Arc<Credentials>,
+    pub(crate) notifier: Arc<Notifier>,
+    pub(crate) deploys: Arc<Deploys>,
+    pub(crate) slos: Arc<Slos>,
+}
 
 /// Opens, updates and resolves incidents.
-#[derive(Debug, Default)]
-pub(crate) struct Incidents {}
+#[derive(Debug)]
+pub(crate) struct Incidents {
+    sources: Sources,
+    /// A copy of the stored state. `None` if it must be loaded again.
+    loaded: Mutex<Option<Loaded>>,
+    counter: parking_lot::Mutex<counts::Counter>,
+}
+
+/// The engine and its position in the store.
+#[derive(Debug)]
+struct Loaded {
+    engine: Engine,
+    head: rows::Head,
+    /// The time of each monitor's transition that a resynchronisation has applied ahead of the feed.
+    applied_ahead: BTreeMap<String, Ms>,
+}
+
+/// Exclusive access to the engine. Unless [`Self::commit`] succeeds, the engine is discarded and
+/// later loaded again, so that memory is never ahead of the store.
+struct Edit<'a> {
+    service: &'a Incidents,
+    slot: MutexGuard<'a, Option<Loaded>>,
+    loaded: Loaded,
+    /// Whether the stored verdicts of all monitors have been applied, now or earlier.
+    is_synchronised: bool,
+}
+
+impl Edit<'_> {
+    /// Makes one attempt to commit the engine's changes together with `transaction`.
+    async fn commit(mut self, mut transaction: Transaction) -> Result<CommitOutcome, StoreError> {
+        let Sources {
+            store, notifier, ..
+        } = &self.service.sources;
+        let writes = self.loaded.engine.take_writes();
+        let mut headers = Vec::new();
+        if !writes.is_empty() || self.is_synchronised != self.loaded.head.is_synchronised {
+            let last_id = self.loaded.engine.last_id();
+            let head = &mut self.loaded.head;
+            transaction = head.advance(transaction, last_id, self.is_synchronised)?;
+        }
+        for write in writes {
+            transaction = rows::add(transaction, &write)?;
+            if let Write::Header { header, is_changed } = write
+                && is_changed
+            {
+                transaction = notifier.incident_changed(transaction, header.id);
+                headers.push(header);
+            }
+        }
+        if !transaction.writes.is_empty() || transaction.cursor.is_some() {
+            let outcome = store.commit(transaction).await?;
+            if !outcome.is_committed() {
+                return Ok(outcome);
+            }
+        }
+        *self.slot = Some(self.loaded);
+        for header in &headers {
+            self.service.counter.lock().update(header);
+        }
+        if !headers.is_empty() {
+            notifier.wake();
+        }
+        Ok(CommitOutcome::Committed)
+    }
+}
+
+impl Incidents {
+    /// Creates the service and loads the current incidents.
+    pub(crate) async fn load(sources: Sources) -> Result<Self, StoreError> {
+        let service = Self {
+            sources,
+            loaded: Mutex::default(),
+            counter: parking_lot::Mutex::default(),
+        };
+        match service.read(|_| ()).await {
+            Err(error) if !error.is_unsupported() => Err(error),
+            Ok(()) | Err(_) => Ok(service),
+        }
+    }
+
+    /// Returns an incident without its deliveries.
+    pub(crate) async fn get(&self, id: u64) -> Result<Option<Incident>, StoreError> {
+        self.get_visible(id, &|_| true).await
+    }
+
+    /// Like [`Self::get`], without the monitors that the reader may not see.
+    pub(crate) async fn get_visible(
+        &self,
+        id: u64,
+        is_visible: Visibility<'_>,
+    ) -> Result<Option<Incident>, StoreError> {
+        let render = |engine: &Engine| engine.record(id).map(|record| record.render(is_visible));
+        let (current, last_id) = self.read(|e| (render(e), e.last_id())).await?;
+        if current.is_some() || id > last_id {
+            return Ok(current);
+        }
+        let record = rows::read_record(&self.sources.store, id).await?;
+        Ok(record.map(|record| record.render(is_visible)))
+    }
+
+    /// Returns an incident with its deliveries.
+    pub(crate) async fn detail(&self, id: u64) -> Result<Option<Incident>, StoreError> {
+        match self.get(id).await? {
+            Some(incident) => Ok(Some(self.with_deliveries(incident).await?)),
+            None => Ok(None),
+        }
+    }
+
+    /// Lists an incident's deliveries, and adds the successful ones to its timeline.
+    pub(crate) async fn with_deliveries(
+        &self,
+        mut incident: Incident,
+    ) -> Result<Incident, StoreError> {
+        for delivery in self.sources.notifier.deliveries(incident.id).await? {
+            let is_delivered = delivery.state == DeliveryState::Delivered;
+            let delivered_at = delivery.finished_at.filter(|_| is_delivered);
+            incident
+                .timeline
+                .extend(delivered_at.map(|at| TimelineEntry {
+                    at,
+                    event: TimelineEvent::Delivery.into(),
+                    text: format!("Sent {} to {}", delivery.event, delivery.channel),
+                    monitor: None,
+                    verdict: None,
+                    actor: None,
+                    public: false,
+                }));
+            incident.deliveries.push(IncidentDelivery {
+                id: delivery.id,
+                channel: delivery.channel,
+                event: delivery.event,
+                state: delivery.state.to_string(),
+                delivered_at,
+                error: delivery.detail.filter(|_| !is_delivered),
+            });
+        }
+        incident.timeline.sort_by_key(|entry| entry.at);
+        Ok(incident)
+    }
+
+    /// Returns the values of the metrics.
+    pub(crate) fn counts(&self) -> Counts {
+        self.counter.lock().counts()
+    }
+
+    async fn edit(&self) -> Result<Edit<'_>, StoreError> {
+        let mut slot = self.loaded.lock().await;
+        let loaded = match slot.take() {
+            Some(loaded) => loaded,
+            None => {
+                let (engine, head) = rows::read_engine(&self.sources.store).await?;
+                self.counter.lock().reset(&engine);
+                Loaded {
+                    engine,
+                    head,
+                    applied_ahead: BTreeMap::new(),
+                }
+            }
+        };
+        Ok(Edit {
+            service: self,
+            is_synchronised: loaded.head.is_synchronised,
+            slot,
+            loaded,
+        })
+    }
+
+    /// Calls `read` with the engine as it was last committed.
+    async fn read<T>(&self, read: impl FnOnce(&Engine) -> T) -> Result<T, StoreError> {
+        let mut edit = self.edit().await?;
+        Ok(read(&edit.slot.insert(edit.loaded).engine))
+    }
+
+    /// Returns the time on the clock that transitions use.
+    fn now(&self) -> Ms {
+        let now = tokio::time::Instant::now().into_std();
+        self.sources.states.clock.ms(now)
+    }
+
+    /// Returns a monitor's labels and contacts, or `None` if it does not exist.
+    async fn monitor_info(&self, name: &str) -> Result<Option<MonitorInfo>, StoreError> {
+        let Ok(id) = name.parse::<MonitorId>() else {
+            return Ok(None);
+        };
+        let monitor = self.sources.store.monitor(&id).await?;
+        Ok(monitor.map(|model::Monitor { spec, .. }| {
+            let hosting = spec.hosting.unwrap_or_default().to_ascii_lowercase();
+            let host = spec.url.as_url().host_str().unwrap_or_default();
+            MonitorInfo {
+                server: format!("{host}:{}", spec.url.port()),
+                hosting: model::hosting::of(&hosting, &spec.url),
+                labels: spec.labels,
+                owner: spec.owner,
+                runbook: spec.runbook,
+            }
+        }))
+    }
+
+    /// Returns a monitor's latest deploy at or before `at`.
+    async fn latest_deploy(
+        &self,
+        monitor: &str,
+        at: Ms,
+    ) -> Result<Option<IncidentDeploy>, StoreError> {
+        let deploy = self.sources.deploys.latest(monitor, at).await?;
+        Ok(deploy.map(|deploy| IncidentDeploy {
+            id: deploy.id,
+            monitor: monitor.to_owned(),
+            kind: deploy.kind.to_string(),
+            version: Some(deploy.version).filter(|version| !version.is_empty()),
+            actor: deploy.actor,
+            url: deploy.url,
+            at: deploy.at,
+        }))
+    }
+}
+
+impl IncidentSource for Incidents {
+    fn incident(&self, id: u64) -> BoxFuture<'_, Result<Option<Incident>, StoreError>> {
+        self.get(id).boxed()
+    }
+}

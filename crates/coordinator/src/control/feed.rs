@@ -74,6 +74,20 @@ pub trait FeedConsumer: Send + 'static {
     }
 }
 
+/// Like a [`FeedConsumer`] that starts with new transitions, but receives all waiting transitions
+/// at once and commits its own writes. It can therefore hold a lock across the commit, and needs
+/// only one commit for a burst.
+pub(crate) trait BatchConsumer: Send + 'static {
+    /// Adds the writes that result from `transitions` to `cursor`, makes one attempt to commit
+    /// them, and returns the outcome. `has_gap` is set if other transitions were skipped.
+    fn handle_batch(
+        &mut self,
+        transitions: &[FeedTransition],
+        has_gap: bool,
+        cursor: Transaction,
+    ) -> impl Future<Output = Result<CommitOutcome, StoreError>> + Send;
+}
+
 /// Creates the task of one consumer. This erases the consumer's type.
 type TaskFactory = Box<dyn FnOnce(Cursor) -> BoxFuture<'static, Result<(), StoreError>> + Send>;
 
@@ -96,6 +110,14 @@ impl FeedConsumers {
         let factory = move |cursor: Cursor| cursor.run(consumer).boxed();
         self.0
             .push((name.to_owned(), C::START_AFTER, Box::new(factory)));
+        self
+    }
+
+    /// Adds a consumer of batches. `name` is as for [`Self::with`].
+    pub(crate) fn with_batches(mut self, name: &str, consumer: impl BatchConsumer) -> Self {
+        let factory = move |cursor: Cursor| cursor.run_batches(consumer).boxed();
+        self.0
+            .push((name.to_owned(), FeedPosition::MAX, Box::new(factory)));
         self
     }
 
@@ -157,6 +179,39 @@ impl Cursor {
         Err(StoreError::Closed)
     }
 
+    /// Like [`Self::run`], for a consumer of batches.
+    async fn run_batches(mut self, mut consumer: impl BatchConsumer) -> Result<(), StoreError> {
+        let mut head = self.store.feed_head();
+        while head.wait_for(|head| *head > self.position).await.is_ok() {
+            let before = self.position;
+            if let Err(error) = self.deliver_batch(&mut consumer).await {
+                self.check_retryable(error)?;
+            }
+            if self.position == before {
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            tokio::task::yield_now().await;
+        }
+        Err(StoreError::Closed)
+    }
+
+    /// Delivers the next page of the feed as one batch.
+    async fn deliver_batch(&mut self, consumer: &mut impl BatchConsumer) -> Result<(), StoreError> {
+        let page = self.store.feed(self.position, PAGE_SIZE).await?;
+        let Some(to) = page.entries.last().map(|entry| entry.position) else {
+            return Ok(());
+        };
+        if page.missed_entries {
+            tracing::error!(consumer = %self.name, "a feed consumer fell too far behind and has missed transitions");
+        }
+        let count = page.entries.len();
+        let transitions: Vec<_> = page.entries.into_iter().filter_map(decode).collect();
+        let has_gap = page.missed_entries || transitions.len() < count;
+        let cursor = Transaction::new().advance_cursor(&self.name, self.position, to);
+        let outcome = consumer.handle_batch(&transitions, has_gap, cursor).await?;
+        self.follow(&outcome, to).await
+    }
+
     /// Delivers the next page of the feed. Stops early if a commit conflicts.
     async fn deliver_page(&mut self, consumer: &mut impl FeedConsumer) -> Result<(), StoreError> {
         let page = self.store.feed(self.position, PAGE_SIZE).await?;
@@ -193,6 +248,15 @@ impl Cursor {
             }
             tokio::time::sleep(RETRY_DELAY).await;
         };
+        self.follow(&outcome, to).await
+    }
+
+    /// Updates `self.position` after an attempt to move the stored cursor to `to`.
+    async fn follow(
+        &mut self,
+        outcome: &CommitOutcome,
+        to: FeedPosition,
+    ) -> Result<(), StoreError> {
         self.position = match outcome {
             CommitOutcome::Committed => to,
             CommitOutcome::EntryConflict { .. } => self.position,

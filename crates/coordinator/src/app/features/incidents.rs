@@ -2,26 +2,42 @@
 
 use std::sync::Arc;
 
+use anyhow::Context as _;
+
 use super::Parts;
 use crate::base::tasks::TaskGroup;
 use crate::control::feed::FeedConsumers;
 use crate::deploys::Deploys;
-use crate::incidents::Incidents;
+use crate::incidents::{Consumer, Incidents, Sources};
 use crate::notifications::Notifier;
 use crate::slos::Slos;
 use crate::state::AppState;
 
 pub(super) async fn build(
-    _parts: &Parts<'_>,
-    _notifier: &Arc<Notifier>,
-    _deploys: &Arc<Deploys>,
-    _slos: &Arc<Slos>,
+    parts: &Parts<'_>,
+    notifier: &Arc<Notifier>,
+    deploys: &Arc<Deploys>,
+    slos: &Arc<Slos>,
 ) -> anyhow::Result<Arc<Incidents>> {
-    Ok(Arc::default())
+    let incidents = Incidents::load(Sources {
+        store: parts.store.clone(),
+        states: parts.monitors.states.clone(),
+        fleet: parts.agents.fleet.clone(),
+        credentials: parts.monitors.credentials.clone(),
+        notifier: notifier.clone(),
+        deploys: deploys.clone(),
+        slos: slos.clone(),
+    });
+    let incidents = Arc::new(incidents.await.context("loading incidents")?);
+    let source = Arc::downgrade(&incidents);
+    notifier.register(source);
+    Ok(incidents)
 }
 
-pub(super) fn spawn(_state: &AppState, _tasks: &mut TaskGroup) {}
+pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
+    tasks.spawn_fallible("incidents", state.features.incidents.clone().run());
+}
 
-pub(super) fn add_consumer(_state: &AppState, consumers: FeedConsumers) -> FeedConsumers {
-    consumers
+pub(super) fn add_consumer(state: &AppState, consumers: FeedConsumers) -> FeedConsumers {
+    consumers.with_batches("incidents", Consumer(state.features.incidents.clone()))
 }

@@ -1,0 +1,214 @@
+//! Validates and applies the actions of users.
+
+use std::collections::BTreeMap;
+
+use api_types::incidents::{
+    Incident, IncidentAction, IncidentKind, IncidentSeverity, NewIncident, NewNote,
+};
+use incident::{Engine, Manual, Ms, Note};
+use model::monitor::FieldError;
+use store::{StoreError, Transaction};
+
+use super::{Incidents, rows};
+
+/// Maximum length of a title, in characters.
+const MAX_TITLE: usize = 200;
+/// Maximum length of a note, in characters.
+const MAX_NOTE: usize = 2000;
+/// Maximum number of monitors in a manual incident.
+const MAX_MONITORS: usize = 1000;
+/// How often an action is tried if another writer changes the incidents at the same time.
+const MAX_ATTEMPTS: usize = 3;
+
+/// The reason why an action failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ActionError {
+    #[error("{}", .0.iter().map(|e| format!("{}: {}", e.pointer, e.detail)).collect::<Vec<_>>().join("; "))]
+    Fields(Vec<FieldError>),
+    #[error("There is no monitor named \"{}\".", model::text::line(.0, 64))]
+    UnknownMonitor(String),
+    #[error("There is no incident {0}.")]
+    Unknown(u64),
+    #[error("incident {0} is resolved, so it cannot be acknowledged; add a note instead")]
+    Resolved(u64),
+    #[error("the incident has reached its limit of {0} notes; repeat the request without a note")]
+    TooManyNotes(usize),
+    #[error("{0} manual incidents are open, which is the limit; resolve some first")]
+    TooManyIncidents(usize),
+    #[error("another coordinator is changing incidents in the same store; retry the request")]
+    Contended,
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+fn invalid(pointer: &str, detail: impl Into<String>) -> ActionError {
+    ActionError::Fields(vec![FieldError::new(pointer, detail)])
+}
+
+/// Returns `text` trimmed and with its control characters escaped. Line breaks remain.
+fn clean(pointer: &str, text: &str, max: usize) -> Result<String, ActionError> {
+    let text = text.trim();
+    let length = text.chars().count();
+    if length == 0 {
+        return Err(invalid(pointer, "must not be empty"));
+    }
+    if length > max {
+        let detail = format!("has {length} characters; shorten it to at most {max}");
+        return Err(invalid(pointer, detail));
+    }
+    let lines = text.lines().map(|line| model::text::line(line, 2 * max));
+    Ok(lines.collect::<Vec<_>>().join("\n"))
+}
+
+fn optional_note(text: Option<&str>, is_public: bool) -> Result<Option<Note>, ActionError> {
+    match text {
+        Some(text) => {
+            let text = clean("/note", text, MAX_NOTE)?;
+            Ok(Some(Note { text, is_public }))
+        }
+        None if is_public => Err(invalid("/public", "applies to a note; also set `note`")),
+        None => Ok(None),
+    }
+}
+
+fn title(request: &NewIncident) -> Result<String, ActionError> {
+    let Some(title) = &request.title else {
+        if !request.drill {
+            return Err(invalid("/title", "is required, unless `drill` is true"));
+        }
+        return Ok(match request.monitors.as_slice() {
+            [] => "test of alerting".to_owned(),
+            [only] => format!("test of alerting for {only}"),
+            [first, rest @ ..] => format!("test of alerting for {first} and {} more", rest.len()),
+        });
+    };
+    let title = clean("/title", title, MAX_TITLE)?;
+    if title.contains('\n') {
+        return Err(invalid(
+            "/title",
+            "must be one line; put the rest in `note`",
+        ));
+    }
+    Ok(title)
+}
+
+impl Incidents {
+    /// Opens a manual incident or a drill.
+    pub(crate) async fn create(
+        &self,
+        actor: &str,
+        request: NewIncident,
+    ) -> Result<Incident, ActionError> {
+        if request.monitors.len() > MAX_MONITORS {
+            let detail = format!("must name at most {MAX_MONITORS} monitors");
+            return Err(invalid("/monitors", detail));
+        }
+        let default_kind = if request.drill {
+            IncidentKind::Availability
+        } else {
+            IncidentKind::Manual
+        };
+        let mut manual = Manual {
+            title: title(&request)?,
+            kind: request.kind.unwrap_or(default_kind),
+            severity: request.severity.unwrap_or(IncidentSeverity::Critical),
+            is_drill: request.drill,
+            monitors: BTreeMap::new(),
+            deploy: None,
+            note: optional_note(request.note.as_deref(), request.public)?,
+        };
+        for name in request.monitors {
+            let Some(info) = self.monitor_info(&name).await? else {
+                return Err(ActionError::UnknownMonitor(name));
+            };
+            let deploy = self.latest_deploy(&name, self.now()).await?;
+            manual.deploy = manual.deploy.into_iter().chain(deploy).max_by_key(|d| d.at);
+            manual.monitors.insert(name, info);
+        }
+        self.act(None, |engine, now| {
+            engine.open_manual(manual.clone(), actor, now)
+        })
+        .await
+    }
+
+    /// Acknowledges an incident, which stops its reminders and escalation.
+    pub(crate) async fn acknowledge(
+        &self,
+        id: u64,
+        actor: &str,
+        action: IncidentAction,
+    ) -> Result<Incident, ActionError> {
+        let note = optional_note(action.note.as_deref(), action.public)?;
+        self.act(Some(id), |engine, now| {
+            engine
+                .acknowledge(id, note.clone(), actor, now)
+                .map(|()| id)
+        })
+        .await
+    }
+
+    /// Adds a note to an incident in any state.
+    pub(crate) async fn note(
+        &self,
+        id: u64,
+        actor: &str,
+        note: NewNote,
+    ) -> Result<Incident, ActionError> {
+        let note = Some(Note {
+            text: clean("/text", &note.text, MAX_NOTE)?,
+            is_public: note.public,
+        });
+        self.act(Some(id), |engine, now| {
+            engine.add_note(id, note.clone(), actor, now).map(|()| id)
+        })
+        .await
+    }
+
+    /// Resolves an incident, even if its problem continues.
+    pub(crate) async fn resolve(
+        &self,
+        id: u64,
+        actor: &str,
+        action: IncidentAction,
+    ) -> Result<Incident, ActionError> {
+        let note = optional_note(action.note.as_deref(), action.public)?;
+        self.act(Some(id), |engine, now| {
+            engine.resolve(id, note.clone(), actor, now).map(|()| id)
+        })
+        .await
+    }
+
+    /// Applies and commits `action`, which returns the ID of the incident that it changed.
+    async fn act(
+        &self,
+        target: Option<u64>,
+        action: impl Fn(&mut Engine, Ms) -> Result<u64, incident::ActionError>,
+    ) -> Result<Incident, ActionError> {
+        let id = target.unwrap_or_default();
+        for _ in 0..MAX_ATTEMPTS {
+            let mut edit = self.edit().await?;
+            let engine = &mut edit.loaded.engine;
+            if target.is_some()
+                && engine.record(id).is_none()
+                && let Some(record) = rows::read_record(&self.sources.store, id).await?
+            {
+                engine.restore(record);
+            }
+            let result = action(engine, self.now());
+            let record =
+                result.and_then(|id| engine.record(id).ok_or(incident::ActionError::Unknown));
+            let result = record.map(|record| record.render(|_| true));
+            if edit.commit(Transaction::new()).await?.is_committed() {
+                return result.map_err(|error| match error {
+                    incident::ActionError::Unknown => ActionError::Unknown(id),
+                    incident::ActionError::Resolved => ActionError::Resolved(id),
+                    incident::ActionError::TooManyNotes(max) => ActionError::TooManyNotes(max),
+                    incident::ActionError::TooManyIncidents(max) => {
+                        ActionError::TooManyIncidents(max)
+                    }
+                });
+            }
+        }
+        Err(ActionError::Contended)
+    }
+}

@@ -1,0 +1,218 @@
+//! Finds the problems that cause no verdict transition.
+
+use std::collections::BTreeMap;
+
+use api_types::deliveries::ChannelState;
+use api_types::incidents::{IncidentKind, IncidentSeverity};
+use incident::{Condition, Details, Group, MINUTE, Ms, Signal, Subject};
+use jiff::Timestamp;
+use model::RegionState;
+use model::verdict::{Fault, Verdict};
+
+use super::Sources;
+
+/// How long contract drift must last to open an incident.
+const DRIFT_DELAY: Ms = 5 * MINUTE;
+/// How long an agent must be silent to open an incident.
+const SILENCE_DELAY: Ms = 5 * MINUTE;
+/// How long before its expiry a certificate opens an incident, in seconds.
+const CERTIFICATE_NOTICE: i64 = 7 * 86_400;
+/// How long before its expiry a credential opens an incident, in seconds.
+const CREDENTIAL_NOTICE: i64 = 3 * 86_400;
+
+/// The result of a scan.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// The kinds that were scanned. A subject of such a kind without a signal has no problem.
+    pub(super) kinds: Vec<IncidentKind>,
+    pub(super) signals: BTreeMap<Subject, Signal>,
+    /// Each monitor's verdict and its start.
+    pub(super) verdicts: BTreeMap<String, (Verdict, Ms)>,
+}
+
+fn warning(reason: &str, headline: String, summary: String, since: Ms) -> Condition {
+    Condition {
+        severity: IncidentSeverity::Warning,
+        since,
+        delay: 0,
+        keeps_severity: false,
+        group: Group::Alone,
+        details: Details {
+            headline,
+            summary,
+            reason: Some(reason.to_owned()),
+            ..Details::default()
+        },
+    }
+}
+
+impl Findings {
+    fn add(&mut self, kind: IncidentKind, name: impl Into<String>, signal: Signal) {
+        self.signals.insert(Subject::new(kind, name), signal);
+    }
+
+    /// Finds silent agents and disabled channels.
+    pub(super) fn scan_mesh(&mut self, sources: &Sources, now: Ms) {
+        self.kinds.push(IncidentKind::Mesh);
+        for agent in sources.fleet.views(sources.states.clock.instant(now)) {
+            let (id, region, provider) = (&agent.id, &agent.region, &agent.provider);
+            let (fault, since) = sources.states.fault(id);
+            let signal = if fault == Some(Fault::Silent) {
+                let summary = format!(
+                    "The coordinator receives nothing from agent {id} (region {region}, provider \
+                     {provider}), so the agent has no vote. Check that it is running and can \
+                     reach the coordinator"
+                );
+                let (title, since) = (format!("Agent {id} is silent"), since.unwrap_or(now));
+                Signal::Failing(Condition {
+                    delay: SILENCE_DELAY,
+                    ..warning("silent", title, summary, since.min(now))
+                })
+            } else if agent.connected {
+                continue;
+            } else {
+                // After a restart, a missing agent takes a while to count as silent again.
+                Signal::Unknown
+            };
+            self.add(IncidentKind::Mesh, format!("agent {id}"), signal);
+        }
+        for health in sources.notifier.channel_health() {
+            if health.state != ChannelState::Disabled {
+                continue;
+            }
+            let (name, error) = (health.channel, health.error.unwrap_or_default());
+            let summary = format!(
+                "Channel {name} receives no notifications ({error}). Correct its settings, and \
+                 then run `parallax channel test {name}`"
+            );
+            let title = format!("Channel {name} is disabled");
+            let signal = Signal::Failing(warning("channel_disabled", title, summary, now));
+            self.add(IncidentKind::Mesh, format!("channel {name}"), signal);
+        }
+    }
+
+    /// Finds burn-rate alerts. A monitor in several SLOs follows the most severe alert.
+    pub(super) fn scan_slos(&mut self, sources: &Sources, now: Ms) {
+        self.kinds.push(IncidentKind::Slo);
+        let mut alerts = sources.slos.alerts();
+        alerts.sort_by_key(|alert| alert.alert.critical);
+        for alert in alerts {
+            let headline = format!("is burning the error budget of SLO {}", alert.slo);
+            let mut condition = warning("burn_rate", headline, alert.summary, now);
+            condition.group = Group::Lasting(alert.slo);
+            if alert.alert.critical {
+                condition.severity = IncidentSeverity::Critical;
+            }
+            for monitor in alert.monitors {
+                let signal = Signal::Failing(condition.clone());
+                self.add(IncidentKind::Slo, monitor, signal);
+            }
+        }
+    }
+
+    /// Finds monitors whose tools differ from their pinned contract.
+    pub(super) fn scan_contracts(&mut self, sources: &Sources, now: Ms) {
+        self.kinds.push(IncidentKind::Contract);
+        for tools in sources.states.tools_summaries() {
+            let (name, Some(class)) = (tools.monitor, tools.drift) else {
+                continue;
+            };
+            let class = class.map_or_else(String::new, |class| format!(" ({class})"));
+            let headline = format!("has tools that differ from the pinned contract{class}");
+            let summary = format!(
+                "The server's tool list has changed{class}. Review it with `parallax contract \
+                 diff {name}`"
+            );
+            let condition = Condition {
+                delay: DRIFT_DELAY,
+                ..warning("contract_drift", headline, summary, now)
+            };
+            self.add(IncidentKind::Contract, name, Signal::Failing(condition));
+        }
+    }
+
+    /// Finds certificates and credentials that expire soon. It needs `self.verdicts`.
+    pub(super) fn scan_expiries(&mut self, sources: &Sources, now: Ms) {
+        self.kinds.push(IncidentKind::Expiry);
+        let wall = telemetry::clock::wall();
+        let mut certificates: BTreeMap<String, i64> = BTreeMap::new();
+        for row in sources.states.regions(sources.states.clock.instant(now)) {
+            // Without a current result, the certificate may have been renewed unseen.
+            let expiry = row.counters.certificate_expires_at();
+            if let Some(at) = expiry.filter(|_| row.state != RegionState::Unknown) {
+                let earliest = certificates.entry(row.monitor).or_insert(i64::MAX);
+                *earliest = at.as_second().min(*earliest);
+            }
+        }
+        let credentials = sources.credentials.all(wall).into_iter();
+        let credentials: BTreeMap<String, i64> = credentials
+            .filter_map(|(id, at, ..)| Some((id.to_string(), at?)))
+            .collect();
+        for (name, (verdict, _)) in &self.verdicts {
+            let certificate = certificates.get(name).copied();
+            let signal = match expiry(certificate, credentials.get(name).copied(), wall, now) {
+                Some(condition) => Signal::Failing(condition),
+                // A server that cannot be reached shows no certificate.
+                None if certificate.is_none() && *verdict != Verdict::Up => Signal::Unknown,
+                None => continue,
+            };
+            let subject = Subject::new(IncidentKind::Expiry, name);
+            self.signals.insert(subject, signal);
+        }
+    }
+}
+
+/// Returns the problem of a monitor whose certificate and credential expire at the given seconds.
+fn expiry(
+    certificate: Option<i64>,
+    credential: Option<i64>,
+    wall: Timestamp,
+    now: Ms,
+) -> Option<Condition> {
+    let candidates = [
+        (certificate, CERTIFICATE_NOTICE, "certificate"),
+        (credential, CREDENTIAL_NOTICE, "credential"),
+    ];
+    let due = candidates.into_iter().filter_map(|(at, notice, noun)| {
+        let at = at.filter(|at| at.saturating_sub(wall.as_second()) <= notice)?;
+        Some((Timestamp::from_second(at).ok()?, noun))
+    });
+    let mut due: Vec<_> = due.collect();
+    due.sort_unstable();
+    let verb = |at: Timestamp| if at <= wall { "expired" } else { "expires" };
+    let sentence = |(at, noun): &(Timestamp, &str)| format!("The {noun} {} at {at}", verb(*at));
+    let summary = due.iter().map(sentence).collect::<Vec<_>>().join(". ");
+    let (at, noun) = *due.first()?;
+    let headline = format!("has a {noun} that {} on {}", verb(at), at.strftime("%F"));
+    Some(Condition {
+        // The same second of expiry almost always means the same certificate or credential.
+        group: Group::Key(format!("{noun} {at}")),
+        ..warning(&format!("{noun}_expiry"), headline, summary, now)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificates_have_seven_days_of_notice_and_credentials_three() {
+        let wall: Timestamp = "2026-12-01T00:00:00Z".parse().unwrap();
+        let day = |days: i64| Some(wall.as_second() + days * 86_400);
+        let table = [
+            (day(8), day(4), None),
+            (day(7), None, Some("certificate that expires on 2026-12-08")),
+            (None, day(3), Some("credential that expires on 2026-12-04")),
+            (
+                day(5),
+                day(-1),
+                Some("credential that expired on 2026-11-30"),
+            ),
+        ];
+        for (certificate, credential, expected) in table {
+            let found = expiry(certificate, credential, wall, 0);
+            let expected = expected.map(|text| format!("has a {text}"));
+            assert_eq!(found.map(|found| found.details.headline), expected);
+        }
+    }
+}

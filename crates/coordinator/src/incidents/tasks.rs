@@ -1,0 +1,191 @@
+//! The background work: timers, periodic scans and retention.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api_types::incidents::IncidentKind;
+use incident::{Engine, MINUTE, Ms, Observation, Signal, Subject};
+use model::verdict::Verdict;
+use store::{Store as _, StoreError, Transaction};
+
+use super::Incidents;
+use super::conditions::Findings;
+use super::rows::{self, Summary};
+
+/// How often timers are checked.
+const TICK: Duration = Duration::from_secs(1);
+/// Number of ticks between scans.
+const SCAN_TICKS: u64 = 2;
+/// Reading the contracts and certificates copies the state of every monitor, so each full group of
+/// this many monitors adds one scan to the interval between such reads.
+const MONITORS_PER_SCAN: usize = 300;
+/// Number of ticks for which SLOs are not scanned after a start, while they are being evaluated.
+const SLO_WARMUP_TICKS: u64 = 30;
+/// Number of ticks between deletions of old incidents.
+const RETENTION_TICKS: u64 = 3600;
+/// How long a resolved incident is stored.
+const RETENTION: Ms = 400 * 24 * 60 * MINUTE;
+/// Maximum number of incidents that are deleted at once, which limits the damage of a wrong clock.
+const MAX_DELETIONS: usize = 500;
+/// Maximum number of incidents, and of members of each, for which a scan looks for a late deploy.
+const MAX_DEPLOY_LOOKUPS: usize = 20;
+
+impl Incidents {
+    /// Runs the timers, scans and retention. Returns only after a permanent store error.
+    pub(crate) async fn run(self: Arc<Self>) -> anyhow::Result<()> {
+        for tick in 0.. {
+            match self.tick(tick).await {
+                Ok(()) => {}
+                Err(error) if error.is_retryable() => {
+                    tracing::warn!(%error, "cannot update incidents; retrying");
+                }
+                Err(error) if error.is_unsupported() => std::future::pending().await,
+                Err(error) => return Err(error.into()),
+            }
+            tokio::time::sleep(TICK).await;
+        }
+        Ok(())
+    }
+
+    async fn tick(self: &Arc<Self>, tick: u64) -> Result<(), StoreError> {
+        let is_scan = tick % SCAN_TICKS == SCAN_TICKS - 1;
+        let findings = if is_scan {
+            let service = Arc::clone(self);
+            let scan = tokio::task::spawn_blocking(move || service.scan(tick));
+            Some(scan.await.map_err(StoreError::permanent)?)
+        } else {
+            None
+        };
+        let mut edit = self.edit().await?;
+        if !edit.is_synchronised {
+            self.synchronise(&mut edit).await?;
+        }
+        let engine = &mut edit.loaded.engine;
+        if let Some(findings) = findings {
+            self.apply_findings(engine, findings).await?;
+            self.find_late_deploys(engine).await?;
+        }
+        // After a start, the feed and the first scan may cancel timers that are already overdue.
+        if tick > 0 {
+            engine.handle_timeout(self.now());
+        }
+        // After a conflict, the next tick repeats the work.
+        let _ = edit.commit(Transaction::new()).await?;
+        if tick % RETENTION_TICKS == 60 {
+            self.delete_expired(self.now()).await?;
+        }
+        Ok(())
+    }
+
+    fn scan(&self, tick: u64) -> (Findings, BTreeSet<String>) {
+        let (sources, now) = (&self.sources, self.now());
+        let mut findings = Findings {
+            verdicts: sources.states.verdicts(),
+            ..Findings::default()
+        };
+        findings.scan_mesh(sources, now);
+        if tick >= SLO_WARMUP_TICKS || !sources.slos.alerts().is_empty() {
+            findings.scan_slos(sources, now);
+        }
+        let scans_per_read = (findings.verdicts.len() / MONITORS_PER_SCAN + 1) as u64;
+        if (tick / SCAN_TICKS).is_multiple_of(scans_per_read) {
+            findings.scan_contracts(sources, now);
+            findings.scan_expiries(sources, now);
+        }
+        (findings, sources.states.paused())
+    }
+
+    async fn apply_findings(
+        &self,
+        engine: &mut Engine,
+        (mut findings, paused): (Findings, BTreeSet<String>),
+    ) -> Result<(), StoreError> {
+        let (states, now) = (&self.sources.states, self.now());
+        let exists = |name: &str| findings.verdicts.contains_key(name) || states.has(name);
+        engine.handle_deletions(exists, now);
+        for subject in engine.subjects() {
+            let is_anomaly = subject.kind == IncidentKind::Mesh && subject.monitor().is_some();
+            let is_scanned = findings.kinds.contains(&subject.kind) && !is_anomaly;
+            let absent = if is_scanned {
+                Signal::Clear
+            } else {
+                Signal::Unknown
+            };
+            findings.signals.entry(subject).or_insert(absent);
+        }
+        for (subject, signal) in std::mem::take(&mut findings.signals) {
+            let verdict = |name| findings.verdicts.get(name).map(|(verdict, _)| *verdict);
+            let is_failing = matches!(signal, Signal::Failing(_));
+            let signal = match subject.monitor() {
+                Some(name) if !exists(name) => Signal::Deleted,
+                Some(name) if paused.contains(name) => Signal::Paused,
+                Some(name) if is_failing && verdict(name) == Some(Verdict::Maintenance) => {
+                    Signal::Muted
+                }
+                Some(_) | None => signal,
+            };
+            if engine.is_news(&subject, &signal)
+                && let Some(observation) = self.observation(subject, signal, now).await?
+            {
+                engine.handle_observation(observation, now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the monitor and its deploy to a finding. Returns `None` if the monitor was just deleted.
+    async fn observation(
+        &self,
+        subject: Subject,
+        signal: Signal,
+        now: Ms,
+    ) -> Result<Option<Observation>, StoreError> {
+        let mut observation = Observation::new(subject, signal, now);
+        let Some(since) = observation.condition().map(|condition| condition.since) else {
+            return Ok(Some(observation));
+        };
+        observation.at = since;
+        let Some(name) = observation.subject.monitor() else {
+            return Ok(Some(observation));
+        };
+        observation.deploy = self.latest_deploy(name, now).await?;
+        observation.monitor = self.monitor_info(name).await?;
+        Ok(observation.monitor.is_some().then_some(observation))
+    }
+
+    /// Looks again for the deploys of recent incidents, because a pipeline can report one late.
+    async fn find_late_deploys(&self, engine: &mut Engine) -> Result<(), StoreError> {
+        let now = self.now();
+        let mut lookups = Vec::new();
+        for record in engine.records() {
+            if let Some(opened_at) = record.header.awaits_deploy(now) {
+                let monitors = record.members.iter().filter(|(_, m)| m.monitor.is_some());
+                let monitors = monitors.take(MAX_DEPLOY_LOOKUPS);
+                let names: Vec<String> = monitors.map(|(name, _)| name.clone()).collect();
+                lookups.push((record.header.id, opened_at, names));
+            }
+        }
+        for (id, opened_at, names) in lookups.into_iter().rev().take(MAX_DEPLOY_LOOKUPS) {
+            for name in names {
+                if let Some(deploy) = self.latest_deploy(&name, opened_at).await? {
+                    engine.handle_deploy(id, &deploy, now);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes incidents that were resolved more than 400 days before `now`.
+    async fn delete_expired(&self, now: Ms) -> Result<(), StoreError> {
+        let is_expired = |s: &Summary| s.resolved_at.is_some_and(|at| at + RETENTION < now);
+        let ids = self.find(true, None, usize::MAX, is_expired).await?;
+        let store = &self.sources.store;
+        for id in ids.into_iter().rev().take(MAX_DELETIONS) {
+            // The lock prevents a note from being added in between.
+            let _writing = self.loaded.lock().await;
+            let _ = store.commit(rows::deletion(store, id).await?).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,149 @@
+//! Applies verdict transitions, from the feed or from the store.
+
+use std::sync::Arc;
+
+use api_types::Time;
+use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
+use incident::{Engine, Ms, VerdictChange};
+use model::MonitorId;
+use model::verdict::Verdict;
+use store::{CommitOutcome, StoreError, Transaction};
+use verdict::Transition;
+
+use super::{Edit, Incidents};
+use crate::control::feed::{BatchConsumer, FeedTransition};
+use crate::control::transitions;
+
+/// The service's consumer of the transition feed.
+#[derive(Debug)]
+pub(crate) struct Consumer(pub(crate) Arc<Incidents>);
+
+impl BatchConsumer for Consumer {
+    async fn handle_batch(
+        &mut self,
+        transitions: &[FeedTransition],
+        has_gap: bool,
+        cursor: Transaction,
+    ) -> Result<CommitOutcome, StoreError> {
+        let service = &self.0;
+        let mut edit = service.edit().await?;
+        if has_gap {
+            service.synchronise(&mut edit).await?;
+        }
+        let loaded = &mut edit.loaded;
+        for entry in transitions {
+            let (monitor, transition) = (entry.monitor.as_str(), &entry.transition);
+            let ahead = loaded.applied_ahead.get(monitor);
+            if ahead.is_some_and(|at| transition.at < *at) {
+                continue;
+            }
+            loaded.applied_ahead.remove(monitor);
+            service
+                .apply(&mut loaded.engine, monitor, transition)
+                .await?;
+        }
+        edit.commit(cursor).await
+    }
+}
+
+impl Incidents {
+    /// Applies the latest stored transition of every monitor, in place of those that the feed no
+    /// longer has or that predate this service.
+    pub(super) async fn synchronise(&self, edit: &mut Edit<'_>) -> Result<(), StoreError> {
+        for name in self.sources.states.verdicts().into_keys() {
+            let Ok(id) = name.parse::<MonitorId>() else {
+                continue;
+            };
+            let recent = transitions::recent(&self.sources.store, &id, 1).await?;
+            let Some((_, mut transition)) = recent.into_iter().next() else {
+                continue;
+            };
+            // The transition that paged may be an earlier one.
+            transition.page |= transition.verdict == Verdict::Outage;
+            self.apply(&mut edit.loaded.engine, &name, &transition)
+                .await?;
+            edit.loaded.applied_ahead.insert(name, transition.at);
+        }
+        edit.is_synchronised = true;
+        Ok(())
+    }
+
+    async fn apply(
+        &self,
+        engine: &mut Engine,
+        name: &str,
+        transition: &Transition,
+    ) -> Result<(), StoreError> {
+        // The periodic scan removes a deleted monitor from its incidents.
+        let Some(monitor) = self.monitor_info(name).await? else {
+            return Ok(());
+        };
+        let change = VerdictChange {
+            monitor,
+            at: transition.at,
+            since: first_failure(transition),
+            verdict: transition.verdict,
+            scope: transition.scope.clone(),
+            reason: transition.reason.clone(),
+            page: transition.page,
+            is_hosting_failing: transition.evidence.group.is_some(),
+            evidence: self.evidence(name, transition),
+        };
+        let [mut availability, mesh] = change.observations();
+        if availability.condition().is_some() {
+            availability.deploy = self.latest_deploy(name, transition.at).await?;
+        }
+        let now = self.now().max(transition.at);
+        engine.handle_observation(availability, now);
+        engine.handle_observation(mesh, now);
+        Ok(())
+    }
+
+    fn evidence(&self, monitor: &str, transition: &Transition) -> IncidentEvidence {
+        let evidence = &transition.evidence;
+        let failing = evidence.failing.iter().map(|vote| IncidentWitness {
+            agent: vote.agent.clone(),
+            region: vote.region.clone(),
+            provider: vote.provider.clone(),
+            state: WitnessState::Failing.into(),
+            step: vote.step.map(Into::into),
+            reason: vote.reason.map(Into::into),
+        });
+        let ok = evidence.ok.iter().map(|agent| (agent, WitnessState::Ok));
+        let abstaining = evidence.abstaining.iter();
+        let abstaining = abstaining.map(|entry| (&entry.agent, WitnessState::Abstaining));
+        let others = ok.chain(abstaining).map(|(agent, state)| {
+            let identity = self.sources.fleet.identity(agent);
+            let place = identity.map(|known| (known.region, known.provider));
+            let (region, provider) = place.unwrap_or_default();
+            IncidentWitness {
+                agent: agent.clone(),
+                region,
+                provider,
+                state: state.into(),
+                step: None,
+                reason: None,
+            }
+        });
+        let mut witnesses: Vec<_> = failing.chain(others).collect();
+        witnesses.sort_by(|a, b| (&a.region, &a.provider).cmp(&(&b.region, &b.provider)));
+        IncidentEvidence {
+            monitor: monitor.to_owned(),
+            at: Time::from_unix_ms(transition.at),
+            verdict: transition.verdict.into(),
+            why: transition.why.clone(),
+            independent: evidence.independent,
+            independent_failing: evidence.independent_failing,
+            independent_ok: evidence.independent_ok,
+            witnesses,
+        }
+    }
+}
+
+/// Returns the start of the first failed probe, or of the verdict if that is earlier.
+fn first_failure(transition: &Transition) -> Ms {
+    let evidence = &transition.evidence;
+    let latest = evidence.failing.iter().map(|vote| vote.began).max();
+    let first = latest.map(|latest| latest.saturating_sub(evidence.span_ms));
+    first.map_or(transition.since, |first| first.min(transition.since))
+}

@@ -1,0 +1,340 @@
+//! The state of all current incidents, and the bookkeeping that every change shares.
+
+mod actions;
+mod grouping;
+mod observe;
+mod timers;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState, TimelineEvent};
+use serde::{Deserialize, Serialize};
+
+pub use actions::{ActionError, Manual, Note};
+use timers::Timer;
+
+use crate::{Entry, Header, Member, Ms, Observation, Record, Subject};
+
+/// Maximum number of timeline entries, not counting notes.
+pub(crate) const MAX_EVENTS: usize = 200;
+/// Number of entries at the start of a timeline that are never dropped.
+const FIRST_EVENTS: usize = 50;
+
+/// The state of a failing subject that is in no incident.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Track {
+    /// The problem opens an incident if it lasts until `due`.
+    Pending {
+        /// When the incident opens.
+        due: Ms,
+        /// The latest observation.
+        observation: Box<Observation>,
+    },
+    /// The subject's incident was resolved through the API while the problem continued.
+    Dismissed {
+        /// Time of the last observation before that.
+        observed_at: Ms,
+        /// The severity at that time.
+        severity: IncidentSeverity,
+    },
+}
+
+/// A row to store. `None` deletes it.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Write {
+    /// The header of an incident.
+    Header {
+        /// The header.
+        header: Box<Header>,
+        /// Whether clients can see a difference, so that channels may need a message.
+        is_changed: bool,
+    },
+    /// A member, by incident and name.
+    Member(u64, String, Box<Member>),
+    /// A timeline entry, by incident and number.
+    Entry(u64, u64, Option<Entry>),
+    /// The state of a subject outside incidents.
+    Track(Subject, Option<Track>),
+}
+
+/// The rows that have changed since [`Engine::take_writes`].
+#[derive(Debug, Default)]
+struct Dirty {
+    /// For each incident, whether clients can see a difference.
+    headers: BTreeMap<u64, bool>,
+    members: BTreeSet<(u64, String)>,
+    entries: BTreeSet<(u64, u64)>,
+    tracks: BTreeSet<Subject>,
+}
+
+/// An incident, with counts that make it unnecessary to visit its members.
+#[derive(Debug)]
+struct Current {
+    record: Record,
+    /// Number of active members by severity, without zeros.
+    active: BTreeMap<IncidentSeverity, usize>,
+    failing: usize,
+    /// Number of timeline entries that are not notes.
+    events: usize,
+}
+
+impl Current {
+    fn count(&mut self, member: &Member, change: isize) {
+        if member.is_active() {
+            let count = self.active.entry(member.severity).or_default();
+            *count = count.saturating_add_signed(change);
+            self.active.retain(|_, count| *count > 0);
+        }
+        if member.state == MemberState::Failing {
+            self.failing = self.failing.saturating_add_signed(change);
+        }
+    }
+}
+
+/// The incidents that are unresolved or can be reopened, and the problems that may open one.
+#[derive(Debug, Default)]
+pub struct Engine {
+    last_id: u64,
+    incidents: BTreeMap<u64, Current>,
+    /// The incident of which each subject is a member.
+    memberships: BTreeMap<Subject, u64>,
+    tracks: BTreeMap<Subject, Track>,
+    /// The incidents that each group key leads to.
+    groups: BTreeSet<(IncidentKind, String, u64)>,
+    /// A timer is not removed when its deadline changes. It is checked when it fires.
+    timers: BTreeSet<(Ms, Timer)>,
+    dirty: Dirty,
+}
+
+impl Engine {
+    /// Creates an engine whose next incident has the number after `last_id`.
+    #[must_use]
+    pub fn new(last_id: u64) -> Self {
+        Self {
+            last_id,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the number of the newest incident, which must be stored with the writes.
+    #[must_use]
+    pub const fn last_id(&self) -> u64 {
+        self.last_id
+    }
+
+    /// Adds a stored incident. A final one can receive notes until [`Self::take_writes`].
+    pub fn restore(&mut self, record: Record) {
+        let (id, kind) = (record.header.id, record.header.kind);
+        let entries = record.timeline.values();
+        let mut current = Current {
+            events: entries.filter(|e| e.event != TimelineEvent::Note).count(),
+            record: Record::new(record.header),
+            active: BTreeMap::new(),
+            failing: 0,
+        };
+        let header = &current.record.header;
+        let is_linked = !header.is_final && header.manual_title.is_none();
+        if is_linked {
+            let keys = header.groups.iter();
+            self.groups.extend(keys.map(|key| (kind, key.clone(), id)));
+        }
+        if header.is_final {
+            self.dirty.headers.entry(id).or_default();
+        }
+        for (name, member) in &record.members {
+            current.count(member, 1);
+            if is_linked && !member.has_left() {
+                let subject = Subject::new(kind, name);
+                if let Some(due) = member.settles_at {
+                    self.timers.insert((due, Timer::Settle(subject.clone())));
+                }
+                self.memberships.insert(subject, id);
+            }
+        }
+        current.record.members = record.members;
+        current.record.timeline = record.timeline;
+        self.incidents.insert(id, current);
+        self.schedule_end(id);
+    }
+
+    /// Adds the stored state of a subject outside incidents.
+    pub fn restore_track(&mut self, subject: Subject, track: Track) {
+        if let Track::Pending { due, .. } = &track {
+            self.timers.insert((*due, Timer::Open(subject.clone())));
+        }
+        self.tracks.insert(subject, track);
+    }
+
+    /// Returns an incident that is not final.
+    #[must_use]
+    pub fn record(&self, id: u64) -> Option<&Record> {
+        self.incidents.get(&id).map(|current| &current.record)
+    }
+
+    /// Returns the incidents that are not final, oldest first.
+    pub fn records(&self) -> impl Iterator<Item = &Record> {
+        self.incidents.values().map(|current| &current.record)
+    }
+
+    /// Returns the subjects that are in an incident or have a problem.
+    #[must_use]
+    pub fn subjects(&self) -> BTreeSet<Subject> {
+        let subjects = self.memberships.keys().chain(self.tracks.keys());
+        subjects.cloned().collect()
+    }
+
+    /// Returns the rows that have changed, to be stored atomically, and evicts final incidents.
+    pub fn take_writes(&mut self) -> Vec<Write> {
+        let dirty = std::mem::take(&mut self.dirty);
+        let mut writes = Vec::new();
+        for (id, name) in dirty.members {
+            if let Some(member) = self.record(id).and_then(|r| r.members.get(&name)) {
+                writes.push(Write::Member(id, name, Box::new(member.clone())));
+            }
+        }
+        for (id, number) in dirty.entries {
+            let entry = self.record(id).and_then(|r| r.timeline.get(&number));
+            writes.push(Write::Entry(id, number, entry.cloned()));
+        }
+        for subject in dirty.tracks {
+            let track = self.tracks.get(&subject).cloned();
+            writes.push(Write::Track(subject, track));
+        }
+        for (id, is_changed) in dirty.headers {
+            let Some(header) = self.record(id).map(|r| Box::new(r.header.clone())) else {
+                continue;
+            };
+            if header.is_final {
+                self.incidents.remove(&id);
+            }
+            writes.push(Write::Header { header, is_changed });
+        }
+        writes
+    }
+
+    fn header(&self, id: u64) -> Option<&Header> {
+        self.record(id).map(|record| &record.header)
+    }
+
+    /// Returns a subject's incident and its row in it.
+    fn member(&self, subject: &Subject) -> Option<(u64, &Member)> {
+        let id = *self.memberships.get(subject)?;
+        Some((id, self.record(id)?.members.get(&subject.name)?))
+    }
+
+    /// Starts an incident without members, and returns its number.
+    fn create(&mut self, kind: IncidentKind, severity: IncidentSeverity, now: Ms) -> u64 {
+        self.last_id += 1;
+        self.restore(Record::new(Header::new(self.last_id, kind, severity, now)));
+        self.last_id
+    }
+
+    /// Changes a header in a way that clients can see.
+    fn edit(&mut self, id: u64, now: Ms, change: impl FnOnce(&mut Header)) {
+        if let Some(current) = self.incidents.get_mut(&id) {
+            let header = &mut current.record.header;
+            header.revision += 1;
+            header.updated_at = header.updated_at.max(now);
+            change(header);
+            self.dirty.headers.insert(id, true);
+        }
+    }
+
+    fn put_member(&mut self, id: u64, name: &str, member: Member) {
+        let Some(current) = self.incidents.get_mut(&id) else {
+            return;
+        };
+        if let Some(due) = member.settles_at {
+            let subject = Subject::new(current.record.header.kind, name);
+            self.timers.insert((due, Timer::Settle(subject)));
+        }
+        current.count(&member, 1);
+        if let Some(previous) = current.record.members.insert(name.to_owned(), member) {
+            current.count(&previous, -1);
+        }
+        self.dirty.members.insert((id, name.to_owned()));
+    }
+
+    fn put_track(&mut self, subject: &Subject, track: Option<Track>) {
+        let existed = self.tracks.remove(subject).is_some();
+        if existed || track.is_some() {
+            self.dirty.tracks.insert(subject.clone());
+        }
+        if let Some(track) = track {
+            self.restore_track(subject.clone(), track);
+        }
+    }
+
+    /// Appends to a timeline. A full timeline keeps its start, its end and its notes.
+    fn log(&mut self, id: u64, entry: Entry) {
+        self.edit(id, entry.at, |header| header.next_entry += 1);
+        let Some(current) = self.incidents.get_mut(&id) else {
+            return;
+        };
+        let record = &mut current.record;
+        current.events += usize::from(entry.event != TimelineEvent::Note);
+        record.timeline.insert(record.header.next_entry, entry);
+        self.dirty.entries.insert((id, record.header.next_entry));
+        if current.events <= MAX_EVENTS {
+            return;
+        }
+        let entries = record.timeline.iter();
+        let mut events = entries.filter(|(_, entry)| entry.event != TimelineEvent::Note);
+        if let Some(dropped) = events.nth(FIRST_EVENTS).map(|(number, _)| *number) {
+            record.timeline.remove(&dropped);
+            record.header.dropped_entries += 1;
+            current.events -= 1;
+            self.dirty.entries.insert((id, dropped));
+        }
+    }
+
+    /// Derives an automatic incident's state and severity from its members. `resolution` is the
+    /// timeline's text if none of them is active.
+    fn evaluate(&mut self, id: u64, resolution: &str, now: Ms) {
+        let Some(current) = self.incidents.get(&id) else {
+            return;
+        };
+        let before = current.record.header.severity;
+        if current.record.header.resolved_at.is_some() {
+            return;
+        }
+        let Some((&severity, _)) = current.active.last_key_value() else {
+            self.edit(id, now, |header| header.resolved_at = Some(now));
+            self.log(id, Entry::new(TimelineEvent::Resolved, resolution, now));
+            self.schedule_end(id);
+            return;
+        };
+        // If no member is failing, the resolution is near and a lower severity would be noise.
+        if severity == before || severity < before && current.failing == 0 {
+            return;
+        }
+        self.edit(id, now, |header| header.severity = severity);
+        let text = if severity > before {
+            self.edit(id, now, |header| header.raise(now));
+            format!("The severity rose to {severity}")
+        } else {
+            format!("The severity fell to {severity}")
+        };
+        self.log(id, Entry::new(TimelineEvent::Severity, text, now));
+    }
+
+    /// Makes a resolved incident final, so that a recurrence opens a new one.
+    fn finalise(&mut self, id: u64) {
+        let Some(current) = self.incidents.get_mut(&id) else {
+            return;
+        };
+        let record = &mut current.record;
+        let kind = record.header.kind;
+        record.header.is_final = true;
+        self.dirty.headers.entry(id).or_default();
+        for key in &record.header.groups {
+            self.groups.remove(&(kind, key.clone(), id));
+        }
+        for name in record.members.keys() {
+            let subject = Subject::new(kind, name);
+            if self.memberships.get(&subject) == Some(&id) {
+                self.memberships.remove(&subject);
+            }
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! The changes that people make through the API.
+
+use std::collections::BTreeMap;
+
+use api_types::incidents::{
+    IncidentDeploy, IncidentKind, IncidentSeverity, MemberState, TimelineEvent,
+};
+
+use super::{Engine, Track};
+use crate::{Entry, Member, MonitorInfo, Ms, Subject};
+
+/// Maximum number of notes in one incident.
+pub(crate) const MAX_NOTES: usize = 200;
+/// Maximum number of unresolved manual incidents and drills.
+const MAX_MANUAL: usize = 1000;
+
+/// The reason why an action was rejected. Nothing has changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ActionError {
+    /// The engine does not have the incident.
+    Unknown,
+    /// The incident is resolved, so it cannot be acknowledged.
+    Resolved,
+    /// The incident has reached its limit of notes.
+    TooManyNotes(usize),
+    /// The limit of unresolved manual incidents has been reached.
+    TooManyIncidents(usize),
+}
+
+/// A note for a timeline.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Note {
+    /// The note.
+    pub text: String,
+    /// Whether status pages show it.
+    pub is_public: bool,
+}
+
+/// A manual incident or a drill.
+#[derive(Debug, Clone)]
+pub struct Manual {
+    /// The title, without the mark of a drill.
+    pub title: String,
+    /// The kind by which it is routed.
+    pub kind: IncidentKind,
+    /// The severity.
+    pub severity: IncidentSeverity,
+    /// Whether it is a drill.
+    pub is_drill: bool,
+    /// The affected monitors, by name.
+    pub monitors: BTreeMap<String, MonitorInfo>,
+    /// The latest deploy of these monitors.
+    pub deploy: Option<IncidentDeploy>,
+    /// The first note.
+    pub note: Option<Note>,
+}
+
+impl Engine {
+    /// Opens a manual incident or a drill, and returns its number. Its monitors can be in other
+    /// incidents too, so that a drill never hides a real outage.
+    ///
+    /// # Errors
+    /// If too many manual incidents are unresolved.
+    pub fn open_manual(
+        &mut self,
+        manual: Manual,
+        actor: &str,
+        now: Ms,
+    ) -> Result<u64, ActionError> {
+        let existing = self.records().filter(|r| r.header.manual_title.is_some());
+        if existing.count() >= MAX_MANUAL {
+            return Err(ActionError::TooManyIncidents(MAX_MANUAL));
+        }
+        let id = self.create(manual.kind, manual.severity, now);
+        let summary = if manual.is_drill {
+            format!("This is a drill that {actor} started to test alerting. It needs no action")
+        } else {
+            format!("Reported by {actor}")
+        };
+        self.edit(id, now, |header| {
+            header.manual_title = Some(manual.title);
+            header.is_drill = manual.is_drill;
+            if let Some(deploy) = &manual.deploy {
+                header.offer_deploy(deploy);
+            }
+        });
+        for (name, info) in manual.monitors {
+            let mut member = Member::new(manual.severity, now);
+            member.monitor = Some(info);
+            member.details.summary.clone_from(&summary);
+            member.worst.1 = member.details.clone();
+            self.put_member(id, &name, member);
+        }
+        self.log(
+            id,
+            Entry::new(TimelineEvent::Opened, summary, now).by(actor),
+        );
+        self.schedule_end(id);
+        self.add_note(id, manual.note, actor, now)?;
+        Ok(id)
+    }
+
+    /// Acknowledges an incident. Repeating this only adds the note.
+    ///
+    /// # Errors
+    /// If the incident is unknown or resolved, or has too many notes.
+    pub fn acknowledge(
+        &mut self,
+        id: u64,
+        note: Option<Note>,
+        actor: &str,
+        now: Ms,
+    ) -> Result<(), ActionError> {
+        let header = self.header(id).ok_or(ActionError::Unknown)?;
+        if header.resolved_at.is_some() {
+            return Err(ActionError::Resolved);
+        }
+        let is_new = header.acknowledged.is_none();
+        self.add_note(id, note, actor, now)?;
+        if is_new {
+            self.edit(id, now, |h| h.acknowledged = Some((now, actor.to_owned())));
+            let text = format!("Acknowledged by {actor}");
+            self.log(
+                id,
+                Entry::new(TimelineEvent::Acknowledged, text, now).by(actor),
+            );
+        }
+        Ok(())
+    }
+
+    /// Adds a note, if there is one, to an incident in any state.
+    ///
+    /// # Errors
+    /// If the incident is unknown or has too many notes.
+    pub fn add_note(
+        &mut self,
+        id: u64,
+        note: Option<Note>,
+        actor: &str,
+        now: Ms,
+    ) -> Result<(), ActionError> {
+        let current = self.incidents.get(&id).ok_or(ActionError::Unknown)?;
+        let Some(Note { text, is_public }) = note else {
+            return Ok(());
+        };
+        if current.record.timeline.len() - current.events >= MAX_NOTES {
+            return Err(ActionError::TooManyNotes(MAX_NOTES));
+        }
+        let entry = Entry::new(TimelineEvent::Note, text, now).by(actor);
+        self.log(id, Entry { is_public, ..entry });
+        Ok(())
+    }
+
+    /// Resolves an incident for good. Repeating this only adds the note.
+    ///
+    /// # Errors
+    /// If the incident is unknown or has too many notes.
+    pub fn resolve(
+        &mut self,
+        id: u64,
+        note: Option<Note>,
+        actor: &str,
+        now: Ms,
+    ) -> Result<(), ActionError> {
+        self.add_note(id, note, actor, now)?;
+        if self.header(id).is_some_and(|h| h.resolved_at.is_none()) {
+            self.edit(id, now, |h| h.resolved_by = Some(actor.to_owned()));
+            let text = format!("Resolved by {actor}");
+            self.close(id, Entry::new(TimelineEvent::Resolved, text, now).by(actor));
+        }
+        Ok(())
+    }
+
+    /// Names a deploy that was recorded after the incident opened, although it happened before.
+    pub fn handle_deploy(&mut self, id: u64, deploy: &IncidentDeploy, now: Ms) {
+        let Some(mut header) = self.header(id).cloned() else {
+            return;
+        };
+        header.offer_deploy(deploy);
+        if self.header(id) != Some(&header) {
+            self.edit(id, now, |known| known.deploy = header.deploy);
+        }
+    }
+
+    /// Marks the members of manual incidents whose monitors no longer exist. The incidents stay
+    /// open.
+    pub fn handle_deletions(&mut self, exists: impl Fn(&str) -> bool, now: Ms) {
+        let mut deleted = Vec::new();
+        for record in self.records().filter(|r| r.header.manual_title.is_some()) {
+            let members = record.members.iter();
+            let gone = members.filter(|(name, member)| member.is_active() && !exists(name));
+            deleted.extend(gone.map(|(name, m)| (record.header.id, name.clone(), m.clone())));
+        }
+        for (id, name, mut member) in deleted {
+            (member.state, member.until) = (MemberState::Deleted, Some(now));
+            self.put_member(id, &name, member);
+            let mut entry = Entry::new(TimelineEvent::Left, "The monitor was deleted", now);
+            entry.monitor = Some(name);
+            self.log(id, entry);
+        }
+    }
+
+    /// Resolves an incident regardless of its members, and makes it final.
+    pub(super) fn close(&mut self, id: u64, entry: Entry) {
+        let Some(record) = self.record(id) else {
+            return;
+        };
+        let (kind, now) = (record.header.kind, entry.at);
+        let is_manual = record.header.manual_title.is_some();
+        let active = record.members.iter().filter(|(_, m)| m.is_active());
+        let active: Vec<_> = active.map(|(name, m)| (name.clone(), m.clone())).collect();
+        for (name, mut member) in active {
+            if is_manual {
+                member.state = MemberState::Recovered;
+            } else if member.state != MemberState::Recovered {
+                let dismissed = Track::Dismissed {
+                    observed_at: member.observed_at,
+                    severity: member.severity,
+                };
+                self.put_track(&Subject::new(kind, &name), Some(dismissed));
+            }
+            member.until.get_or_insert(now);
+            member.settles_at = None;
+            self.put_member(id, &name, member);
+        }
+        self.edit(id, now, |header| header.resolved_at = Some(now));
+        self.log(id, entry);
+        self.finalise(id);
+    }
+}

@@ -1,0 +1,121 @@
+//! Chooses the incident that a problem belongs in.
+
+use api_types::incidents::{IncidentSeverity, TimelineEvent};
+
+use super::Engine;
+use crate::{Condition, GROUP_WINDOW, Group, Header, Ms, Observation};
+
+/// Number of incidents with one key that are examined, newest first.
+const MAX_CANDIDATES: usize = 16;
+
+impl Engine {
+    /// Returns the incident for a failing subject, which is created if necessary, and the event
+    /// for its timeline.
+    pub(super) fn place(
+        &mut self,
+        seen: &Observation,
+        condition: &Condition,
+        severity: IncidentSeverity,
+        now: Ms,
+    ) -> (u64, TimelineEvent) {
+        let hosting = seen.hosting();
+        let is_outage = condition.group == Group::Hosting;
+        let own = self.memberships.get(&seen.subject);
+        let own = own.and_then(|id| self.header(*id));
+        let shares_hosting = |header: &&Header| header.common_hosting.as_deref() == Some(hosting);
+        let other = self.find_group(seen, condition, now);
+        let chosen = match own {
+            Some(own) if !is_outage || own.is_hosting_outage && own.resolved_at.is_none() => {
+                Some(own)
+            }
+            // A fault at a hosting provider can begin with lesser verdicts. Each monitor moves to
+            // the provider's incident as its outage is confirmed.
+            Some(own) => other
+                .filter(|other| other.is_hosting_outage)
+                .or(Some(own).filter(shares_hosting))
+                .or(other),
+            None => other,
+        };
+        let (id, event) = match chosen.map(|header| header.id) {
+            Some(id) if own.is_some_and(|own| own.id == id) => (id, TimelineEvent::Transition),
+            Some(id) => (id, TimelineEvent::Joined),
+            None => {
+                let id = self.create(seen.subject.kind, severity, now);
+                self.edit(id, now, |h| h.common_hosting = Some(hosting.to_owned()));
+                for key in keys(seen, condition) {
+                    self.add_group(id, key, now);
+                }
+                (id, TimelineEvent::Opened)
+            }
+        };
+        if is_outage && self.header(id).is_some_and(|h| !h.is_hosting_outage) {
+            self.edit(id, now, |header| header.is_hosting_outage = true);
+            self.add_group(id, hosting_key(hosting), now);
+        }
+        (id, event)
+    }
+
+    /// Returns an unresolved incident that the subject may join.
+    fn find_group(&self, seen: &Observation, condition: &Condition, now: Ms) -> Option<&Header> {
+        let (kind, hosting) = (seen.subject.kind, seen.hosting());
+        let is_lasting = matches!(condition.group, Group::Lasting(_));
+        let find = |key: String, needs_same_hosting: bool| {
+            let range = (kind, key.clone(), 0)..=(kind, key, u64::MAX);
+            let newest = self.groups.range(range).rev().take(MAX_CANDIDATES);
+            let mut headers = newest.filter_map(|(.., id)| self.header(*id));
+            headers.find(|header| {
+                let is_confined = needs_same_hosting || header.is_hosting_outage;
+                header.resolved_at.is_none()
+                    && (is_lasting || now < header.join_until)
+                    && (!is_confined || header.common_hosting.as_deref() == Some(hosting))
+            })
+        };
+        match &condition.group {
+            Group::Alone => None,
+            Group::Key(key) | Group::Lasting(key) => find(key.clone(), false),
+            Group::Hosting => {
+                find(hosting_key(hosting), true).or_else(|| find(regional_key(hosting), true))
+            }
+            Group::Scope { is_hosting_failing } => {
+                let outage = find(hosting_key(hosting), true).filter(|_| *is_hosting_failing);
+                outage.or_else(|| find(scope_key(condition), false))
+            }
+        }
+    }
+
+    fn add_group(&mut self, id: u64, key: String, now: Ms) {
+        if let Some(kind) = self.header(id).map(|header| header.kind) {
+            self.groups.insert((kind, key.clone(), id));
+            self.edit(id, now, |header| header.groups.push(key));
+            self.extend_grouping(id, now);
+        }
+    }
+
+    /// Lets an incident accept members as if it had just been opened.
+    pub(super) fn extend_grouping(&mut self, id: u64, now: Ms) {
+        self.edit(id, now, |header| header.join_until = now + GROUP_WINDOW);
+    }
+}
+
+/// Returns the keys of a new incident. An outage gets its key separately.
+fn keys(seen: &Observation, condition: &Condition) -> Vec<String> {
+    match &condition.group {
+        Group::Alone | Group::Hosting => Vec::new(),
+        Group::Key(key) | Group::Lasting(key) => vec![key.clone()],
+        Group::Scope { .. } => vec![scope_key(condition), regional_key(seen.hosting())],
+    }
+}
+
+fn hosting_key(hosting: &str) -> String {
+    format!("hosting {hosting}")
+}
+
+/// Returns the key of a regional incident that an outage at `hosting` can take over.
+fn regional_key(hosting: &str) -> String {
+    format!("regional {hosting}")
+}
+
+fn scope_key(condition: &Condition) -> String {
+    let scope = condition.details.scope.as_deref();
+    format!("scope {}", scope.unwrap_or_default())
+}

@@ -1,0 +1,277 @@
+//! Builds the API's form of an incident.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_types::Time;
+use api_types::incidents::{
+    Incident, IncidentDeploy, IncidentEvidence, IncidentMember, IncidentSeverity, IncidentWitness,
+    MemberState, TimelineEntry, WitnessState,
+};
+use model::verdict::Verdict;
+use model::{Reason, Step};
+
+use crate::verdicts::rank;
+use crate::{Details, Engine, Entry, Header, Member, MonitorInfo, Ms, Record, VerdictChange};
+
+/// Number of names that a title lists in full.
+const MAX_NAMES: usize = 3;
+
+/// A member with the description that applies to it.
+type Described<'a> = (&'a str, &'a Member, &'a Details);
+
+impl Record {
+    /// Returns the incident without the monitors for which `is_visible` returns `false`.
+    pub fn render(&self, is_visible: impl Fn(&str) -> bool) -> Incident {
+        let header = &self.header;
+        let is_resolved = header.resolved_at.is_some();
+        let visible = self.members.iter().filter(|(name, _)| is_visible(name));
+        let described = visible.map(|(name, member)| {
+            let is_over = is_resolved || member.state != MemberState::Failing;
+            let details = if is_over {
+                &member.worst.1
+            } else {
+                &member.details
+            };
+            (name.as_str(), member, details)
+        });
+        let all: Vec<Described<'_>> = described.collect();
+        let leading = leading(&all, header);
+        let lead = leading.first().map(|(.., details)| *details);
+        let members: Vec<_> = all.iter().filter_map(member).collect();
+        let regions = leading.iter().flat_map(|(.., details)| &details.regions);
+        let regions: BTreeSet<&String> = regions.collect();
+        let has = |state| all.iter().any(|(_, member, _)| member.state == state);
+        let deploy = header.deploy.clone().filter(|d| is_visible(&d.monitor));
+        let entries = self.timeline.values();
+        let entries = entries.filter(|entry| entry.monitor.as_deref().is_none_or(&is_visible));
+        let timeline: Vec<_> = entries.map(timeline_entry).collect();
+        let summary = lead.map(|details| &details.summary);
+        let summary = summary.or(timeline.first().map(|entry| &entry.text));
+        Incident {
+            id: header.id,
+            revision: header.revision,
+            kind: header.kind.into(),
+            severity: header.severity.into(),
+            state: header.state().into(),
+            title: title(header, &leading, &all),
+            monitors: members.iter().map(|m| m.monitor.clone()).collect(),
+            drill: header.is_drill,
+            manual: header.manual_title.is_some(),
+            muted: !is_resolved && has(MemberState::Muted) && !has(MemberState::Failing),
+            since: Time::from_unix_ms(header.since),
+            opened_at: Time::from_unix_ms(header.opened_at),
+            raised_at: Time::from_unix_ms(header.raised_at),
+            updated_at: Time::from_unix_ms(header.updated_at),
+            resolved_at: header.resolved_at.map(Time::from_unix_ms),
+            resolved_by: header.resolved_by.clone(),
+            acknowledged_at: (header.acknowledged.as_ref()).map(|(at, _)| Time::from_unix_ms(*at)),
+            acknowledged_by: header.acknowledged.as_ref().map(|(_, by)| by.clone()),
+            reopened: header.reopened,
+            hosting: (header.common_hosting.clone()).filter(|_| header.is_hosting_outage),
+            scope: lead.and_then(|details| details.scope.clone()),
+            regions: regions.into_iter().cloned().collect(),
+            reason: lead.and_then(|details| details.reason.clone()),
+            summary: summary.cloned().unwrap_or_default(),
+            evidence: header.evidence.clone().filter(|e| is_visible(&e.monitor)),
+            change: change(deploy.as_ref(), header, members.len()),
+            deploy,
+            members,
+            timeline,
+            timeline_dropped: header.dropped_entries,
+            deliveries: Vec::new(),
+        }
+    }
+}
+
+/// Returns the members that have the most serious problem. The one whose evidence the incident
+/// shows comes first.
+fn leading<'a>(all: &[Described<'a>], header: &Header) -> Vec<Described<'a>> {
+    let is_resolved = header.resolved_at.is_some();
+    let weight = |(_, member, _): &Described<'_>| {
+        let is_failing = !is_resolved && member.state == MemberState::Failing;
+        if is_failing {
+            (2, Some(member.severity), rank(member.verdict))
+        } else {
+            (u8::from(!member.has_left()), None, rank(member.worst.0))
+        }
+    };
+    let top = all.iter().map(weight).max();
+    let leading = all.iter().filter(|member| Some(weight(member)) == top);
+    let mut leading: Vec<_> = leading.copied().collect();
+    let shown = header.evidence.as_ref().map(|e| e.monitor.as_str());
+    leading.sort_by_key(|(name, ..)| Some(*name) != shown);
+    leading
+}
+
+fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> String {
+    if let Some(title) = &header.manual_title {
+        let mark = if header.is_drill { "DRILL: " } else { "" };
+        return format!("{mark}{title}");
+    }
+    let Some((_, first, Details { headline, .. })) = leading.first() else {
+        return String::new();
+    };
+    if first.monitor.is_none() {
+        return headline.clone();
+    }
+    let same = leading.iter().filter(|(.., d)| d.headline == *headline);
+    let servers = same.clone().filter_map(|(_, m, _)| m.monitor.as_ref());
+    let servers: BTreeSet<_> = servers.map(|info| &info.server).collect();
+    let mut monitors: Vec<&str> = same.map(|(name, ..)| *name).collect();
+    monitors.sort_unstable();
+    let predicate = match headline.split_once(' ') {
+        Some(("is", rest)) if monitors.len() > 1 => format!("are {rest}"),
+        Some(("has", rest)) if monitors.len() > 1 => format!("have {rest}"),
+        Some(_) | None => headline.clone(),
+    };
+    let mut title = format!("{} {predicate}", names(&monitors, "monitors"));
+    if let Some(hosting) = &header.common_hosting
+        && header.is_hosting_outage
+        && servers.len() > 1
+    {
+        title += &format!(" ({} servers at {hosting})", servers.len());
+    }
+    let is_affected = |member: &Member| match header.resolved_at {
+        Some(_) => !member.has_left(),
+        None => member.state == MemberState::Failing,
+    };
+    let affected = all.iter().filter(|(_, m, _)| is_affected(m)).count();
+    match affected.saturating_sub(monitors.len()) {
+        0 => title,
+        1 => title + ", and 1 more monitor is affected",
+        more => format!("{title}, and {more} more monitors are affected"),
+    }
+}
+
+/// Joins names with commas and `and`. A long list ends with the number of the remaining `noun`.
+pub(crate) fn names(names: &[impl AsRef<str>], noun: &str) -> String {
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+    match names.as_slice() {
+        [] => String::new(),
+        [only] => (*only).to_owned(),
+        [first, second, rest @ ..] if names.len() > MAX_NAMES => {
+            format!("{first}, {second} and {} more {noun}", rest.len())
+        }
+        [others @ .., last] => format!("{} and {last}", others.join(", ")),
+    }
+}
+
+fn member((name, member, details): &Described<'_>) -> Option<IncidentMember> {
+    let info = member.monitor.clone()?;
+    Some(IncidentMember {
+        monitor: (*name).to_owned(),
+        labels: info.labels,
+        owner: info.owner,
+        runbook: info.runbook,
+        server: info.server,
+        severity: member.severity.into(),
+        state: member.state.into(),
+        verdict: member.verdict.map(Into::into),
+        worst_verdict: member.worst.0.map(Into::into),
+        scope: details.scope.clone(),
+        regions: details.regions.clone(),
+        reason: details.reason.clone(),
+        summary: details.summary.clone(),
+        since: Time::from_unix_ms(member.since),
+        until: member.until.map(Time::from_unix_ms),
+    })
+}
+
+fn timeline_entry(entry: &Entry) -> TimelineEntry {
+    TimelineEntry {
+        at: Time::from_unix_ms(entry.at),
+        event: entry.event.into(),
+        text: entry.text.clone(),
+        monitor: entry.monitor.clone(),
+        verdict: entry.verdict.map(Into::into),
+        actor: entry.actor.clone(),
+        public: entry.is_public,
+    }
+}
+
+/// Returns the sentence about the preceding deploy.
+fn change(deploy: Option<&IncidentDeploy>, header: &Header, monitors: usize) -> String {
+    let Some(deploy) = deploy else {
+        let none = "no deploy in the preceding 30 minutes";
+        return if monitors == 0 { "" } else { none }.to_owned();
+    };
+    let mut words = vec![deploy.kind.clone()];
+    words.extend(deploy.version.clone());
+    words.extend((monitors > 1).then(|| format!("of {}", deploy.monitor)));
+    words.extend(deploy.actor.as_ref().map(|actor| format!("by {actor}")));
+    let at = unix_ms(deploy.at);
+    let distance = match at.abs_diff(header.since) / 1000 {
+        seconds @ 0..120 => format!("{seconds} s"),
+        seconds => format!("{} min", seconds / 60),
+    };
+    let order = if at <= header.since {
+        "before"
+    } else {
+        "after"
+    };
+    let start = match header.evidence {
+        Some(_) => "the first failure",
+        None => "the incident began",
+    };
+    format!("{}, {distance} {order} {start}", words.join(" "))
+}
+
+pub(crate) fn unix_ms(time: Time) -> Ms {
+    Ms::try_from(time.0.as_millisecond()).unwrap_or_default()
+}
+
+/// Returns an open outage of the monitor `docs` after a deploy, for examples and tests.
+#[must_use]
+pub fn example() -> Incident {
+    const AT: Ms = 1_798_293_740_000;
+    let places = [("ap", "c"), ("eu", "a"), ("sa", "d"), ("us", "b")];
+    let witnesses = places.map(|(region, provider)| IncidentWitness {
+        agent: format!("{region}-{provider}"),
+        region: region.to_owned(),
+        provider: provider.to_owned(),
+        state: WitnessState::Failing.into(),
+        step: Some(Step::Initialize.into()),
+        reason: Some(Reason::Server5xx.into()),
+    });
+    let change = VerdictChange {
+        monitor: MonitorInfo {
+            labels: BTreeMap::from([("team".to_owned(), "docs".to_owned())]),
+            owner: Some("Docs team".to_owned()),
+            runbook: Some("https://wiki.example.com/docs".to_owned()),
+            server: "mcp.example.com:443".to_owned(),
+            hosting: "example.com".to_owned(),
+        },
+        at: AT,
+        since: AT - 10_000,
+        verdict: Verdict::Outage,
+        scope: Some("protocol".to_owned()),
+        reason: Some("server_5xx".to_owned()),
+        page: true,
+        is_hosting_failing: false,
+        evidence: IncidentEvidence {
+            monitor: "docs".to_owned(),
+            at: Time::from_unix_ms(AT),
+            verdict: Verdict::Outage.into(),
+            why: "The target is failing for 4 independent witnesses".to_owned(),
+            independent: 4,
+            independent_failing: 4,
+            independent_ok: 0,
+            witnesses: witnesses.into(),
+        },
+    };
+    let [mut observation, _] = change.observations();
+    observation.deploy = Some(IncidentDeploy {
+        id: 7,
+        monitor: "docs".to_owned(),
+        kind: "deploy".to_owned(),
+        version: Some("1.5.0".to_owned()),
+        actor: Some("ci".to_owned()),
+        url: None,
+        at: Time::from_unix_ms(AT - 51_000),
+    });
+    let empty = Header::new(42, observation.subject.kind, IncidentSeverity::Critical, AT);
+    let mut engine = Engine::new(41);
+    engine.handle_observation(observation, AT);
+    let record = engine.record(42).cloned().unwrap_or(Record::new(empty));
+    record.render(|_| true)
+}

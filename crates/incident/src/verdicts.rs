@@ -1,0 +1,185 @@
+//! Decides what a verdict transition means for incidents.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity, WitnessState};
+use model::verdict::Verdict;
+
+use crate::{Condition, Details, Group, MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
+
+/// How long `degraded` and `rate_limited` must last to open an incident.
+const UNHEALTHY_DELAY: Ms = 10 * MINUTE;
+/// How long `unknown` must last to open an incident.
+const UNKNOWN_DELAY: Ms = 15 * MINUTE;
+
+/// A transition of a monitor's verdict.
+#[derive(Debug, Clone)]
+pub struct VerdictChange {
+    /// The monitor.
+    pub monitor: MonitorInfo,
+    /// Time of the transition.
+    pub at: Ms,
+    /// Time of the first failure, or else the start of the verdict.
+    pub since: Ms,
+    /// The verdict after the transition.
+    pub verdict: Verdict,
+    /// The scope of the verdict.
+    pub scope: Option<String>,
+    /// The reason of the verdict.
+    pub reason: Option<String>,
+    /// Whether the transition pages.
+    pub page: bool,
+    /// Whether most targets at the monitor's hosting provider are failing.
+    pub is_hosting_failing: bool,
+    /// The evidence, with the monitor's name.
+    pub evidence: IncidentEvidence,
+}
+
+impl VerdictChange {
+    /// Returns what the transition shows about the monitor's availability, and about the mesh.
+    #[must_use]
+    pub fn observations(self) -> [Observation; 2] {
+        let name = &self.evidence.monitor;
+        let mut mesh = Observation::new(Subject::anomaly(name), self.mesh_signal(), self.at);
+        mesh.verdict = Some(self.verdict);
+        mesh.text = format!("{name}: {}", mesh.text);
+        let availability = Observation {
+            subject: Subject::new(IncidentKind::Availability, name),
+            at: self.at,
+            signal: self.signal(),
+            text: self.evidence.why.clone(),
+            monitor: Some(self.monitor),
+            verdict: Some(self.verdict),
+            evidence: Some(self.evidence),
+            deploy: None,
+        };
+        [availability, mesh]
+    }
+
+    fn unknown_reason(&self) -> Option<&str> {
+        let reason = self.reason.as_deref();
+        reason.filter(|_| self.verdict == Verdict::Unknown)
+    }
+
+    fn mesh_signal(&self) -> Signal {
+        if self.unknown_reason() != Some("mesh_anomaly") {
+            return Signal::Clear;
+        }
+        Signal::Failing(Condition {
+            severity: IncidentSeverity::Warning,
+            since: self.at,
+            delay: 0,
+            keeps_severity: false,
+            group: Group::Lasting("anomaly".to_owned()),
+            details: Details {
+                headline: "The mesh cannot judge its targets".to_owned(),
+                summary: self.evidence.why.clone(),
+                reason: self.reason.clone(),
+                ..Details::default()
+            },
+        })
+    }
+
+    fn signal(&self) -> Signal {
+        let regions = self.regions();
+        let from = match regions.as_slice() {
+            [] => String::new(),
+            regions => format!(" from {}", crate::render::names(regions, "regions")),
+        };
+        let same_hosting = || Group::Key(format!("{} {}", self.verdict, self.monitor.hosting));
+        let (headline, delay, group) = match self.verdict {
+            Verdict::Up => return Signal::Clear,
+            Verdict::Maintenance => return Signal::Muted,
+            Verdict::Outage => (self.outage_headline(), 0, Group::Hosting),
+            Verdict::Partial => (format!("is partly down{from}"), 0, Group::Hosting),
+            Verdict::Regional => {
+                let is_hosting_failing = self.is_hosting_failing;
+                let group = Group::Scope { is_hosting_failing };
+                (format!("is failing{from}"), 0, group)
+            }
+            Verdict::AuthWalled => ("is denying access".into(), 0, same_hosting()),
+            Verdict::Degraded => ("is degraded".into(), UNHEALTHY_DELAY, same_hosting()),
+            Verdict::RateLimited => {
+                let headline = "is rate-limiting probes".into();
+                (headline, UNHEALTHY_DELAY, same_hosting())
+            }
+            Verdict::Unknown => match self.unknown_reason().unwrap_or_default() {
+                "paused" => return Signal::Paused,
+                "mesh_anomaly" => return Signal::Unknown,
+                "too_few_to_tell" => (format!("is probably down{from}"), 0, Group::Hosting),
+                reason => {
+                    let group = Group::Key(format!("unknown {reason}"));
+                    ("has no verdict".into(), UNKNOWN_DELAY, group)
+                }
+            },
+        };
+        Signal::Failing(Condition {
+            severity: if self.page {
+                IncidentSeverity::Critical
+            } else {
+                IncidentSeverity::Warning
+            },
+            since: self.since,
+            delay,
+            keeps_severity: matches!(self.verdict, Verdict::Outage | Verdict::Unknown),
+            group,
+            details: Details {
+                headline,
+                summary: self.summary(),
+                reason: self.reason.clone(),
+                scope: self.scope.clone(),
+                regions,
+            },
+        })
+    }
+
+    fn outage_headline(&self) -> String {
+        let scope = self.scope.as_deref().unwrap_or_default();
+        match scope.strip_prefix("tool ") {
+            Some(tool) => format!("is failing calls to {}", model::text::line(tool, 64)),
+            None => "is down".to_owned(),
+        }
+    }
+
+    fn regions(&self) -> Vec<String> {
+        let witnesses = self.evidence.witnesses.iter();
+        let failing = witnesses.filter(|witness| witness.state == WitnessState::Failing);
+        let regions: BTreeSet<_> = failing.map(|witness| witness.region.clone()).collect();
+        regions.into_iter().collect()
+    }
+
+    /// Returns the count of failing witnesses with their most common error, or the verdict's own
+    /// explanation where a count would mislead.
+    fn summary(&self) -> String {
+        let evidence = &self.evidence;
+        let mut errors: BTreeMap<String, usize> = BTreeMap::new();
+        for witness in &evidence.witnesses {
+            if let (Some(reason), Some(step)) = (&witness.reason, &witness.step) {
+                *errors.entry(format!("{reason} at {step}")).or_default() += 1;
+            }
+        }
+        let error = errors.into_iter().max_by_key(|(_, count)| *count);
+        let (failing, all) = (evidence.independent_failing, evidence.independent);
+        let is_counted = matches!(self.verdict, Verdict::Outage | Verdict::Regional) && failing > 0;
+        let Some((error, _)) = error.filter(|_| is_counted) else {
+            return evidence.why.clone();
+        };
+        let witnesses = if all == 1 { "witness" } else { "witnesses" };
+        let fail = if failing == 1 { "fails" } else { "fail" };
+        format!("{failing} of {all} independent {witnesses} {fail}: {error}")
+    }
+}
+
+/// Orders verdicts by how serious they are for a target's users.
+pub(crate) const fn rank(verdict: Option<Verdict>) -> u8 {
+    match verdict {
+        None | Some(Verdict::Up | Verdict::Maintenance) => 0,
+        Some(Verdict::Unknown) => 1,
+        Some(Verdict::Degraded) => 2,
+        Some(Verdict::RateLimited) => 3,
+        Some(Verdict::AuthWalled) => 4,
+        Some(Verdict::Regional) => 5,
+        Some(Verdict::Partial) => 6,
+        Some(Verdict::Outage) => 7,
+    }
+}
