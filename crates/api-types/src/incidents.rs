@@ -302,7 +302,7 @@ pub struct IncidentList {
     /// The incidents, newest first.
     pub incidents: Vec<Incident>,
     /// The value of `after` for the next page. Null on the last page.
-    pub next: Option<String>,
+    pub next_after: Option<u64>,
 }
 
 /// A manual incident or a drill.

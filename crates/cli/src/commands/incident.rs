@@ -1,11 +1,254 @@
-//! `parallax incident`.
+//! `parallax incident`: lists incidents, responds to them, and runs drills.
 
-use crate::{api, exit};
+mod drill;
+mod render;
 
-#[derive(Debug, clap::Args)]
-pub(crate) struct IncidentArgs {}
+use api_types::incidents::{
+    Incident, IncidentAction, IncidentKind, IncidentList, IncidentSeverity, IncidentState,
+    NewIncident, NewNote,
+};
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::api::{Error, Options, Request, with_query};
+use crate::data_format::DataFormat;
+use crate::exit;
+use crate::table::text;
+use crate::time_arg::TimeArg;
+
+const PATH: &str = "/api/v1/incidents";
+
+/// Arguments of `parallax incident`.
+#[derive(Debug, Args)]
+pub(crate) struct IncidentArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List incidents, newest first
+    #[command(visible_alias = "ls")]
+    List(List),
+    /// Show an incident with its evidence, deliveries and timeline
+    Show(Target),
+    /// Open an incident for a problem that no monitor detects. It stays open until it is resolved
+    Create(Create),
+    /// Send a test incident through the routes, and report which channels received it. Exits with
+    /// 1 unless every matching channel did
+    Drill(drill::Drill),
+    /// Acknowledge an incident, which stops reminders and escalation until its severity rises
+    #[command(visible_alias = "acknowledge")]
+    Ack(Respond),
+    /// Add a note to an incident's timeline
+    Note(AddNote),
+    /// Resolve an incident, even if its problem continues
+    Resolve(Respond),
+}
+
+/// The options of every subcommand.
+#[derive(Debug, Args)]
+struct Client {
+    #[command(flatten)]
+    output: DataFormat,
+    #[command(flatten)]
+    api: Options,
+}
+
+#[derive(Debug, Args)]
+struct List {
+    /// Only incidents of this monitor
+    #[arg(long)]
+    monitor: Option<String>,
+    /// Only these states, separated by commas: open, acknowledged or resolved
+    #[arg(long, value_delimiter = ',')]
+    state: Vec<IncidentState>,
+    /// Only these kinds, separated by commas: availability, contract, expiry, slo, mesh or manual
+    #[arg(long, value_delimiter = ',')]
+    kind: Vec<IncidentKind>,
+    /// Omit incidents that were resolved before this time: an age (12h, 7d), a date or a timestamp
+    #[arg(long, visible_alias = "since", value_name = "WHEN")]
+    from: Option<TimeArg>,
+    /// Omit incidents that began after this time
+    #[arg(long, value_name = "WHEN")]
+    to: Option<TimeArg>,
+    /// Maximum number of incidents
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    limit: u16,
+    /// Continue a list after this incident
+    #[arg(long, value_name = "ID", value_parser = id)]
+    after: Option<u64>,
+    #[command(flatten)]
+    client: Client,
+}
+
+#[derive(Debug, Args)]
+struct Target {
+    /// Number of the incident
+    #[arg(value_parser = id)]
+    id: u64,
+    #[command(flatten)]
+    client: Client,
+}
+
+#[derive(Debug, Args)]
+struct Create {
+    /// Names of the affected monitors, by which the incident is routed
+    monitors: Vec<String>,
+    /// One line that describes the problem
+    #[arg(long)]
+    title: String,
+    /// Severity: warning or critical
+    #[arg(long, default_value = "critical")]
+    severity: IncidentSeverity,
+    #[command(flatten)]
+    note: OptionalNote,
+    #[command(flatten)]
+    client: Client,
+}
+
+#[derive(Debug, Args)]
+struct OptionalNote {
+    /// Note for the timeline
+    #[arg(long, value_name = "TEXT")]
+    note: Option<String>,
+    /// Show the note on status pages
+    #[arg(long, requires = "note")]
+    public: bool,
+}
+
+#[derive(Debug, Args)]
+struct Respond {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    note: OptionalNote,
+}
+
+#[derive(Debug, Args)]
+struct AddNote {
+    #[command(flatten)]
+    target: Target,
+    /// The note
+    text: String,
+    /// Show the note on status pages
+    #[arg(long)]
+    public: bool,
+}
+
+fn id(text: &str) -> Result<u64, &'static str> {
+    let number = text.strip_prefix('#').unwrap_or(text).parse();
+    number.map_err(|_| "use the number that `parallax incident list` shows, such as 42")
+}
 
 /// Runs the command and returns its exit status.
-pub(crate) async fn run(_args: IncidentArgs) -> Result<u8, api::Error> {
+pub(crate) async fn run(args: IncidentArgs) -> Result<u8, Error> {
+    match args.command {
+        Command::List(args) => list(args).await?,
+        Command::Show(Target { id, client }) => {
+            let now = telemetry::clock::wall().into();
+            let request = Request::get(&format!("{PATH}/{id}"));
+            client
+                .print(&request, |found| render::incident(found, now))
+                .await?;
+        }
+        Command::Create(args) => create(args).await?,
+        Command::Drill(args) => return drill::run(args).await,
+        Command::Ack(args) => args.send("ack").await?,
+        Command::Resolve(args) => args.send("resolve").await?,
+        Command::Note(AddNote {
+            target,
+            text,
+            public,
+        }) => {
+            let kind = if public { "public note" } else { "note" };
+            let done = |found: &Incident| format!("Added a {kind} to incident {}.\n", found.id);
+            target
+                .post("notes", &NewNote { text, public }, done)
+                .await?;
+        }
+    }
     Ok(exit::HEALTHY)
+}
+
+impl Client {
+    /// Sends a request, and prints the incident in its response.
+    async fn print(
+        &self,
+        request: &Request,
+        describe: impl FnOnce(&Incident) -> String,
+    ) -> Result<(), Error> {
+        let response = self.api.send(request).await?;
+        let text = describe(&response.parse()?);
+        Ok(self.output.print(&response.parse::<Value>()?, &text)?)
+    }
+}
+
+impl Target {
+    async fn post(
+        &self,
+        action: &str,
+        body: &impl Serialize,
+        describe: impl FnOnce(&Incident) -> String,
+    ) -> Result<(), Error> {
+        let request = Request::post(&format!("{PATH}/{}/{action}", self.id)).json(body);
+        self.client.print(&request, describe).await
+    }
+}
+
+impl Respond {
+    async fn send(self, action: &str) -> Result<(), Error> {
+        let OptionalNote { note, public } = self.note;
+        let done = |found: &Incident| {
+            let (id, state, title) = (found.id, text(&found.state), text(&found.title));
+            format!("Incident {id} is {state}: {title}\n")
+        };
+        let body = IncidentAction { note, public };
+        self.target.post(action, &body, done).await
+    }
+}
+
+async fn create(args: Create) -> Result<(), Error> {
+    let request = Request::post(PATH).json(&NewIncident {
+        title: Some(args.title),
+        monitors: args.monitors,
+        severity: Some(args.severity),
+        note: args.note.note,
+        public: args.note.public,
+        ..NewIncident::default()
+    });
+    let done = |Incident { id, .. }: &Incident| {
+        format!("Incident {id} is open. End it with `parallax incident resolve {id}`.\n")
+    };
+    args.client.print(&request, done).await
+}
+
+async fn list(args: List) -> Result<(), Error> {
+    let now = telemetry::clock::wall();
+    let time = |time: TimeArg| time.resolve(now).to_string();
+    let words = |joined: String| Some(joined).filter(|joined| !joined.is_empty());
+    let params = [
+        ("monitor", args.monitor),
+        ("state", words(crate::table::join(args.state, ","))),
+        ("kind", words(crate::table::join(args.kind, ","))),
+        ("from", args.from.map(time)),
+        ("to", args.to.map(time)),
+        ("limit", Some(args.limit.to_string())),
+        ("after", args.after.map(|id| id.to_string())),
+    ];
+    let params = params.into_iter();
+    let params: Vec<_> = params
+        .filter_map(|(name, value)| Some((name, value?)))
+        .collect();
+    let Client { output, api } = args.client;
+    let response = api.send(&Request::get(&with_query(PATH, &params))).await?;
+    let list: IncidentList = response.parse()?;
+    output.print(&response.parse::<Value>()?, &render::list(&list))?;
+    let hint = "no incident matches; `parallax incident drill MONITOR` tests your alerting";
+    output.explain_empty(list.incidents.is_empty(), hint);
+    if let Some(after) = list.next_after.filter(|_| !output.is_json()) {
+        crate::style::eprint(&format!("there are more incidents; add --after {after}\n"));
+    }
+    Ok(())
 }

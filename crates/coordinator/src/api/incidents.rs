@@ -1,1 +1,195 @@
-//! Request handlers for incidents.
+//! The handlers for incidents.
+
+use std::collections::BTreeSet;
+use std::str::FromStr;
+
+use api_types::incidents::{Incident, IncidentAction, IncidentList, NewIncident, NewNote};
+use axum::Extension;
+use axum::extract::{FromRequest, RawQuery, Request, State};
+use axum::response::{IntoResponse as _, Response};
+use http::StatusCode;
+use http_body::Body as _;
+
+use super::Shared;
+use super::history::{invalid_query, parse_query};
+use super::keys::{Actor, Caller};
+use super::monitors::parse_id;
+use super::problem::{Id, Json, Problem};
+use crate::access::audit::Target;
+use crate::base::clock::unix_ms;
+use crate::incidents::{ActionError, Filter};
+use crate::state::AppState;
+
+impl From<ActionError> for Problem {
+    fn from(error: ActionError) -> Self {
+        let detail = error.to_string();
+        let conflict = |kind| Self::new(StatusCode::CONFLICT, kind, &detail);
+        match error {
+            ActionError::Fields(errors) => Self::fields(errors),
+            ActionError::UnknownMonitor(name) => Self::no_monitor(&name),
+            ActionError::Unknown(_) => Self::new(StatusCode::NOT_FOUND, "no-such-incident", detail),
+            ActionError::Resolved(_) => conflict("incident-resolved"),
+            ActionError::TooManyNotes(_) => conflict("too-many-notes"),
+            ActionError::TooManyIncidents(_) => conflict("too-many-incidents"),
+            ActionError::Contended => Self::new(StatusCode::SERVICE_UNAVAILABLE, "storage", detail),
+            ActionError::Store(error) => error.into(),
+        }
+    }
+}
+
+/// Extracts an [`IncidentAction`] from a body that may be empty.
+#[derive(Debug)]
+pub(super) struct Action(IncidentAction);
+
+impl<S: Send + Sync> FromRequest<S> for Action {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
+        if request.body().size_hint().exact() == Some(0) {
+            return Ok(Self(IncidentAction::default()));
+        }
+        Ok(Self(Json::from_request(request, state).await?.0))
+    }
+}
+
+/// Returns a page of incidents, newest first.
+pub(super) async fn list(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    RawQuery(query): RawQuery,
+) -> Result<axum::Json<IncidentList>, Problem> {
+    let mut filter = filter(query.as_deref())?;
+    match &filter.monitors {
+        Some(monitors) => caller.require(monitors.iter().map(String::as_str))?,
+        None => filter.monitors.clone_from(&caller.monitors),
+    }
+    let is_visible = |name: &str| caller.allows(name);
+    let (incidents, next_after) = state.features.incidents.page(&filter, &is_visible).await?;
+    Ok(axum::Json(IncidentList {
+        as_of: telemetry::clock::wall().into(),
+        incidents,
+        next_after,
+    }))
+}
+
+/// Returns an incident with its deliveries.
+pub(super) async fn show(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Id(id): Id,
+) -> Result<axum::Json<Incident>, Problem> {
+    let (id, incidents) = (number(&id)?, &state.features.incidents);
+    let is_visible = |name: &str| caller.allows(name);
+    let incident = incidents.get_visible(id, &is_visible).await?;
+    let incident = incident.ok_or(ActionError::Unknown(id))?;
+    caller.require(incident.monitors.iter().map(String::as_str))?;
+    Ok(axum::Json(incidents.with_deliveries(incident).await?))
+}
+
+/// Opens a manual incident or a drill.
+pub(super) async fn create(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Extension(Actor(actor)): Extension<Actor>,
+    Json(request): Json<NewIncident>,
+) -> Result<Response, Problem> {
+    caller.require(request.monitors.iter().map(String::as_str))?;
+    let incident = state.features.incidents.create(&actor, request).await?;
+    let target = Extension(Target(incident.id.to_string()));
+    Ok((StatusCode::CREATED, target, axum::Json(incident)).into_response())
+}
+
+pub(super) async fn acknowledge(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Extension(Actor(actor)): Extension<Actor>,
+    Id(id): Id,
+    Action(action): Action,
+) -> Result<axum::Json<Incident>, Problem> {
+    let id = authorise(&state, &caller, &id).await?;
+    let incidents = &state.features.incidents;
+    Ok(axum::Json(incidents.acknowledge(id, &actor, action).await?))
+}
+
+pub(super) async fn note(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Extension(Actor(actor)): Extension<Actor>,
+    Id(id): Id,
+    Json(note): Json<NewNote>,
+) -> Result<axum::Json<Incident>, Problem> {
+    let id = authorise(&state, &caller, &id).await?;
+    let incidents = &state.features.incidents;
+    Ok(axum::Json(incidents.note(id, &actor, note).await?))
+}
+
+pub(super) async fn resolve(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Extension(Actor(actor)): Extension<Actor>,
+    Id(id): Id,
+    Action(action): Action,
+) -> Result<axum::Json<Incident>, Problem> {
+    let id = authorise(&state, &caller, &id).await?;
+    let incidents = &state.features.incidents;
+    Ok(axum::Json(incidents.resolve(id, &actor, action).await?))
+}
+
+/// Returns the ID of an incident that the caller may change. An action affects all members, so a
+/// restricted key must cover all of them.
+async fn authorise(state: &AppState, caller: &Caller, id: &str) -> Result<u64, Problem> {
+    let id = number(id)?;
+    if caller.monitors.is_some() {
+        let incident = state.features.incidents.get(id).await?;
+        let incident = incident.ok_or(ActionError::Unknown(id))?;
+        caller.require(incident.monitors.iter().map(String::as_str))?;
+    }
+    Ok(id)
+}
+
+fn number(id: &str) -> Result<u64, Problem> {
+    id.parse().map_err(|_| {
+        let id = model::text::line(id, 40);
+        let detail = format!("There is no incident \"{id}\". IDs are numbers, such as 42.");
+        Problem::new(StatusCode::NOT_FOUND, "no-such-incident", detail)
+    })
+}
+
+fn filter(query: Option<&str>) -> Result<Filter, Problem> {
+    let params = parse_query(query, &["monitor", "state", "kind", "limit", "after"])?;
+    let mut filter = Filter {
+        from: params.from.map(unix_ms),
+        to: params.to.map(unix_ms),
+        ..Filter::default()
+    };
+    if filter
+        .from
+        .zip(filter.to)
+        .is_some_and(|(from, to)| from > to)
+    {
+        return Err(invalid_query("from: must not be later than `to`"));
+    }
+    for (name, value) in params.others {
+        match name.as_str() {
+            "monitor" => filter.monitors = Some(BTreeSet::from([parse_id(&value)?.to_string()])),
+            "state" => filter.states = words(&name, &value)?,
+            "kind" => filter.kinds = words(&name, &value)?,
+            "limit" => {
+                let limit = value.parse().ok().filter(|n| (1..=1000).contains(n));
+                let invalid = || invalid_query("limit: must be between 1 and 1000");
+                filter.limit = limit.ok_or_else(invalid)?;
+            }
+            _ => {
+                let detail = "after: must be the `next_after` of the previous page";
+                filter.after = Some(value.parse().map_err(|_| invalid_query(detail))?);
+            }
+        }
+    }
+    Ok(filter)
+}
+
+/// Parses a parameter with values that are separated by commas.
+fn words<T: FromStr<Err: std::fmt::Display>>(name: &str, value: &str) -> Result<Vec<T>, Problem> {
+    let words: Result<_, T::Err> = value.split(',').map(str::parse).collect();
+    words.map_err(|error| invalid_query(format!("{name}: {error}")))
+}

@@ -1,0 +1,146 @@
+//! Formats incidents as text.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_types::Time;
+use api_types::incidents::{Incident, IncidentList, IncidentMember, TimelineEntry};
+
+use crate::table::{join, prose, seconds, table, text};
+
+/// Maximum number of members that are shown.
+const MAX_MEMBERS: usize = 20;
+
+pub(super) fn list(list: &IncidentList) -> String {
+    let head = [
+        "ID", "SEVERITY", "STATE", "KIND", "OPENED", "DURATION", "TITLE",
+    ];
+    let mut rows = vec![head.map(str::to_owned)];
+    rows.extend(list.incidents.iter().map(|incident| {
+        [
+            text(incident.id),
+            text(&incident.severity),
+            text(&incident.state),
+            text(&incident.kind),
+            seconds(incident.opened_at),
+            duration(incident, list.as_of),
+            prose(&incident.title),
+        ]
+    }));
+    table(&rows)
+}
+
+pub(super) fn incident(incident: &Incident, now: Time) -> String {
+    let length = duration(incident, now);
+    let state = match (&incident.acknowledged_by, incident.is_resolved()) {
+        (_, true) => format!("resolved after {length}"),
+        (Some(by), false) => format!("open for {length}, acknowledged by {}", text(by)),
+        (None, false) => format!("open for {length}"),
+    };
+    let muted = if incident.muted {
+        ", muted by maintenance"
+    } else {
+        ""
+    };
+    let (severity, title) = (
+        text(&incident.severity).to_uppercase(),
+        prose(&incident.title),
+    );
+    let mut out = format!("#{}  {severity}  {title}  {state}{muted}\n", incident.id);
+    let distinct = |field: fn(&IncidentMember) -> Option<&String>| {
+        let values: BTreeSet<_> = incident.members.iter().filter_map(field).collect();
+        let values: Vec<_> = values
+            .into_iter()
+            .take(5)
+            .map(|value| prose(value))
+            .collect();
+        values.join(", ")
+    };
+    let facts = [
+        ("Evidence", prose(&incident.summary)),
+        ("Change", prose(&incident.change)),
+        ("Notified", notified(incident)),
+        ("Regions", join(&incident.regions, ", ")),
+        ("Since", seconds(incident.since)),
+        ("Owner", distinct(|member| member.owner.as_ref())),
+        ("Runbook", distinct(|member| member.runbook.as_ref())),
+    ];
+    for (label, value) in facts.iter().filter(|(_, value)| !value.is_empty()) {
+        out += &format!("{label:<8}  {value}\n");
+    }
+    if incident.members.len() > 1 {
+        out += &format!("\n{}", members(&incident.members));
+    }
+    let entries: Vec<_> = incident.timeline.iter().map(entry).collect();
+    out += &format!("\n{}", table(&entries));
+    if incident.timeline_dropped > 0 {
+        let dropped = incident.timeline_dropped;
+        out += &format!("({dropped} entries from the middle of the timeline were dropped)\n");
+    }
+    out
+}
+
+/// Returns when each channel first received a message, in UTC, or why it has not.
+fn notified(incident: &Incident) -> String {
+    let mut channels: BTreeMap<&str, (bool, String)> = BTreeMap::new();
+    for delivery in &incident.deliveries {
+        let known = channels.entry(&delivery.channel).or_default();
+        *known = match (delivery.delivered_at, &delivery.error) {
+            _ if known.0 => continue,
+            (Some(at), _) => (true, at.0.strftime("%T").to_string()),
+            (None, Some(error)) => (false, format!("{} ({error})", delivery.state)),
+            (None, None) => (false, delivery.state.clone()),
+        };
+    }
+    if channels.is_empty() {
+        return "no channel".to_owned();
+    }
+    let results = channels.iter();
+    join(
+        results.map(|(name, (_, result))| format!("{name} {result}")),
+        ", ",
+    )
+}
+
+fn members(members: &[IncidentMember]) -> String {
+    let head = ["MONITOR", "STATE", "SEVERITY", "SERVER", "EVIDENCE"];
+    let mut rows = vec![head.map(str::to_owned)];
+    rows.extend(members.iter().take(MAX_MEMBERS).map(|member| {
+        [
+            text(&member.monitor),
+            text(&member.state),
+            text(&member.severity),
+            text(&member.server),
+            text(&member.summary),
+        ]
+    }));
+    match members.len().saturating_sub(MAX_MEMBERS) {
+        0 => table(&rows),
+        more => format!("{}and {more} more, which -o json lists\n", table(&rows)),
+    }
+}
+
+fn entry(entry: &TimelineEntry) -> [String; 3] {
+    let public = if entry.public { "public " } else { "" };
+    let is_note = entry.event == api_types::incidents::TimelineEvent::Note;
+    let subject = entry
+        .monitor
+        .as_ref()
+        .or(entry.actor.as_ref().filter(|_| is_note));
+    let subject = subject.map_or_else(String::new, |name| format!("{}: ", text(name)));
+    [
+        seconds(entry.at),
+        format!("{public}{}", text(&entry.event)),
+        format!("{subject}{}", model::text::line(&entry.text, 4000)),
+    ]
+}
+
+/// Returns how long the incident has been, or was, open.
+fn duration(incident: &Incident, now: Time) -> String {
+    let end = incident.resolved_at.unwrap_or(now);
+    match (end.0.as_second() - incident.opened_at.0.as_second()).max(0) {
+        seconds @ ..60 => format!("{seconds}s"),
+        seconds @ ..3600 => format!("{}m", seconds / 60),
+        seconds @ ..86_400 => format!("{}h{:02}m", seconds / 3600, seconds % 3600 / 60),
+        seconds => format!("{}d{}h", seconds / 86_400, seconds % 86_400 / 3600),
+    }
+}
