@@ -1,1 +1,189 @@
-//! Tests.
+//! A harness that runs the engine in virtual time and stores its writes.
+
+mod grouping;
+mod lifecycle;
+mod properties;
+
+use std::collections::BTreeMap;
+
+use api_types::Time;
+use api_types::incidents::{Incident, IncidentEvidence, IncidentWitness, WitnessState};
+use model::verdict::Verdict;
+use model::{Reason, Step};
+
+use crate::{
+    Engine, Entry, Header, Member, MonitorInfo, Ms, Record, Subject, Track, VerdictChange, Write,
+};
+
+const START: Ms = 1_800_000_000_000;
+
+/// The rows that a store would have.
+#[derive(Debug, Default, Clone, PartialEq)]
+struct Rows {
+    headers: BTreeMap<u64, Header>,
+    members: BTreeMap<u64, BTreeMap<String, Member>>,
+    entries: BTreeMap<u64, BTreeMap<u64, Entry>>,
+    tracks: BTreeMap<Subject, Track>,
+}
+
+impl Rows {
+    fn record(&self, id: u64) -> Record {
+        Record {
+            header: self.headers[&id].clone(),
+            members: self.members.get(&id).cloned().unwrap_or_default(),
+            timeline: self.entries[&id].clone(),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct World {
+    engine: Engine,
+    rows: Rows,
+    elapsed: Ms,
+}
+
+impl World {
+    const fn now(&self) -> Ms {
+        START + self.elapsed
+    }
+
+    /// Stores the engine's writes, and returns their number.
+    fn commit(&mut self) -> usize {
+        let writes = self.engine.take_writes();
+        let (count, rows) = (writes.len(), &mut self.rows);
+        for write in writes {
+            match write {
+                Write::Header { header, .. } => drop(rows.headers.insert(header.id, *header)),
+                Write::Member(id, name, member) => {
+                    rows.members.entry(id).or_default().insert(name, *member);
+                }
+                Write::Entry(id, number, Some(entry)) => {
+                    rows.entries.entry(id).or_default().insert(number, entry);
+                }
+                Write::Entry(id, number, None) => {
+                    rows.entries.entry(id).or_default().remove(&number);
+                }
+                Write::Track(subject, Some(track)) => drop(rows.tracks.insert(subject, track)),
+                Write::Track(subject, None) => drop(rows.tracks.remove(&subject)),
+            }
+        }
+        count
+    }
+
+    fn restart(&mut self) {
+        self.engine = Engine::new(self.engine.last_id());
+        for header in self.rows.headers.values().filter(|h| !h.is_final) {
+            self.engine.restore(self.rows.record(header.id));
+        }
+        for (subject, track) in self.rows.tracks.clone() {
+            self.engine.restore_track(subject, track);
+        }
+    }
+
+    fn wait(&mut self, seconds: u64) {
+        self.elapsed += seconds * 1000;
+        while let Some(due) = self.engine.poll_timeout().filter(|due| *due <= self.now()) {
+            self.engine.handle_timeout(due);
+            self.commit();
+        }
+    }
+
+    /// Applies a transition, and returns the number of writes. `monitor` is `NAME` or
+    /// `NAME@HOSTING`. `state` is a verdict, followed by `!` if it pages, and then by its reason,
+    /// or by its scope if it is regional. A final `+` marks a fault of the whole hosting provider.
+    fn set(&mut self, monitor: &str, state: &str) -> usize {
+        let (name, hosting) = monitor.split_once('@').unwrap_or((monitor, monitor));
+        let (is_hosting_failing, state) = (state.ends_with('+'), state.trim_end_matches('+'));
+        let (word, detail) = state.split_once(' ').unwrap_or((state, ""));
+        let verdict: Verdict = word.trim_end_matches('!').parse().unwrap();
+        let detail = Some(detail.to_owned()).filter(|detail| !detail.is_empty());
+        let witness = IncidentWitness {
+            agent: "eu-a".to_owned(),
+            region: "eu".to_owned(),
+            provider: "a".to_owned(),
+            state: WitnessState::Failing.into(),
+            step: Some(Step::Initialize.into()),
+            reason: Some(Reason::TcpRefused.into()),
+        };
+        let change = VerdictChange {
+            monitor: MonitorInfo {
+                server: format!("{name}.{hosting}:443"),
+                hosting: hosting.to_owned(),
+                ..MonitorInfo::default()
+            },
+            at: self.now(),
+            since: self.now(),
+            verdict,
+            scope: detail.clone().filter(|_| verdict == Verdict::Regional),
+            reason: detail,
+            page: word.ends_with('!'),
+            is_hosting_failing,
+            evidence: IncidentEvidence {
+                monitor: name.to_owned(),
+                at: Time::from_unix_ms(self.now()),
+                verdict: verdict.into(),
+                why: format!("The verdict is {state}"),
+                independent: 4,
+                independent_failing: 1,
+                independent_ok: 0,
+                witnesses: vec![witness],
+            },
+        };
+        for observation in change.observations() {
+            self.engine.handle_observation(observation, self.now());
+        }
+        self.commit()
+    }
+
+    fn incident(&self, id: u64) -> Incident {
+        self.rows.record(id).render(|_| true)
+    }
+
+    fn incidents(&self) -> Vec<Incident> {
+        self.rows
+            .headers
+            .keys()
+            .map(|id| self.incident(*id))
+            .collect()
+    }
+
+    /// Returns the severity of each incident, or its state unless that is `open`.
+    fn outline(&self) -> String {
+        let word = |incident: &Incident| match incident.state.to_string() {
+            state if state == "open" => incident.severity.to_string(),
+            state => state,
+        };
+        let words: Vec<String> = self.incidents().iter().map(word).collect();
+        words.join(" ")
+    }
+
+    /// Runs steps that are separated by `;`: `MONITOR STATE`, a number of seconds, `ack`,
+    /// `resolve`, or `= OUTLINE`. The engine is restarted after each step.
+    fn run(script: &str) -> Self {
+        let mut world = Self::default();
+        for step in script.split(';').map(str::trim) {
+            let (now, last) = (world.now(), world.engine.last_id());
+            if let Some(expected) = step.strip_prefix('=') {
+                let elapsed = world.elapsed;
+                assert_eq!(
+                    world.outline(),
+                    expected.trim(),
+                    "at {elapsed} ms of: {script}"
+                );
+            } else if let Ok(seconds) = step.parse() {
+                world.wait(seconds);
+            } else if let Some((monitor, state)) = step.split_once(' ') {
+                world.set(monitor, state);
+            } else if step == "ack" {
+                world.engine.acknowledge(last, None, "ops", now).unwrap();
+            } else {
+                assert_eq!(step, "resolve");
+                world.engine.resolve(last, None, "ops", now).unwrap();
+            }
+            world.commit();
+            world.restart();
+        }
+        world
+    }
+}

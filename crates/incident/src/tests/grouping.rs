@@ -1,0 +1,71 @@
+use api_types::incidents::{IncidentKind, MemberState};
+
+use super::World;
+
+#[test]
+fn groups_by_hosting_or_scope_for_five_minutes() {
+    for script in [
+        "a@h outage!; 299; b@h outage!; = critical",
+        "a@h outage!; 300; b@h outage!; = critical critical",
+        "a@h outage!; b@i outage!; = critical critical",
+        "a regional eu; 299; b regional eu; = warning",
+        "a regional eu; 300; b regional eu; = warning warning",
+        "a@h regional eu; b@h regional us; = warning warning",
+        "a@h outage!; b@h regional eu; = critical warning",
+        "a@h outage!; b@h regional eu+; = critical",
+        "a@h regional eu; a@h outage!; b@i regional eu; = critical warning",
+        "a@h regional eu; b@i regional eu; a@h outage!; = warning critical",
+        "a@h outage!; a@h up; 60; b@h outage!; = resolved critical",
+        "a unknown witnesses_silent; b unknown witnesses_silent; 900; = warning",
+    ] {
+        World::run(script);
+    }
+}
+
+#[test]
+fn monitor_moves_to_the_outage_of_its_hosting_provider() {
+    let script = "a@h degraded; 600; b@h outage!; a@h outage!; = resolved critical";
+    let world = World::run(script);
+    assert_eq!(world.incident(1).members[0].state, MemberState::Moved);
+    assert_eq!(world.incident(2).monitors, ["a", "b"]);
+}
+
+#[test]
+fn title_distinguishes_servers_and_problems() {
+    let mut world = World::run("b@h outage!; a@h outage!");
+    assert_eq!(world.incident(1).title, "a and b are down (2 servers at h)");
+    world.set("c@h", "partial");
+    let title = "a and b are down (2 servers at h), and 1 more monitor is affected";
+    assert_eq!(world.incident(1).title, title);
+    let confined = world.rows.record(1).render(|name| name == "c");
+    assert_eq!(confined.title, "c is partly down from eu");
+    assert_eq!((confined.evidence, confined.timeline.len()), (None, 1));
+}
+
+#[test]
+fn mesh_anomaly_opens_one_incident_without_monitors() {
+    let mut world = World::run(
+        "a unknown mesh_anomaly; 400; b unknown mesh_anomaly; 9999; = warning; a up; 60; = warning",
+    );
+    let incident = world.incident(1);
+    assert_eq!(incident.kind, IncidentKind::Mesh);
+    assert_eq!((incident.monitors.len(), incident.change.as_str()), (0, ""));
+    world.set("b", "up");
+    world.wait(60);
+    assert_eq!(world.outline(), "resolved");
+}
+
+#[test]
+fn writes_per_transition_do_not_grow_with_the_members() {
+    let mut world = World::default();
+    for state in ["outage!", "up"] {
+        for index in 0..10_000 {
+            // The header, the member, a new timeline entry and a dropped one.
+            assert!(world.set(&format!("m{index}@h"), state) <= 4);
+        }
+    }
+    world.wait(60);
+    assert_eq!(world.outline(), "resolved");
+    let title = "m0, m1 and 9998 more monitors are down (10000 servers at h)";
+    assert_eq!(world.incident(1).title, title);
+}
