@@ -45,7 +45,7 @@ BIN = $(TARGET_DIR)/$(PROFILE)
 .PHONY: help up demo down build where env prepare rocksdb tools real \
   check test test-long fmt shellcheck lint-fixtures clippy clippy-lean doc doctest deny build-tests nextest nextest-long \
   generate captures release packages installs containers \
-  live fuzz simulate soak-verdict kill-cycles mixed flood page-load away push-away
+  live fuzz simulate soak-verdict alert-latency kill-cycles mixed flood page-load away push-away
 
 define HELP
 Run a mesh on this machine
@@ -78,6 +78,7 @@ Stress tests (each run adds to the results of earlier runs)
   make mixed         Run kill cycles with binaries of another revision. REVISION=HEAD~1
   make flood         Flood every listener of a coordinator at once. FLOOD_SECONDS=60
   make page-load     Measure the web pages with many monitors. PAGE_SECONDS=20 PAGE_MONITORS=10000
+  make alert-latency Measure the time from a paging transition to its notification. ALERT_INCIDENTS=300
   make away          Stop the coordinator while agents are under load. AWAY_SECONDS=600
   make push-away     Stop the receivers to which a coordinator pushes metrics. PUSH_AWAY_MINUTES=10
 endef
@@ -241,7 +242,7 @@ containers:
 
 # --- Stress tests
 
-live simulate kill-cycles mixed flood page-load away push-away: PROFILE = stress
+live simulate alert-latency kill-cycles mixed flood page-load away push-away: PROFILE = stress
 
 LIVE_RUNS ?= 10
 LIVE_FAULTS ?=
@@ -304,6 +305,11 @@ PAGE_MONITORS ?= 10000
 page-load: build
 	$(BUILD_SCENARIO) page-load
 	@$(BIN)/page-load $(PAGE_SECONDS) $(PAGE_MONITORS)
+
+ALERT_INCIDENTS ?= 300
+alert-latency: build
+	$(BUILD_SCENARIO) alert-latency
+	@$(BIN)/alert-latency $(ALERT_INCIDENTS)
 
 # Each run adds a line to AWAY_DIR/ledger.jsonl.
 AWAY_DIR ?= $(CACHE)/away

@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test fails if its setup fails")]
 
 #[cfg(feature = "rocksdb")]
+pub mod alerting;
+#[cfg(feature = "rocksdb")]
 pub mod disk_delay;
 pub mod flooding;
 pub mod http_client;
