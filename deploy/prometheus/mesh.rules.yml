@@ -176,3 +176,13 @@ groups:
           description: "A file in `--monitors-dir` is invalid or unreadable, so the previous monitors remain in effect. `GET /api/v1/monitors-dir` returns the error."
           runbook_url: https://runbooks.example.com/ParallaxMonitorsDirRefused.md
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
+
+      - alert: ParallaxChannelFailing
+        expr: max by (job, channel) (parallax_channel_failing) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Notifications do not reach the channel {{ $labels.channel }}"
+          description: "The latest attempt failed, or the channel is disabled. `parallax channel list` shows the service's answer."
+          runbook_url: https://runbooks.example.com/ParallaxChannelFailing.md
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator

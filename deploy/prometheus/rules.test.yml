@@ -403,6 +403,19 @@ tests:
         eval_time: 61m
         exp_samples: [{ labels: '{severity="info"}', value: 1 }]
 
+  - name: a channel fails for 20 minutes and another for 5
+    interval: 1m
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1+0x30" }
+      - { series: 'parallax_channel_failing{job="p",instance="a",channel="ops"}', values: "1+0x20 0+0x10" }
+      - { series: 'parallax_channel_failing{job="p",instance="a",channel="pager"}', values: "0+0x7 1+0x4 0+0x18" }
+    promql_expr_test:
+      - expr: count by (alertname, channel) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="ParallaxChannelFailing",channel="ops"}', value: 1 }
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 25m, exp_samples: [] }
+
   - name: coordinator problems
     interval: 1m
     input_series:
