@@ -27,3 +27,6 @@ pub use set::{Resource, ResourceSet};
 pub use slo::{SloSpec, SloWindow};
 pub use spec::{Kind, Spec};
 pub use status_page::{ComponentSpec, StatusPageSpec};
+
+#[cfg(test)]
+mod tests;

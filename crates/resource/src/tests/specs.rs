@@ -1,0 +1,202 @@
+use serde_json::{Value, json};
+
+use crate::{ChannelSpec, ChannelType, Kind, Spec};
+
+/// The example secret of the Standard Webhooks libraries, which has 24 bytes.
+const WHSEC: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+const URL: &str = "http://127.0.0.1:9/s3cret";
+
+fn channels() -> Vec<Value> {
+    let base = "http://127.0.0.1:9";
+    vec![
+        json!({ "type": "slack", "url": URL }),
+        json!({ "type": "slack", "token": "xoxb-s3cret", "channel": "#ops", "base_url": base }),
+        json!({ "type": "pagerduty", "routing_key": "s3cret", "base_url": base }),
+        json!({ "type": "teams", "url": URL }),
+        json!({ "type": "discord", "url": URL }),
+        json!({ "type": "telegram", "token": "1:s3cret", "chat_id": "-100", "base_url": base }),
+        json!({ "type": "ntfy", "url": URL, "token": "tk_s3cret" }),
+        json!({
+            "type": "email", "url": "smtp://me:s3cret@127.0.0.1:9",
+            "from": "Ops <ops@example.com>", "to": ["a@example.com"],
+        }),
+        json!({ "type": "webhook", "url": URL, "secrets": [WHSEC] }),
+        json!({ "type": "alertmanager", "urls": [URL, "http://127.0.0.1:9/2/s3cret"] }),
+    ]
+}
+
+fn channel(value: Value) -> ChannelSpec {
+    serde_json::from_value(value).unwrap()
+}
+
+#[test]
+fn every_channel_type_round_trips_and_hides_its_secrets() {
+    let mut types = Vec::new();
+    for written in channels() {
+        let spec = Spec::read(Kind::Channel, written.clone()).unwrap();
+        assert_eq!(spec.to_json_with_secrets(), written);
+        let redacted = serde_json::to_value(&spec).unwrap();
+        let shown = format!("{spec:?} {redacted}");
+        assert!(
+            !shown.contains("s3cret") && !shown.contains("whsec_"),
+            "{shown}"
+        );
+        let (stored, mut edited) = (channel(written), channel(redacted));
+        assert_eq!(edited.problems(), []);
+        edited.keep_secrets(Some(&stored)).unwrap();
+        assert_eq!(edited, stored);
+        types.push(stored.channel_type());
+    }
+    types.dedup();
+    assert_eq!(types, ChannelType::ALL);
+}
+
+#[test]
+fn stored_secret_is_not_sent_to_a_new_destination() {
+    let other = "http://127.0.0.1:10/other";
+    for (n, field, value, pointer) in [
+        (1, "base_url", other, "/token"),
+        (2, "base_url", other, "/routing_key"),
+        (3, "type", "discord", "/url"),
+        (6, "url", other, "/token"),
+        (8, "url", other, "/secrets/0"),
+    ] {
+        let stored = channel(channels().remove(n));
+        let mut edited = serde_json::to_value(&stored).unwrap();
+        edited[field] = value.into();
+        let errors = channel(edited).keep_secrets(Some(&stored)).unwrap_err();
+        assert_eq!(errors[0].pointer, pointer);
+        assert!(errors[0].detail.contains(&format!("changing `{field}`")));
+    }
+    let mut new = channel(json!({ "type": "teams", "url": "(hidden)" }));
+    let errors = new.keep_secrets(None).unwrap_err();
+    assert!(errors[0].detail.starts_with("there is no stored secret"));
+}
+
+/// Asserts that setting `field` of `valid` gives one error at `pointer` that contains `fix`.
+fn assert_rejects(
+    kind: Kind,
+    valid: &Value,
+    (field, value, pointer, fix): (&str, Value, &str, &str),
+) {
+    let mut fields = valid.clone();
+    fields[field] = value;
+    let errors = Spec::read(kind, fields.clone()).unwrap_err();
+    assert_eq!(errors.len(), 1, "{fields}: {errors:?}");
+    assert_eq!(errors[0].pointer, pointer, "{fields}");
+    assert!(errors[0].detail.contains(fix), "{fields}: {errors:?}");
+    assert!(!errors[0].detail.contains("s3cret"), "{errors:?}");
+}
+
+#[test]
+fn channel_errors_name_the_field_and_never_quote_a_secret() {
+    let injected = json!(["a@example.com\r\nBcc: b@example.com"]);
+    let table = [
+        (0, ("type", json!("slak"), "/type", "`slack`")),
+        (0, ("type", Value::Null, "/type", "is required")),
+        (0, ("urll", json!(URL), "/urll", "did you mean `url`")),
+        (0, ("url", json!("s3cret"), "/url", "https or http URL")),
+        (
+            0,
+            ("url", json!("file:///s3cret"), "/url", "https or http URL"),
+        ),
+        (0, ("url", json!(["s3cret"]), "/url", "must be a string")),
+        (0, ("url", Value::Null, "/url", "is required")),
+        (
+            0,
+            ("token", json!("s3cret"), "/token", "cannot be combined"),
+        ),
+        (1, ("channel", Value::Null, "/channel", "is required")),
+        (1, ("token", json!("s3cret\nX: y"), "/token", "printable")),
+        (1, ("token", json!("<token>"), "/token", "placeholder")),
+        (
+            2,
+            (
+                "base_url",
+                json!("http://a:s3cret@b/"),
+                "/base_url",
+                "password",
+            ),
+        ),
+        (5, ("token", json!("../s3cret"), "/token", "bot token")),
+        (5, ("chat_id", json!("ops"), "/chat_id", "@name")),
+        (6, ("url", json!("http://127.0.0.1:9"), "/url", "topic")),
+        (7, ("url", json!(URL), "/url", "smtp://")),
+        (7, ("to", injected, "/to/0", "one address")),
+        (7, ("to", json!([]), "/to", "at least one")),
+        (
+            8,
+            ("secrets", json!(["whsec_s3cret"]), "/secrets/0", "24 to 64"),
+        ),
+        (9, ("urls", json!([]), "/urls", "at least one")),
+    ];
+    for (n, case) in table {
+        assert_rejects(Kind::Channel, &channels()[n], case);
+    }
+    let errors = Spec::read(Kind::Channel, json!({ "type": "teams" })).unwrap_err();
+    assert_eq!(errors[0].pointer, "/url");
+}
+
+#[test]
+fn other_kinds_have_defaults_and_reject_invalid_values() {
+    let defaults = |kind, fields| Spec::read(kind, fields).unwrap().to_json_with_secrets();
+    let route = defaults(Kind::Route, json!({ "channels": ["ops"] }));
+    let expected = json!({
+        "channels": ["ops"], "events": ["incident"], "repeat": "4h",
+        "match": { "min_severity": "warning" },
+    });
+    assert_eq!(route, expected);
+    for case in [
+        ("channels", json!([]), "/channels", "at least one"),
+        ("channels", json!([URL]), "/channels/0", "name of a channel"),
+        ("channels", json!(["a", "a"]), "/channels/1", "twice"),
+        ("repeat", json!("often"), "/repeat", "`never`"),
+        (
+            "match",
+            json!({ "kinds": ["down"] }),
+            "/match/kinds/0",
+            "availability",
+        ),
+        (
+            "escalate",
+            json!({ "channels": ["a"] }),
+            "/escalate/after",
+            "is required",
+        ),
+    ] {
+        assert_rejects(Kind::Route, &route, case);
+    }
+    let slo = defaults(Kind::Slo, json!({ "monitors": ["docs"] }));
+    let expected = json!({
+        "monitors": ["docs"], "objective": 99.9, "window": "30d", "include_regional": false,
+    });
+    assert_eq!(slo, expected);
+    for case in [
+        ("objective", json!(100), "/objective", "percentage"),
+        ("objective", json!(0.999), "/objective", "such as 99.9"),
+        ("window", json!("7d"), "/window", "28d, 30d"),
+        ("labels", json!({ "a": "b" }), "/labels", "only one"),
+        ("monitors", json!([]), "/monitors", "is required"),
+    ] {
+        assert_rejects(Kind::Slo, &slo, case);
+    }
+    let part = json!({ "name": "API", "monitors": ["docs"] });
+    let page = defaults(
+        Kind::StatusPage,
+        json!({ "title": "A", "components": [part] }),
+    );
+    assert_eq!(page["days"], 90);
+    for case in [
+        ("title", json!("a\nb"), "/title", "single line"),
+        ("days", json!(0), "/days", "between 1 and"),
+        ("domain", json!("https://a.example"), "/domain", "host name"),
+        (
+            "components",
+            json!([part, part]),
+            "/components/1/name",
+            "unique",
+        ),
+    ] {
+        assert_rejects(Kind::StatusPage, &page, case);
+    }
+}
