@@ -206,12 +206,14 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Json<T> {
             let status = StatusCode::UNSUPPORTED_MEDIA_TYPE;
             return Err(Problem::new(status, "media-type", detail));
         }
+        let is_batch = request.uri().path() == api_types::resources::APPLY_PATH;
+        let limit = if is_batch { "4 MiB" } else { "64 KiB" };
         #[expect(clippy::wildcard_enum_match_arm, reason = "the enum is non-exhaustive")]
         let body = Bytes::from_request(request, state)
             .await
             .map_err(|error| match error {
                 BytesRejection::FailedToBufferBody(error) if error.status() == 413 => {
-                    let detail = "the body is larger than 64 KiB";
+                    let detail = format!("the body is larger than {limit}");
                     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", detail)
                 }
                 error => Problem::new(StatusCode::BAD_REQUEST, "body", error.to_string()),

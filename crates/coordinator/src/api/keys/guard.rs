@@ -24,12 +24,13 @@ use crate::state::AppState;
 
 /// The collections whose paths do not name a monitor. Like those of on-demand probes and batches,
 /// their handlers check a key's restriction to monitors.
-const CHECKED_BY_HANDLER: [&str; 6] = [
+const CHECKED_BY_HANDLER: [&str; 7] = [
     "incidents",
     "deploys",
     "gates",
     "hooks",
     "slos",
+    "slo-statuses",
     "login-links",
 ];
 
