@@ -42,7 +42,9 @@ async fn operations_require_the_documented_scope() {
         let (without_key, with_read_key) = match operation["security"][0]["key"][0].as_str() {
             None => (None, None),
             Some("read") => (Some(401), None),
-            Some("probe" | "write" | "agents" | "admin") => (Some(401), Some(403)),
+            Some("probe" | "write" | "agents" | "admin" | "respond" | "deploy") => {
+                (Some(401), Some(403))
+            }
             Some(scope) => panic!("{method} {path} needs {scope}"),
         };
         for (key, refusal) in [("", without_key), (&read, with_read_key)] {
@@ -93,6 +95,9 @@ async fn malformed_bodies_get_problem_documents() {
         }
         operations_with_body += 1;
         for (body, statuses) in table {
+            // A batch of resources may be larger than other bodies.
+            let is_allowed = statuses == [413] && path == "/api/v1/apply/resources";
+            let statuses = if is_allowed { &[422] } else { statuses };
             let response = send_with_headers(http, key, &method, &path, &[], body).await;
             let shown = String::from_utf8_lossy(&body[..body.len().min(40)]);
             assert!(

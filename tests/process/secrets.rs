@@ -26,6 +26,7 @@ const ID_TOKEN: &str = "canary-of-a-pipeline";
 const BUCKET_KEY: &str = "canary-of-a-bucket";
 const PROXY_PASSWORD: &str = "canary-of-a-proxy";
 const HEARTBEAT: &str = "canary-of-the-heartbeat";
+const CHANNEL: &str = "canary-of-a-channel";
 
 /// The planted secrets, each with a description.
 #[derive(Default)]
@@ -249,7 +250,15 @@ impl Mesh {
             .iter()
             .filter(|(_, methods)| !methods["get"].is_null());
         for (path, _) in reads {
-            for id in ["headers", "client", "user", "signed", "certified", "eu-1"] {
+            for id in [
+                "headers",
+                "client",
+                "user",
+                "signed",
+                "certified",
+                "eu-1",
+                "webhook",
+            ] {
                 let path = path.replace("{id}", id).replace("{fingerprint}", "none");
                 let response = send(self.http, &self.key(), "GET", &path, "").await;
                 secrets.search(&path, format!("{:?}", response.headers).as_bytes());
@@ -269,8 +278,11 @@ impl Mesh {
     /// Searches the output and verbose logs of CLI commands.
     fn search_cli_output(&self, secrets: &Secrets) {
         let (api, key) = (format!("http://{}", self.http), self.name("data/admin.key"));
-        let backup = self.name("backup");
-        let commands: [&[&str]; 8] = [
+        let (backup, channels) = (self.name("backup"), self.name("channels.json"));
+        let commands: [&[&str]; 11] = [
+            &["apply", &channels],
+            &["channel", "list"],
+            &["channel", "show", "email"],
             &["audit"],
             &["status"],
             &["status", "client"],
@@ -371,6 +383,52 @@ async fn plant(mesh: &Mesh, oauth: &Walled, secrets: &mut Secrets) {
     secrets.search("a refused exchange", refused.body.as_bytes());
 }
 
+/// Creates a channel of every type, and sends a test message through each. Their server closes every
+/// connection, so the errors that could quote a URL are searched too.
+async fn plant_channels(mesh: &Mesh, secrets: &mut Secrets) {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+    let (base, url) = (
+        format!("http://{address}"),
+        format!("http://{address}/{CHANNEL}"),
+    );
+    let signing = STANDARD.encode(format!("{CHANNEL}-signature"));
+    secrets.plant("channel secret", CHANNEL);
+    secrets.plant("webhook secret", &signing);
+    let channels = json!({
+        "slack": { "type": "slack", "url": url },
+        "bot": { "type": "slack", "token": CHANNEL, "channel": "C1", "base_url": base },
+        "pagerduty": { "type": "pagerduty", "routing_key": CHANNEL, "base_url": base },
+        "teams": { "type": "teams", "url": url },
+        "discord": { "type": "discord", "url": url },
+        "telegram": {
+            "type": "telegram", "token": format!("1:{CHANNEL}"), "chat_id": "1", "base_url": base,
+        },
+        "ntfy": { "type": "ntfy", "url": url, "token": CHANNEL },
+        "email": {
+            "type": "email", "url": format!("smtp://user:{CHANNEL}@{address}"),
+            "from": "a@example.com", "to": ["b@example.com"],
+        },
+        "webhook": { "type": "webhook", "url": url, "secrets": [format!("whsec_{signing}")] },
+        "alertmanager": { "type": "alertmanager", "urls": [url] },
+    });
+    let file = json!({ "channels": channels }).to_string();
+    std::fs::write(mesh.path("channels.json"), file).unwrap();
+    for (name, spec) in channels.as_object().unwrap() {
+        let path = format!("/api/v1/channels/{name}");
+        let created = mesh.call("PUT", &path, spec).await;
+        secrets.search(&path, created.to_string().as_bytes());
+        let tested = send(mesh.http, &mesh.key(), "POST", &format!("{path}/test"), "").await;
+        secrets.search(&path, format!("{tested:?}").as_bytes());
+        let mut invalid = spec.clone();
+        invalid["url"] = json!(format!("not a URL {CHANNEL}"));
+        let refused = send(mesh.http, &mesh.key(), "PUT", &path, &invalid.to_string()).await;
+        assert_eq!(refused.status, 422, "{refused:?}");
+        secrets.search(&path, refused.body.as_bytes());
+    }
+}
+
 /// Searches the logs and every file that the daemons and the backup wrote.
 fn search_files(mesh: &Mesh, secrets: &Secrets) {
     for log in ["coordinator.log", "agent.log"] {
@@ -404,6 +462,7 @@ async fn no_output_contains_a_secret() {
 
     let oauth = Walled::start(Dialect::Modern, Flaw::None).await.unwrap();
     plant(&mesh, &oauth, &mut secrets).await;
+    plant_channels(&mesh, &mut secrets).await;
     mesh.until_up("client").await;
     mesh.until_up("user").await;
 
