@@ -1,1 +1,211 @@
-//! Deploy gates with real agents.
+//! Deploy gates with a real coordinator, real agents and the `parallax` command.
+
+use std::process::Output;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use support::process::{Daemon, binary};
+use testbed::ca::{Ca, Flaw};
+use testbed::server::{Dialect, Options, Server};
+
+use crate::rig::{ALLOW, Canaries, Rig};
+
+const COORDINATOR: [&str; 2] = ["--max-requests-per-minute", "100000"];
+/// The normal delay of each response. Jitter on a busy machine is small in comparison.
+const DELAY_MS: u64 = 100;
+
+/// Runs `parallax` as a step of a GitHub workflow. Spaces separate the arguments.
+async fn parallax(api: &Api, args: &str) -> Output {
+    let mut command = tokio::process::Command::new(binary("parallax"));
+    command
+        .args(args.split(' '))
+        .env_clear()
+        .env("PARALLAX_API", &api.url)
+        .env("PARALLAX_API_KEY", &api.key)
+        .env("GITHUB_ACTIONS", "true")
+        .env("GITHUB_OUTPUT", &api.outputs)
+        .kill_on_drop(true);
+    command.output().await.unwrap()
+}
+
+/// Runs `parallax`, checks its exit status and returns its stdout.
+async fn expect(api: &Api, args: &str, code: i32) -> String {
+    let output = parallax(api, args).await;
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    assert_eq!(
+        output.status.code(),
+        Some(code),
+        "{args}\n{stdout}\n{stderr}"
+    );
+    stdout.into_owned()
+}
+
+/// The environment of the command.
+struct Api {
+    url: String,
+    key: String,
+    outputs: String,
+}
+
+impl Api {
+    fn of(rig: &Rig) -> Self {
+        Self {
+            url: format!("http://{}", rig.http),
+            key: rig.key(),
+            outputs: rig.path("outputs"),
+        }
+    }
+}
+
+/// Starts a server and registers a monitor for it.
+async fn target(rig: &Rig, name: &str, options: Options) -> Server {
+    let server = Server::start(options).await.unwrap();
+    let gate = json!({ "interval": "1s", "warmup": "1s", "for": "10s", "timeout": "150s" });
+    let spec = json!({ "url": server.url(), "gate": gate });
+    rig.put_at(&format!("monitors/{name}"), spec).await;
+    server
+}
+
+/// Starts five agents. `eu-e` cannot reach a server with a certificate from `issuer`, although it
+/// passes its self-tests.
+async fn agents(rig: &Rig, canaries: &Canaries, issuer: &Ca) -> Vec<Daemon> {
+    let both = rig.path("both.pem");
+    let canary_roots = std::fs::read_to_string(rig.path("canaries.pem")).unwrap();
+    std::fs::write(&both, format!("{canary_roots}{}", issuer.pem())).unwrap();
+    let mut agents = Vec::new();
+    for name in ["eu-a", "us-b", "ap-c", "sa-d", "eu-e"] {
+        let mut args = canaries.args();
+        if name != "eu-e" {
+            let roots = args.iter().position(|arg| *arg == "--extra-roots").unwrap();
+            args[roots + 1] = &both;
+        }
+        agents.push(rig.agent(name, &name.replace('-', "/"), &args).await);
+    }
+    agents
+}
+
+async fn good_deploy_is_promoted(rig: &Rig, api: &Api) {
+    let server = target(rig, "good", Options::new(Dialect::Modern)).await;
+    server.script(|script| script.version = "2.0".to_owned());
+    let args = "deploy create good --version 2.0 --gate --expect-version 2.0 --max-p95 5s";
+    let stdout = expect(api, args, 0).await;
+    assert!(stdout.starts_with("PROMOTE after "), "{stdout}");
+}
+
+async fn errors_are_rolled_back(rig: &Rig, api: &Api) {
+    let server = target(rig, "errors", Options::new(Dialect::Modern)).await;
+    let fail_every_fifth = async {
+        loop {
+            let listed = server.log().methods().get("tools/list").copied();
+            let status =
+                (listed.unwrap_or_default() % 5 == 4).then(|| ("tools/list".to_owned(), 500));
+            server.script(|script| script.status_on = status.into_iter().collect());
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let stdout = tokio::select! {
+        stdout = expect(api, "deploy create errors --version 2.0 --gate -o json", 1) => stdout,
+        () = fail_every_fifth => unreachable!(),
+    };
+    let document: Value = serde_json::from_str(&stdout).unwrap();
+    assert_eq!(document["decision"], "rollback");
+    let errors = &document["gates"][0]["evidence"]["errors"];
+    let share = errors["bad"].as_f64().unwrap() / errors["probes"].as_f64().unwrap();
+    assert!((0.1..0.35).contains(&share), "{document:#}");
+}
+
+async fn tripled_latency_is_rolled_back(rig: &Rig, api: &Api) {
+    let server = target(rig, "slow", Options::new(Dialect::Modern)).await;
+    server.script(|script| script.delay_ms = DELAY_MS);
+    // The probes of the first gate are the baseline of the second.
+    expect(api, "deploy create slow --version 1.0 --gate --for 35s", 0).await;
+    server.script(|script| script.delay_ms = 3 * DELAY_MS);
+    let stdout = expect(api, "deploy create slow --version 1.1 --gate --for 2m", 1).await;
+    let headline = stdout.lines().next().unwrap();
+    assert!(
+        headline.starts_with("ROLLBACK after ") && headline.contains("slow"),
+        "{stdout}"
+    );
+    assert!(
+        stdout.contains("\nLast promoted version: 1.0\n"),
+        "{stdout}"
+    );
+}
+
+async fn broken_agent_does_not_prevent_a_promotion(rig: &Rig, api: &Api, issuer: &Ca) {
+    let mut options = Options::new(Dialect::Modern);
+    options.tls = Some(issuer.loopback(Flaw::None).unwrap());
+    // The deploy precedes the first failure, so the agent is not excluded.
+    let _server = target(rig, "sick", options).await;
+    let stdout = expect(
+        api,
+        "deploy create sick --version 2.0 --at 1m --gate -o json",
+        0,
+    )
+    .await;
+    let document: Value = serde_json::from_str(&stdout).unwrap();
+    let errors = &document["gates"][0]["evidence"]["errors"];
+    assert!(errors["bad"].as_u64().unwrap() >= 5, "{document:#}");
+}
+
+async fn gate_without_agents_is_inconclusive(rig: &Rig, api: &Api) {
+    rig.put_at("monitors/unwatched", json!({ "regions": ["antarctica"] }))
+        .await;
+    let junit = expect(api, "gate run unwatched --key a -o junit", 8).await;
+    assert!(
+        junit.contains(r#"tests="1" failures="0" errors="1""#),
+        "{junit}"
+    );
+    let annotations = expect(api, "gate run unwatched --key a -o github", 8).await;
+    assert!(
+        annotations.starts_with("::error title=Gate "),
+        "{annotations}"
+    );
+    let outputs = std::fs::read_to_string(&api.outputs).unwrap();
+    assert!(outputs.starts_with("decision=inconclusive\n"), "{outputs}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn gates_tell_good_deploys_from_bad_ones() {
+    let rig = Rig::start(&COORDINATOR).await;
+    let (canaries, issuer) = (Canaries::start(&rig).await, Ca::new().unwrap());
+    let _agents = agents(&rig, &canaries, &issuer).await;
+    let api = Api::of(&rig);
+    tokio::join!(
+        good_deploy_is_promoted(&rig, &api),
+        errors_are_rolled_back(&rig, &api),
+        tripled_latency_is_rolled_back(&rig, &api),
+        broken_agent_does_not_prevent_a_promotion(&rig, &api, &issuer),
+        gate_without_agents_is_inconclusive(&rig, &api),
+    );
+    let list = expect(&api, "deploy list slow", 0).await;
+    let id = list.lines().nth(1).unwrap().split(' ').next().unwrap();
+    let shown = expect(&api, &format!("deploy show {id} -o json"), 0).await;
+    let all = &serde_json::from_str::<Value>(&shown).unwrap()["comparison"][0];
+    let p50 = |period: &str| all[period]["p50_ms"].as_f64().unwrap();
+    assert!(p50("after") > p50("before"), "{shown}");
+}
+
+#[tokio::test]
+async fn command_waits_through_a_crash_and_no_error_looks_like_a_decision() {
+    let mut rig = Rig::start(&COORDINATOR).await;
+    let _agent = rig.agent("a", "eu/a", &ALLOW).await;
+    rig.put(json!({})).await;
+    let api = Api::of(&rig);
+    expect(&api, "gate run missing", 2).await;
+    expect(&api, "gate show 99", 2).await;
+    expect(&api, "deploy create missing --version 1 --gate", 2).await;
+    let crash_and_override = async {
+        let has_probes = |gate: &Value| gate["evidence"]["errors"]["probes"].as_u64() > Some(1);
+        rig.until("gates/1", 60, has_probes).await;
+        expect(&api, "gate show 1", 8).await;
+        rig.coordinator.take().unwrap().kill();
+        expect(&api, "gate show 1", 5).await;
+        rig.start_coordinator(&COORDINATOR).await;
+        rig.until("gates/1", 60, has_probes).await;
+        expect(&api, "gate override 1 promote --reason checked", 0).await;
+    };
+    let run = expect(&api, "gate run docs --interval 1s --warmup 1s", 0);
+    let (stdout, ()) = tokio::join!(run, crash_and_override);
+    assert!(stdout.contains("Overridden by "), "{stdout}");
+}

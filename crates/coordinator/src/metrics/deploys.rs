@@ -38,11 +38,10 @@ impl Values {
         let help = "Time of the monitor's latest deploy, in seconds since the Unix epoch. Exported for 24 hours.";
         let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (monitor, marker) in &self.0.latest {
-            let version = label_value(&marker.version);
             let labels = [
                 ("monitor", monitor),
                 ("kind", &marker.kind),
-                ("version", &version),
+                ("version", &marker.version),
             ];
             let labels = labels.map(|(name, value)| (name, value.as_str()));
             let seconds = i64::try_from(marker.at_ms / 1000).unwrap_or_default();
@@ -79,9 +78,4 @@ impl Values {
         let family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         ConstGauge::new(i64::try_from(self.0.running_gates).unwrap_or(i64::MAX)).encode(family)
     }
-}
-
-/// Replaces the characters that the text format would need to escape, which the encoder does not do.
-fn label_value(text: &str) -> String {
-    text.replace(['"', '\\'], "_")
 }

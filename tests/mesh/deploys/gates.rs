@@ -1,0 +1,268 @@
+//! The life cycle of gates: repeats, restarts, overrides, interruptions and armed gates.
+
+use serde_json::{Value, json};
+use support::mesh::{Agent, Coordinator, config};
+use testbed::server::{Dialect, Options, Server};
+
+use super::{coordinator_with, events, get, post, until, webhook};
+
+/// Two independent agents that probe the monitor `docs` once an hour.
+struct Scene {
+    coordinator: Coordinator,
+    server: Server,
+    _agents: Vec<Agent>,
+}
+
+impl Scene {
+    async fn start() -> Self {
+        let coordinator = Coordinator::start_with_rate_limit(100_000).await;
+        let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+        let mut agents = Vec::new();
+        for (name, region, provider) in [("eu-a", "eu", "a"), ("us-b", "us", "b")] {
+            let token = coordinator.token_at(name, region, provider).await;
+            let token = Some(token.parse().unwrap());
+            agents.push(Agent::start_by(agent::Config { token, ..config() }));
+            coordinator.until_connected(name).await;
+        }
+        // These shares need only a dozen probes for a promotion.
+        let gate = json!({
+            "interval": "1s", "warmup": "1s", "for": "3s", "timeout": "2m",
+            "error_rate": { "acceptable": 0.05, "limit": 0.3 },
+        });
+        let spec = json!({ "url": server.url(), "interval": "1h", "gate": gate });
+        assert_eq!(coordinator.put("docs", &spec).await.status, 201);
+        Self {
+            coordinator,
+            server,
+            _agents: agents,
+        }
+    }
+}
+
+/// Starts a gate for `docs`, and returns its route.
+async fn start(coordinator: &Coordinator, mut request: Value) -> String {
+    request["monitor"] = json!("docs");
+    let response = post(coordinator, "gates", request).await;
+    assert_eq!(response.status, 201, "{}", response.body);
+    format!("gates/{}", response.json()["id"])
+}
+
+async fn decided(coordinator: &Coordinator, route: &str, decision: &str) -> Value {
+    let gate = until(coordinator, route, |gate| gate["decision"] != "pending").await;
+    assert_eq!(gate["decision"], decision, "{gate:#}");
+    gate
+}
+
+async fn until_load(coordinator: &Coordinator, requests_per_minute: impl Fn(f64) -> bool) {
+    let series = r#"parallax_monitor_scheduled_requests_per_minute{monitor="docs"}"#;
+    for _ in 0..300 {
+        if requests_per_minute(coordinator.metric(series).await.unwrap()) {
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    panic!("the schedule did not change");
+}
+
+fn probes(gate: &Value) -> u64 {
+    gate["evidence"]["errors"]["probes"].as_u64().unwrap()
+}
+
+#[tokio::test]
+async fn repeated_request_polls_one_gate_and_each_decision_is_sent_once() {
+    let coordinator = coordinator_with(&["docs"]).await;
+    let receiver = webhook(&coordinator).await;
+    let request = json!({ "monitor": "docs", "key": "7c5d-1", "version": "2" });
+    assert_eq!(
+        post(&coordinator, "gates", request.clone()).await.status,
+        201
+    );
+    let gate = get(&coordinator, "gates/1?wait=25s").await;
+    assert_eq!(gate["decision"], "inconclusive");
+    assert_eq!(gate["why"], "No agent is assigned to the monitor.");
+    let repeated = post(&coordinator, "gates", request.clone()).await;
+    assert_eq!((repeated.status, repeated.json()), (200, gate));
+
+    for _ in 0..2 {
+        let body = json!({ "decision": "promote", "reason": "checked by hand" });
+        let overridden = post(&coordinator, "gates/1/override", body).await.json();
+        assert_eq!(overridden["override"]["previous"], "inconclusive");
+    }
+    assert_eq!(
+        post(&coordinator, "gates", request).await.json()["decision"],
+        "promote"
+    );
+    let next = start(&coordinator, json!({ "version": "3" })).await;
+    assert_eq!(
+        decided(&coordinator, &next, "inconclusive").await["last_promoted_version"],
+        "2"
+    );
+    let expected = [
+        "gate.inconclusive 1",
+        "gate.inconclusive 2",
+        "gate.promote 1",
+    ];
+    assert_eq!(events(&receiver, 3).await, expected);
+}
+
+#[tokio::test]
+async fn gate_continues_after_a_restart_and_its_extra_probes_are_not_history() {
+    let mut scene = Scene::start().await;
+    let deploy = json!({ "monitors": ["docs"], "version": "2" });
+    assert_eq!(
+        post(&scene.coordinator, "deploys", deploy).await.status,
+        201
+    );
+    let route = start(&scene.coordinator, json!({ "expect_version": "2" })).await;
+    let before = until(&scene.coordinator, &route, |gate| probes(gate) >= 8).await;
+    assert_eq!(
+        (&before["interval_ms"], &before["deploy"]),
+        (&json!(1000), &json!(1))
+    );
+    assert_eq!(before["evidence"]["version_seen"], false);
+
+    scene.coordinator = scene.coordinator.stop().await.start().await;
+    let coordinator = &scene.coordinator;
+    let resumed = until(coordinator, &route, |gate| probes(gate) > probes(&before)).await;
+    assert_eq!(resumed["decision"], "pending");
+    scene
+        .server
+        .script(|script| script.version = "2".to_owned());
+    let gate = decided(coordinator, &route, "promote").await;
+    until_load(coordinator, |rate| rate < 1.0).await;
+
+    let detail = get(coordinator, "deploys/1").await;
+    let rows = detail["comparison"].as_array().unwrap();
+    let regions: Vec<_> = rows.iter().map(|row| row["region"].as_str()).collect();
+    assert_eq!(regions, [None, Some("eu"), Some("us")]);
+    assert!(
+        rows[0]["after"]["probes"].as_u64().unwrap() >= probes(&gate),
+        "{detail:#}"
+    );
+    // The restart rolled up at least 8 probes. At most the first and one hourly probe of each agent
+    // are regular.
+    let history = until(coordinator, "monitors/docs/history?step=1m", |it| {
+        it["as_of"].is_string()
+    })
+    .await;
+    let results = history["total"]["results"].as_array().unwrap().iter();
+    let recorded: u64 = results.map(|it| it["count"].as_u64().unwrap()).sum();
+    assert!(recorded <= 6, "{history:#}");
+    let changes = coordinator.transitions("docs").await;
+    assert!(changes.iter().all(|(_, _, pages)| !pages), "{changes:?}");
+}
+
+#[tokio::test]
+async fn armed_gate_rolls_back_after_its_promotion() {
+    let Scene {
+        coordinator,
+        server,
+        _agents,
+    } = Scene::start().await;
+    let receiver = webhook(&coordinator).await;
+    let thresholds = json!([{ "error_rate": 0.5, "for": "3s" }]);
+    let armed =
+        |version| json!({ "version": version, "armed_for": "10m", "thresholds": thresholds });
+    let first = start(&coordinator, armed("1")).await;
+    assert!(decided(&coordinator, &first, "promote").await["armed_until"].is_string());
+    let second = start(&coordinator, armed("2")).await;
+    decided(&coordinator, &second, "promote").await;
+
+    server.script(|script| script.status = Some(500));
+    let gate = until(&coordinator, &second, |gate| gate["decision"] == "rollback").await;
+    assert_eq!(gate["last_promoted_version"], "1");
+    let first = get(&coordinator, &first).await;
+    assert_eq!(
+        (&first["decision"], &first["armed_until"]),
+        (&json!("promote"), &Value::Null)
+    );
+    assert_eq!(
+        events(&receiver, 3).await,
+        ["gate.promote 1", "gate.promote 2", "gate.rollback 2"]
+    );
+    assert_eq!(
+        receiver.messages()[2].json["data"]["last_promoted_version"],
+        "1"
+    );
+}
+
+#[tokio::test]
+async fn breaking_drift_rolls_back() {
+    let Scene {
+        coordinator,
+        server,
+        _agents,
+    } = Scene::start().await;
+    let route = start(&coordinator, json!({ "for": "2m" })).await;
+    until(&coordinator, "monitors/docs/contract", |contract| {
+        contract["pin"].is_object()
+    })
+    .await;
+    let tool = json!({ "name": "other", "inputSchema": { "type": "object" } });
+    server.script(|script| script.tools = Some(vec![tool]));
+    let gate = decided(&coordinator, &route, "rollback").await;
+    assert!(
+        gate["why"].as_str().unwrap().contains("breaking"),
+        "{gate:#}"
+    );
+}
+
+#[tokio::test]
+async fn maintenance_pause_and_deletion_make_a_gate_inconclusive() {
+    let Scene {
+        coordinator,
+        server,
+        _agents,
+    } = Scene::start().await;
+    let paused = json!({ "url": server.url(), "paused": true }).to_string();
+    for (word, method, suffix, body) in [
+        ("maintenance", "PUT", "/maintenance", r#"{"for":"1h"}"#),
+        ("paused", "PUT", "", &*paused),
+        ("deleted", "DELETE", "", ""),
+    ] {
+        let route = start(&coordinator, json!({ "key": word, "for": "2m" })).await;
+        until(&coordinator, &route, |gate| {
+            gate["evidence"]["regions"][0].is_object()
+        })
+        .await;
+        let response = coordinator
+            .call(method, &format!("/api/v1/monitors/docs{suffix}"), body)
+            .await;
+        assert!(response.status < 300, "{}", response.body);
+        let gate = decided(&coordinator, &route, "inconclusive").await;
+        assert!(gate["why"].as_str().unwrap().contains(word), "{gate:#}");
+        coordinator
+            .call("DELETE", "/api/v1/monitors/docs", "")
+            .await;
+        coordinator
+            .put("docs", &json!({ "url": server.url() }))
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn running_gates_are_bounded_and_an_override_ends_one() {
+    let Scene {
+        coordinator,
+        server: _server,
+        _agents,
+    } = Scene::start().await;
+    for n in 0..8 {
+        start(&coordinator, json!({ "key": n.to_string(), "for": "2m" })).await;
+    }
+    let refused = post(&coordinator, "gates", json!({ "monitor": "docs" })).await;
+    assert_eq!(refused.status, 429, "{}", refused.body);
+    until_load(&coordinator, |rate| rate > 100.0).await;
+    for id in 1..=8 {
+        let body = json!({ "decision": "rollback", "reason": "abandoned" });
+        post(&coordinator, &format!("gates/{id}/override"), body).await;
+    }
+    until_load(&coordinator, |rate| rate < 1.0).await;
+    assert_eq!(
+        coordinator
+            .metric("parallax_coordinator_gates_running ")
+            .await,
+        Some(0.0)
+    );
+    assert_eq!(get(&coordinator, "gates/8").await["decision"], "rollback");
+}
