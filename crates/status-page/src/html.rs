@@ -100,11 +100,23 @@ impl Html<'_> {
         uptime(days).map_or_else(|| State::NoData.label().to_owned(), percent)
     }
 
-    fn working(&self) -> usize {
-        let components = self.page.components.iter();
-        components
-            .filter(|component| component.state == State::Operational)
-            .count()
+    fn working(&self) -> String {
+        let components = &self.page.components;
+        let count = |state| components.iter().filter(|one| one.state == state).count();
+        if count(State::NoData) == components.len() {
+            return State::NoData.label().to_owned();
+        }
+        format!("{} of {}", count(State::Operational), components.len())
+    }
+
+    /// Returns the SVG path of the tick or exclamation mark inside the headline's shape.
+    fn glyph(&self) -> &'static str {
+        match self.page.state() {
+            State::Operational => "M3.9 6.1l1.5 1.5 2.7-3",
+            State::NoData | State::Maintenance => "",
+            State::Degraded | State::Outage => "M6 3.6v2.7M6 8.4v.01",
+            State::PartialOutage => "M6 4.6v2.5M6 9.1v.01",
+        }
     }
 
     fn last_incident(&self) -> String {
