@@ -1,1 +1,62 @@
-//! The state of a public status page, as operators see it.
+//! The current state of public status pages.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Lenient, Time};
+
+model::closed_words! {
+    /// The state that a status page shows.
+    pub enum PublicState ("public state") {
+        /// The verdict is `up`.
+        Operational = "operational",
+        /// The verdict is `unknown`, `auth_walled` or `rate_limited`, or the monitor is paused or
+        /// does not exist.
+        NoData = "no_data",
+        /// The verdict is `maintenance`.
+        Maintenance = "maintenance",
+        /// The verdict is `degraded`.
+        Degraded = "degraded",
+        /// The verdict is `regional` or `partial`.
+        PartialOutage = "partial_outage",
+        /// The verdict is `outage`.
+        Outage = "outage",
+    }
+}
+
+/// Where a status page is served, and what it shows.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct StatusPageStatus {
+    /// Name of the page.
+    pub name: String,
+    /// Heading of the page.
+    pub title: String,
+    /// When the page was built.
+    pub as_of: Time,
+    /// URL of the page. Null if the coordinator has no `--public-listen` address.
+    pub url: Option<String>,
+    /// Host name at whose root the page is also served.
+    pub domain: Option<String>,
+    /// The worst state of the components.
+    pub state: Lenient<PublicState>,
+    /// The components, in the page's order.
+    pub components: Vec<ComponentStatus>,
+    /// Number of unresolved incidents on the page.
+    pub active_incidents: u64,
+    /// Problems with the page's configuration, each with its fix.
+    pub warnings: Vec<String>,
+}
+
+/// The state of one component of a status page.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ComponentStatus {
+    /// The identifier in the path of the component's badge, `badge/{id}.svg`.
+    pub id: String,
+    /// Public name of the component.
+    pub name: String,
+    /// The worst state of the component's monitors.
+    pub state: Lenient<PublicState>,
+    /// Percentage of the page's period without an outage, excluding maintenance and time without
+    /// data. Null if nothing was measured.
+    pub uptime: Option<f64>,
+}

@@ -35,6 +35,7 @@ mod operation;
 mod peers;
 mod probes;
 mod problem;
+pub(crate) mod public;
 mod resources;
 mod routes;
 mod scraping;

@@ -1,1 +1,80 @@
-//! Request handlers for the state of status pages.
+//! The handler that reports what a status page currently shows.
+
+use api_types::status_pages::{ComponentStatus, PublicState, StatusPageStatus};
+use axum::Json;
+use axum::extract::State;
+use http::StatusCode;
+use resource::StatusPageSpec;
+
+use super::Shared;
+use super::problem::{Id, Problem};
+use crate::state::AppState;
+
+pub(super) async fn status(
+    State(state): Shared,
+    Id(name): Id,
+) -> Result<Json<StatusPageStatus>, Problem> {
+    let pages = &state.features.status_pages;
+    let page = pages.named(&name).ok_or_else(|| {
+        let name = model::text::line(&name, 64);
+        let detail = format!("there is no status page `{name}`; `parallax page list` lists them");
+        Problem::new(StatusCode::NOT_FOUND, "no-such-resource", detail)
+    })?;
+    let files = pages.files(&page).await.ok_or_else(|| {
+        let detail = "the status page could not be built; the coordinator's log has the cause";
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
+    })?;
+    let (shown, url) = (&files.page, pages.url(&name));
+    let components = shown.components.iter().map(|component| ComponentStatus {
+        id: component.id.clone(),
+        name: component.name.to_string(),
+        state: convert(component.state).into(),
+        uptime: status_page::uptime(&component.days),
+    });
+    let active = shown
+        .incidents
+        .iter()
+        .filter(|incident| incident.resolved.is_none());
+    Ok(Json(StatusPageStatus {
+        name,
+        title: page.spec.title.clone(),
+        as_of: shown.updated.into(),
+        warnings: warnings(&state, &page.spec, url.is_some()),
+        url,
+        domain: page.spec.domain.clone(),
+        state: convert(shown.state()).into(),
+        components: components.collect(),
+        active_incidents: active.count() as u64,
+    }))
+}
+
+fn warnings(state: &AppState, spec: &StatusPageSpec, is_served: bool) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if !is_served {
+        let text = "the page is not served, because the coordinator has no public listener; start \
+                    it with --public-listen, such as --public-listen 0.0.0.0:7081";
+        warnings.push(text.to_owned());
+    }
+    for component in &spec.components {
+        let monitors = component.monitors.iter();
+        for monitor in monitors.filter(|monitor| !state.monitors.states.has(monitor.as_str())) {
+            warnings.push(format!(
+                "component `{}` has no data for monitor `{monitor}`, which does not exist; create \
+                 the monitor or remove it from the page",
+                component.name
+            ));
+        }
+    }
+    warnings
+}
+
+const fn convert(state: status_page::State) -> PublicState {
+    match state {
+        status_page::State::Operational => PublicState::Operational,
+        status_page::State::NoData => PublicState::NoData,
+        status_page::State::Maintenance => PublicState::Maintenance,
+        status_page::State::Degraded => PublicState::Degraded,
+        status_page::State::PartialOutage => PublicState::PartialOutage,
+        status_page::State::Outage => PublicState::Outage,
+    }
+}

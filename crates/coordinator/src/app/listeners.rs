@@ -42,6 +42,14 @@ impl Listeners {
             Some(address) => Some(listen(address).await.context("metrics-listen")?),
             None => None,
         };
+        let public = match config.public_listen {
+            Some(address) => {
+                let socket = listen(address).await.context("public-listen")?;
+                let address = socket.local_addr().context("reading the public address")?;
+                Some((socket, address))
+            }
+            None => None,
+        };
         let addresses = Bound {
             grpc: grpc.local_addr().context("reading the gRPC address")?,
             http: http.local_addr().context("reading the HTTP address")?,
@@ -51,6 +59,7 @@ impl Listeners {
                 grpc,
                 http,
                 metrics,
+                public,
             },
             addresses,
         })
@@ -68,6 +77,7 @@ pub(crate) struct Sockets {
     grpc: TcpListener,
     http: TcpListener,
     metrics: Option<TcpListener>,
+    public: Option<(TcpListener, SocketAddr)>,
 }
 
 impl Sockets {
@@ -92,6 +102,11 @@ impl Sockets {
             grpc,
             http: http("http-acceptor", self.http),
             metrics: self.metrics.map(|socket| http("metrics-acceptor", socket)),
+            public: self.public.map(|(socket, address)| Public {
+                connections: http("public-acceptor", socket),
+                address,
+                has_tls: certificates.api.is_some(),
+            }),
         }
     }
 }
@@ -101,10 +116,19 @@ pub(crate) struct Incoming {
     grpc: mpsc::Receiver<tls::Accepted>,
     http: mpsc::Receiver<tls::Accepted>,
     metrics: Option<mpsc::Receiver<tls::Accepted>>,
+    public: Option<Public>,
 }
 
-/// Serves agents, the API and metrics until the shutdown token is cancelled. The servers are added
-/// to `servers`, and all tasks in that group then have [`SHUTDOWN_TIMEOUT`] to finish.
+/// The listener for status pages. Its address is not in [`Bound`], which other crates construct.
+struct Public {
+    connections: mpsc::Receiver<tls::Accepted>,
+    address: SocketAddr,
+    has_tls: bool,
+}
+
+/// Serves agents, the API, metrics and status pages until the shutdown token is cancelled. The
+/// servers are added to `servers`, and all tasks in that group then have [`SHUTDOWN_TIMEOUT`] to
+/// finish.
 pub(crate) async fn serve(
     state: &Arc<AppState>,
     incoming: Incoming,
@@ -114,6 +138,15 @@ pub(crate) async fn serve(
     let shutdown = &state.shutdown;
     let grpc = grpc::serve(Arc::clone(state), incoming.grpc, shutdown.clone());
     servers.spawn_fallible("grpc-server", async { grpc.await.context("serving gRPC") });
+    if let Some(public) = incoming.public {
+        let pages = &state.features.status_pages;
+        pages.set_listener(public.address, public.has_tls);
+        tracing::info!(public = %public.address, "serving status pages");
+        let public = api::public::serve(Arc::clone(state), public.connections);
+        servers.spawn_fallible("public-server", async {
+            public.await.context("public-listen")
+        });
+    }
     let http = api::serve(
         Arc::clone(state),
         incoming.http,

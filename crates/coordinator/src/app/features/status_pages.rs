@@ -1,11 +1,18 @@
-//! Creates and starts the `status_pages` service.
+//! Creates the `status_pages` service.
 
 use std::sync::Arc;
 
 use super::Parts;
 use crate::incidents::Incidents;
-use crate::status_pages::StatusPages;
+use crate::status_pages::{Sources, StatusPages};
 
-pub(super) fn build(_parts: &Parts<'_>, _incidents: &Arc<Incidents>) -> Arc<StatusPages> {
-    Arc::default()
+pub(super) fn build(parts: &Parts<'_>, incidents: &Arc<Incidents>) -> Arc<StatusPages> {
+    let sources = Sources {
+        store: parts.store.clone(),
+        resources: Arc::clone(parts.resources),
+        states: Arc::clone(&parts.monitors.states),
+        maintenance: Arc::clone(&parts.monitors.maintenance.schedule),
+        incidents: Arc::clone(incidents),
+    };
+    Arc::new(StatusPages::new(sources, parts.config.public_url.clone()))
 }

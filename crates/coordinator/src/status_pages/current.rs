@@ -1,0 +1,163 @@
+//! Reads the current public state of a page's components.
+
+use std::collections::BTreeMap;
+
+use api_types::Time;
+use jiff::Timestamp;
+use model::verdict::Verdict;
+use model::{MonitorId, RegionState};
+use resource::{ComponentSpec, StatusPageSpec};
+use status_page::{Change, Component, Incident, Maintenance, Region, State, Text};
+use store::StoreError;
+
+use super::{Sources, incidents};
+
+/// Maximum number of maintenance periods on a page. The earliest are shown.
+const MAX_MAINTENANCE: usize = 20;
+
+/// The parts of a page that can change at any moment. The page is rendered again when they do.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Current {
+    /// The latest change of each monitor that exists.
+    pub(super) monitors: BTreeMap<MonitorId, Change>,
+    /// The components, without their history.
+    pub(super) components: Vec<Component>,
+    pub(super) incidents: Vec<Incident>,
+    pub(super) maintenance: Vec<Maintenance>,
+}
+
+impl Current {
+    pub(super) async fn read(
+        sources: &Sources,
+        spec: &StatusPageSpec,
+        now: Timestamp,
+    ) -> Result<Self, StoreError> {
+        let ids = status_page::slugs(spec.components.iter().map(|component| &*component.name));
+        let (mut monitors, mut components) = (BTreeMap::new(), Vec::new());
+        let mut periods = BTreeMap::<_, Vec<String>>::new();
+        for (component, id) in spec.components.iter().zip(&ids) {
+            components.push(read_component(sources, spec, component, id, &mut monitors).await);
+            for monitor in &component.monitors {
+                for period in sources.maintenance.periods(monitor, now) {
+                    let affected = periods.entry(period).or_default();
+                    if affected.last() != Some(id) {
+                        affected.push(id.clone());
+                    }
+                }
+                tokio::task::coop::consume_budget().await;
+            }
+        }
+        let maintenance = periods
+            .into_iter()
+            .take_while(|((from, _), _)| from.duration_since(now) <= Maintenance::NOTICE)
+            .take(MAX_MAINTENANCE)
+            .map(|((from, until), components)| Maintenance {
+                components,
+                from,
+                until,
+            });
+        Ok(Self {
+            monitors,
+            components,
+            maintenance: maintenance.collect(),
+            incidents: incidents::read(&sources.incidents, spec, &ids, now).await?,
+        })
+    }
+}
+
+/// Reads one component, and adds its monitors to `monitors`. The monitor states are locked for one
+/// monitor at a time.
+async fn read_component(
+    sources: &Sources,
+    page: &StatusPageSpec,
+    spec: &ComponentSpec,
+    id: &str,
+    monitors: &mut BTreeMap<MonitorId, Change>,
+) -> Component {
+    let (mut worst, mut since) = (State::Operational, None);
+    let mut regions = BTreeMap::new();
+    for monitor in &spec.monitors {
+        tokio::task::coop::consume_budget().await;
+        let now = tokio::time::Instant::now().into_std();
+        let Some(view) = sources.states.view(monitor.as_str(), now) else {
+            worst = worst.max(State::NoData);
+            continue;
+        };
+        let state = public_state(view.verdict.verdict);
+        let at = Time::from_unix_ms(view.verdict.since).0;
+        monitors.insert(monitor.clone(), Change { at, state });
+        (worst, since) = (worst.max(state), since.max(Some(at)));
+        for region in &view.regions {
+            if let Some(name) = page.regions.get(&region.name) {
+                let shown = regions.entry(Text::new(name)).or_insert(State::Operational);
+                *shown = region_state(state, region.state).max(*shown);
+            }
+        }
+    }
+    let regions = regions
+        .into_iter()
+        .map(|(name, state)| Region { name, state });
+    Component {
+        id: id.to_owned(),
+        name: Text::new(&spec.name),
+        state: worst,
+        since,
+        regions: regions.collect(),
+        days: Vec::new(),
+    }
+}
+
+/// Returns the public state for a verdict. A paused monitor's verdict is `unknown`.
+pub(super) const fn public_state(verdict: Verdict) -> State {
+    match verdict {
+        Verdict::Up => State::Operational,
+        Verdict::Degraded => State::Degraded,
+        Verdict::Regional | Verdict::Partial => State::PartialOutage,
+        Verdict::Outage => State::Outage,
+        Verdict::Maintenance => State::Maintenance,
+        Verdict::AuthWalled | Verdict::RateLimited | Verdict::Unknown => State::NoData,
+    }
+}
+
+/// Returns the public state of a monitor in one region. A region's failures are published only
+/// once the verdict confirms them.
+const fn region_state(monitor: State, region: RegionState) -> State {
+    match (monitor, region) {
+        (State::NoData | State::Maintenance | State::Outage, _) => monitor,
+        (_, RegionState::Blocked | RegionState::Unknown) => State::NoData,
+        (State::Operational, _) | (_, RegionState::Ok) => State::Operational,
+        (State::PartialOutage, RegionState::Failing) => State::Outage,
+        (State::Degraded | State::PartialOutage, _) => monitor,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn verdicts_about_the_probe_itself_have_no_data() {
+        for verdict in [Verdict::Unknown, Verdict::AuthWalled, Verdict::RateLimited] {
+            assert_eq!(public_state(verdict), State::NoData);
+        }
+    }
+
+    #[test]
+    fn region_shows_only_confirmed_failures() {
+        let table = [
+            (State::Operational, RegionState::Failing, State::Operational),
+            (State::Operational, RegionState::Unknown, State::NoData),
+            (State::PartialOutage, RegionState::Failing, State::Outage),
+            (State::PartialOutage, RegionState::Ok, State::Operational),
+            (State::Maintenance, RegionState::Failing, State::Maintenance),
+            (State::NoData, RegionState::Ok, State::NoData),
+        ];
+        for (monitor, region, expected) in table {
+            assert_eq!(
+                region_state(monitor, region),
+                expected,
+                "{monitor:?} {region:?}"
+            );
+        }
+    }
+}
