@@ -91,6 +91,19 @@ impl Html<'_> {
         uptime(&component.days).map(percent)
     }
 
+    /// Returns the period that a component's uptime covers, which is shorter for a new component.
+    fn measured(&self, component: &Component) -> String {
+        wording::count(days_since_first_data(component), "day")
+    }
+
+    fn longest_measured(&self) -> String {
+        let days = self.page.components.iter().map(days_since_first_data).max();
+        wording::count(
+            days.filter(|days| *days > 0).unwrap_or(self.page.days),
+            "day",
+        )
+    }
+
     fn overall_uptime(&self) -> String {
         let days = self
             .page
@@ -152,6 +165,11 @@ impl Html<'_> {
         });
         rows.collect()
     }
+}
+
+fn days_since_first_data(component: &Component) -> usize {
+    let days = component.days.iter();
+    days.skip_while(|day| day.state() == State::NoData).count()
 }
 
 fn percent(value: f64) -> String {

@@ -65,6 +65,14 @@ fn pages_show_their_state_without_inline_code() {
 }
 
 #[test]
+fn uptime_of_a_new_component_covers_only_its_own_days() {
+    let text = html(&samples::healthy(), "").unwrap();
+    // The last component was added 52 days before today.
+    assert_eq!(text.matches("uptime over 53 days").count(), 1);
+    assert_eq!(text.matches("uptime over 90 days").count(), 3);
+}
+
+#[test]
 fn markup_adds_no_element_or_attribute_to_the_page() {
     let plain = html(&samples::with_text("plain"), "").unwrap();
     let hostile = html(&samples::with_text(MARKUP), "").unwrap();
