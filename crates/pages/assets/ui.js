@@ -92,18 +92,23 @@
 
   const live = { timer: 0, isLoading: false, isPaused: false, isEnded: false, isStale: false };
 
+  /** Changes an element's text only if it differs, so that screen readers do not repeat it. */
+  function setText(id, text) {
+    if (byId(id).textContent !== text) byId(id).textContent = text;
+  }
+
   function showLiveState() {
     let [state, word] = ["live", "Live"];
     if (live.isEnded) [state, word] = ["ended", "Logged out"];
     else if (live.isPaused) [state, word] = ["paused", "Paused"];
     else if (live.isStale) [state, word] = ["stale", "Stale"];
     document.body.dataset.live = state;
-    byId("live-state").textContent = word;
-    byId("live-toggle").textContent = live.isPaused ? "Resume updates" : "Pause updates";
+    setText("live-state", word);
+    setText("live-toggle", live.isPaused ? "Resume updates" : "Pause updates");
     byId("live-toggle").hidden = live.isEnded;
     byId("stale").hidden = state !== "stale";
     byId("ended").hidden = state !== "ended";
-    byId("stale-time").textContent = byId("as-of").textContent;
+    setText("stale-time", byId("as-of").textContent);
   }
 
   function schedule(delay) {
@@ -221,6 +226,7 @@
   hover.tip.setAttribute("aria-hidden", "true");
   document.addEventListener("pointermove", followPointer);
   document.addEventListener("pointerdown", followPointer);
+  document.documentElement.addEventListener("mouseleave", hideValues);
   document.addEventListener("keydown", (event) => event.key === "Escape" && hideValues());
   document.addEventListener("click", (event) => {
     if (event.target.matches("button.copy")) copyCommand(event.target);

@@ -130,6 +130,13 @@ pub(crate) struct Chart {
 
 impl HtmlSafe for Chart {}
 
+/// A chart's lines alone, for a row of a table.
+#[derive(Template)]
+#[template(path = "charts/trend.html")]
+pub(crate) struct Trend(pub(crate) Chart);
+
+impl HtmlSafe for Trend {}
+
 impl Chart {
     /// Draws the share of an error budget that is left. Returns `None` if there are no points.
     pub(crate) fn burn_down(points: &[(Time, f64)]) -> Option<Self> {
@@ -212,16 +219,17 @@ impl Chart {
         self.rows.push(Row { x, time, cells });
     }
 
-    /// Lists an event in the last column of the row that is nearest to `x`.
-    fn note(&mut self, x: f64, event: &str) {
+    /// Lists an event in the last column of the row that is nearest to its time.
+    fn note(&mut self, at: Time, event: &str) {
+        let x = self.axis.position(at);
         let distance = |row: &Row| (row.x - x).abs();
         let nearest = self
             .rows
             .iter_mut()
             .min_by(|a, b| distance(a).total_cmp(&distance(b)));
         if let Some(cell) = nearest.and_then(|row| row.cells.last_mut()) {
-            *cell += if cell.is_empty() { "" } else { ", " };
-            *cell += event;
+            *cell += if cell.is_empty() { "" } else { "; " };
+            let _ = write!(cell, "{event} ({})", at.0.strftime("%b %-d, %H:%M"));
         }
     }
 
@@ -233,7 +241,7 @@ impl Chart {
             let x = start.clamp(0.0, 1.0 - MIN_WIDTH);
             let width = (end.min(1.0) - x).max(MIN_WIDTH);
             self.bands.push(Band { x, width, tone });
-            self.note(x, event);
+            self.note(from, event);
         }
     }
 
@@ -249,7 +257,7 @@ impl Chart {
                 label
             };
             self.markers.push(Marker { x, label });
-            self.note(x, event);
+            self.note(at, event);
         }
     }
 }

@@ -56,7 +56,11 @@ pub struct MeshPage<'a> {
     pub frame: Frame<'a>,
     /// All agents. Revoked ones are omitted, and at most 200 are listed, problems first.
     pub agents: &'a [Agent],
-    /// The paths between them.
+    /// Number of independent witnesses among the shared agents that can vote, as verdicts count
+    /// them. With `None`, the page counts by the names of regions and providers, which overlooks
+    /// shared networks and nearby regions.
+    pub independent: Option<usize>,
+    /// The paths between the agents.
     pub peers: &'a PeerMatrix,
     /// The health of all channels, or `None` if the session may not see it.
     pub channels: Option<&'a [ChannelHealth]>,
@@ -88,7 +92,9 @@ impl MeshPage<'_> {
             .enrolled()
             .into_iter()
             .filter(|agent| can_vote(agent) && !agent.private);
-        Witnesses::new(agents.map(|agent| (&*agent.region, &*agent.provider)))
+        let mut witnesses = Witnesses::new(agents.map(|agent| (&*agent.region, &*agent.provider)));
+        witnesses.independent = self.independent.unwrap_or(witnesses.declared);
+        witnesses
     }
 
     fn matrix(&self) -> Option<Matrix<'_>> {

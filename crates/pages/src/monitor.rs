@@ -133,7 +133,7 @@ impl MonitorPage<'_> {
             chart.add_marker(deploy.at, deploy.name().cut(10), &deploy.heading().cut(48));
         }
         for incident in self.incidents.iter().filter(|incident| !incident.drill) {
-            let end = incident.resolved_at.unwrap_or(self.frame.now);
+            let end = incident.resolved_at.unwrap_or(self.history.to);
             let event = format!("Incident #{}", incident.id);
             chart.add_band(incident.since, end, incident.severity.tone(), &event);
         }

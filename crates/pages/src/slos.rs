@@ -6,7 +6,7 @@ use jiff::ToSpan as _;
 use jiff::civil::Date;
 use jiff::tz::Offset;
 
-use crate::charts::Chart;
+use crate::charts::{Chart, Trend};
 use crate::format::{Moment as _, Number as _, Text as _};
 use crate::state::{State, Stateful, Tone};
 use crate::{Frame, Notice};
@@ -46,6 +46,19 @@ fn time_left(figures: &SloFigures) -> String {
     }
 }
 
+fn burn_down(slo: &SloStatus) -> Option<Chart> {
+    slo.figures.budget_remaining?;
+    let points = slo
+        .burn_down
+        .iter()
+        .map(|point| (point.at, point.budget_remaining));
+    Chart::burn_down(&points.collect::<Vec<_>>())
+}
+
+fn trend(slo: &SloStatus) -> Option<Trend> {
+    burn_down(slo).map(Trend)
+}
+
 fn severity(alert: &BurnAlert) -> State {
     if alert.critical {
         Tone::Down.named("Critical")
@@ -60,7 +73,7 @@ fn severity(alert: &BurnAlert) -> State {
 pub struct SlosPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
-    /// The SLOs. They need no `burn_down` or `report`.
+    /// The SLOs. Those that have a `burn_down` get a small chart. They need no `report`.
     pub slos: &'a [SloStatus],
 }
 
@@ -84,16 +97,6 @@ pub struct SloPage<'a> {
 }
 
 impl SloPage<'_> {
-    fn burn_down(&self) -> Option<Chart> {
-        self.slo.figures.budget_remaining?;
-        let points = self
-            .slo
-            .burn_down
-            .iter()
-            .map(|point| (point.at, point.budget_remaining));
-        Chart::burn_down(&points.collect::<Vec<_>>())
-    }
-
     /// Returns each cause of exclusion with its counts in the window and in the report's month.
     fn exclusions(&self) -> [(&'static str, u64, Option<u64>); 7] {
         let row = |cause, count: fn(&SloExclusions) -> u64| {

@@ -56,6 +56,11 @@ impl Tone {
         }
     }
 
+    /// Returns whether the shape is solid, so that its large form can have a glyph on it.
+    pub(crate) const fn has_glyph(self) -> bool {
+        !matches!(self, Self::Unknown | Self::Paused)
+    }
+
     /// Returns the shape alone. Screen readers ignore it, so a word must be next to it.
     pub(crate) const fn shape(self) -> Shape {
         Shape(self)

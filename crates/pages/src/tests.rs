@@ -185,8 +185,8 @@ fn pages_state_the_essential_facts() {
         ("overview", "1 outage, 1 regional fault, 1 degraded"),
         ("overview-empty", "parallax monitor add"),
         ("monitor", "Outage for 4m 14s"),
-        ("monitor", "<td>Deploy 1.5.0</td>"),
-        ("monitor", "<td>Incident #42</td>"),
+        ("monitor", "<td>Deploy 1.5.0 (Nov 20, 13:59)</td>"),
+        ("monitor", "<td>Incident #42 (Nov 20, 14:00)</td>"),
         ("monitor", "61 days"),
         ("monitor-drift", "the argument `currency` is now required"),
         ("monitor-regional", "last shared"),
@@ -204,6 +204,8 @@ fn pages_state_the_essential_facts() {
         ("slo-empty", "No data"),
         ("mesh", "4 independent witnesses"),
         ("mesh", "12% loss"),
+        ("mesh-shared-network", "2 independent witnesses"),
+        ("mesh-shared-network", "suggest 4 witnesses"),
     ];
     for (page, fact) in facts {
         assert!(site.page(page).contains(fact), "{page} lacks {fact}");

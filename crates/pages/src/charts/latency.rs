@@ -8,7 +8,7 @@ use api_types::history::{History, HistorySummary};
 use super::{Chart, Tick, TimeAxis, rectangle};
 use crate::format::{Number as _, ratio};
 
-const MAX_HEATMAP_ROWS: i32 = 16;
+const MAX_HEATMAP_ROWS: i32 = 20;
 const MAX_HEATMAP_COLUMNS: u64 = 60;
 const SHADES: f64 = 8.0;
 /// Height of the bar for an interval in which all probes failed, as a share of the chart's height.
@@ -99,7 +99,7 @@ impl Chart {
                 .filter(|count| count.outcome != "missed");
             let probes = probes.map(|count| count.count).sum();
             if let Some(share) = ratio(failed, probes).filter(|share| *share > 0.0) {
-                let height = (share * FAILURE_HEIGHT).max(0.012);
+                let height = (share * FAILURE_HEIGHT).max(0.025);
                 chart.failures += &rectangle(x + width * 0.2, 1.0 - height, width * 0.6, height);
             }
             let ms = |percent| {
@@ -205,14 +205,17 @@ impl Chart {
     }
 }
 
-/// The R10 preferred numbers (ISO 3), which divide a decade evenly at round values.
-const DECADE: [f64; 10] = [1.0, 1.25, 1.6, 2.0, 2.5, 3.15, 4.0, 5.0, 6.3, 8.0];
+/// The R20 preferred numbers (ISO 3), which divide a decade evenly at round values.
+const DECADE: [f64; 20] = [
+    1.0, 1.12, 1.25, 1.4, 1.6, 1.8, 2.0, 2.24, 2.5, 2.8, 3.15, 3.55, 4.0, 4.5, 5.0, 5.6, 6.3, 7.1,
+    8.0, 9.0,
+];
 
 /// Returns the index of the latency band that contains a duration.
 fn band(us: u64) -> i32 {
     let decade = us.max(1).ilog10() as i32;
     let leading = us.max(1) as f64 / 10_f64.powi(decade);
-    decade * 10
+    decade * 20
         + DECADE
             .iter()
             .rposition(|start| *start <= leading)
@@ -220,7 +223,7 @@ fn band(us: u64) -> i32 {
 }
 
 fn band_start_us(band: i32) -> f64 {
-    DECADE[(band % 10) as usize] * 10_f64.powi(band / 10)
+    DECADE[(band % 20) as usize] * 10_f64.powi(band / 20)
 }
 
 #[cfg(test)]

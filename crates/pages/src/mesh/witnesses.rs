@@ -13,6 +13,8 @@ type Graph = BTreeMap<String, BTreeSet<String>>;
 /// The independent witnesses of a set of agents.
 pub(super) struct Witnesses {
     pub(super) independent: usize,
+    /// The number of witnesses if regions and providers with different names share nothing.
+    pub(super) declared: usize,
     pub(super) regions: usize,
     pub(super) providers: usize,
     /// Existing regions in which an agent at a new provider would be another witness.
@@ -36,6 +38,7 @@ impl Witnesses {
         let (independent, spare_regions) = analyse(&by_region);
         Self {
             independent,
+            declared: independent,
             regions: by_region.len(),
             providers: by_provider.len(),
             spare_regions,

@@ -268,9 +268,11 @@ pub(in crate::tests) fn slos() -> Value {
     };
     let slo = |name: &str, objective: f64, failed: u64, burn: f64| {
         let mut left = 1.0;
+        let allowed = 30.0 * 46_080.0 * (1.0 - objective / 100.0);
+        let scale = failed as f64 / (0..30).map(failures).sum::<u64>() as f64 / allowed;
         let burn_down = (0..=120).rev().map(|step: i64| {
             left -= if step % 4 == 0 && step < 120 {
-                failures(step / 4) as f64 / 1382.4
+                failures(step / 4) as f64 * scale
             } else {
                 0.0
             };

@@ -206,9 +206,19 @@ impl Site {
                 agents,
                 peers,
                 channels: Some(&channels),
+                independent: None,
                 dead_letters: &deliveries[..1],
             },
         );
+        let page = MeshPage {
+            frame,
+            agents,
+            peers,
+            independent: Some(2),
+            channels: None,
+            dead_letters: &[],
+        };
+        self.add("mesh-shared-network", &page);
         let peers = &decoder.decode(json!({"as_of": frame.now, "agents": []}));
         self.add(
             "mesh-empty",
@@ -217,6 +227,7 @@ impl Site {
                 agents: &[],
                 peers,
                 channels: Some(&[]),
+                independent: None,
                 dead_letters: &[],
             },
         );
