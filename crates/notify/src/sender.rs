@@ -49,7 +49,8 @@ impl Sender {
         now_ms: u64,
     ) -> Attempt {
         let destination = destination(spec);
-        let mut state = if state.destination == destination {
+        let is_incident = notification.event.incident().is_some();
+        let mut state = if is_incident && state.destination == destination {
             state.clone()
         } else {
             ChannelState {

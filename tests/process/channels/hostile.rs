@@ -66,7 +66,10 @@ async fn oversized_notifications_fit_every_service() {
             continue;
         }
         // Shortening the facts must not cost the link.
-        for message in messages.iter().filter(|it| it.headline() != "resolve") {
+        for message in messages
+            .iter()
+            .filter(|it| !["acknowledge", "resolve"].contains(&&*it.headline()))
+        {
             let body = message.json.to_string();
             assert!(body.contains("mesh.example.com/incidents/42"), "{body}");
         }
