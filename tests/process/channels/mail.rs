@@ -48,6 +48,7 @@ async fn hostile_text_adds_no_header_and_no_line_is_too_long() {
     spec["to"] = (0..100)
         .map(|n| format!("recipient-{n}@example.com"))
         .collect();
+    spec["to"][0] = json!("J. Müller <j@example.com>");
     spec["from"] = json!("\"Überwachung, Ops\" <parallax@example.com>");
     let mut channel = Channel::new(spec);
     for text in [HOSTILE.to_owned(), "x".repeat(3_000), "🔥".repeat(3_000)] {
@@ -65,6 +66,7 @@ async fn hostile_text_adds_no_header_and_no_line_is_too_long() {
     );
     for mail in mails {
         assert_eq!(mail["To"].as_array().unwrap().len(), 100);
+        assert_eq!(mail["To"][0]["Name"], "J. Müller");
         assert_eq!(mail["From"]["Name"], "Überwachung, Ops");
         assert_eq!((&mail["Bcc"], &mail["HTML"]), (&json!([]), &json!("")));
         assert!(

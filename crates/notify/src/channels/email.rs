@@ -2,8 +2,9 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use lettre::message::Mailbox;
-use lettre::message::header::{ContentType, HeaderName, HeaderValue};
+use lettre::address::Envelope;
+use lettre::message::header::{ContentType, HeaderName, HeaderValue, Headers, To};
+use lettre::message::{Mailbox, Mailboxes};
 use resource::EmailSpec;
 
 use super::{Job, Sent};
@@ -63,7 +64,13 @@ fn compose(
     );
     // This header stops automatic replies (RFC 3834).
     let auto_submitted = HeaderName::new_from_ascii_str("Auto-Submitted");
+    let to = spec.to.iter().map(|to| mailbox("to", to));
+    let to = to.collect::<Sent<Vec<_>>>()?;
+    let addresses = to.iter().map(|to| to.email.clone()).collect();
+    let failed = |error| Outcome::dead_letter(format!("cannot compose the mail: {error}"));
     let mut builder = lettre::Message::builder()
+        .envelope(Envelope::new(Some(from.email.clone()), addresses).map_err(failed)?)
+        .raw_header(to_header(to))
         .from(from)
         .subject(subject)
         .date(UNIX_EPOCH + Duration::from_millis(job.notification.at_ms))
@@ -74,13 +81,24 @@ fn compose(
             "1.0".into(),
         ))
         .header(ContentType::TEXT_PLAIN);
-    for to in &spec.to {
-        builder = builder.to(mailbox("to", to)?);
-    }
     if let Some(first) = first {
         builder = builder.in_reply_to(first.clone()).references(first.clone());
     }
     // lettre encodes a body with long lines, which keeps them within SMTP's 1,000 octets.
-    let mail = builder.body(job.message.plain(MAX_BODY_BYTES));
-    mail.map_err(|error| Outcome::dead_letter(format!("cannot compose the mail: {error}")))
+    let body = job.message.plain(MAX_BODY_BYTES);
+    builder.body(body).map_err(failed)
+}
+
+/// Returns a `To` header with one recipient on each line. lettre would put them all on one line,
+/// which can exceed SMTP's limit.
+fn to_header(recipients: Vec<Mailbox>) -> HeaderValue {
+    let encode = |recipient: Mailbox| {
+        let mut headers = Headers::new();
+        headers.set(To::from(Mailboxes::from(recipient)));
+        let line = headers.to_string();
+        line.trim_start_matches("To:").trim().to_owned()
+    };
+    let lines: Vec<_> = recipients.into_iter().map(encode).collect();
+    let name = HeaderName::new_from_ascii_str("To");
+    HeaderValue::dangerous_new_pre_encoded(name, lines.join(", "), lines.join(",\r\n "))
 }
