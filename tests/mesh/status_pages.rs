@@ -183,6 +183,27 @@ async fn probed_site(server: &Server) -> (Site, Vec<Agent>) {
     (site, agents)
 }
 
+/// Acknowledges the incident with a private note, and adds a public one. Returns its API path.
+async fn respond(site: &Site) -> String {
+    let incidents = site
+        .call("GET", &format!("incidents?monitor={MONITOR}"), Value::Null)
+        .await;
+    let incident = format!("incidents/{}", incidents["incidents"][0]["id"]);
+    site.call(
+        "POST",
+        &format!("{incident}/ack"),
+        json!({ "note": "planted-note" }),
+    )
+    .await;
+    site.call(
+        "POST",
+        &format!("{incident}/notes"),
+        json!({ "text": NOTE, "public": true }),
+    )
+    .await;
+    incident
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn outage_appears_and_resolves_without_private_data() {
     let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
@@ -208,22 +229,7 @@ async fn outage_appears_and_resolves_without_private_data() {
     site.until("/status/main/badge/docs-search.svg", "Outage")
         .await;
     site.until(SUMMARY, "Outage affecting Docs & search").await;
-    let incidents = site
-        .call("GET", &format!("incidents?monitor={MONITOR}"), Value::Null)
-        .await;
-    let incident = format!("incidents/{}", incidents["incidents"][0]["id"]);
-    site.call(
-        "POST",
-        &format!("{incident}/ack"),
-        json!({ "note": "planted-note" }),
-    )
-    .await;
-    site.call(
-        "POST",
-        &format!("{incident}/notes"),
-        json!({ "text": NOTE, "public": true }),
-    )
-    .await;
+    let incident = respond(&site).await;
     let summary = site.until(SUMMARY, NOTE).await.json();
     assert_eq!(summary["status"]["indicator"], "critical");
     assert_eq!(
