@@ -128,6 +128,19 @@ async fn pagerduty_events_of_an_incident_share_a_key() {
 }
 
 #[tokio::test]
+async fn pagerduty_records_an_incident_that_ended_before_it_was_sent() {
+    let (receiver, mut channel) = Channel::to(Service::PagerDuty).await;
+    channel
+        .deliver(&about(Change::Resolved, resolved(outage())))
+        .await;
+    assert_eq!(
+        column(&receiver, "/event_action"),
+        json!(["trigger", "resolve"])
+    );
+    assert_eq!(receiver.messages()[0].json["payload"]["severity"], "info");
+}
+
+#[tokio::test]
 async fn pagerduty_tests_and_deploys_leave_no_alert_open() {
     let (receiver, mut channel) = Channel::to(Service::PagerDuty).await;
     channel.deliver(&test()).await;

@@ -42,6 +42,11 @@ async fn alert(
     let opened_ms = incident.opened_at.0.as_millisecond();
     let key = format!("parallax-incident-{}-{opened_ms}", incident.id);
     if change == Change::Resolved {
+        // Without a trigger, PagerDuty would have no record of an incident that it missed.
+        if !state.is_open {
+            post(spec, job, ALERTS, trigger(job, &key, "info")).await?;
+            state.is_open = true;
+        }
         return post(spec, job, ALERTS, action("resolve", &key)).await;
     }
     // PagerDuty drops an acknowledgement for an alert that was never triggered.
