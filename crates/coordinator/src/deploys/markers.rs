@@ -224,7 +224,7 @@ fn problems(request: &DeployRequest, now_ms: u64) -> Vec<FieldError> {
 
 /// Returns whether `text` is safe to show as a link. It is checked as written, because the URL
 /// parser drops some control characters.
-fn is_link(text: &str) -> bool {
+pub(super) fn is_link(text: &str) -> bool {
     let is_web =
         |url: url::Url| ["http", "https"].contains(&url.scheme()) && url.password().is_none();
     text.len() <= MAX_URL_BYTES

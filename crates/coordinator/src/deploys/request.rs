@@ -6,7 +6,7 @@ use model::monitor::FieldError;
 use store::StoreError;
 
 /// Maximum length of a version, key or other text, in bytes.
-const MAX_TEXT_BYTES: usize = 200;
+pub(super) const MAX_TEXT_BYTES: usize = 200;
 
 /// The API key behind a request.
 #[derive(Debug, Clone)]
