@@ -1,6 +1,8 @@
 //! The list of deploys and the page of one deploy.
 
-use api_types::deploys::{Deploy, DeployComparison, DeployDetail, DeployList, DeployResult};
+use api_types::deploys::{
+    Deploy, DeployComparison, DeployDetail, DeployKind, DeployList, DeployResult,
+};
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
 use api_types::incidents::Incident;
@@ -38,6 +40,14 @@ impl Named for Deploy {
     }
 
     fn heading(&self) -> String {
+        let kinds = [
+            DeployKind::Config,
+            DeployKind::Secret,
+            DeployKind::Infrastructure,
+        ];
+        if self.version.is_empty() && kinds.into_iter().any(|kind| self.kind == kind) {
+            return format!("{} change", self.kind).capitalized();
+        }
         self.title().capitalized()
     }
 

@@ -39,6 +39,10 @@ fn every_page_is_complete_and_fits_the_content_security_policy() {
         for (name, html) in &site.pages {
             std::fs::write(directory.join(format!("{name}.html")), html).unwrap();
         }
+        let suffix = "_with_a_very_long_name_that_has_no_place_for_a_line_break";
+        for (name, html) in Site::new(ALL_SCOPES, suffix).pages {
+            std::fs::write(directory.join(format!("{name}-long.html")), html).unwrap();
+        }
     }
     for (name, html) in &site.pages {
         assert_eq!(html.matches("<h1>").count(), 1, "{name}");
@@ -196,7 +200,9 @@ fn pages_state_the_essential_facts() {
             "Deploy 1.5.0 by ci, 41 s before the first failure.",
         ),
         ("incident", "GitOps health"),
+        ("incident-empty", "Resolved after 35m"),
         ("deploy", "More errors"),
+        ("deploy-empty", "Config change"),
         ("gate", r#"cx="73%""#),
         ("gate-rollback", r#"cx="100%""#),
         ("slo", "/ui/slos/docs/report.csv?month=2026-11"),
