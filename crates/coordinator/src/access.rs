@@ -1,4 +1,4 @@
-//! API access control: keys, OIDC token exchange, rate limits and the audit log.
+//! API access control: keys, web sessions, OIDC token exchange, rate limits and the audit log.
 
 pub(crate) mod audit;
 pub(crate) mod callers;
@@ -8,3 +8,4 @@ pub(crate) mod oidc_issuers;
 pub(crate) mod oidc_rules;
 pub(crate) mod rate_limit;
 pub(crate) mod response_buffer;
+pub(crate) mod sessions;

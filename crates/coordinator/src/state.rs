@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::access::audit::AuditLog;
 use crate::access::callers::Access;
 use crate::access::keys::ApiKeys;
+use crate::access::sessions::Sessions;
 use crate::base::log_cap::AgentLogCaps;
 use crate::base::sync::ChangeSignal;
 use crate::control::ca_rotation::CaRotation;
@@ -160,6 +161,17 @@ pub(crate) struct Features {
     pub(crate) slos: Arc<Slos>,
     pub(crate) incidents: Arc<Incidents>,
     pub(crate) status_pages: Arc<StatusPages>,
+    pub(crate) ui: Ui,
+}
+
+/// The sessions of the web UI, and how browsers reach it.
+#[derive(Debug)]
+pub(crate) struct Ui {
+    pub(crate) sessions: Sessions,
+    /// The base of links to the UI, if `--external-url` is set.
+    pub(crate) external_url: Option<url::Url>,
+    /// Whether the API's listener uses TLS.
+    pub(crate) has_tls: bool,
 }
 
 /// Metrics that are scraped or pushed.

@@ -5,8 +5,8 @@
 //! - A change is logged before its response is sent. The request that waits for the disk also
 //!   writes the pending entries of other requests, so many changes need few writes.
 //! - Rejected requests are aggregated per minute and have their own size limit, so a flood cannot
-//!   fill the log or evict a change. Token exchanges of pipelines also have their own limit,
-//!   because they are frequent and change nothing.
+//!   fill the log or evict a change. Token exchanges of pipelines and logins to the web UI also
+//!   have a limit of their own, because they are frequent and change nothing.
 //! - Entries contain only names, addresses and values from fixed lists, never the content of a
 //!   request body or header.
 
@@ -28,13 +28,17 @@ use storage::Log;
 
 /// Number of changes to retain.
 const MAX_CHANGES: usize = 20_000;
-/// Number of token exchanges to retain. Each entry records which pipeline received a key.
+/// Number of token exchanges and web logins to retain. Each entry records who received access.
 const MAX_EXCHANGES: usize = 5_000;
 /// Number of aggregated rejection entries to retain.
 const MAX_REJECTIONS: usize = 5_000;
 
 /// The `operationId` of the call that exchanges a pipeline's ID token for an API key.
 pub(crate) const EXCHANGE_ACTION: &str = "exchangeToken";
+/// The `operationId` of the call that creates a login link for the web UI.
+pub(crate) const LOGIN_LINK_ACTION: &str = "createLoginLink";
+/// The action of a successful login to the web UI.
+pub(crate) const SESSION_ACTION: &str = "createSession";
 
 /// The result of an API call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -171,7 +175,8 @@ impl AuditLog {
 
     /// Records a call and waits until the entry is stored.
     pub(crate) async fn record(&self, store: &DynStore, entry: Entry) {
-        let batched = if entry.action == EXCHANGE_ACTION {
+        let exchanges = [EXCHANGE_ACTION, LOGIN_LINK_ACTION, SESSION_ACTION];
+        let batched = if exchanges.contains(&entry.action.as_str()) {
             &self.exchanges
         } else {
             &self.changes

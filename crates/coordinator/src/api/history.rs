@@ -4,11 +4,13 @@ mod params;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use api_types::Time;
 use api_types::history::{
     History, HistoryCount, HistoryLatency, HistoryPhase, HistoryPoint, HistorySummary,
 };
+use axum::Extension;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use model::MonitorId;
@@ -56,19 +58,20 @@ pub(super) async fn history(
         points: points.collect(),
         total: summary(&aggregate.total),
         region: query.region,
-        regions: aggregate.regions,
+        regions: std::mem::take(&mut aggregate.regions),
         percentile_error: QUANTILE_ERROR,
     };
-    Ok(axum::Json(history).into_response())
+    Ok((Extension(Arc::new(aggregate)), axum::Json(history)).into_response())
 }
 
-/// The rollups that have been read so far, merged.
+/// The rollups that have been read so far, merged. The response has them as an extension, because
+/// the web UI draws their histograms.
 #[derive(Debug, Default)]
-struct Aggregate {
+pub(crate) struct Aggregate {
     regions: BTreeSet<String>,
     /// Keyed by the start of the interval, in seconds since the Unix epoch.
-    points: BTreeMap<u64, Rollup>,
-    total: Rollup,
+    pub(crate) points: BTreeMap<u64, Rollup>,
+    pub(crate) total: Rollup,
 }
 
 impl Aggregate {
@@ -108,7 +111,7 @@ impl Aggregate {
     }
 }
 
-fn summary(rollup: &Rollup) -> HistorySummary {
+pub(crate) fn summary(rollup: &Rollup) -> HistorySummary {
     let results = rollup.results.iter().map(|(result, count)| {
         let (outcome, reason) = result.words();
         HistoryCount {

@@ -24,6 +24,7 @@ use crate::base::token_hash;
 use crate::state::AppState;
 
 pub(super) use guard::{Actor, Caller, guard, restricted_key};
+pub(crate) use guard::{AuthError, authenticate, reject};
 
 /// Maximum number of stored keys.
 const MAX_KEYS: usize = 1000;

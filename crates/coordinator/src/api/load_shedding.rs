@@ -87,7 +87,7 @@ pub(super) fn unavailable(kind: &str, detail: &str) -> Response {
 }
 
 /// Applies the per-address rate limit and the concurrency limit to endpoints that need no key.
-pub(super) async fn limit_anonymous(
+pub(crate) async fn limit_anonymous(
     State(access): State<Arc<Access>>,
     request: Request,
     next: Next,

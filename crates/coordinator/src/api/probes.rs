@@ -31,7 +31,7 @@ const MAX_AGENTS: usize = 64;
 
 /// The monitor fields that an on-demand probe accepts. The others concern schedules and verdicts.
 /// They are rejected so that a client does not rely on a setting that has no effect.
-const PROBE_FIELDS: [&str; 21] = [
+pub(crate) const PROBE_FIELDS: [&str; 21] = [
     "url",
     "era",
     "regions",

@@ -53,14 +53,14 @@ pub(super) async fn metrics(State(state): Shared, headers: HeaderMap) -> Respons
 }
 
 /// Compresses with gzip, which shrinks the text format to about a tenth.
-fn compress(body: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn compress(body: &[u8]) -> Option<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(body).ok()?;
     encoder.finish().ok()
 }
 
 /// Returns whether the client accepts gzip (RFC 9110 §12.5.3), as Prometheus does.
-fn accepts_gzip(headers: &HeaderMap) -> bool {
+pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
     let values = headers.get_all(header::ACCEPT_ENCODING).iter();
     let values = values.filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split(',')).any(|one| {

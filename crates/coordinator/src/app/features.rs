@@ -5,6 +5,7 @@ mod incidents;
 mod notifications;
 mod slos;
 mod status_pages;
+mod ui;
 
 use std::sync::Arc;
 
@@ -40,6 +41,7 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Features> {
         slos,
         incidents,
         status_pages,
+        ui: ui::build(parts).await?,
     })
 }
 

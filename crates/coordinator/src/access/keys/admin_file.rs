@@ -157,6 +157,7 @@ mod tests {
     use store::MemoryStore;
 
     use super::*;
+    use crate::access::keys::KeyProof;
 
     #[tokio::test]
     async fn valid_key_replaces_the_previous_one_and_invalid_key_does_not() {
@@ -167,7 +168,10 @@ mod tests {
         let is_accepted = async |key: &str| {
             let row = store.entry(Kind::ApiKey, FILE_ID).await.unwrap().unwrap();
             let (_, secret) = split_key(key.trim()).unwrap();
-            KeyRecord::decode(&row).unwrap().verify(secret, 0).is_ok()
+            KeyRecord::decode(&row)
+                .unwrap()
+                .accept(&KeyProof::new("id", secret), 0)
+                .is_ok()
         };
         let first = std::fs::read_to_string(&path).unwrap();
         assert!(is_accepted(&first).await);

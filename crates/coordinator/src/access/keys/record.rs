@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use aws_lc_rs::constant_time::verify_slices_are_equal;
 use serde::{Deserialize, Deserializer, Serialize};
 use store::StoreError;
 
@@ -51,6 +52,28 @@ fn one_or_more<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeSet<Scope>, D:
     })
 }
 
+/// The ID of a key, and the hash of the secret that a client presented for it. A web session holds
+/// this instead of the key, so it stops working when that secret does.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct KeyProof {
+    pub(crate) id: String,
+    secret_sha256: String,
+}
+
+impl KeyProof {
+    pub(crate) fn new(id: &str, secret: &str) -> Self {
+        Self {
+            id: id.to_owned(),
+            secret_sha256: token_hash::hash(secret),
+        }
+    }
+
+    /// Parses a complete key. Returns `None` if the text does not have the form of a key.
+    pub(crate) fn of_key(key: &str) -> Option<Self> {
+        super::split_key(key.trim()).map(|(id, secret)| Self::new(id, secret))
+    }
+}
+
 /// Why a key was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeyRejection {
@@ -85,13 +108,15 @@ impl KeyRecord {
         encoded.map_err(|_| StoreError::Io("cannot encode an API key".to_owned()))
     }
 
-    /// Checks that `secret` matches and that the key has not expired at `now_ms`.
-    pub(crate) fn verify(&self, secret: &str, now_ms: u64) -> Result<(), KeyRejection> {
+    /// Checks that `proof` is of a current secret and that the key has not expired at `now_ms`.
+    pub(crate) fn accept(&self, proof: &KeyProof, now_ms: u64) -> Result<(), KeyRejection> {
+        let matches = |hash: &str| {
+            verify_slices_are_equal(proof.secret_sha256.as_bytes(), hash.as_bytes()).is_ok()
+        };
         let previous = self.previous.as_ref();
         let previous = previous.filter(|previous| now_ms < previous.ends_at_ms);
-        let is_previous =
-            previous.is_some_and(|last| token_hash::verify(secret, &last.secret_sha256));
-        if !(token_hash::verify(secret, &self.secret_sha256) || is_previous) {
+        let is_previous = previous.is_some_and(|last| matches(&last.secret_sha256));
+        if !(matches(&self.secret_sha256) || is_previous) {
             return Err(KeyRejection::WrongSecret);
         }
         match self.expires_at_ms {
@@ -119,10 +144,19 @@ mod tests {
             secret_sha256: token_hash::hash("old"),
             ends_at_ms: 5000,
         });
-        assert_eq!(row.verify("old", 4999), Ok(()));
-        assert_eq!(row.verify("old", 5000), Err(KeyRejection::WrongSecret));
-        assert_eq!(row.verify("new", 8999), Ok(()));
-        assert_eq!(row.verify("new", 9000), Err(KeyRejection::Expired));
-        assert_eq!(row.verify("other", 9000), Err(KeyRejection::WrongSecret));
+        assert_eq!(row.accept(&KeyProof::new("id", "old"), 4999), Ok(()));
+        assert_eq!(
+            row.accept(&KeyProof::new("id", "old"), 5000),
+            Err(KeyRejection::WrongSecret)
+        );
+        assert_eq!(row.accept(&KeyProof::new("id", "new"), 8999), Ok(()));
+        assert_eq!(
+            row.accept(&KeyProof::new("id", "new"), 9000),
+            Err(KeyRejection::Expired)
+        );
+        assert_eq!(
+            row.accept(&KeyProof::new("id", "other"), 9000),
+            Err(KeyRejection::WrongSecret)
+        );
     }
 }

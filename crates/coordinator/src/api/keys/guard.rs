@@ -13,7 +13,7 @@ use store::{Kind, Store as _, StoreError};
 
 use crate::access::audit::{Call, Calls, Entry, Outcome, Target, Unchanged};
 use crate::access::callers::{ClientAddress, RequestPermit};
-use crate::access::keys::{KeyRecord, KeyRejection, Scope, split_key};
+use crate::access::keys::{KeyProof, KeyRecord, KeyRejection, Scope};
 use crate::api::connection::Peer;
 use crate::api::load_shedding::{rate_limited, reserve_buffer};
 use crate::api::operation::Actions;
@@ -76,7 +76,7 @@ impl Caller {
 pub(in crate::api) struct Actor(pub(in crate::api) String);
 
 /// Why authentication failed.
-enum AuthError {
+pub(crate) enum AuthError {
     /// The request has no `Authorization` header.
     NoKey,
     /// The `Authorization` header does not contain a bearer token.
@@ -94,34 +94,37 @@ impl From<StoreError> for AuthError {
     }
 }
 
-/// Verifies the API key in the request headers. Returns its ID and record.
-async fn authenticate(
-    state: &AppState,
-    headers: &HeaderMap,
-    now_ms: u64,
-) -> Result<(String, KeyRecord), AuthError> {
+/// Returns the API key in the request headers.
+fn bearer_key(headers: &HeaderMap) -> Result<KeyProof, AuthError> {
     let value = headers.get(header::AUTHORIZATION).ok_or(AuthError::NoKey)?;
     let value = value.to_str().map_err(|_| AuthError::NotBearer)?;
     let (scheme, key) = value.split_once(' ').ok_or(AuthError::NotBearer)?;
     if !scheme.eq_ignore_ascii_case("bearer") {
         return Err(AuthError::NotBearer);
     }
-    let (id, secret) = split_key(key.trim()).ok_or(AuthError::Unknown(None))?;
-    if state.clients.access.is_disabled(id) {
-        return Err(AuthError::Unknown(Some(id.to_owned())));
+    KeyProof::of_key(key).ok_or(AuthError::Unknown(None))
+}
+
+/// Verifies an API key, records its use and returns its record.
+pub(crate) async fn authenticate(state: &AppState, key: &KeyProof) -> Result<KeyRecord, AuthError> {
+    let (access, id) = (&state.clients.access, &key.id);
+    if access.is_disabled(id) {
+        return Err(AuthError::Unknown(Some(id.clone())));
     }
-    let record = match state.clients.access.pipeline_keys.find(id) {
+    let record = match access.pipeline_keys.find(id) {
         Some(record) => record,
         None => {
             let stored = state.store.entry(Kind::ApiKey, id).await?;
             KeyRecord::decode(&stored.ok_or(AuthError::Unknown(None))?)?
         }
     };
-    match record.verify(secret, now_ms) {
-        Ok(()) => Ok((id.to_owned(), record)),
-        Err(KeyRejection::WrongSecret) => Err(AuthError::Unknown(Some(id.to_owned()))),
-        Err(KeyRejection::Expired) => Err(AuthError::Expired(id.to_owned())),
-    }
+    let now_ms = unix_ms(telemetry::clock::wall());
+    record.accept(key, now_ms).map_err(|error| match error {
+        KeyRejection::WrongSecret => AuthError::Unknown(Some(id.clone())),
+        KeyRejection::Expired => AuthError::Expired(id.clone()),
+    })?;
+    access.record_key_use(id, now_ms);
+    Ok(record)
 }
 
 /// Runs the request if its key is valid, is within its rate limit and has the required permission.
@@ -135,35 +138,37 @@ pub(in crate::api) async fn guard(
         Ok(request) => request,
         Err(response) => return *response,
     };
-    let close = request
-        .extensions()
-        .get::<Peer>()
-        .map(|peer| peer.close.clone());
+    let peer = request.extensions().get::<Peer>();
+    let close = peer.map(|peer| peer.close.clone());
     let address = request.extensions().get().copied();
     let ClientAddress(address) =
         address.unwrap_or(ClientAddress(IpAddr::V4(Ipv4Addr::UNSPECIFIED)));
-    let now = tokio::time::Instant::now().into_std();
-    let now_ms = unix_ms(telemetry::clock::wall());
-    let (id, record) = match authenticate(&state, request.headers(), now_ms).await {
+    // Only the web UI's calls within this process have this extension.
+    let session = request.extensions_mut().remove::<KeyProof>();
+    let is_counted = session.is_none();
+    let key = match session.map_or_else(|| bearer_key(request.headers()), Ok) {
         Ok(key) => key,
         Err(error) => return reject(&state, address, error),
     };
-    state.clients.access.record_key_use(&id, now_ms);
-    let limit = state.clients.access.count_key_request(&id, now);
-    if limit.is_exceeded {
+    let record = match authenticate(&state, &key).await {
+        Ok(record) => record,
+        Err(error) => return reject(&state, address, error),
+    };
+    let (id, now) = (key.id.clone(), tokio::time::Instant::now().into_std());
+    let limit = is_counted.then(|| state.clients.access.count_key_request(&id, now));
+    if let Some(limit) = limit.filter(|limit| limit.is_exceeded) {
         return rate_limited(&state.clients.access, limit);
     }
     let action = actions.find(request.method(), request.uri().path());
     let response = match authorize(&record, request.method(), request.uri().path()) {
         Err(problem) => {
             let status = StatusCode::FORBIDDEN.as_u16();
-            state
-                .clients
-                .audit
-                .record_rejection(address, Some(&id), "access", status);
+            let audit = &state.clients.audit;
+            audit.record_rejection(address, Some(&id), "access", status);
             problem.into_response()
         }
         Ok(()) => {
+            request.extensions_mut().insert(key);
             request.extensions_mut().insert(Actor(record.name.clone()));
             request.extensions_mut().insert(Caller {
                 id: id.clone(),
@@ -186,13 +191,11 @@ pub(in crate::api) async fn guard(
             unknown_monitor::add_suggestion(response, &state.monitors.states, record.monitors).await
         }
     };
-    let mut response = reserve_buffer(
-        &state.clients.access,
-        &state.clients.access.response_buffer,
-        response,
-        close,
-    )
-    .await;
+    let Some(limit) = limit else {
+        return response;
+    };
+    let access = &state.clients.access;
+    let mut response = reserve_buffer(access, &access.response_buffer, response, close).await;
     headers::add_rate_limit(&mut response, limit);
     response
 }
@@ -296,7 +299,7 @@ async fn run_audited(
 ///
 /// Keys are verified before this limit applies, so failures from the same address never lock out
 /// a valid key.
-fn reject(state: &AppState, address: IpAddr, error: AuthError) -> Response {
+pub(crate) fn reject(state: &AppState, address: IpAddr, error: AuthError) -> Response {
     let now = tokio::time::Instant::now().into_std();
     let login = |key: Option<&str>| {
         let status = StatusCode::UNAUTHORIZED.as_u16();
@@ -407,7 +410,7 @@ mod tests {
                 assert_eq!(allowed.is_ok(), at < allows, "{scope}: {method} {path}");
             }
             assert_eq!(
-                record.verify("new", u64::MAX),
+                record.accept(&KeyProof::new("id", "new"), u64::MAX),
                 Ok(()),
                 "the key must not expire"
             );

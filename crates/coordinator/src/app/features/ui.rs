@@ -1,0 +1,17 @@
+//! Loads the sessions of the web UI.
+
+use anyhow::Context as _;
+
+use super::Parts;
+use crate::access::sessions::Sessions;
+use crate::base::clock::unix_ms;
+use crate::state::Ui;
+
+pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Ui> {
+    let sessions = Sessions::load(parts.store.clone(), unix_ms(telemetry::clock::wall()));
+    Ok(Ui {
+        sessions: sessions.await.context("loading the web sessions")?,
+        external_url: parts.config.external_url.clone(),
+        has_tls: parts.config.http_tls.is_some(),
+    })
+}
