@@ -272,7 +272,9 @@ async fn run_audited(
     let task = tokio::spawn(async move {
         let response = next.run(request).await;
         let status = response.status();
-        if status.is_client_error() {
+        // A hook that is polled answers "not yet" with a client error.
+        let is_unchanged = response.extensions().get::<Unchanged>().is_some();
+        if status.is_client_error() && !is_unchanged {
             let (address, action) = (change.address, change.action);
             state.clients.audit.record_rejection(
                 address,
