@@ -1,5 +1,5 @@
 //! Runs the equivalent of `make up`, `make demo` and `make down` with real processes, and checks
-//! every verdict.
+//! every verdict and notification.
 
 use std::path::Path;
 use std::process::Output;
@@ -41,15 +41,26 @@ async fn demo_reaches_the_right_verdict_for_every_fault() {
     // Clean up before asserting anything.
     let down = run("down", &folder, &["--purge"]).await;
     assert!(up.status.success(), "{}", printed(&up));
+    for link in [
+        "http://127.0.0.1:17080/ui/login?",
+        "http://127.0.0.1:17081/status/main",
+    ] {
+        assert!(printed(&up).contains(link), "{}", printed(&up));
+    }
     let demo = demo.unwrap();
     assert!(demo.status.success(), "{}", printed(&demo));
-    for step in ["region", "provider", "egress", "agent", "key", "server"] {
+    for step in [
+        "region", "provider", "egress", "agent", "key", "server", "deploy",
+    ] {
         assert!(
             printed(&demo).contains(&format!("✔ {step}")),
             "{}",
             printed(&demo)
         );
     }
+    // The steps `egress` and `agent` change no verdict.
+    let notified = printed(&demo).matches("     notified  ").count();
+    assert_eq!(notified, 5, "{}", printed(&demo));
     assert!(down.status.success(), "{}", printed(&down));
     assert!(!folder.exists());
 }

@@ -1,11 +1,14 @@
-//! The `demo` command injects six faults into a running mesh. For each fault it checks that the
-//! verdict is the expected one, that no other monitor changes, and that the mesh recovers.
+//! The `demo` command injects seven faults into a running mesh. For six of them it checks the
+//! verdict and the notification, that no other monitor changes, and that the mesh recovers. The
+//! seventh is a bad release, which a deploy gate must roll back.
 //!
 //! [`step`] defines the faults and expectations, `runner` executes them, and `rules` checks the
 //! resulting transitions.
 
 pub(crate) mod alerts;
+mod deploy;
 mod latencies;
+mod messages;
 mod rules;
 pub(crate) mod runner;
 pub mod step;
@@ -63,33 +66,34 @@ pub async fn run(options: Options, shutdown: CancellationToken) -> anyhow::Resul
     };
     let http = address(options.http, COORDINATOR, "--http-listen", Addresses::HTTP)?;
     let control = address(options.control, WORLD, "--control", Addresses::CONTROL)?;
-    let key = folder.key("read");
-    let key = key.context("read.key is missing; run `parallax-testbed up` again")?;
+    let api = |scope: &str| {
+        let missing = || format!("{scope}.key is missing; run `parallax-testbed up` again");
+        let key = folder.key(scope).with_context(missing)?;
+        anyhow::Ok(Api::new(http, Some(key)))
+    };
+    let admin = api("admin")?;
     let runner = Runner {
-        api: Api::new(http, Some(key)),
+        api: api("read")?,
         world: World::new(control),
         folder: &folder,
         fleet: &LOCAL,
         monitors: LOCAL.targets.iter().map(|target| target.name).collect(),
         has_alerts: Process::find(&folder, ALERTMANAGER).is_some(),
+        has_channel: true,
     };
     let last_seq = alerts::last_seq(&runner.world).await?;
     let result = tokio::select! {
-        result = steps(&runner, &options) => result,
+        result = steps(&runner, &admin, &options) => result,
         () = shutdown.cancelled() => Err(anyhow::anyhow!("interrupted")),
     };
     // Clean up even if a step ended with an error.
     let repaired = runner.repair_all().await.context("removing the faults");
-    let mut rows = result.and_then(|rows| repaired.map(|()| rows))?;
-    let mut differences = Vec::new();
-    if let (Some(prometheus), None) = (prometheus(&folder)?, options.only) {
-        let compared = latencies::compare(&runner, &prometheus).await;
-        differences = compared.unwrap_or_else(|error| vec![format!("{error:#}")]);
-    }
+    let (mut rows, differences) = result.and_then(|found| repaired.map(|()| found))?;
     if runner.has_alerts {
         alerts::wait_until_resolved(&runner.world, last_seq, &mut rows).await?;
         alerts::print(&rows);
     }
+    messages::print(&rows);
     line("");
     table::print(&rows);
     for difference in &differences {
@@ -118,7 +122,12 @@ fn prometheus(folder: &Folder) -> anyhow::Result<Option<Prometheus>> {
     Ok(address.map(Prometheus::new))
 }
 
-async fn steps(runner: &Runner<'_>, options: &Options) -> anyhow::Result<Vec<Row>> {
+/// Runs the steps. Returns their results, and the latencies on which Prometheus disagrees.
+async fn steps(
+    runner: &Runner<'_>,
+    admin: &Api,
+    options: &Options,
+) -> anyhow::Result<(Vec<Row>, Vec<String>)> {
     line(" · Removing earlier faults and waiting until the mesh is healthy");
     runner.repair_all().await?;
     let recovered = runner.recover(step::RECOVERY_TIMEOUT).await?;
@@ -127,18 +136,33 @@ async fn steps(runner: &Runner<'_>, options: &Options) -> anyhow::Result<Vec<Row
         "the mesh was not healthy before the first step: {}",
         recovered.problem.unwrap_or_default()
     );
+    messages::wait_until_quiet(&runner.api, &runner.monitors).await?;
     let wanted = |step: &step::Step| options.only.is_none_or(|only| only.word() == step.name);
     let steps = step::all(options.link_silence).into_iter().filter(wanted);
     let mut rows: Vec<Row> = Vec::new();
     let mut is_healthy = true;
     for step in steps {
         if !is_healthy {
-            rows.push(Row::skipped(&step));
+            rows.push(Row::new(&step).skipped());
             continue;
         }
         let (row, recovered) = runner.run_step(&step).await?;
         is_healthy = recovered;
         rows.push(row);
     }
-    Ok(rows)
+    // The comparison comes before the slow release, which would distort the quantiles.
+    let mut differences = Vec::new();
+    if let (Some(prometheus), None) = (prometheus(runner.folder)?, options.only) {
+        let compared = latencies::compare(runner, &prometheus).await;
+        differences = compared.unwrap_or_else(|error| vec![format!("{error:#}")]);
+    }
+    if !is_healthy {
+        rows.extend(options.only.is_none().then(|| deploy::row().skipped()));
+    } else if options.only.is_none_or(|only| only == StepName::Deploy) {
+        rows.push(deploy::run(runner, admin).await?);
+    }
+    if options.only.is_none() {
+        messages::wait_until_resolved(&runner.world, &mut rows).await?;
+    }
+    Ok((rows, differences))
 }

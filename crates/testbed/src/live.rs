@@ -124,6 +124,7 @@ async fn start_mesh<'a>(plan: &Plan<'a>) -> anyhow::Result<Runner<'a>> {
         folder: plan.folder,
         fleet: plan.fleet,
         has_alerts: false,
+        has_channel: false,
     };
     runner.repair_all().await?;
     let recovered = runner.recover(RECOVERY_TIMEOUT).await?;

@@ -33,8 +33,7 @@ enum Command {
     /// Start a local mesh in the background: a simulated network, a coordinator, eight agents and
     /// three monitors
     Up(mesh::Up),
-    /// Inject six faults into the local mesh and check that each gives the expected verdict and no
-    /// other
+    /// Inject seven faults into the local mesh and check each verdict, notification and gate
     Demo(mesh::Demo),
     /// Repeatedly inject nine faults into a mesh of twelve agents in network namespaces, resuming
     /// from earlier results

@@ -5,6 +5,7 @@
 
 mod observe;
 pub(crate) mod register;
+mod resources;
 mod start;
 
 use std::path::PathBuf;
@@ -13,13 +14,14 @@ use tokio::time::Instant;
 
 use crate::mesh::api::{Api, UP};
 use crate::mesh::folder::Folder;
-use crate::mesh::plan::{COORDINATOR, Plan, WORLD};
+use crate::mesh::plan::{COORDINATOR, Plan, WORLD, local_url};
 use crate::mesh::process::Process;
 use crate::mesh::progress::{done, line, seconds};
 use crate::world::layout::{CANARIES, LOCAL, Target};
 
 pub use crate::mesh::plan::Addresses;
 pub use observe::Observe;
+use resources::{CHANNEL, SLO, STATUS_PAGE};
 
 /// Options of the `up` command.
 #[derive(Debug, Clone)]
@@ -75,6 +77,10 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     let all = plan.fleet.targets.len();
     let count = all + user_monitors.len();
     done("targets", &format!("{count} monitors registered"));
+    resources::apply(&api, &plan).await?;
+    let text =
+        format!("channel {CHANNEL} (a local receiver), SLO {SLO}, status page {STATUS_PAGE}");
+    done("resources", &text);
     register::verdicts(&api, plan.fleet).await?;
     let took = seconds(started_at.elapsed());
     done(
@@ -82,7 +88,8 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         &format!("{all}/{all} monitors {UP} after {took}"),
     );
     register::user_verdicts(&api, &user_monitors).await?;
-    print_next_steps(&plan, options.targets.is_empty());
+    let login_link = api.login_link().await?;
+    print_next_steps(&plan, &login_link, options.targets.is_empty());
     Ok(())
 }
 
@@ -148,7 +155,7 @@ pub(crate) fn api(plan: &Plan<'_>) -> anyhow::Result<Api> {
 }
 
 /// Prints suggestions for what to do next.
-fn print_next_steps(plan: &Plan<'_>, suggest_target: bool) {
+fn print_next_steps(plan: &Plan<'_>, login_link: &str, suggest_target: bool) {
     let folder = plan.folder;
     let header = folder.display("read.header");
     let key = folder.display("read.key");
@@ -160,14 +167,26 @@ fn print_next_steps(plan: &Plan<'_>, suggest_target: bool) {
     } else {
         format!("PARALLAX_API=http://{http} ")
     };
+    let (admin, public) = (
+        folder.display("admin.key"),
+        local_url(plan.addresses.public()),
+    );
     line("");
+    line(&format!(" Open the web UI:      {login_link}"));
+    line(&format!(
+        " Public status page:   {public}/status/{STATUS_PAGE}"
+    ));
+    line("");
+    line(&format!(
+        " Get a new login link: {api_variable}PARALLAX_API_KEY_FILE={admin} {parallax} ui"
+    ));
     line(&format!(
         " Query a monitor:      curl -s -H @{header} {http}/api/v1/monitors/{first}/status"
     ));
     line(&format!(
         " Watch all monitors:   {api_variable}PARALLAX_API_KEY_FILE={key} {parallax} status --watch"
     ));
-    line(" Inject six faults:    make demo");
+    line(" Inject seven faults:  make demo");
     if suggest_target {
         line(" Monitor your server:  make up TARGET=https://mcp.example.com/mcp");
     }

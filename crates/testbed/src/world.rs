@@ -9,6 +9,7 @@ mod control;
 mod dns;
 mod hosted;
 pub mod layout;
+pub(crate) mod messages;
 pub(crate) mod notifications;
 mod resolver;
 
@@ -111,7 +112,10 @@ pub async fn run(options: Options, shutdown: CancellationToken) -> anyhow::Resul
         control = %options.control,
         "the simulated network is ready"
     );
-    let router = control::router(paths, servers).merge(notifications::router());
+    let router = control::router(paths, servers);
+    let router = router
+        .merge(notifications::router())
+        .merge(messages::router());
     let stop = shutdown.clone();
     tokio::select! {
         served = axum::serve(listener, router)

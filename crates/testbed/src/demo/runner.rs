@@ -9,10 +9,10 @@ mod inject;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::alerts;
 use super::rules::{Log, check_logs, false_pages, is_verdict};
 use super::step::{Expected, Phase, Step, Verdict};
 use super::table::Row;
+use super::{alerts, messages};
 use crate::mesh::api::{Api, Region, Status, UP};
 use crate::mesh::folder::Folder;
 use crate::mesh::progress::{Waiting, line, seconds};
@@ -34,6 +34,8 @@ pub(crate) struct Runner<'a> {
     pub(crate) monitors: Vec<&'static str>,
     /// Whether Alertmanager is running, so that notifications can be checked.
     pub(crate) has_alerts: bool,
+    /// Whether the coordinator has a channel to the world, whose messages can be checked.
+    pub(crate) has_channel: bool,
 }
 
 /// The result of waiting for a state.
@@ -51,6 +53,7 @@ impl Runner<'_> {
         line(&format!("\n {} · {}", step.name, step.title));
         let start_seqs = self.last_seqs().await?;
         let last_notification = alerts::last_seq(&self.world).await?;
+        let last_message = messages::last_seq(&self.world).await?;
         let mut row = Row::new(step);
         for phase in &step.phases {
             let wait_result = self.run_phase(phase).await?;
@@ -66,6 +69,9 @@ impl Runner<'_> {
         }
         if self.has_alerts && row.problems.is_empty() {
             alerts::wait_until_firing(&self.world, step, last_notification, &mut row).await?;
+        }
+        if self.has_channel && row.problems.is_empty() {
+            messages::wait_for_incidents(&self.world, step, last_message, &mut row).await?;
         }
         let repaired_after = self.last_seqs().await?;
         for phase in &step.phases {
@@ -88,13 +94,10 @@ impl Runner<'_> {
         let logs = self.logs(&start_seqs, &repaired_after).await?;
         row.problems.extend(check_logs(&logs, step.verdicts()));
         row.false_pages = false_pages(&logs, step.verdicts());
-        for problem in &row.problems {
-            line(&format!("   ✘ {problem}"));
-        }
-        if row.problems.is_empty() {
-            let text = "Result as expected, and no other verdict changed";
-            line(&format!("   ✔ {text}"));
-        }
+        let received = self.world.messages().await?;
+        let pages = messages::unexpected_pages(&received, last_message, step.verdicts());
+        row.problems.extend(pages);
+        row.print_result("Result as expected, and no other verdict changed");
         Ok((row, is_healthy))
     }
 

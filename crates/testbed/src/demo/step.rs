@@ -30,6 +30,8 @@ pub enum StepName {
     Key,
     /// A server goes down
     Server,
+    /// A release makes a server slow; a deploy gate rolls it back
+    Deploy,
 }
 
 impl StepName {
@@ -43,6 +45,7 @@ impl StepName {
             Self::Agent => "agent",
             Self::Key => "key",
             Self::Server => "server",
+            Self::Deploy => "deploy",
         }
     }
 }

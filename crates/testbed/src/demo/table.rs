@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::alerts::Alert;
 use super::step::Step;
 use crate::mesh::progress::{line, seconds};
+use crate::world::messages::Message;
 
 /// The result of one step.
 #[derive(Debug, Clone)]
@@ -20,31 +21,47 @@ pub(crate) struct Row {
     pub(crate) false_pages: usize,
     /// The alerts that fired.
     pub(crate) alerts: Vec<Alert>,
+    /// The messages that the coordinator's channel received.
+    pub(crate) messages: Vec<Message>,
     /// The failed checks.
     pub(crate) problems: Vec<String>,
 }
 
 impl Row {
     pub(crate) fn new(step: &Step) -> Self {
+        Self::named(step.name, step.describe_expectation())
+    }
+
+    pub(crate) const fn named(step: &'static str, expected: String) -> Self {
         Self {
-            step: step.name,
-            expected: step.describe_expectation(),
+            step,
+            expected,
             observed: String::new(),
             took: None,
             recovery_time: None,
             false_pages: 0,
             alerts: Vec::new(),
+            messages: Vec::new(),
             problems: Vec::new(),
         }
     }
 
-    /// Returns the result of a step that was skipped.
-    pub(crate) fn skipped(step: &Step) -> Self {
-        let mut row = Self::new(step);
-        "skipped".clone_into(&mut row.observed);
+    /// Prints the failed checks, or `success` if there are none.
+    pub(crate) fn print_result(&self, success: &str) {
+        for problem in &self.problems {
+            line(&format!("   ✘ {problem}"));
+        }
+        if self.problems.is_empty() {
+            line(&format!("   ✔ {success}"));
+        }
+    }
+
+    /// Marks the step as skipped.
+    pub(crate) fn skipped(mut self) -> Self {
+        "skipped".clone_into(&mut self.observed);
         let problem = "skipped because the mesh did not recover after the previous step";
-        row.problems.push(problem.to_owned());
-        row
+        self.problems.push(problem.to_owned());
+        self
     }
 }
 
@@ -95,7 +112,7 @@ mod tests {
         let mut good = Row::new(&steps[0]);
         "docs regional (region:eu)".clone_into(&mut good.observed);
         good.took = Some(Duration::from_millis(12_340));
-        let bad = Row::skipped(&steps[1]);
+        let bad = Row::new(&steps[1]).skipped();
         let lines = lines(&[good, bad]);
         assert_eq!(lines.len(), 4);
         assert!(lines[1].starts_with(" ✔ region    docs regional (region:eu)"));

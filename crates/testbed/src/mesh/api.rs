@@ -73,6 +73,38 @@ pub(crate) struct Member {
     pub(crate) fault: Option<String>,
 }
 
+/// The state of an incident.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct Incident {
+    pub(crate) id: u64,
+    pub(crate) kind: String,
+    pub(crate) state: String,
+    pub(crate) monitors: Vec<String>,
+}
+
+/// The state of a deploy gate.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct Gate {
+    pub(crate) id: u64,
+    pub(crate) decision: String,
+    pub(crate) why: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Incidents {
+    incidents: Vec<Incident>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Deploy {
+    id: u64,
+}
+
+#[derive(Debug, Deserialize)]
+struct LoginLink {
+    url: String,
+}
+
 #[derive(Debug, Deserialize)]
 struct Transitions {
     transitions: Vec<Transition>,
@@ -187,6 +219,8 @@ impl Api {
             "max_agents": agents, "interval": "10s", "step_timeout": "3s", "call_timeout": "3s", "total_timeout": "10s",
             // Simulated edges and replicas identify themselves in this header.
             "instance": { "header": "x-served-by" },
+            "owner": format!("team-{name}"),
+            "runbook": format!("https://wiki.example.com/runbooks/{name}"),
         });
         let path = format!("/api/v1/monitors/{name}");
         let _: Registered = self.request(Method::PUT, &path, Some(&body)).await?;
@@ -216,6 +250,43 @@ impl Api {
     pub(crate) async fn members(&self) -> anyhow::Result<Vec<Member>> {
         let response: Members = self.request(Method::GET, "/api/v1/agents", None).await?;
         Ok(response.agents)
+    }
+
+    /// Creates or replaces a resource. `kind` is its collection, such as `channels`.
+    pub(crate) async fn put(&self, kind: &str, name: &str, spec: &Value) -> anyhow::Result<()> {
+        let path = format!("/api/v1/{kind}/{name}");
+        let _: Value = self.request(Method::PUT, &path, Some(spec)).await?;
+        Ok(())
+    }
+
+    /// Creates a single-use link that logs in to the web UI with this client's key.
+    pub(crate) async fn login_link(&self) -> anyhow::Result<String> {
+        let path = "/api/v1/login-links";
+        let link: LoginLink = self.request(Method::POST, path, Some(&json!({}))).await?;
+        Ok(link.url)
+    }
+
+    /// Returns the latest incidents.
+    pub(crate) async fn incidents(&self) -> anyhow::Result<Vec<Incident>> {
+        let response: Incidents = self.request(Method::GET, "/api/v1/incidents", None).await?;
+        Ok(response.incidents)
+    }
+
+    /// Records a deploy and returns its ID.
+    pub(crate) async fn record_deploy(&self, deploy: &Value) -> anyhow::Result<u64> {
+        let path = "/api/v1/deploys";
+        let recorded: Deploy = self.request(Method::POST, path, Some(deploy)).await?;
+        Ok(recorded.id)
+    }
+
+    pub(crate) async fn start_gate(&self, request: &Value) -> anyhow::Result<Gate> {
+        self.request(Method::POST, "/api/v1/gates", Some(request))
+            .await
+    }
+
+    pub(crate) async fn gate(&self, id: u64) -> anyhow::Result<Gate> {
+        self.request(Method::GET, &format!("/api/v1/gates/{id}"), None)
+            .await
     }
 
     async fn request<T: DeserializeOwned>(

@@ -15,7 +15,7 @@ pub(crate) const COORDINATOR: &str = "coordinator";
 /// The listen addresses of a mesh.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 pub struct Addresses {
-    /// Listen address of the coordinator's API and metrics
+    /// Listen address of the coordinator's API, web UI and metrics; status pages use the next port
     #[arg(long, default_value = Self::HTTP, value_name = "ADDRESS")]
     pub http: SocketAddr,
     /// Listen address of the coordinator for agents
@@ -46,6 +46,20 @@ impl Addresses {
     pub const PROMETHEUS: &str = "127.0.0.1:7091";
     /// Default address of Alertmanager.
     pub const ALERTMANAGER: &str = "127.0.0.1:7092";
+
+    /// Returns the listen address of the public status pages.
+    #[must_use]
+    pub const fn public(&self) -> SocketAddr {
+        SocketAddr::new(self.http.ip(), self.http.port().saturating_add(1))
+    }
+}
+
+/// Returns the URL at which a browser on this machine reaches a listen address.
+pub(crate) fn local_url(listen: SocketAddr) -> String {
+    if listen.ip().is_unspecified() {
+        return format!("http://localhost:{}", listen.port());
+    }
+    format!("http://{listen}")
 }
 
 /// The peer listen address of agents that run in their own network namespace.
@@ -139,7 +153,13 @@ impl<'a> Plan<'a> {
     }
 
     fn coordinator(&self) -> anyhow::Result<Vec<String>> {
-        let Addresses { http, grpc, .. } = self.addresses;
+        let Addresses {
+            http,
+            grpc,
+            control,
+            ..
+        } = self.addresses;
+        let public = self.addresses.public();
         let mut command = self.program("parallax-coordinator")?;
         command.extend([
             "--data-dir".to_owned(),
@@ -147,6 +167,13 @@ impl<'a> Plan<'a> {
         ]);
         command.extend(["--grpc-listen".to_owned(), grpc.to_string()]);
         command.extend(["--http-listen".to_owned(), http.to_string()]);
+        command.extend(["--external-url".to_owned(), local_url(http)]);
+        command.extend(["--public-listen".to_owned(), public.to_string()]);
+        command.extend(["--public-url".to_owned(), local_url(public)]);
+        // Notifications go to a receiver in the world. No other private address is allowed.
+        let prefix = if control.is_ipv4() { 32 } else { 128 };
+        let receiver = format!("{}/{prefix}#{}", control.ip(), control.port());
+        command.extend(["--allow".to_owned(), receiver]);
         if self.fleet.agents.iter().any(|agent| agent.is_apart) {
             // With the default limit, the coordinator would throttle twelve agents.
             command.extend(["--max-requests-per-minute", "2000"].map(str::to_owned));

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::client::Client;
 use crate::proxy::Fault;
 use crate::server::script::Script;
+use crate::world::messages::{self, Message};
 use crate::world::notifications::Notification;
 
 /// A client for one running world.
@@ -39,6 +40,13 @@ impl World {
         let response = self.0.call(Method::GET, "/notifications", None).await?;
         serde_json::from_value(response.ok(context)?)
             .context("GET /notifications: unexpected response")
+    }
+
+    /// Returns the messages received from the coordinator's channel, oldest first.
+    pub(crate) async fn messages(&self) -> anyhow::Result<Vec<Message>> {
+        let response = self.0.call(Method::GET, messages::PATH, None).await?;
+        serde_json::from_value(response.ok("GET /messages")?)
+            .context("GET /messages: unexpected response")
     }
 
     pub(crate) async fn break_path(&self, name: &str, fault: Fault) -> anyhow::Result<()> {

@@ -24,8 +24,12 @@ pub(super) fn ports_are_free(addresses: Addresses) -> anyhow::Result<()> {
         control,
         ..
     } = addresses;
-    let table: [(SocketAddr, &str); 3] =
-        [(http, "--http"), (grpc, "--grpc"), (control, "--control")];
+    let table: [(SocketAddr, &str); 4] = [
+        (http, "--http"),
+        (addresses.public(), "--http"),
+        (grpc, "--grpc"),
+        (control, "--control"),
+    ];
     for (address, flag) in table {
         TcpListener::bind(address).map_err(|error| {
             let hint = "stop the process that uses this address";

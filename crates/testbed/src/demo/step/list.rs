@@ -14,7 +14,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(75);
 /// Slightly more than two probe intervals.
 const HOLD_TIME: Duration = Duration::from_secs(22);
 
-/// Returns all steps in order.
+/// Returns the steps that test verdicts, in order.
 pub(crate) fn all(link_silence: bool) -> Vec<Step> {
     vec![
         region(),
