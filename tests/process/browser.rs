@@ -1,1 +1,72 @@
-//! The web UI in a real browser.
+//! The web UI and a status page in real Chromium. `tests/fixtures/browser/journey.mjs` operates the
+//! browser, and this side breaks the server and checks the result through the API.
+
+use std::process::Stdio;
+
+use serde_json::json;
+use support::browser;
+use support::mesh::{Agent, Coordinator, config};
+use testbed::free_address;
+use testbed::server::{Dialect, Options, Server};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+
+/// Starts three independent witnesses.
+async fn start_agents(coordinator: &Coordinator) -> Vec<Agent> {
+    let mut agents = Vec::new();
+    for (region, provider) in [("eu", "alpha"), ("us", "beta"), ("ap", "gamma")] {
+        let token = coordinator.token_at(region, region, provider).await;
+        agents.push(Agent::start_by(agent::Config {
+            token: Some(token.parse().unwrap()),
+            ..config()
+        }));
+    }
+    agents
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operator_adds_a_monitor_and_acknowledges_its_outage() {
+    let Some(mut script) = browser::script("journey.mjs") else {
+        return;
+    };
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let public = free_address();
+    let coordinator =
+        Coordinator::start_configured(move |config| config.public_listen = Some(public)).await;
+    let _agents = start_agents(&coordinator).await;
+
+    let mut browser = script.stdout(Stdio::piped()).spawn().unwrap();
+    let mut input = browser.stdin.take().unwrap();
+    let mut output = BufReader::new(browser.stdout.take().unwrap()).lines();
+    let setup = json!({
+        "base": format!("http://{}", coordinator.bound.http),
+        "key": coordinator.key,
+        "target": server.url(),
+        "statusPage": format!("http://{public}/status/main"),
+    });
+    input
+        .write_all(format!("{setup}\n").as_bytes())
+        .await
+        .unwrap();
+    let progress = output.next_line().await.unwrap();
+    assert_eq!(progress.as_deref(), Some("up"), "see the script's errors");
+
+    let components = json!([{ "name": "Documentation", "monitors": ["docs"] }]);
+    let page = json!({ "title": "Example status", "components": components }).to_string();
+    let response = coordinator
+        .call("PUT", "/api/v1/status-pages/main", &page)
+        .await;
+    assert_eq!(response.status, 201, "{}", response.body);
+    server.script(|script| script.status = Some(502));
+    input.write_all(b"down\n").await.unwrap();
+    drop(input);
+    let status = browser.wait().await.unwrap();
+    assert!(status.success(), "see the script's errors");
+
+    let incident = coordinator
+        .call("GET", "/api/v1/incidents/1", "")
+        .await
+        .json();
+    assert_eq!(incident["monitors"], json!(["docs"]));
+    assert_eq!(incident["severity"], "critical");
+    assert_eq!(incident["state"], "acknowledged");
+}

@@ -4,6 +4,7 @@
 
 #[cfg(feature = "rocksdb")]
 pub mod alerting;
+pub mod browser;
 #[cfg(feature = "rocksdb")]
 pub mod disk_delay;
 pub mod flooding;
