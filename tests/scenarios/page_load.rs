@@ -1,7 +1,8 @@
 //! `make page-load`: measures the web pages of a coordinator that has many monitors.
 //!
 //! The coordinator is a real process with the embedded store. A simulated agent uploads results
-//! while clients request a public status page as fast as they can.
+//! while clients request a public status page as fast as they can. Then one client loads the
+//! operator's overview.
 
 #![allow(
     clippy::unwrap_used,
@@ -19,6 +20,7 @@ use std::time::Duration;
 use api_types::apply::MAX_BATCH;
 use serde_json::{Value, json};
 use support::flooding::{MonitorRef, ReportStream};
+use support::http_client::{Response, client};
 use support::ledger::{failed_checks, report_failures, table};
 use support::member::Member;
 use support::oracle::percentile;
@@ -43,6 +45,9 @@ const TICKS_PER_SECOND: f64 = 100.0;
 const MIN_REQUESTS_PER_CPU_SECOND: f64 = 2000.0;
 /// The most by which the load may raise the 99th percentile of the verdict delay.
 const MAX_ADDED_DELAY_MS: f64 = 100.0;
+const OVERVIEW_REQUESTS: usize = 100;
+const MAX_OVERVIEW_MS: f64 = 100.0;
+const MAX_OVERVIEW_KILOBYTES: f64 = 200.0;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
@@ -62,7 +67,8 @@ async fn main() -> ExitCode {
     let member = Member::enrol(mesh.grpc, &mesh.token(REGION).await, &mesh.path(REGION)).await;
     register(&mesh, monitors).await;
     println!("{monitors} monitors, {seconds} s for each phase");
-    let failed = status_page(&mesh, &member, public, Duration::from_secs(seconds as u64)).await;
+    let mut failed = status_page(&mesh, &member, public, Duration::from_secs(seconds as u64)).await;
+    failed.extend(overview(&mesh).await);
     mesh.stop_coordinator().await;
     report_failures(&failed)
 }
@@ -158,6 +164,72 @@ async fn status_page(
         (
             loaded.p99_ms <= idle.p99_ms + MAX_ADDED_DELAY_MS,
             "the load delays verdicts by at most 100 ms",
+        ),
+    ])
+}
+
+/// Prints the response time and uncompressed size of the overview. Returns the failed checks.
+async fn overview(mesh: &Mesh) -> Vec<&'static str> {
+    let (client, base) = (client(), format!("http://{}/ui", mesh.http));
+    let key = std::fs::read_to_string(mesh.path("data/admin.key")).unwrap();
+    let login = client
+        .post(format!("{base}/login"))
+        .header("content-type", "application/x-www-form-urlencoded")
+        .body(format!("key={}", key.trim()));
+    let login = Response::fetch(login).await;
+    let cookie = login
+        .header("set-cookie")
+        .unwrap()
+        .split(';')
+        .next()
+        .unwrap();
+    let (mut rows, mut slowest_ms, mut largest) = (Vec::new(), 0.0_f64, 0.0_f64);
+    for query in ["", "?q=monitor-001", "?page=3"] {
+        let (mut times, mut kilobytes) = (Vec::new(), 0.0);
+        for _ in 0..OVERVIEW_REQUESTS {
+            let request = client
+                .get(format!("{base}{query}"))
+                .header("cookie", cookie);
+            let started = Instant::now();
+            let page = Response::fetch(request).await;
+            times.push(u64::try_from(started.elapsed().as_micros()).unwrap());
+            assert!(page.body.contains("id=\"monitor-monitor-"), "{page:?}");
+            kilobytes = page.body.len() as f64 / 1000.0;
+            // A person's requests stay within the key's rate limit.
+            sleep(UPLOAD_PERIOD).await;
+        }
+        // The first request finds no cached history for its rows.
+        let first = times[0];
+        let ms = [
+            first,
+            percentile(&mut times, 50),
+            percentile(&mut times, 99),
+        ]
+        .map(|us| us as f64 / 1000.0);
+        slowest_ms = slowest_ms.max(ms[0]).max(ms[2]);
+        largest = largest.max(kilobytes);
+        let mut row = vec![format!("/ui{query}"), format!("{kilobytes:.0}")];
+        row.extend(ms.map(|ms| format!("{ms:.1}")));
+        rows.push(row);
+    }
+    table(
+        &[
+            "Overview",
+            "Page (KB)",
+            "First (ms)",
+            "p50 (ms)",
+            "p99 (ms)",
+        ],
+        rows,
+    );
+    failed_checks([
+        (
+            slowest_ms <= MAX_OVERVIEW_MS,
+            "the overview renders in at most 100 ms",
+        ),
+        (
+            largest < MAX_OVERVIEW_KILOBYTES,
+            "the overview is smaller than 200 KB",
         ),
     ])
 }
