@@ -44,13 +44,13 @@ BIN = $(TARGET_DIR)/$(PROFILE)
 
 .PHONY: help up demo down build where env prepare rocksdb tools real \
   check test test-long fmt shellcheck lint-fixtures clippy clippy-lean doc doctest deny build-tests nextest nextest-long \
-  generate captures release packages installs containers \
+  generate captures screenshots release packages installs containers \
   live fuzz simulate soak-verdict alert-latency kill-cycles mixed flood page-load away push-away
 
 define HELP
 Run a mesh on this machine
   make up            Build and start a demonstration mesh. TARGET=https://... also monitors your server.
-  make demo          Inject six faults and check each verdict.
+  make demo          Inject seven faults and check each verdict, notification and gate.
   make down          Stop the mesh.
 
 Build and test
@@ -62,6 +62,7 @@ Build and test
   make test-long     Run the tests that need minutes of real time, or root.
   make generate      Regenerate the reference pages, the OpenAPI document and the dashboards.
   make captures      Regenerate the probe screenshots in docs/captures.
+  make screenshots   Capture and audit every web page, and regenerate docs/images.
   make real          Install the real MCP servers and clients that the tests use.
 
 Package
@@ -208,6 +209,14 @@ captures: export PARALLAX_ACCEPT_CAPTURES := 1
 captures: build
 	$(cargo) test --locked $(ALL) --profile $(PROFILE) --test probe captures::
 	$(cargo) test --locked $(ALL) --profile $(PROFILE) --bin parallax captures
+
+# Every page at two widths and in both themes goes to SCREENSHOTS_DIR, and a few to docs/images.
+SCREENSHOTS_DIR ?= $(CACHE)/screenshots
+screenshots: build
+	@deploy/prepare.sh npm:npm python3:python3 faketime:faketime chromium:chromium
+	@tests/fixtures/install.sh
+	$(BUILD_SCENARIO) screenshots
+	@$(BIN)/screenshots $(SCREENSHOTS_DIR) docs/images
 
 # --- Packaging
 
