@@ -256,6 +256,12 @@ pub struct IncidentDeploy {
     pub url: Option<String>,
     /// Time of the deploy.
     pub at: Time,
+    /// The sync status that a GitOps controller last reported for the deploy, such as `Synced`.
+    #[serde(default)]
+    pub sync: Option<String>,
+    /// The health status that it last reported, such as `Degraded`.
+    #[serde(default)]
+    pub health: Option<String>,
 }
 
 /// An entry of an incident's timeline.

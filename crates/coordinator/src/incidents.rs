@@ -146,12 +146,25 @@ impl Incidents {
         is_visible: Visibility<'_>,
     ) -> Result<Option<Incident>, StoreError> {
         let render = |engine: &Engine| engine.record(id).map(|record| record.render(is_visible));
-        let (current, last_id) = self.read(|e| (render(e), e.last_id())).await?;
-        if current.is_some() || id > last_id {
-            return Ok(current);
+        let (mut incident, last_id) = self.read(|e| (render(e), e.last_id())).await?;
+        if incident.is_none() && id <= last_id {
+            let record = rows::read_record(&self.sources.store, id).await?;
+            incident = record.map(|record| record.render(is_visible));
         }
-        let record = rows::read_record(&self.sources.store, id).await?;
-        Ok(record.map(|record| record.render(is_visible)))
+        if let Some(incident) = &mut incident {
+            self.add_gitops_state(incident).await?;
+        }
+        Ok(incident)
+    }
+
+    /// Copies the current state of an incident's deploy, which controllers keep updating.
+    async fn add_gitops_state(&self, incident: &mut Incident) -> Result<(), StoreError> {
+        if let Some(named) = &mut incident.deploy
+            && let Some(deploy) = self.sources.deploys.deploy(named.id).await?
+        {
+            (named.sync, named.health) = (deploy.sync, deploy.health);
+        }
+        Ok(())
     }
 
     /// Returns an incident with its deliveries.
@@ -267,6 +280,8 @@ impl Incidents {
             actor: deploy.actor,
             url: deploy.url,
             at: deploy.at,
+            sync: None,
+            health: None,
         }))
     }
 }

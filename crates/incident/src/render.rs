@@ -268,6 +268,8 @@ pub fn example() -> Incident {
         actor: Some("ci".to_owned()),
         url: None,
         at: Time::from_unix_ms(AT - 51_000),
+        sync: None,
+        health: None,
     });
     let empty = Header::new(42, observation.subject.kind, IncidentSeverity::Critical, AT);
     let mut engine = Engine::new(41);

@@ -197,7 +197,10 @@ impl Incidents {
             let result = action(engine, self.now());
             let record =
                 result.and_then(|id| engine.record(id).ok_or(incident::ActionError::Unknown));
-            let result = record.map(|record| record.render(|_| true));
+            let mut result = record.map(|record| record.render(|_| true));
+            if let Ok(incident) = &mut result {
+                self.add_gitops_state(incident).await?;
+            }
             if edit.commit(Transaction::new()).await?.is_committed() {
                 return result.map_err(|error| match error {
                     incident::ActionError::Unknown => ActionError::Unknown(id),

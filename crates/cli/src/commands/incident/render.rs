@@ -58,6 +58,7 @@ pub(super) fn incident(incident: &Incident, now: Time) -> String {
     let facts = [
         ("Evidence", prose(&incident.summary)),
         ("Change", prose(&incident.change)),
+        ("GitOps", gitops(incident)),
         ("Notified", notified(incident)),
         ("Regions", join(&incident.regions, ", ")),
         ("Since", seconds(incident.since)),
@@ -77,6 +78,14 @@ pub(super) fn incident(incident: &Incident, now: Time) -> String {
         out += &format!("({dropped} entries from the middle of the timeline were dropped)\n");
     }
     out
+}
+
+/// Returns the state that a GitOps controller reports for the incident's deploy.
+fn gitops(incident: &Incident) -> String {
+    let deploy = incident.deploy.iter();
+    let states = deploy.flat_map(|it| [("sync", &it.sync), ("health", &it.health)]);
+    let states = states.filter_map(|(name, state)| Some(format!("{name} {}", state.as_ref()?)));
+    prose(&states.collect::<Vec<_>>().join(", "))
 }
 
 /// Returns when each channel first received a message, in UTC, or why it has not.
