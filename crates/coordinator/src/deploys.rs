@@ -7,8 +7,11 @@
 mod comparison;
 mod conditions;
 mod gates;
+mod history_check;
+mod hooks;
 mod markers;
 mod observation;
+mod promql;
 mod records;
 mod request;
 mod runner;
@@ -25,6 +28,8 @@ use parking_lot::Mutex;
 use store::{DynStore, Store as _, StoreError, Transaction};
 use tokio::sync::Notify;
 
+pub(crate) use conditions::first_new_query;
+pub(crate) use promql::Prometheus;
 pub(crate) use records::RecordFilter;
 pub(crate) use request::{DeployError, Requester, Written};
 pub(crate) use stats::DeployStats;
@@ -48,8 +53,11 @@ pub(crate) struct Deploys {
     notifier: Arc<Notifier>,
     assigner: Arc<Assigner>,
     rollups: Arc<Rollups>,
+    prometheus: Option<Prometheus>,
     deploys: Records<Deploy>,
     gates: Records<Gate>,
+    /// Serialises the hooks, which choose a marker and then write it. Take it before the others.
+    hook_writes: WriteLock,
     marker_writes: WriteLock,
     /// Serialises the start, override and end of gates. Take it before a gate's own lock.
     gate_writes: WriteLock,
@@ -67,6 +75,7 @@ impl Deploys {
         notifier: Arc<Notifier>,
         assigner: Arc<Assigner>,
         rollups: Arc<Rollups>,
+        prometheus: Option<Prometheus>,
     ) -> Result<Self, StoreError> {
         let service = Self {
             deploys: Records::new(store.clone()),
@@ -75,6 +84,8 @@ impl Deploys {
             notifier,
             assigner,
             rollups,
+            prometheus,
+            hook_writes: WriteLock::default(),
             marker_writes: WriteLock::default(),
             gate_writes: WriteLock::default(),
             running: Mutex::default(),

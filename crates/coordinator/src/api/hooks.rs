@@ -1,1 +1,152 @@
 //! Request handlers for the hooks of deployment controllers.
+//!
+//! Flagger acts on the status alone: any status up to 202 confirms a promotion or a rollback. Those
+//! two hooks therefore succeed only for a stored decision, and every other case is an error.
+
+use api_types::gate_evidence::Decision;
+use api_types::hooks::{ArgoCdHook, FlaggerHook, FluxHook, HookOutcome, HookResponse};
+use axum::extract::{FromRequest, RawQuery, Request, State};
+use axum::response::{IntoResponse as _, Response};
+use http::{HeaderValue, StatusCode, header};
+use model::MonitorId;
+use serde::de::DeserializeOwned;
+
+use super::Shared;
+use super::deploys::Key;
+use super::history::invalid_query;
+use super::monitors::parse_id;
+use super::problem::{Json, Problem};
+use crate::access::audit::{Target, Unchanged};
+use crate::deploys::{Deploys, Requester};
+
+/// Extracts a JSON body whatever its `Content-Type`, because Argo CD sends none by default.
+#[derive(Debug)]
+pub(super) struct Payload<T>(T);
+
+impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Payload<T> {
+    type Rejection = Problem;
+
+    async fn from_request(mut request: Request, state: &S) -> Result<Self, Problem> {
+        let json = HeaderValue::from_static("application/json");
+        request.headers_mut().insert(header::CONTENT_TYPE, json);
+        Ok(Self(Json::from_request(request, state).await?.0))
+    }
+}
+
+pub(super) async fn flagger_start(
+    State(state): Shared,
+    Key(key): Key,
+    Payload(hook): Payload<FlaggerHook>,
+) -> Result<Response, Problem> {
+    let body = state.features.deploys.start_rollout(&key, &hook).await?;
+    Ok(respond(&body, &[hook.metadata.monitor]))
+}
+
+pub(super) async fn flagger_promote(
+    State(state): Shared,
+    Key(key): Key,
+    Payload(hook): Payload<FlaggerHook>,
+) -> Result<Response, Problem> {
+    confirm(&state.features.deploys, &key, hook, Decision::Promote).await
+}
+
+pub(super) async fn flagger_rollback(
+    State(state): Shared,
+    Key(key): Key,
+    Payload(hook): Payload<FlaggerHook>,
+) -> Result<Response, Problem> {
+    confirm(&state.features.deploys, &key, hook, Decision::Rollback).await
+}
+
+pub(super) async fn flagger_finish(
+    State(state): Shared,
+    Key(key): Key,
+    Payload(hook): Payload<FlaggerHook>,
+) -> Result<Response, Problem> {
+    let body = state.features.deploys.finish_rollout(&key, &hook).await?;
+    Ok(respond(&body, &[hook.metadata.monitor]))
+}
+
+pub(super) async fn argocd(
+    State(state): Shared,
+    Key(key): Key,
+    RawQuery(query): RawQuery,
+    Payload(hook): Payload<ArgoCdHook>,
+) -> Result<Response, Problem> {
+    let monitors = monitors(query.as_deref())?;
+    let body = state.features.deploys.report_argocd(&key, &monitors, hook);
+    Ok(respond(&body.await?, &monitors))
+}
+
+pub(super) async fn flux(
+    State(state): Shared,
+    Key(key): Key,
+    RawQuery(query): RawQuery,
+    Payload(hook): Payload<FluxHook>,
+) -> Result<Response, Problem> {
+    let monitors = monitors(query.as_deref())?;
+    let body = state.features.deploys.report_flux(&key, &monitors, &hook);
+    Ok(respond(&body.await?, &monitors))
+}
+
+/// Responds with 200 if the rollout's gate has the decision `wanted`, and otherwise with 409.
+async fn confirm(
+    deploys: &Deploys,
+    key: &Requester,
+    hook: FlaggerHook,
+    wanted: Decision,
+) -> Result<Response, Problem> {
+    let (kind, detail) = match deploys.rollout_gate(key, &hook).await? {
+        Some(gate) if gate.decision == wanted => {
+            let body = HookResponse {
+                outcome: HookOutcome::Unchanged.into(),
+                deploy: None,
+                gate: Some(gate),
+            };
+            return Ok(respond(&body, &[hook.metadata.monitor]));
+        }
+        Some(gate) => (
+            "other-decision",
+            format!(
+                "the decision of gate {} is `{}`: {}",
+                gate.id, gate.decision, gate.why
+            ),
+        ),
+        None => (
+            "no-rollout",
+            "this revision has no gate; a `pre-rollout` hook must call \
+             /api/v1/hooks/flagger/start with the same monitor"
+                .to_owned(),
+        ),
+    };
+    let mut response = Problem::new(StatusCode::CONFLICT, kind, detail).into_response();
+    response.extensions_mut().insert(Unchanged);
+    Ok(response)
+}
+
+/// Builds a 200 response. A request that changed nothing is not audited.
+fn respond(body: &HookResponse, monitors: &[MonitorId]) -> Response {
+    let mut response = axum::Json(body).into_response();
+    let names: Vec<&str> = monitors.iter().map(MonitorId::as_str).collect();
+    let extensions = response.extensions_mut();
+    extensions.insert(Target(model::text::line(&names.join(" "), 128)));
+    if body.outcome == HookOutcome::Unchanged || body.outcome == HookOutcome::Ignored {
+        extensions.insert(Unchanged);
+    }
+    response
+}
+
+/// Returns the values of the `monitor` parameter. Other parameters are ignored.
+fn monitors(query: Option<&str>) -> Result<Vec<MonitorId>, Problem> {
+    let params = url::form_urlencoded::parse(query.unwrap_or_default().as_bytes());
+    let names = params.filter(|(name, value)| name == "monitor" && !value.is_empty());
+    let monitors: Result<Vec<MonitorId>, Problem> =
+        names.map(|(_, value)| parse_id(&value)).collect();
+    let monitors = monitors?;
+    if !(1..=100).contains(&monitors.len()) {
+        return Err(invalid_query(
+            "monitor: name 1 to 100 monitors in the URL, as in ?monitor=docs&monitor=search",
+        ));
+    }
+    Ok(monitors)
+}

@@ -16,6 +16,7 @@ use super::problem::{Id, Json, Problem, parse_spec};
 use super::warnings::{preview, warnings};
 use super::{Shared, convert};
 use crate::access::audit::{Target, Unchanged};
+use crate::deploys::first_new_query;
 use crate::monitors::ownership::{self, Ownership};
 use crate::monitors::registry::{self, PutOptions, RegistryError};
 use crate::state::AppState;
@@ -172,7 +173,7 @@ pub(super) fn put_options(
 }
 
 /// Fails if a restricted key sets a twin that it cannot read, because a monitor's status reveals
-/// its twin's verdict.
+/// its twin's verdict. Also fails if it adds a PromQL query, which can read any monitor's series.
 pub(super) async fn check_twin(
     state: &AppState,
     caller: &Caller,
@@ -186,6 +187,16 @@ pub(super) async fn check_twin(
         if known.is_none_or(|known| known.spec.twin.as_ref() != Some(twin)) {
             let detail = "must be one of the monitors that this key is restricted to";
             return Err(Problem::fields(vec![FieldError::new("/twin", detail)]));
+        }
+    }
+    if let (Some(gate), Some(_)) = (&spec.gate, &caller.monitors) {
+        let known = state.store.monitor(id).await?;
+        let known = known.and_then(|known| known.spec.gate).unwrap_or_default();
+        if let Some(n) = first_new_query(gate, &known) {
+            let detail = "can be added or changed only with a key that is not restricted to some \
+                          monitors, because a query can read any series";
+            let pointer = format!("/gate/promql/{n}/query");
+            return Err(Problem::fields(vec![FieldError::new(pointer, detail)]));
         }
     }
     Ok(())

@@ -109,18 +109,20 @@ impl Deploys {
     }
 
     /// Returns the valid rules of a request, completed by those of its monitor.
-    async fn rules_for(
+    pub(super) async fn rules_for(
         &self,
         requester: &Requester,
         request: &GateRequest,
     ) -> Result<GateSpec, DeployError> {
         let monitor = self.store.monitor(&request.monitor).await?;
         let monitor = monitor.ok_or_else(|| DeployError::NoMonitor(request.monitor.to_string()))?;
-        let mut rules = request.rules().or(&monitor.spec.gate.unwrap_or_default());
+        let defaults = monitor.spec.gate.unwrap_or_default();
+        let mut rules = request.rules().or(&defaults);
         for (_, other) in other_monitors(&rules) {
             requester.require(other.as_str())?;
         }
         DeployError::unless_empty(rules.problems(""))?;
+        self.require_queries(requester, &rules, &defaults)?;
         for (pointer, other) in other_monitors(&rules) {
             if self.store.monitor(other).await?.is_none() {
                 let detail = format!("there is no monitor named {other}; check the name");

@@ -315,8 +315,8 @@ pub(crate) fn reject(state: &AppState, address: IpAddr, error: AuthError) -> Res
         AuthError::Store(error) => return Problem::from(error).into_response(),
         AuthError::NoKey => (
             state.clients.access.count_anonymous_request(address, now),
-            "an API key is required: send `Authorization: Bearer plxk_…`; the initial key is in \
-             admin.key in the coordinator's data directory",
+            "an API key is required: send `Authorization: Bearer plxk_…`, or `metadata.token` in a \
+             Flagger hook; the initial key is in admin.key in the coordinator's data directory",
         ),
         AuthError::NotBearer => (
             login(None),

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 
 use super::Parts;
 use crate::base::tasks::TaskGroup;
-use crate::deploys::Deploys;
+use crate::deploys::{Deploys, Prometheus};
 use crate::notifications::Notifier;
 use crate::state::AppState;
 
@@ -14,11 +14,19 @@ pub(super) async fn build(
     parts: &Parts<'_>,
     notifier: &Arc<Notifier>,
 ) -> anyhow::Result<Arc<Deploys>> {
+    let prometheus = match &parts.config.prometheus_url {
+        Some(url) => {
+            let token_file = parts.config.prometheus_token_file.clone();
+            Some(Prometheus::new(url, token_file, parts.config.dialer()?))
+        }
+        None => None,
+    };
     let deploys = Deploys::open(
         parts.store.clone(),
         Arc::clone(notifier),
         Arc::clone(&parts.scheduling.assigner),
         Arc::clone(&parts.evidence.rollups),
+        prometheus,
     );
     Ok(Arc::new(
         deploys.await.context("loading deploys and gates")?,
