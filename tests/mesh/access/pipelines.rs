@@ -104,10 +104,14 @@ impl Platform {
 
     /// Returns a rule that admits the pipelines of one repository.
     fn rules(&self, audience: &str) -> Pipelines {
+        self.rules_with_scope(audience, "write")
+    }
+
+    fn rules_with_scope(&self, audience: &str, scope: &str) -> Pipelines {
         let rules = json!({ "docs": {
             "issuer": format!("http://{}", self.address), "audience": audience,
             "claims": { "repository": "example/docs", "ref": "refs/heads/main" },
-            "monitors": ["docs"], "scopes": ["write"],
+            "monitors": ["docs"], "scopes": [scope],
         } });
         Pipelines::read(rules.as_object().unwrap().clone()).unwrap()
     }
@@ -195,6 +199,32 @@ async fn matching_pipeline_gets_a_key_limited_to_its_monitors() {
         assert_eq!(refused.status, status, "{refused:?}");
     }
     assert_eq!(unknown_issuer.connections(), 0);
+    coordinator.stop().await;
+}
+
+#[tokio::test]
+async fn pipeline_key_with_the_deploy_scope_marks_and_gates_only_its_monitors() {
+    let platform = Platform::start().await;
+    let rules = platform.rules_with_scope(AUDIENCE, "deploy");
+    let coordinator = Coordinator::start(|config| config.pipelines = rules).await;
+    let token = json!({ "id_token": signed(&platform.key, &platform.claims()) }).to_string();
+    let issued = coordinator.call_as("", "POST", "/api/v1/token", &token);
+    let issued = issued.await.json();
+    let key = issued["key"].as_str().unwrap();
+    for (name, status) in [("docs", 201), ("site", 403)] {
+        let path = format!("/api/v1/monitors/{name}");
+        let put = coordinator.call_as(key, "PUT", &path, MONITOR).await;
+        assert_eq!(put.status, 403, "{put:?}");
+        assert_eq!(coordinator.call("PUT", &path, MONITOR).await.status, 201);
+        let deploy = json!({ "monitors": [name], "version": "1" }).to_string();
+        let gate = json!({ "monitor": name }).to_string();
+        for (path, body) in [("/api/v1/deploys", deploy), ("/api/v1/gates", gate)] {
+            let response = coordinator.call_as(key, "POST", path, &body).await;
+            assert_eq!(response.status, status, "{path} {name}: {response:?}");
+        }
+    }
+    let gate = coordinator.call_as(key, "GET", "/api/v1/gates/1", "").await;
+    assert_eq!(gate.json()["actor"], "docs");
     coordinator.stop().await;
 }
 
