@@ -104,7 +104,7 @@ async fn real_prometheus_promotes_rolls_back_or_leaves_a_gate_inconclusive() {
 async fn blocked_rejected_large_or_slow_query_is_no_data() {
     let prometheus = Receiver::with_responder(|request| {
         let value = r#"{"status":"success","data":{"resultType":"scalar","result":[1,"1"]}}"#;
-        if !request.head.contains("Bearer second-token") {
+        if !request.head.contains("bearer second-token") {
             (401, "", request.head.clone().into_bytes())
         } else if request.head.contains("/prom/api/v1/query?query=large") {
             (200, "", (value.to_owned() + &" ".repeat(300_000)).into())
