@@ -30,3 +30,4 @@ pub(crate) mod status;
 pub(crate) mod token;
 pub(crate) mod trace;
 pub(crate) mod ui;
+pub(crate) mod verify;

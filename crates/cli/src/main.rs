@@ -26,11 +26,11 @@ mod token_file;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 
 use commands::{
     agents, apply, audit, auth, backup, checks, contract, delete, doctor, export, generate,
-    healthcheck, history, key, maintenance, monitor, probe, status, token, trace,
+    healthcheck, history, key, maintenance, monitor, probe, status, token, trace, verify,
 };
 
 /// Probe and monitor remote MCP servers.
@@ -53,6 +53,9 @@ struct Cli {
 enum Command {
     /// Probe an MCP endpoint once, or until it is healthy, using the same code as the agents
     Probe(Box<probe::Args>),
+    /// Check a deploy in a pipeline: probe until healthy, register the monitor, mark the deploy and
+    /// optionally gate it
+    Verify(Box<verify::VerifyArgs>),
     /// Store the coordinator's address and an API key for later commands
     Login(commands::login::LoginArgs),
     /// Delete the stored address and API key
@@ -165,7 +168,12 @@ fn report_parse_error(error: &clap::Error) -> ExitCode {
 #[expect(clippy::too_many_lines, reason = "one match arm per command")]
 fn main() -> ExitCode {
     telemetry::panics::to_log();
-    let cli = match settings::flags::parse::<Cli>(std::env::args_os()) {
+    let words = std::env::args_os().collect();
+    let words = match verify::environment::expand(Cli::command, words, std::env::vars_os()) {
+        Ok(words) => words,
+        Err(problem) => return fail(exit::USAGE, &problem),
+    };
+    let cli = match settings::flags::parse::<Cli>(words) {
         Ok(cli) => cli,
         Err(error) => return report_parse_error(&error),
     };
@@ -192,6 +200,10 @@ fn main() -> ExitCode {
     };
     match cli.command {
         Command::Probe(args) => match runtime.block_on(probe::run(*args)) {
+            Ok(code) => ExitCode::from(code),
+            Err(error) => fail(error.exit_code(), &error.to_string()),
+        },
+        Command::Verify(args) => match runtime.block_on(verify::run(&args)) {
             Ok(code) => ExitCode::from(code),
             Err(error) => fail(error.exit_code(), &error.to_string()),
         },

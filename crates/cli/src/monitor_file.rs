@@ -123,7 +123,7 @@ fn find_candidates(pointer: &str, value: &Value, found: &mut Vec<(String, String
 }
 
 /// Escapes every `${` in the strings of `value`, so that it is not read as a placeholder.
-fn escape(value: &mut Value) {
+pub(crate) fn escape(value: &mut Value) {
     match value {
         Value::String(text) => *text = text.replace("${", "$${"),
         Value::Array(list) => list.iter_mut().for_each(escape),

@@ -12,10 +12,12 @@ mod junit;
 mod kubernetes;
 mod markdown;
 mod nagios;
+mod probed;
 mod prom;
 pub(crate) mod regional;
 mod sarif;
 mod save;
+pub(crate) mod verify;
 mod xml;
 
 use clap::ValueEnum;
@@ -23,6 +25,7 @@ use clap::ValueEnum;
 pub(crate) use args::{Location, OutputArgs};
 pub(crate) use document::{Document, Run};
 pub(crate) use kubernetes::write_termination_message;
+pub(crate) use probed::Probed;
 pub(crate) use save::{ReportFile, SaveError};
 
 use crate::style::Canvas;

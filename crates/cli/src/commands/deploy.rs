@@ -122,7 +122,7 @@ struct ShowArgs {
 }
 
 /// Returns a parser for the names of `values`.
-fn one_of<T: Copy + Default + Send + Sync + 'static, const N: usize>(
+pub(super) fn one_of<T: Copy + Default + Send + Sync + 'static, const N: usize>(
     values: [T; N],
     name: fn(T) -> &'static str,
 ) -> impl TypedValueParser<Value = T> {

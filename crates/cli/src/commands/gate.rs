@@ -10,7 +10,7 @@ use model::MonitorId;
 use serde_json::Value;
 
 pub(super) use rules::RuleArgs;
-pub(super) use wait::WaitArgs;
+pub(super) use wait::{WaitArgs, is_temporary};
 
 use super::deploy::ListArgs;
 use crate::api::{self, Error, Options, Request};
@@ -118,11 +118,16 @@ pub(crate) async fn run(args: GateArgs) -> Result<u8, Error> {
     Ok(decided.unwrap_or_else(|error| fail(&error)))
 }
 
-/// Reports an error and returns its exit status, which is never that of a decision. Other commands
-/// exit with 1 after some API errors, and a pipeline would then roll back.
+/// Reports an error and returns its exit status.
 pub(super) fn fail(error: &Error) -> u8 {
     let problem = api::redact_keys(&error.to_string());
     style::eprint(&output::escape_message(format!("parallax: {problem}\n")));
+    error_code(error)
+}
+
+/// Returns the exit status of an error, which is never that of a decision. Other commands exit with
+/// 1 after some API errors, and a pipeline would then roll back.
+pub(super) fn error_code(error: &Error) -> u8 {
     match (error.exit_code(), error) {
         (exit::UNHEALTHY, Error::Refused { status, .. }) if status.is_client_error() => exit::USAGE,
         (exit::UNHEALTHY, _) => exit::UNREACHABLE,
@@ -130,14 +135,15 @@ pub(super) fn fail(error: &Error) -> u8 {
     }
 }
 
+/// Returns a key that no other gate has, which makes it safe to repeat the request.
+pub(super) fn unique_key() -> String {
+    let nanos = telemetry::clock::wall().as_nanosecond();
+    format!("run:{nanos}-{}", std::process::id())
+}
+
 async fn start(args: RunArgs) -> Result<u8, Error> {
     let mut request = args.rules.request(args.monitor);
-    // A key of its own makes it safe to repeat the request.
-    let unique = || {
-        let nanos = telemetry::clock::wall().as_nanosecond();
-        format!("run:{nanos}-{}", std::process::id())
-    };
-    request.key = Some(args.key.unwrap_or_else(unique));
+    request.key = Some(args.key.unwrap_or_else(unique_key));
     (request.deploy, request.version) = (args.deploy, args.version);
     let gate = args.wait.start(&args.api, &request).await?;
     let gates = args.wait.until_decided(&args.api, vec![gate]).await?;

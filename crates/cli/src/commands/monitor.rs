@@ -4,7 +4,7 @@ mod add;
 mod edit;
 mod export;
 mod list;
-mod settings;
+pub(super) mod settings;
 
 use clap::{Args, Subcommand};
 use http::StatusCode;

@@ -29,7 +29,7 @@ pub(crate) use progress::Progress;
 use session::Session;
 pub(crate) use spec::probe_spec;
 
-use crate::output::{self, Document, Format, ReportFile, Run, SaveError};
+use crate::output::{self, Document, Format, Probed, ReportFile, Run, SaveError};
 use crate::style::{self, Canvas};
 use crate::{exit, proxy};
 
@@ -113,18 +113,21 @@ pub(crate) async fn run(args: Args) -> Result<u8, Error> {
     }
 }
 
-async fn probe(args: Args) -> Result<u8, Error> {
+/// Probes without printing or saving the result. Returns `None` if a signal came before any result.
+pub(crate) async fn measure(args: &Args) -> Result<Option<Probed>, Error> {
     if !args.mesh.regions.is_empty() {
-        return regions::run(&args).await;
+        let run = regions::measure(args, regions::request(args).await?).await?;
+        return Ok(run.map(|run| Probed::Regional(Box::new(run))));
     }
-    let prober = Prober::new(&args).await?;
+    let prober = Prober::new(args).await?;
     let baseline = Arc::clone(&prober.baseline);
+    let run = measure_locally(args, prober).await?;
+    baseline.lock().write(run.code, args.quiet)?;
+    Ok(Some(Probed::Local(Box::new(run))))
+}
+
+async fn measure_locally(args: &Args, prober: Prober) -> Result<Run, Error> {
     let load = args.load.plan()?;
-    if args.wait.interval.is_some() && args.wait.wait.is_none() && args.repeat.repeat.is_none() {
-        return Err(UsageError::Interval.into());
-    }
-    let report_file = args.output_options.save.as_deref().map(ReportFile::prepare);
-    let report_file = report_file.transpose()?;
     let cancel = telemetry::signal::shutdown().map_err(Error::Signals)?;
     let mut session = Session {
         progress: Progress::for_stderr(args.quiet),
@@ -145,12 +148,26 @@ async fn probe(args: Args) -> Result<u8, Error> {
         (Document::new(report), code)
     };
     session.progress.clear();
-    let run = Run {
+    Ok(Run {
         document,
         code,
         fail_on_degraded: args.fail_on.is_some(),
-        location: args.output_options.annotate,
-    };
+        location: args.output_options.annotate.clone(),
+    })
+}
+
+async fn probe(args: Args) -> Result<u8, Error> {
+    if !args.mesh.regions.is_empty() {
+        return regions::run(&args).await;
+    }
+    let prober = Prober::new(&args).await?;
+    let baseline = Arc::clone(&prober.baseline);
+    if args.wait.interval.is_some() && args.wait.wait.is_none() && args.repeat.repeat.is_none() {
+        return Err(UsageError::Interval.into());
+    }
+    let report_file = args.output_options.save.as_deref().map(ReportFile::prepare);
+    let report_file = report_file.transpose()?;
+    let run = measure_locally(&args, prober).await?;
     output::publish_to_ci(&run, args.output);
     if !args.quiet {
         let text = output::render(&run, args.output, Canvas::for_stdout(args.color));

@@ -38,6 +38,14 @@ pub(crate) fn overall(gates: &[Gate]) -> Decision {
     }
 }
 
+pub(super) const fn exit_code(decision: Decision) -> u8 {
+    match decision {
+        Decision::Promote => exit::HEALTHY,
+        Decision::Rollback => exit::UNHEALTHY,
+        Decision::Pending | Decision::Inconclusive => exit::INCONCLUSIVE,
+    }
+}
+
 /// Prints gates, or `document` in the JSON format, and returns the exit status.
 pub(crate) fn report(
     gates: &[Gate],
@@ -45,11 +53,7 @@ pub(crate) fn report(
     format: GateFormat,
 ) -> std::io::Result<u8> {
     let decision = overall(gates);
-    let code = match decision {
-        Decision::Promote => exit::HEALTHY,
-        Decision::Rollback => exit::UNHEALTHY,
-        Decision::Pending | Decision::Inconclusive => exit::INCONCLUSIVE,
-    };
+    let code = exit_code(decision);
     let (rendered, syntax) = match format {
         GateFormat::Text => (text::render(gates), Format::Human),
         GateFormat::Json => (pretty(document), Format::Json),
@@ -71,7 +75,7 @@ pub(crate) fn report(
     Ok(code)
 }
 
-fn annotation(gate: &Gate) -> String {
+pub(super) fn annotation(gate: &Gate) -> String {
     let is_promoted = gate.decision == Decision::Promote;
     let command = if is_promoted { "notice" } else { "error" };
     let title = github::property(&text::title(gate));
@@ -82,7 +86,7 @@ fn annotation(gate: &Gate) -> String {
 }
 
 /// Renders the Markdown for GitHub's step summary.
-fn summary(gate: &Gate) -> String {
+pub(super) fn summary(gate: &Gate) -> String {
     let mark = if gate.decision == Decision::Promote {
         "✅"
     } else {

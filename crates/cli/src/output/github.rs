@@ -109,10 +109,14 @@ fn replace_line_prefix(text: &str, replacement: &str) -> String {
 
 /// Appends a run to the step summary and step outputs. Write errors are reported on stderr.
 pub(super) fn publish(run: &Run) {
-    let reason = run.document.report.outcome.reason();
-    let reason = reason.map_or("", |reason| reason.as_str());
-    let outputs = outputs(&run.line(), run.result_keyword(), reason, run.code);
+    let outputs = outputs(&run.line(), run.result_keyword(), reason(run), run.code);
     publish_texts(&markdown::summary(run), &outputs);
+}
+
+/// Returns the value of the `reason` output.
+pub(super) fn reason(run: &Run) -> &'static str {
+    let reason = run.document.report.outcome.reason();
+    reason.map_or("", |reason| reason.as_str())
 }
 
 /// Appends already rendered text to the step summary and step outputs.

@@ -129,6 +129,25 @@ impl Suite {
         }
     }
 
+    /// Builds the suite for a step of a command that could not finish.
+    pub(super) fn error(name: &str, step: &str, started_at: &str, message: String) -> Self {
+        let kind = "error".to_owned();
+        let case = Case {
+            class: "parallax.verify",
+            name: step.to_owned(),
+            time_us: 0,
+            end: CaseResult::Error { kind, message },
+            note: None,
+        };
+        Self {
+            name: name.to_owned(),
+            time_us: 0,
+            started_at: started_at.to_owned(),
+            properties: vec![("step", step.to_owned())],
+            cases: vec![case],
+        }
+    }
+
     fn counts(&self) -> [u64; 4] {
         let count = |is: fn(&CaseResult) -> bool| {
             let cases = self.cases.iter().filter(|case| is(&case.end));

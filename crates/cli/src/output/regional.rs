@@ -5,6 +5,7 @@ mod human;
 mod machine;
 
 pub(crate) use document::{Evaluator, Regional, RegionalRun};
+pub(super) use machine::{suites, summary};
 
 use super::{Format, escape_commands, finding, github, gitlab, kubernetes, line, pretty, sarif};
 use crate::style::Canvas;

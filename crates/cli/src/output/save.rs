@@ -7,8 +7,9 @@ use tempfile::NamedTempFile;
 
 /// The `--save` file cannot be written.
 #[derive(Debug, thiserror::Error)]
-#[error("--save {}: {error}; choose a file in an existing, writable directory", path.display())]
+#[error("{option} {}: {error}; choose a file in an existing, writable directory", path.display())]
 pub(crate) struct SaveError {
+    option: &'static str,
     path: PathBuf,
     error: std::io::Error,
 }
@@ -17,6 +18,7 @@ pub(crate) struct SaveError {
 /// a result to lose.
 #[derive(Debug)]
 pub(crate) struct ReportFile {
+    option: &'static str,
     path: PathBuf,
     file: NamedTempFile,
 }
@@ -24,7 +26,13 @@ pub(crate) struct ReportFile {
 impl ReportFile {
     /// Creates a temporary file in the same directory as `path`.
     pub(crate) fn prepare(path: &Path) -> Result<Self, SaveError> {
+        Self::prepare_for("--save", path)
+    }
+
+    /// Prepares a file like [`Self::prepare`], for the option that errors name.
+    pub(crate) fn prepare_for(option: &'static str, path: &Path) -> Result<Self, SaveError> {
         let failed = |error| SaveError {
+            option,
             path: path.to_owned(),
             error,
         };
@@ -39,23 +47,32 @@ impl ReportFile {
             .tempfile_in(dir)
             .map_err(failed)?;
         Ok(Self {
+            option,
             path: path.to_owned(),
             file,
         })
     }
 
     /// Writes the document and renames the temporary file to the final path.
-    pub(crate) fn save(mut self, document: &impl serde::Serialize) -> Result<(), SaveError> {
-        let json = super::pretty(document);
-        let written = self.file.write_all(json.as_bytes());
+    pub(crate) fn save(self, document: &impl serde::Serialize) -> Result<(), SaveError> {
+        self.save_text(&super::pretty(document))
+    }
+
+    /// Writes the text and renames the temporary file to the final path.
+    pub(crate) fn save_text(mut self, text: &str) -> Result<(), SaveError> {
+        let written = self.file.write_all(text.as_bytes());
         let written = written.and_then(|()| self.file.as_file().sync_all());
-        let Self { path, file } = self;
+        let Self { option, path, file } = self;
         let persisted = written.and_then(|()| {
             file.persist(&path)
                 .map(drop)
                 .map_err(|persist| persist.error)
         });
-        persisted.map_err(|error| SaveError { path, error })
+        persisted.map_err(|error| SaveError {
+            option,
+            path,
+            error,
+        })
     }
 }
 

@@ -31,6 +31,10 @@ pub(crate) struct WaitArgs {
 }
 
 impl WaitArgs {
+    pub(crate) const fn new(retry_for: Period, quiet: bool) -> Self {
+        Self { retry_for, quiet }
+    }
+
     /// Starts a gate, or joins the one with the same key.
     pub(crate) async fn start(&self, api: &Options, request: &GateRequest) -> Result<Gate, Error> {
         let request = Request::post("/api/v1/gates").json(request);
@@ -107,7 +111,8 @@ impl WaitArgs {
     }
 }
 
-fn is_temporary(error: &Error) -> bool {
+/// Returns whether the coordinator may accept the same request later.
+pub(crate) fn is_temporary(error: &Error) -> bool {
     let is_server_error =
         matches!(error, Error::Refused { status, .. } if status.is_server_error());
     is_server_error || matches!(error, Error::Unreachable { .. })

@@ -13,7 +13,7 @@ const MAPS: [&str; 4] = ["labels", "agent_labels", "headers", "severities"];
 
 /// Values for a monitor's fields. `${VAR}` in any of them is expanded as in a file.
 #[derive(Debug, Default, PartialEq, Eq, Args)]
-pub(super) struct Settings {
+pub(crate) struct Settings {
     /// Time between probes from each agent, such as 30s or 5m
     #[arg(long, value_name = "TIME")]
     interval: Option<String>,
@@ -46,7 +46,7 @@ pub(super) struct Settings {
 
 impl Settings {
     /// Writes the values into a monitor's fields. No error quotes a value, which may be a secret.
-    pub(super) fn apply(&self, fields: &mut Value) -> Result<(), Error> {
+    pub(crate) fn apply(&self, fields: &mut Value) -> Result<(), Error> {
         let texts = [
             ("interval", &self.interval),
             ("owner", &self.owner),
@@ -176,7 +176,7 @@ fn only_monitor(file: MonitorFile) -> Result<(MonitorId, MonitorSpec), String> {
 }
 
 /// Parses the fields of one monitor, including its `name` if it has one, as if they were in a file.
-pub(super) fn parse_fields(
+pub(crate) fn parse_fields(
     fields: &Value,
     variables: &Variables,
 ) -> Result<(MonitorId, MonitorSpec), Error> {

@@ -46,7 +46,7 @@ Exit status: 0 healthy, 1 unhealthy, 2 usage, 3 degraded (--fail-on degraded), 4
 pub(crate) struct Args {
     /// URL of the MCP endpoint: https://, or http:// for a private server
     #[arg(value_name = "URL")]
-    url: String,
+    pub(crate) url: String,
     /// Protocol era (generation of MCP) to use: auto, modern or legacy
     #[arg(long, value_name = "ERA", default_value = "auto", value_parser = parse_era)]
     pub(crate) era: EraPolicy,
@@ -225,6 +225,14 @@ impl Args {
     /// Parses the target URL.
     pub(crate) fn target(&self) -> Result<TargetUrl, UsageError> {
         Ok(self.url.parse()?)
+    }
+
+    /// Returns whether the probe authenticates itself.
+    pub(crate) fn has_credential(&self) -> bool {
+        let mut names = self.header.iter().filter_map(|line| line.split_once(':'));
+        self.bearer_file.is_some()
+            || self.credential.is_given()
+            || names.any(|(name, _)| model::header::is_credential(&name.trim().to_lowercase()))
     }
 
     /// Returns the HTTP versions to offer.

@@ -138,6 +138,11 @@ impl CredentialError {
 }
 
 impl Options {
+    /// Returns whether the options name a client, a token file or a certificate.
+    pub(crate) const fn is_given(&self) -> bool {
+        self.client_id.is_some() || self.token_set.is_some() || self.client_cert.is_some()
+    }
+
     /// Returns the token source for `--client-id`, if given. Fails if the user's `headers` already
     /// contain `Authorization`.
     pub(crate) fn authorizer(

@@ -52,7 +52,7 @@ pub(crate) struct Expectations {
     health_assert: Vec<Assertion>,
     /// Require the server to list this tool. Repeatable
     #[arg(long, value_name = "TOOL")]
-    expect_tool: Vec<String>,
+    pub(crate) expect_tool: Vec<String>,
     /// Require the server to report this name
     #[arg(long, value_name = "NAME")]
     expect_server_name: Option<String>,

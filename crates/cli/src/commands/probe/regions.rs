@@ -60,14 +60,16 @@ fn region(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Probes from the regions, prints the results and returns the exit status.
-pub(super) async fn run(args: &Args) -> Result<u8, Error> {
+/// Validates the options and builds the request for the coordinator.
+pub(super) async fn request(args: &Args) -> Result<Request, Error> {
     if args.wait.interval.is_some() && args.wait.wait.is_none() {
         return Err(UsageError::Interval.into());
     }
-    let request = Request::new(args).await?;
-    let report_file = args.output_options.save.as_deref().map(ReportFile::prepare);
-    let report_file = report_file.transpose()?;
+    Request::new(args).await
+}
+
+/// Probes from the regions. Returns `None` if a signal came before the first result.
+pub(super) async fn measure(args: &Args, request: Request) -> Result<Option<RegionalRun>, Error> {
     let mut session = Session {
         api: &args.mesh.api,
         request,
@@ -87,14 +89,21 @@ pub(super) async fn run(args: &Args) -> Result<u8, Error> {
         }),
     };
     session.progress.clear();
-    let Some((document, code)) = result else {
-        return Ok(exit::INTERRUPTED); // Interrupted before the first result arrived.
-    };
-    let run = RegionalRun {
+    Ok(result.map(|(document, code)| RegionalRun {
         document,
         code,
         evaluator: session.evaluator,
         location: args.output_options.annotate.clone(),
+    }))
+}
+
+/// Probes from the regions, prints the results and returns the exit status.
+pub(super) async fn run(args: &Args) -> Result<u8, Error> {
+    let request = request(args).await?;
+    let report_file = args.output_options.save.as_deref().map(ReportFile::prepare);
+    let report_file = report_file.transpose()?;
+    let Some(run) = measure(args, request).await? else {
+        return Ok(exit::INTERRUPTED);
     };
     output::regional::publish_to_ci(&run, args.output);
     if !args.quiet {

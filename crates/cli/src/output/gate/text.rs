@@ -9,7 +9,7 @@ use api_types::gates::Gate;
 use crate::table::{join, plural, prose, seconds, table, text};
 
 /// Renders each gate's decision, notes and regions.
-pub(super) fn render(gates: &[Gate]) -> String {
+pub(in crate::output) fn render(gates: &[Gate]) -> String {
     let one = |gate: &Gate| {
         let mut lines: Vec<String> = (gates.len() > 1).then(|| title(gate)).into_iter().collect();
         lines.push(headline(gate));

@@ -14,7 +14,7 @@ pub(in crate::output) fn render(gates: &[Gate]) -> String {
     document(&gates.iter().map(suite).collect::<Vec<_>>())
 }
 
-fn suite(gate: &Gate) -> Suite {
+pub(in crate::output) fn suite(gate: &Gate) -> Suite {
     let time_us = u64::try_from(text::elapsed(gate).as_micros()).unwrap_or_default();
     let (kind, message) = (prose(&gate.decision.to_string()), text::headline(gate));
     let decision = Case {

@@ -279,7 +279,7 @@ impl RegionalRun {
     }
 
     /// Returns the first failure reason among the unhealthy results, or an empty string.
-    pub(super) fn reason(&self) -> String {
+    pub(crate) fn reason(&self) -> String {
         let bad = self.document.probe.results.iter();
         let mut bad = bad.filter(|result| self.evaluator.code(result) != exit::HEALTHY);
         let reason = bad.find_map(|result| match (&result.report, &result.no_report) {

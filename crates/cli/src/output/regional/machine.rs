@@ -13,9 +13,13 @@ use super::document::{describe, elapsed_us, from};
 use super::finding::HasFindings as _;
 use crate::exit;
 
-/// Renders one JUnit suite per agent and one for the whole run. If enough regions are healthy,
-/// failures in the others are only notes.
 pub(super) fn junit(run: &RegionalRun) -> String {
+    junit::document(&suites(run))
+}
+
+/// Returns one JUnit suite per agent and one for the whole run. If enough regions are healthy,
+/// failures in the others are only notes.
+pub(in crate::output) fn suites(run: &RegionalRun) -> Vec<junit::Suite> {
     let probe = &run.document.probe;
     let is_bad = run.code != exit::HEALTHY;
     let suite_for = |result: &RegionalResult| {
@@ -45,7 +49,7 @@ pub(super) fn junit(run: &RegionalRun) -> String {
         elapsed_us(run),
         run.code,
     ));
-    junit::document(&suites)
+    suites
 }
 
 /// Renders metrics for the whole run, and for each agent with `region`, `agent` and `provider`
@@ -141,7 +145,7 @@ pub(super) fn nagios(run: &RegionalRun) -> String {
 }
 
 /// Renders GitHub's step summary: one row per agent, then the findings.
-pub(super) fn summary(run: &RegionalRun) -> String {
+pub(in crate::output) fn summary(run: &RegionalRun) -> String {
     let mark = if run.code == exit::HEALTHY {
         "✅"
     } else {

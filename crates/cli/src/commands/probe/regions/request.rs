@@ -21,7 +21,7 @@ const MAX_DURATION: Duration = Duration::from_secs(110);
 const MAX_CA_BYTES: usize = 16 << 10;
 
 /// A request to the coordinator. It may contain credentials, so it does not implement `Debug`.
-pub(super) struct Request {
+pub(in crate::commands::probe) struct Request {
     pub(super) body: ProbeRequest,
     /// The timeout that the coordinator is given.
     pub(super) time: Duration,

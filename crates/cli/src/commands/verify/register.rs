@@ -1,0 +1,119 @@
+//! Creates the monitor, or changes the fields of it that the options name.
+
+use api_types::apply::ApplyRequest;
+use api_types::monitors::{ManagedBy, Monitor, PutChange};
+use http::StatusCode;
+use model::{MonitorId, MonitorSpec};
+use serde_json::{Value, json};
+
+use super::VerifyArgs;
+use crate::api::batch::{Change, Sender};
+use crate::api::{self, monitors};
+use crate::commands::monitor::{Error, settings};
+use crate::monitor_file::{self, Definitions, Variables};
+use crate::output::verify::{Effect, Registered};
+use crate::table::{prose, text};
+
+/// Maximum number of retries after another client has changed the monitor at the same time.
+const MAX_CONFLICTS: usize = 5;
+
+pub(super) async fn register(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error> {
+    for _ in 0..MAX_CONFLICTS {
+        match attempt(args, id).await {
+            Err(Error::Api(api::Error::Refused { status, .. }))
+                if status == StatusCode::PRECONDITION_FAILED => {}
+            result => return result,
+        }
+    }
+    attempt(args, id).await
+}
+
+async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error> {
+    let current = monitors::find(args.api(), id.as_str()).await?;
+    let mut registered = Registered {
+        id: id.to_string(),
+        result: Effect::Unchanged,
+        changes: Vec::new(),
+        warnings: Vec::new(),
+    };
+    let variables = Variables::keeping_secrets();
+    let before = current
+        .as_ref()
+        .map(|current| Definitions::default().add(current));
+    let before = before.transpose().map_err(Error::Conflict)?;
+    let mut fields = before.clone().map_or_else(|| new_fields(args), Ok)?;
+    fields["url"] = url(args);
+    args.settings.0.apply(&mut fields)?;
+    let is_same = before.as_ref() == Some(&fields);
+    if current.as_ref().is_some_and(is_managed_by_file) {
+        registered.result = Effect::ManagedByFile;
+        registered.warnings.extend((!is_same).then(|| {
+            format!(
+                "monitor {id} is defined in a file, so the URL and the --monitor-… options were \
+                 not applied; change the file, or pass --no-register"
+            )
+        }));
+        return Ok(registered);
+    }
+    // Without a write, a key with only the scope `deploy` is enough.
+    if is_same {
+        return Ok(registered);
+    }
+    fields["name"] = json!(id);
+    let (id, spec) = settings::parse_fields(&fields, &variables)?;
+    if current.is_none() && args.probe.has_credential() && !has_credential(&spec) {
+        registered.warnings.push(format!(
+            "monitor {id} has no credential, because the probe's is not stored; give it one with \
+             --monitor-header or --monitor-set authorization=…"
+        ));
+    }
+    let mut options = ApplyRequest::default();
+    options.dry_run = args.dry_run;
+    let change = Change {
+        id,
+        spec,
+        if_generation: Some(current.map_or(0, |current| current.generation)),
+    };
+    let mut sender = Sender::new(args.api(), options);
+    let mut applied = sender.send_one(change).await?.monitor;
+    variables.hide_values(&mut applied.changes);
+    registered.changes = applied.changes;
+    registered.result = match applied.result.known() {
+        Some(PutChange::Created) => Effect::Created,
+        Some(PutChange::Unchanged) => Effect::Unchanged,
+        Some(PutChange::Changed) | None => Effect::Changed,
+    };
+    let warnings = applied.warnings.iter();
+    let warnings = warnings.map(|it| format!("{}: {}", text(&it.pointer), prose(&it.detail)));
+    registered.warnings.extend(warnings);
+    Ok(registered)
+}
+
+fn is_managed_by_file(monitor: &Monitor) -> bool {
+    monitor.managed_by == ManagedBy::File
+}
+
+fn has_credential(spec: &MonitorSpec) -> bool {
+    !spec.secrets().is_empty() || spec.authorization.is_some()
+}
+
+/// Returns the monitor's URL. The probe used it literally, so `${` in it is not a placeholder.
+fn url(args: &VerifyArgs) -> Value {
+    let mut url = json!(args.monitor_url.as_ref().unwrap_or(&args.probe.url));
+    monitor_file::escape(&mut url);
+    url
+}
+
+/// Returns the fields that a new monitor takes from the probe.
+fn new_fields(args: &VerifyArgs) -> Result<Value, Error> {
+    let calls = args.probe.calls();
+    let calls = calls.map_err(|error| Error::Usage(error.to_string()))?;
+    let calls = calls.iter();
+    let calls = calls.map(|call| json!({ "name": call.name, "arguments": call.arguments }));
+    let mut fields = json!({
+        "calls": calls.collect::<Vec<_>>(),
+        "expect": { "tools": args.probe.expectations.expect_tool },
+    });
+    monitor_file::escape(&mut fields);
+    Ok(fields)
+}
