@@ -25,3 +25,4 @@ mod small_fleets;
 mod soak;
 mod transition_feed;
 mod unwatched;
+mod verify;

@@ -26,6 +26,7 @@ pub mod contract;
 pub mod credential;
 pub mod deliveries;
 pub mod deploys;
+pub mod egress;
 pub mod evidence;
 pub mod gate_evidence;
 pub mod gates;

@@ -14,6 +14,7 @@ mod convert;
 mod credential;
 mod deliveries;
 mod deploys;
+mod egress;
 mod enrolment;
 mod evidence;
 #[cfg(any(test, feature = "fuzzing"))]

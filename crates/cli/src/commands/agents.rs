@@ -1,5 +1,7 @@
 //! `parallax agents`: lists agents, changes their trust status and rotates the mesh's CA.
 
+mod egress;
+
 use api_types::agents::{Agent, AgentList, SecretsSent, Upgrades};
 use api_types::authority::{Authority, AuthorityRotationRequest, RotationPhase, RotationStep};
 use clap::{Args, Subcommand};
@@ -54,6 +56,8 @@ enum AgentsCommand {
         #[command(flatten)]
         api: Options,
     },
+    /// List the networks from which the agents probe, one CIDR per line, for firewall rules
+    Egress(egress::EgressArgs),
     /// Replace the mesh's root CA certificate. Run this once to start the rotation, and again to
     /// finish it when every agent has the new certificate. Agents update automatically
     RotateCa {
@@ -119,6 +123,7 @@ pub(crate) async fn agents(args: AgentsArgs) -> Result<(), Error> {
             Ok(())
         }
         Some(AgentsCommand::Upgrades { output, api }) => upgrades(output, &api).await,
+        Some(AgentsCommand::Egress(args)) => egress::run(&args).await,
         Some(AgentsCommand::RotateCa {
             status,
             force,

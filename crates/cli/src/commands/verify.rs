@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) use args::VerifyArgs;
 
 use super::gate::{self, WaitArgs};
-use super::monitor::{self, Error};
+use super::monitor::Error;
 use super::probe;
 use crate::output::verify::{Printer, Step, Verification};
 use crate::{api, exit};
@@ -121,8 +121,7 @@ impl Steps<'_> {
         }
         match self.mark(DeployResult::Failed).await {
             Ok(()) => {}
-            Err(monitor::Error::Api(api::Error::Refused { kind, .. }))
-                if kind == api::NO_SUCH_MONITOR => {}
+            Err(Error::Api(api::Error::Refused { kind, .. })) if kind == api::NO_SUCH_MONITOR => {}
             Err(error) => self.warn(&format!("the failed deploy was not marked: {error}")),
         }
     }

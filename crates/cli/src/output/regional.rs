@@ -47,7 +47,7 @@ pub(crate) fn publish_to_ci(run: &RegionalRun, format: Format) {
     kubernetes::write_termination_message(&run.line());
     if format == Format::Github && github::is_runner() {
         let outputs = github::outputs(&run.line(), run.result_keyword(), &run.reason(), run.code);
-        let summary = machine::summary(run);
+        let summary = summary(run);
         github::publish_texts(&summary, &outputs);
     }
 }

@@ -60,6 +60,7 @@ impl ScheduleService for Schedule {
         let identity = identity(admit(&self.0, &certificate).await?.0);
         let presence = Presence::begin(&self.0, &certificate, &identity, &hello.agent_version)?;
         record_settings(&self.0, &identity.agent, &certificate, &hello, &metadata);
+        record_address(&self.0, &identity.agent, &certificate);
         let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
         let sender = EncryptingSender::new(sender, &hello)?;
         let state = Arc::clone(&self.0);
@@ -104,6 +105,29 @@ impl ScheduleService for Schedule {
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }
+}
+
+/// Stores the address of an agent in the background, so that a slow store cannot delay its schedule.
+fn record_address(state: &Arc<AppState>, agent: &str, certificate: &AgentCertificate) {
+    const ATTEMPTS: usize = 10;
+    const RETRY_DELAY: Duration = Duration::from_secs(3);
+    let Some(from) = certificate.address else {
+        return;
+    };
+    let (state, agent) = (Arc::downgrade(state), agent.to_owned());
+    tokio::spawn(async move {
+        for _ in 0..ATTEMPTS {
+            let Some(store) = state.upgrade().map(|state| state.store.clone()) else {
+                return;
+            };
+            match crate::fleet::egress::record(&store, &agent, from.ip()).await {
+                Ok(()) => return,
+                Err(error) => tracing::debug!(%error, agent, "cannot store the agent's address"),
+            }
+            drop(store);
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    });
 }
 
 /// Records an agent's network and the settings that it reports when it opens a stream.

@@ -51,7 +51,7 @@ pub(super) fn keys_and_audit() -> [Operation; 6] {
 }
 
 /// Returns the operations for quarantine, sent secrets, upgrades and the certificate authority.
-pub(super) fn agent_trust() -> [Operation; 6] {
+pub(super) fn agent_trust() -> [Operation; 7] {
     [
         Operation::post("/api/v1/agents/{id}/quarantine", trust::quarantine)
             .named(
@@ -80,6 +80,7 @@ pub(super) fn agent_trust() -> [Operation; 6] {
                 "List the outdated agents, and those that can be upgraded at the same time.",
             )
             .response::<Upgrades>(OK),
+        egress_operation(),
         Operation::get("/api/v1/authority", trust::authority)
             .named(
                 "getAuthority",
@@ -132,5 +133,25 @@ fn audit_log() -> Operation {
             json!({ "type": "integer", "minimum": 1, "maximum": 10000, "default": 100 }),
         )
         .response::<AuditLog>(OK)
+        .errors(&[StatusCode::BAD_REQUEST])
+}
+
+fn egress_operation() -> Operation {
+    Operation::get("/api/v1/egress", crate::api::egress::list)
+        .named(
+            "listEgress",
+            "List the networks from which the agents probe, for firewall rules.",
+        )
+        .query_param(
+            "region",
+            "Only include agents in these regions, separated by commas",
+            serde_json::json!({ "type": "string" }),
+        )
+        .query_param(
+            "private",
+            "Also include observed addresses that are not public",
+            serde_json::json!({ "type": "boolean" }),
+        )
+        .response::<api_types::egress::Egress>(OK)
         .errors(&[StatusCode::BAD_REQUEST])
 }

@@ -1,0 +1,180 @@
+//! `parallax verify` and the egress list, with a real coordinator and agents.
+
+use serde_json::{Value, json};
+use support::process::binary;
+use testbed::server::{Dialect, Options, Server};
+
+use crate::rig::{ALLOW, Rig};
+
+/// Runs `parallax` with only these variables, checks its exit status and returns its stdout.
+async fn parallax(variables: &[(&str, String)], args: &str, code: i32) -> String {
+    let mut command = tokio::process::Command::new(binary("parallax"));
+    command.args(args.split(' ')).env_clear();
+    command.envs(variables.iter().cloned()).kill_on_drop(true);
+    let output = command.output().await.unwrap();
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    assert_eq!(
+        output.status.code(),
+        Some(code),
+        "{args}\n{stdout}\n{stderr}"
+    );
+    stdout.into_owned()
+}
+
+fn api(rig: &Rig) -> Vec<(&'static str, String)> {
+    vec![
+        ("PARALLAX_API", format!("http://{}", rig.http)),
+        ("PARALLAX_API_KEY", rig.key()),
+    ]
+}
+
+/// Verifies the server as the monitor `docs`, and returns the JSON document.
+async fn verify(rig: &Rig, server: &Server, args: &str, code: i32) -> Value {
+    let mut variables = api(rig);
+    variables.extend([
+        ("PARALLAX_VERIFY_URL", server.url().to_string()),
+        ("PARALLAX_VERIFY_MONITOR", "docs".to_owned()),
+        ("PARALLAX_VERIFY_OUTPUT", "json".to_owned()),
+        ("PARALLAX_VERIFY_WAIT", "1s".to_owned()),
+    ]);
+    let stdout = parallax(&variables, &format!("verify {args}"), code).await;
+    serde_json::from_str(&stdout).unwrap()
+}
+
+/// Returns `changed`, and the results for the monitor and the marker.
+fn effects(document: &Value) -> Value {
+    let result = |step: &str| &document[step]["result"];
+    json!([document["changed"], result("monitor"), result("deploy")])
+}
+
+async fn server() -> Server {
+    Server::start(Options::new(Dialect::Modern)).await.unwrap()
+}
+
+#[tokio::test]
+async fn registers_only_after_a_pass_and_repeats_without_changes() {
+    let (rig, server) = (Rig::start(&[]).await, server().await);
+    server.script(|script| script.status = Some(502));
+    let failed = verify(&rig, &server, "--version 1", 1).await;
+    assert_eq!(failed["failed_step"], "probe");
+    assert_eq!(effects(&failed), json!([false, null, null]));
+    let created = json!([true, "created", "created"]);
+    let planned = verify(&rig, &server, "--version 1 --dry-run", 0).await;
+    assert_eq!(effects(&planned), created);
+    assert_eq!(rig.get("monitors").await["monitors"], json!([]));
+
+    server.script(|script| script.status = None);
+    let args = "--version 1 --monitor-interval 60s --monitor-header X-Api-Key:s3cret-value";
+    assert_eq!(effects(&verify(&rig, &server, args, 0).await), created);
+    for args in [args, "--version 1", &format!("{args} --dry-run")] {
+        let repeated = verify(&rig, &server, args, 0).await;
+        assert_eq!(effects(&repeated), json!([false, "unchanged", "unchanged"]));
+    }
+
+    server.script(|script| script.status = Some(502));
+    let failed = verify(&rig, &server, "--version 2 --monitor-owner x", 1).await;
+    assert_eq!(effects(&failed), json!([true, null, "created"]));
+    assert_eq!(rig.get("deploys").await["deploys"][0]["result"], "failed");
+    server.script(|script| script.status = None);
+    let fixed = verify(&rig, &server, "--version 2", 0).await;
+    assert_eq!(effects(&fixed), json!([true, "unchanged", "changed"]));
+    assert_eq!(
+        rig.get("deploys").await["deploys"][0]["result"],
+        "succeeded"
+    );
+}
+
+#[tokio::test]
+async fn keeps_the_settings_that_the_options_do_not_name() {
+    let (rig, server) = (Rig::start(&[]).await, server().await);
+    let spec = json!({
+        "url": server.url(), "interval": "5m", "labels": { "team": "search" },
+        "headers": { "authorization": "Bearer s3cret-value" }, "paused": true,
+    });
+    rig.put(spec).await;
+    let mut expected = rig.get("monitors/docs").await["spec"].take();
+    let document = verify(&rig, &server, "--monitor-label tier=1", 0).await;
+    assert_eq!(document["monitor"]["changes"].as_array().unwrap().len(), 1);
+    expected["labels"]["tier"] = json!("1");
+    assert_eq!(rig.get("monitors/docs").await["spec"], expected);
+}
+
+#[tokio::test]
+async fn marks_a_monitor_from_a_file_without_changing_it() {
+    let (folder, server) = (tempfile::tempdir().unwrap(), server().await);
+    let file = json!({ "monitors": { "docs": { "url": server.url() } } });
+    std::fs::write(folder.path().join("docs.json"), file.to_string()).unwrap();
+    let rig = Rig::start(&["--monitors-dir", folder.path().to_str().unwrap()]).await;
+    let is_loaded = |list: &Value| list["monitors"][0]["id"] == "docs";
+    rig.until("monitors", 60, is_loaded).await;
+    let document = verify(&rig, &server, "--version 1 --monitor-owner x", 0).await;
+    assert_eq!(
+        effects(&document),
+        json!([true, "managed_by_file", "created"])
+    );
+    assert_eq!(document["warnings"].as_array().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn gate_decides_the_exit_status() {
+    let rig = Rig::start(&["--max-requests-per-minute", "100000"]).await;
+    let (_agent, server) = (rig.agent("a", "eu/a", &ALLOW).await, server().await);
+    for (id, decision, code) in [
+        (1, "promote", 0),
+        (2, "rollback", 1),
+        (3, "inconclusive", 8),
+    ] {
+        let args = format!("--version {id} --gate --gate-for 20m --gate-timeout 30m");
+        let decide = async {
+            let has_started = |list: &Value| list["gates"][0]["id"] == id;
+            rig.until("gates", 60, has_started).await;
+            let args = format!("gate override {id} {decision} --reason test");
+            parallax(&api(&rig), &args, code).await;
+        };
+        let (document, ()) = tokio::join!(verify(&rig, &server, &args, code), decide);
+        let gate = &document["gate"];
+        assert_eq!(gate["decision"], decision);
+        assert_eq!(gate["deploy"], document["deploy"]["id"]);
+        assert_eq!(gate["rules"]["timeout"], "30m");
+    }
+}
+
+#[tokio::test]
+async fn probe_needs_no_coordinator_and_its_absence_is_not_a_rollback() {
+    let (mut rig, server) = (Rig::start(&[]).await, server().await);
+    let probe = format!("verify {} --consecutive 2 --interval 10ms", server.url());
+    parallax(&[], &probe, 0).await;
+    rig.coordinator.take().unwrap().kill();
+    let junit = rig.path("junit.xml");
+    let args = format!("--retry-for 1ms --junit {junit}");
+    let failed = verify(&rig, &server, &args, 5).await;
+    assert_eq!(failed["failed_step"], "register");
+    let xml = std::fs::read_to_string(junit).unwrap();
+    assert_eq!(xml.matches("<error ").count(), 1, "{xml}");
+    let passed = verify(&rig, &server, "--retry-for 1ms --best-effort", 0).await;
+    assert_eq!(passed["warnings"].as_array().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn egress_list_survives_a_restart_and_omits_revoked_agents() {
+    let mut rig = Rig::start(&[]).await;
+    let observed = rig.agent("a", "eu/a", &ALLOW).await;
+    let labels = json!({ "egress": "198.51.100.7,2001:db8::/64" });
+    let request = json!({ "agent": "b", "region": "us", "provider": "b", "labels": labels });
+    let declared = rig.enrol(&request, &ALLOW).await;
+    let is_seen = |list: &Value| list["agents"][0]["observed"] == "127.0.0.1";
+    assert_eq!(rig.until("egress", 60, is_seen).await["complete"], false);
+    drop((observed, declared));
+    rig.start_coordinator(&[]).await;
+    let list = async |args: &str| parallax(&api(&rig), args, 0).await;
+    assert_eq!(
+        list("agents egress").await,
+        "198.51.100.7/32\n2001:db8::/64\n"
+    );
+    assert_eq!(
+        list("agents egress --private --region eu").await,
+        "127.0.0.1/32\n"
+    );
+    list("agents revoke b").await;
+    assert_eq!(list("agents egress --private").await, "127.0.0.1/32\n");
+}
