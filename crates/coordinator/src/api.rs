@@ -40,7 +40,7 @@ pub(crate) mod public;
 mod resources;
 mod routes;
 mod scraping;
-mod sessions;
+pub(crate) mod sessions;
 mod slos;
 mod status;
 mod status_pages;
