@@ -32,7 +32,7 @@ fn api(rig: &Rig) -> Vec<(&'static str, String)> {
 async fn verify(rig: &Rig, server: &Server, args: &str, code: i32) -> Value {
     let mut variables = api(rig);
     variables.extend([
-        ("PARALLAX_VERIFY_URL", server.url().to_string()),
+        ("PARALLAX_VERIFY_URL", server.url()),
         ("PARALLAX_VERIFY_MONITOR", "docs".to_owned()),
         ("PARALLAX_VERIFY_OUTPUT", "json".to_owned()),
         ("PARALLAX_VERIFY_WAIT", "1s".to_owned()),
