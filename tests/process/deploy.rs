@@ -1,6 +1,8 @@
 //! Checks the deployment files: the example configurations with the real binaries, and the units
 //! with systemd.
 
+mod unattended;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

@@ -116,7 +116,8 @@ pub(crate) fn write(
     })
 }
 
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+/// Replaces a file atomically with one that only its owner can read.
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut new = path.as_os_str().to_owned();
     new.push(".new");
     // Remove any file left by a crash, because it may have a different mode.

@@ -1,5 +1,7 @@
 //! `parallax key`: manages API keys.
 
+mod bootstrap;
+
 use api_types::keys::{self, Key, KeyList, KeyRequest, KeyRotationRequest};
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::{SignedDuration, Timestamp};
@@ -39,6 +41,8 @@ enum KeyCommand {
         #[command(flatten)]
         api: Options,
     },
+    /// Generate a new coordinator's keys and certificate as Kubernetes Secrets, unless they exist
+    Bootstrap(bootstrap::BootstrapArgs),
     /// List the API keys without their secret values
     List {
         #[command(flatten)]
@@ -131,6 +135,7 @@ fn path(id: &str) -> String {
 /// Runs `parallax key`.
 pub(crate) async fn key(args: KeyArgs) -> Result<(), Error> {
     match args.command {
+        KeyCommand::Bootstrap(args) => bootstrap::run(args).await,
         KeyCommand::Create {
             name,
             scope,

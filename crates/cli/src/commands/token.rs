@@ -1,14 +1,23 @@
 //! `parallax token`: creates enrolment tokens for new agents.
 
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
 use api_types::agents::{Token, TokenRequest};
 use clap::{Args, Subcommand};
 use model::Period;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use crate::api::{Error, Options, Request, Response};
 use crate::data_format::DataFormat;
-use crate::style;
 use crate::table::text;
+use crate::{style, token_file};
+
+/// The file that an agent creates in its state directory when it enrols.
+const IDENTITY_FILE: &str = "identity.json";
+/// The time between attempts with `--retry-for`.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Arguments of `parallax token`.
 #[derive(Debug, Args)]
@@ -56,6 +65,15 @@ struct CreateArgs {
     /// Allow the new agent to replace an existing agent with the same name
     #[arg(long)]
     replace: bool,
+    /// Write the token to this file, with mode 0600, instead of printing it
+    #[arg(long, value_name = "FILE")]
+    save: Option<PathBuf>,
+    /// Do nothing if this state directory of an agent already holds an identity
+    #[arg(long, value_name = "DIR")]
+    unless_enrolled: Option<PathBuf>,
+    /// Keep trying for this long while the coordinator is unavailable
+    #[arg(long, value_name = "TIME")]
+    retry_for: Option<Period>,
     #[command(flatten)]
     output: DataFormat,
     #[command(flatten)]
@@ -73,6 +91,14 @@ fn label(text: &str) -> Result<(String, String), String> {
 /// Runs `parallax token create`.
 pub(crate) async fn token(args: TokenArgs) -> Result<(), Error> {
     let TokenCommand::Create(create) = args.command;
+    if let Some(folder) = &create.unless_enrolled {
+        // An unreadable directory must not count as empty: a new token would replace the identity.
+        let is_enrolled = folder.join(IDENTITY_FILE).try_exists();
+        if is_enrolled.map_err(|error| file_error("--unless-enrolled", folder, &error))? {
+            style::eprint("the agent is already enrolled; no token was created\n");
+            return Ok(());
+        }
+    }
     let request = Request::post("/api/v1/tokens").json(&TokenRequest {
         agent: create.agent,
         region: create.region,
@@ -85,15 +111,50 @@ pub(crate) async fn token(args: TokenArgs) -> Result<(), Error> {
         endpoint: create.endpoint,
         replace: create.replace,
     });
-    let response = create.api.send(&request).await?;
+    let response = send(&create.api, &request, create.retry_for).await?;
     let token: Token = response.parse()?;
-    print_secret(create.output, &response, Some(&token.token), "token")?;
+    match &create.save {
+        Some(path) => token_file::replace(path, format!("{}\n", token.token).as_bytes())
+            .map_err(|error| file_error("--save", path, &error))?,
+        None => print_secret(create.output, &response, Some(&token.token), "token")?,
+    }
     style::eprint(&format!(
         "start agent {} with this token (--token-file) before it expires at {}\n",
         text(&token.agent),
         token.expires_at
     ));
     Ok(())
+}
+
+/// Sends a request, and repeats it for `retry_for` while the coordinator is unavailable.
+async fn send(
+    api: &Options,
+    request: &Request,
+    retry_for: Option<Period>,
+) -> Result<Response, Error> {
+    let limit = retry_for.map_or(Duration::ZERO, |period| period.duration());
+    let started = Instant::now();
+    loop {
+        match api.send(request).await {
+            Err(error) if is_unavailable(&error) && started.elapsed() < limit => {
+                tracing::warn!(%error, "the coordinator is unavailable; retrying");
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+fn is_unavailable(error: &Error) -> bool {
+    matches!(error, Error::Unreachable { .. })
+        || matches!(error, Error::Refused { status, .. } if matches!(status.as_u16(), 502..=504))
+}
+
+fn file_error(option: &str, path: &Path, error: &std::io::Error) -> Error {
+    Error::Key {
+        origin: format!("{option} {}", path.display()),
+        problem: error.to_string(),
+    }
 }
 
 /// Prints a secret as one untruncated line, or the whole response as JSON. Fails if the secret is
