@@ -132,7 +132,7 @@ async fn unknown_methods_and_paths_get_problem_documents() {
         }
     }
     for path in [
-        "/",
+        "/unknown",
         "/api",
         "/api/v1",
         "/api/v1/",

@@ -1,12 +1,95 @@
-//! The request handlers of the web UI.
+//! The request handlers of the web UI. The `pages` crate renders the HTML.
+//!
+//! Handlers call the API's own router within this process, as the session's key (see [`client`]).
+//! A page therefore shows only what that key could read, and a form has exactly the validation,
+//! permission checks and audit entry of its API operation. The few direct reads are for data that
+//! the API does not offer at an acceptable cost, and each applies the key's restriction itself.
+
+mod add;
+mod assets;
+mod cache;
+mod charts;
+mod client;
+mod deploys;
+mod failure;
+mod fields;
+mod incidents;
+mod login;
+mod mesh;
+mod monitor;
+mod overview;
+mod responses;
+mod session;
+mod slos;
+mod visit;
 
 use std::sync::Arc;
 
 use axum::Router;
+use axum::middleware::{from_fn, from_fn_with_state};
+use axum::response::Redirect;
+use axum::routing::{any, get, post};
+use http::StatusCode;
 
+use crate::api::sessions::{in_process_router, limit_anonymous};
 use crate::state::AppState;
+use failure::Failure;
+
+/// What the handlers of the web UI share.
+#[derive(Debug)]
+struct Web {
+    state: Arc<AppState>,
+    api: Router,
+    overview: overview::Caches,
+    charts: charts::ChartCache,
+}
 
 /// Returns the routes of the web UI, which the API's listener serves without requiring an API key.
 pub(crate) fn router(state: Arc<AppState>) -> Router {
-    Router::new().with_state(state)
+    let anonymous = from_fn_with_state(Arc::clone(&state.clients.access), limit_anonymous);
+    let web = Arc::new(Web {
+        api: in_process_router(Arc::clone(&state)),
+        state,
+        overview: overview::Caches::default(),
+        charts: charts::ChartCache::default(),
+    });
+    let login = get(login::show).post(login::submit).layer(anonymous);
+    session_routes()
+        .route_layer(from_fn_with_state(Arc::clone(&web), session::require))
+        .route("/", get(Redirect::to("/ui")))
+        .route("/ui/", get(Redirect::to("/ui")))
+        .route("/ui/login", login)
+        .route_layer(from_fn(responses::finish))
+        .merge(assets::routes())
+        .with_state(web)
+}
+
+/// Returns the routes that need a session.
+fn session_routes() -> Router<Arc<Web>> {
+    let not_found = Failure::new(StatusCode::NOT_FOUND, "There is no page at this address.");
+    Router::new()
+        .route("/ui", get(overview::show))
+        .route("/ui/logout", post(login::log_out))
+        .route("/ui/add", get(add::show).post(add::submit))
+        .route("/ui/monitors/{name}", get(monitor::show))
+        .route("/ui/monitors/{name}/pause", post(monitor::pause))
+        .route("/ui/monitors/{name}/resume", post(monitor::resume))
+        .route("/ui/monitors/{name}/approve", post(monitor::approve))
+        .route("/ui/monitors/{name}/probe", post(monitor::probe))
+        .route("/ui/incidents", get(incidents::list))
+        .route("/ui/incidents/{id}", get(incidents::show))
+        .route("/ui/incidents/{id}/ack", post(incidents::acknowledge))
+        .route("/ui/incidents/{id}/notes", post(incidents::note))
+        .route("/ui/incidents/{id}/resolve", post(incidents::resolve))
+        .route("/ui/deploys", get(deploys::list))
+        .route("/ui/deploys/{id}", get(deploys::show))
+        .route("/ui/gates/{id}", get(deploys::show_gate))
+        .route("/ui/gates/{id}/override", post(deploys::override_gate))
+        .route("/ui/slos", get(slos::list))
+        .route("/ui/slos/{name}", get(slos::show))
+        .route("/ui/slos/{name}/report.csv", get(slos::report))
+        .route("/ui/mesh", get(mesh::show))
+        .route("/ui/channels/{name}/test", post(mesh::test_channel))
+        .route("/ui/deliveries/{id}/retry", post(mesh::retry))
+        .route("/ui/{*rest}", any(not_found))
 }

@@ -1,0 +1,172 @@
+//! Reads the data of a monitor's charts: its history, histograms and time by phase.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api_types::Time;
+use api_types::history::History;
+use http::StatusCode;
+use model::MonitorId;
+use pages::{Histogram, Range};
+use prost::Message as _;
+use rpc::v1::Record;
+use rpc::v1::record::Kind;
+use store::{EvidenceKey, History as _, Kept, StoreError};
+use window::{Distribution, Level, Rollup};
+
+use super::cache::Cache;
+use super::client::decode;
+use super::failure::Failure;
+use super::visit::{Visit, offset};
+use crate::api::sessions::{Aggregate, summary};
+use crate::base::clock::unix_ms;
+use crate::base::latencies::parse_window;
+use crate::state::AppState;
+
+/// Number of evidence batches read at a time.
+const PAGE_SIZE: usize = 256;
+/// Maximum age of the raw evidence that is read for the time by phase, in milliseconds. Hourly
+/// rollups normally lag by at most two hours.
+const MAX_EVIDENCE_MS: u64 = 3 * store::PIECE_MS;
+
+pub(super) type ChartCache = Cache<Charts, 32>;
+
+/// The data of one monitor over one range.
+#[derive(Debug)]
+pub(super) struct Charts {
+    pub(super) history: History,
+    pub(super) histograms: Vec<Histogram>,
+}
+
+/// Returns the charts of a monitor that the key has been allowed to read.
+pub(super) async fn load(
+    visit: &Visit,
+    monitor: &MonitorId,
+    range: Range,
+) -> Result<Arc<Charts>, Failure> {
+    let key = format!("{monitor} {}", range.as_str());
+    let max_age = Duration::from_secs(if range == Range::Hour { 10 } else { 60 });
+    let cached = visit.web.charts.get(&key, max_age);
+    if let Some(charts) = cached.filter(|charts| !charts.history.points.is_empty()) {
+        return Ok(charts);
+    }
+    let now = telemetry::clock::wall();
+    let from = offset(now, -range.seconds().cast_signed());
+    let path = format!("/monitors/{monitor}/history?from={from}");
+    let preferred = format!("{path}&step={}m", range.step_seconds() / 60);
+    let mut response = match visit.api.fetch(&preferred).await {
+        // With a short retention, only a coarser step is available.
+        Err(failure) if failure.status == StatusCode::BAD_REQUEST => visit.api.fetch(&path).await?,
+        result => result?,
+    };
+    let rollups = response.extensions_mut().remove::<Arc<Aggregate>>();
+    let histograms = rollups.as_deref().map(histograms).unwrap_or_default();
+    let mut history: History = decode(response).await?;
+    let period = unix_ms(history.from.0)..unix_ms(now);
+    history.total.phases = summary(&phases(visit.state(), monitor, period).await?).phases;
+    let charts = Charts {
+        history,
+        histograms,
+    };
+    Ok(visit.web.charts.insert(&key, charts))
+}
+
+fn histograms(rollups: &Aggregate) -> Vec<Histogram> {
+    let midpoints = midpoints(&rollups.total.duration);
+    let histograms = rollups.points.iter().map(|(at, rollup)| {
+        let steps = rollup.duration.steps();
+        let buckets = steps.filter_map(|(step, count)| Some((*midpoints.get(&step)?, count)));
+        Histogram {
+            at: Time::from_unix_ms(at * 1000),
+            buckets: buckets.collect(),
+        }
+    });
+    histograms.collect()
+}
+
+/// Returns the latency in microseconds that each non-empty bucket stands for, which is the quantile
+/// of its last sample.
+fn midpoints(distribution: &Distribution) -> BTreeMap<u16, u64> {
+    let mut rank = 0;
+    let midpoints = distribution.steps().filter_map(|(step, count)| {
+        rank += count;
+        let share = (rank as f64 - 0.5) / distribution.count() as f64;
+        Some((step, distribution.quantile(share)?))
+    });
+    midpoints.collect()
+}
+
+/// Returns a rollup with the phase latencies of a period, in milliseconds since the Unix epoch.
+///
+/// Minute rollups have no phases, so the hours that are not rolled up yet are read from the latency
+/// windows in the raw evidence.
+async fn phases(
+    state: &AppState,
+    monitor: &MonitorId,
+    period: std::ops::Range<u64>,
+) -> Result<Rollup, StoreError> {
+    let (store, level) = (&state.store, Level::Hour);
+    let complete_until = state.evidence.rollups.complete_until();
+    let mut total = Rollup::default();
+    let mut at = period.start / 1000;
+    while at < complete_until {
+        let end = (at + 1).next_multiple_of(level.piece_seconds());
+        let end = end.min(complete_until);
+        for (_, mut rollup) in store.rollups(level, monitor, at, end).await? {
+            rollup.duration = Distribution::default();
+            total.merge(&rollup);
+        }
+        tokio::task::yield_now().await;
+        at = end;
+    }
+    let from_ms = period.start.max(complete_until * 1000);
+    let from_ms = from_ms.max(period.end.saturating_sub(MAX_EVIDENCE_MS));
+    for hour in EvidenceKey::hour_of(from_ms)..=EvidenceKey::hour_of(period.end) {
+        let mut after = 0;
+        loop {
+            let page = store.lane_evidence(hour, monitor.lane(), after, PAGE_SIZE);
+            let page = page.await?;
+            let Some(last) = page.last() else { break };
+            after = last.key.position;
+            let recent = page
+                .iter()
+                .filter(|it| it.provenance.received_at_ms >= from_ms);
+            recent.for_each(|batch| add_windows(&mut total, batch, monitor));
+            tokio::task::yield_now().await;
+        }
+    }
+    Ok(total)
+}
+
+fn add_windows(total: &mut Rollup, batch: &Kept, monitor: &MonitorId) {
+    for (_, bytes) in &batch.records {
+        if let Ok(Some(Kind::Window(window))) = Record::decode(&bytes[..]).map(|it| it.kind)
+            && window.monitor_id == monitor.as_str()
+            && let Ok(window) = parse_window(window)
+            && let Some(series) = window.series
+        {
+            let phase = total.phases.entry(series).or_default();
+            phase.add_all(window.samples.values(), window.sum_us);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_bucket_has_the_latency_of_its_samples() {
+        let mut rollup = Rollup::default();
+        for us in [7, 7, 7, 90, 200_000, 200_000] {
+            rollup.add_outcome(&model::Outcome::Ok, us);
+        }
+        let found: Vec<u64> = midpoints(&rollup.duration).into_values().collect();
+        assert_eq!(found[..2], [7, 90]);
+        assert!(
+            found.len() == 3 && found[2].abs_diff(200_000) < 2000,
+            "{found:?}"
+        );
+    }
+}

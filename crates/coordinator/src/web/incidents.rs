@@ -1,0 +1,124 @@
+//! The pages of incidents, and their forms.
+
+use api_types::deliveries::Delivery;
+use api_types::incidents::{Incident, IncidentList};
+use api_types::status::{Status, TraceComparison};
+use api_types::transitions::TransitionList;
+use axum::Extension;
+use axum::extract::Path;
+use pages::{IncidentPage, IncidentsPage};
+use serde_json::{Value, json};
+
+use super::client::{encode, with_query};
+use super::failure::Failure;
+use super::visit::{Page, Visit, done};
+use crate::access::keys::Scope;
+
+pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
+    let (state, monitor) = (visit.query.get("state"), visit.query.get("monitor").trim());
+    let states = if state == "open" {
+        "open,acknowledged"
+    } else {
+        state
+    };
+    let parameters = [
+        ("state", states),
+        ("monitor", monitor),
+        ("after", visit.query.get("after")),
+        ("limit", "50"),
+    ];
+    let list: IncidentList = visit
+        .api
+        .get(&with_query("/incidents", &parameters))
+        .await?;
+    let url = visit.url("/ui/incidents", &["state", "monitor", "after"]);
+    let frame = visit.frame(&url).await?;
+    visit.render(&IncidentsPage {
+        frame,
+        incidents: &list.incidents,
+        state,
+        monitor,
+        next: list.next_after.map(|id| id.to_string()).as_deref(),
+    })
+}
+
+pub(super) async fn show(Extension(visit): Extension<Visit>, Path(id): Path<String>) -> Page {
+    page(visit, &id).await
+}
+
+pub(super) async fn page(visit: Visit, id: &str) -> Page {
+    let api = &visit.api;
+    let incident: Incident = api.get(&format!("/incidents/{}", encode(id))).await?;
+    let (mut status, mut trace, mut deploy) = (None::<Status>, None, None);
+    if let Some(evidence) = &incident.evidence {
+        let monitor = format!("/monitors/{}", encode(&evidence.monitor));
+        status = api.find(&format!("{monitor}/status")).await?;
+        let transitions = api.find(&format!("{monitor}/transitions")).await?;
+        trace = transitions.and_then(|list| last_trace(&incident, list));
+    }
+    if let Some(id) = incident.deploy.as_ref().map(|deploy| deploy.id) {
+        // The API's response for one deploy also compares the probes around it, which is costly.
+        deploy = visit.state().features.deploys.deploy(id).await?;
+        let allowed = visit.key.monitors.as_ref();
+        deploy = deploy.filter(|deploy| {
+            allowed.is_none_or(|allowed| deploy.monitors.iter().all(|it| allowed.contains(it)))
+        });
+    }
+    let deliveries = deliveries(&visit, incident.id).await?;
+    let url = format!("/ui/incidents/{}", incident.id);
+    let frame = visit.frame(&url).await?;
+    visit.render(&IncidentPage {
+        frame,
+        incident: &incident,
+        deliveries: &deliveries,
+        status: status.as_ref(),
+        trace: trace.as_ref(),
+        deploy: deploy.as_ref(),
+    })
+}
+
+/// Returns the last traceroutes that were run while an incident was unresolved.
+fn last_trace(incident: &Incident, list: TransitionList) -> Option<TraceComparison> {
+    let during = list.transitions.into_iter().rev().filter(|transition| {
+        let at = transition.at.0;
+        at >= incident.since.0 && incident.resolved_at.is_none_or(|end| at <= end.0)
+    });
+    during.filter_map(|transition| transition.trace).next()
+}
+
+/// Returns the deliveries of an incident that the key may read. The API gives every reader of an
+/// incident their channels, states and errors, but their text only to administrators.
+async fn deliveries(visit: &Visit, incident: u64) -> Result<Vec<Delivery>, Failure> {
+    let mut deliveries = visit.state().features.notifier.deliveries(incident).await?;
+    if !visit.has_scope(Scope::Admin) {
+        for delivery in &mut deliveries {
+            delivery.summary.clear();
+        }
+    }
+    Ok(deliveries)
+}
+
+pub(super) async fn acknowledge(
+    Extension(visit): Extension<Visit>,
+    Path(id): Path<String>,
+) -> Page {
+    act(visit, &id, "ack", json!({}), "acknowledged").await
+}
+
+pub(super) async fn note(Extension(visit): Extension<Visit>, Path(id): Path<String>) -> Page {
+    let is_public = visit.form.get("public") == "true";
+    let body = json!({ "text": visit.form.get("text"), "public": is_public });
+    act(visit, &id, "notes", body, "noted").await
+}
+
+pub(super) async fn resolve(Extension(visit): Extension<Visit>, Path(id): Path<String>) -> Page {
+    act(visit, &id, "resolve", json!({}), "resolved").await
+}
+
+async fn act(visit: Visit, id: &str, action: &str, body: Value, notice: &str) -> Page {
+    let path = format!("/incidents/{}", encode(id));
+    match visit.api.post(&format!("{path}/{action}"), &body).await {
+        Ok(_) => done(&format!("/ui{path}"), notice),
+        Err(failure) => page(visit.rejected(&failure), id).await,
+    }
+}

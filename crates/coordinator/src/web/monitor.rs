@@ -1,0 +1,151 @@
+//! The page of a monitor, and its forms.
+
+use api_types::contract::{Contract, LockFile};
+use api_types::deploys::DeployList;
+use api_types::incidents::IncidentList;
+use api_types::monitors::Monitor;
+use api_types::probes::RegionalProbe;
+use api_types::slos::{SloStatus, SloStatusList};
+use api_types::status::Status;
+use api_types::transitions::TransitionList;
+use axum::Extension;
+use axum::extract::Path;
+use http::StatusCode;
+use pages::{MonitorPage, ProbePage, Range};
+use serde_json::{Map, Value, json};
+
+use super::charts;
+use super::client::{decode, encode};
+use super::failure::Failure;
+use super::visit::{Page, Visit, done};
+use crate::api::sessions::PROBE_FIELDS;
+
+/// How long a page waits for the agents' reports. The request itself times out after 30 s.
+const PROBE_TIMEOUT: &str = "25s";
+
+pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    page(visit, &name).await
+}
+
+async fn page(visit: Visit, name: &str) -> Page {
+    let range = match visit.query.get("range") {
+        "" => Range::default(),
+        text => Range::parse(text)
+            .ok_or_else(|| Failure::bad_request("range: must be 1h, 24h or 30d"))?,
+    };
+    let (api, path) = (&visit.api, format!("/monitors/{}", encode(name)));
+    let monitor: Monitor = api.get(&path).await?;
+    let status: Status = api.get(&format!("{path}/status")).await?;
+    let charts = charts::load(&visit, &monitor.id, range).await?;
+    let transitions: TransitionList = api.get(&format!("{path}/transitions?limit=20")).await?;
+    let contract: Option<Contract> = api.find(&format!("{path}/contract")).await?;
+    let mut tools: Option<LockFile> = None;
+    if let Some(pin) = contract.as_ref().and_then(|contract| contract.pin.as_ref()) {
+        let surface = format!("{path}/contract/surfaces/{}", encode(&pin.fingerprint));
+        tools = api.get(&surface).await.ok();
+    }
+    let (id, from) = (&monitor.id, charts.history.from.0);
+    let incidents: IncidentList = api
+        .get(&format!("/incidents?monitor={id}&from={from}"))
+        .await?;
+    let deploys: DeployList = api.get(&format!("/deploys?monitor={id}")).await?;
+    let slos = slos(&visit, id.as_str()).await?;
+    let url = visit.url(&format!("/ui{path}"), &["range"]);
+    let frame = visit.frame(&url).await?;
+    visit.render(&MonitorPage {
+        frame,
+        monitor: &monitor,
+        status: &status,
+        range,
+        history: &charts.history,
+        histograms: &charts.histograms,
+        transitions: &transitions.transitions,
+        contract: contract.as_ref(),
+        tools: tools.as_ref(),
+        incidents: &incidents.incidents,
+        deploys: &deploys.deploys,
+        slos: &slos,
+    })
+}
+
+/// Returns the SLOs that include a monitor and that the key may read.
+async fn slos(visit: &Visit, monitor: &str) -> Result<Vec<SloStatus>, Failure> {
+    let mut slos = visit.state().features.slos.of_monitor(monitor);
+    if visit.key.monitors.is_some() {
+        let visible: SloStatusList = visit.api.get("/slo-statuses").await?;
+        slos.retain(|slo| visible.slos.iter().any(|other| other.name == slo.name));
+    }
+    Ok(slos)
+}
+
+pub(super) async fn pause(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    act(visit, &name, "pause", json!({}), "paused").await
+}
+
+pub(super) async fn resume(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    act(visit, &name, "resume", json!({}), "resumed").await
+}
+
+pub(super) async fn approve(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    let comment = Some(visit.form.get("comment").trim()).filter(|text| !text.is_empty());
+    let body = json!({ "fingerprint": visit.form.get("fingerprint"), "comment": comment });
+    act(visit, &name, "contract/approve", body, "approved").await
+}
+
+async fn act(visit: Visit, name: &str, action: &str, body: Value, notice: &str) -> Page {
+    let path = format!("/monitors/{}", encode(name));
+    match visit.api.post(&format!("{path}/{action}"), &body).await {
+        Ok(_) => done(&format!("/ui{path}"), notice),
+        Err(failure) => page(visit.rejected(&failure), name).await,
+    }
+}
+
+/// Probes a monitor's target on demand. A key cannot read the monitor's secrets, so it cannot have
+/// them sent either.
+pub(super) async fn probe(
+    Extension(mut visit): Extension<Visit>,
+    Path(name): Path<String>,
+) -> Page {
+    let monitor: Monitor = visit
+        .api
+        .get(&format!("/monitors/{}", encode(&name)))
+        .await?;
+    let Ok(Value::Object(mut spec)) = serde_json::to_value(&monitor.spec) else {
+        return Err(Failure::internal("a monitor's spec is not an object"));
+    };
+    spec.retain(|field, _| {
+        PROBE_FIELDS.contains(&field.as_str()) && !["headers", "idle_stream"].contains(&&**field)
+    });
+    let probe = match run_probe(&visit, spec).await {
+        Ok(probe) => probe,
+        Err(failure) => return page(visit.rejected(&failure), &name).await,
+    };
+    let status: Status = visit
+        .api
+        .get(&format!("/monitors/{}/status", monitor.id))
+        .await?;
+    let has_headers = monitor
+        .spec
+        .known()
+        .is_some_and(|it| !it.headers.is_empty());
+    if has_headers || status.credential.is_some() {
+        let text = "This probe was sent without the monitor's headers and credential, so its \
+                    result can differ from that of the scheduled probes.";
+        visit.outcome = Some((StatusCode::OK, text.to_owned()));
+    }
+    let frame = visit.frame("").await?;
+    visit.render(&ProbePage {
+        frame,
+        monitor: &name,
+        probe: &probe,
+    })
+}
+
+/// Runs an on-demand probe from one agent in each region.
+pub(super) async fn run_probe(
+    visit: &Visit,
+    mut spec: Map<String, Value>,
+) -> Result<RegionalProbe, Failure> {
+    spec.insert("timeout".to_owned(), PROBE_TIMEOUT.into());
+    decode(visit.api.post("/probes", &Value::Object(spec)).await?).await
+}

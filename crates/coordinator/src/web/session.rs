@@ -1,0 +1,164 @@
+//! The session cookie, and middleware that requires a session and rejects forged forms.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Redirect, Response};
+use cookie::{Cookie, SameSite};
+use http::request::Parts;
+use http::{HeaderMap, StatusCode, header};
+use url::{Position, Url};
+
+use super::client::{Client, with_query};
+use super::failure::Failure;
+use super::fields::Fields;
+use super::visit::Visit;
+use super::{Web, login};
+use crate::access::keys::{KeyProof, KeyRecord};
+use crate::access::sessions::SESSION_LIFETIME_MS;
+use crate::api::sessions::{AuthError, authenticate, host, is_https, run_limited};
+use crate::base::clock::unix_ms;
+use crate::base::token_hash;
+use crate::state::AppState;
+
+const COOKIE: &str = "parallax_session";
+
+/// A session whose key has been verified for this request.
+pub(super) struct Session {
+    token: String,
+    proof: KeyProof,
+    key: KeyRecord,
+}
+
+/// Returns the token in the session cookie.
+pub(super) fn token(headers: &HeaderMap) -> Option<String> {
+    let lines = headers.get_all(header::COOKIE).iter();
+    // The cookies of other applications on this host need not be ASCII.
+    let lines = lines.map(|line| String::from_utf8_lossy(line.as_bytes()));
+    let mut cookies = lines.flat_map(Cookie::split_parse).flatten();
+    let cookie = cookies.find(|cookie| cookie.name() == COOKIE)?;
+    Some(cookie.value().to_owned())
+}
+
+/// Returns the `Set-Cookie` value that stores `token`, or that deletes the cookie.
+pub(super) fn set_cookie(state: &AppState, request: &HeaderMap, token: Option<&str>) -> String {
+    let lifetime = token.map_or(0, |_| SESSION_LIFETIME_MS.cast_signed());
+    Cookie::build((COOKIE, token.unwrap_or_default()))
+        .path("/ui")
+        .http_only(true)
+        .same_site(SameSite::Lax)
+        .secure(is_https(state, request))
+        .max_age(cookie::time::Duration::milliseconds(lifetime))
+        .to_string()
+}
+
+/// Returns the request's session, or `None` if it has none. Ends a session whose key is no longer
+/// valid.
+pub(super) async fn current(
+    state: &AppState,
+    headers: &HeaderMap,
+) -> Result<Option<Session>, Failure> {
+    let (sessions, now_ms) = (
+        &state.features.ui.sessions,
+        unix_ms(telemetry::clock::wall()),
+    );
+    let found = token(headers).and_then(|token| Some((sessions.find(&token, now_ms)?, token)));
+    let Some((proof, token)) = found else {
+        return Ok(None);
+    };
+    match authenticate(state, &proof).await {
+        Ok(key) => Ok(Some(Session { token, proof, key })),
+        Err(AuthError::Store(error)) => Err(error.into()),
+        Err(_) => {
+            sessions.end(&token).await;
+            Ok(None)
+        }
+    }
+}
+
+/// Runs a request that has a session, and gives its handler a [`Visit`]. A request that can change
+/// something must also come from one of the UI's own pages.
+pub(super) async fn require(
+    State(web): State<Arc<Web>>,
+    request: Request,
+    next: Next,
+) -> Result<Response, Failure> {
+    let (mut head, body) = request.into_parts();
+    let Some(Session { token, proof, key }) = current(&web.state, &head.headers).await? else {
+        return without_session(&head);
+    };
+    // The store has the hash of the token itself, from which this value cannot be derived.
+    let csrf_secret = format!("csrf {token}");
+    let mut form = Fields::default();
+    if !head.method.is_safe() {
+        check_origin(&web.state, &head)?;
+        form = Fields::of_body(body).await?;
+        if !token_hash::verify(&csrf_secret, form.get("csrf")) {
+            let detail = "The form is from an earlier session or another site, so nothing was \
+                          changed. Go back, copy your text, reload the page and try again.";
+            return Err(Failure::new(StatusCode::FORBIDDEN, detail));
+        }
+    }
+    let key_id = proof.id.clone();
+    let api = Client::new(web.api.clone(), proof, &head.extensions);
+    let visit = Visit {
+        web: Arc::clone(&web),
+        api,
+        key,
+        csrf: token_hash::hash(&csrf_secret),
+        query: Fields::of_query(head.uri.query()),
+        form,
+        outcome: None,
+    };
+    head.extensions.insert(visit);
+    let request = Request::from_parts(head, Body::empty());
+    Ok(run_limited(&web.state.clients.access, &key_id, request, next).await)
+}
+
+/// Leads to the login page, which returns to the requested page.
+fn without_session(head: &Parts) -> Result<Response, Failure> {
+    if head.method.is_safe() {
+        let next = head.uri.path_and_query().map_or("", |next| next.as_str());
+        let next = if next == "/ui" { "" } else { next };
+        return Ok(Redirect::to(&with_query("/ui/login", &[("next", next)])).into_response());
+    }
+    if head.uri.path() == "/ui/logout" {
+        return Ok(Redirect::to("/ui/login").into_response());
+    }
+    let referrer = header_url(&head.headers, header::REFERER);
+    let next = referrer.as_ref().map(|url| &url[Position::BeforePath..]);
+    let detail = "Your session has ended, so nothing was changed. To recover what you typed, go \
+                  back and copy it before you log in.";
+    let failure = Failure::new(StatusCode::UNAUTHORIZED, detail);
+    login::retry(next.unwrap_or_default(), &failure)
+}
+
+fn header_url(headers: &HeaderMap, name: header::HeaderName) -> Option<Url> {
+    headers.get(name)?.to_str().ok()?.parse().ok()
+}
+
+/// Rejects a form that a browser sent from another origin.
+///
+/// `Sec-Fetch-Site` is preferred, because it stays correct behind a proxy that rewrites `Host`.
+/// Browsers omit it on plain HTTP. A client that sends neither header is not a browser.
+pub(super) fn check_origin(state: &AppState, head: &Parts) -> Result<(), Failure> {
+    let is_own = |origin: Url| {
+        let external = state.features.ui.external_url.as_ref();
+        let authority = &origin[Position::BeforeHost..Position::AfterPort];
+        external.is_some_and(|url| url.origin() == origin.origin())
+            || host(&head.uri, &head.headers).is_some_and(|host| host == authority)
+    };
+    let is_allowed = match head.headers.get("sec-fetch-site") {
+        Some(site) => site == "same-origin" || site == "none",
+        None if !head.headers.contains_key(header::ORIGIN) => true,
+        None => header_url(&head.headers, header::ORIGIN).is_some_and(is_own),
+    };
+    if is_allowed {
+        return Ok(());
+    }
+    let detail = "The form was sent from another site, so nothing was changed. If the \
+                  coordinator is behind a proxy, set --external-url to the address in the browser.";
+    Err(Failure::new(StatusCode::FORBIDDEN, detail))
+}

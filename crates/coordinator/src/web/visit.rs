@@ -1,0 +1,119 @@
+//! One request of a session, and the frame of its page.
+
+use std::sync::Arc;
+
+use api_types::incidents::IncidentList;
+use axum::response::{Html, IntoResponse as _, Redirect, Response};
+use http::StatusCode;
+use pages::{Frame, Notice, Scopes, Template};
+
+use super::Web;
+use super::client::{Client, with_query};
+use super::failure::Failure;
+use super::fields::Fields;
+use crate::access::keys::{KeyRecord, Scope};
+use crate::state::AppState;
+
+/// The result of a handler. An error is shown as a page of its own.
+pub(super) type Page = Result<Response, Failure>;
+
+/// The notice for each value of the `done` parameter. A link cannot put other text on a page.
+const NOTICES: [(&str, &str); 9] = [
+    ("added", "The monitor was added."),
+    ("paused", "The monitor was paused."),
+    ("resumed", "The monitor was resumed."),
+    ("approved", "The tool list was approved."),
+    ("acknowledged", "The incident was acknowledged."),
+    ("noted", "The note was added."),
+    ("resolved", "The incident was resolved."),
+    ("overridden", "The gate was overridden."),
+    ("retried", "The delivery was queued again."),
+];
+
+/// A request whose session, and whose CSRF token if it is a form, have been verified.
+#[derive(Clone)]
+pub(super) struct Visit {
+    pub(super) web: Arc<Web>,
+    pub(super) api: Client,
+    pub(super) key: KeyRecord,
+    pub(super) csrf: String,
+    pub(super) query: Fields,
+    pub(super) form: Fields,
+    /// The status and notice of a page that is shown in response to a form.
+    pub(super) outcome: Option<(StatusCode, String)>,
+}
+
+impl Visit {
+    pub(super) fn state(&self) -> &AppState {
+        &self.web.state
+    }
+
+    pub(super) fn has_scope(&self, scope: Scope) -> bool {
+        scope.is_granted_by(&self.key.scopes)
+    }
+
+    /// Makes the page show why its form was rejected, and the text that was typed.
+    pub(super) fn rejected(mut self, failure: &Failure) -> Self {
+        self.outcome = Some((failure.status, failure.message()));
+        self
+    }
+
+    /// Returns `path` with those of the request's query parameters that are in `names`.
+    pub(super) fn url(&self, path: &str, names: &[&str]) -> String {
+        let parameters = names.iter().map(|name| (*name, self.query.get(name)));
+        with_query(path, &parameters.collect::<Vec<_>>())
+    }
+
+    /// Returns the frame of a page that refreshes itself from the URL `refresh`.
+    pub(super) async fn frame<'a>(&'a self, refresh: &'a str) -> Result<Frame<'a>, Failure> {
+        let done = self.query.get("done");
+        let done = NOTICES.iter().find(|(name, _)| *name == done);
+        let notice = match &self.outcome {
+            Some((StatusCode::OK, text)) => Some(Notice::Done(text)),
+            Some((_, text)) => Some(Notice::Failed(text)),
+            None => done.map(|(_, text)| Notice::Done(text)),
+        };
+        Ok(Frame {
+            now: telemetry::clock::wall().into(),
+            refresh,
+            user: &self.key.name,
+            scopes: Scopes {
+                write: self.has_scope(Scope::Write),
+                probe: self.has_scope(Scope::Probe),
+                respond: self.has_scope(Scope::Respond),
+                admin: self.has_scope(Scope::Admin),
+            },
+            csrf: &self.csrf,
+            open_incidents: self.open_incidents().await?,
+            notice,
+            draft: &self.form.0,
+        })
+    }
+
+    async fn open_incidents(&self) -> Result<usize, Failure> {
+        if self.key.monitors.is_some() {
+            let list: IncidentList = self.api.get("/incidents?state=open,acknowledged").await?;
+            return Ok(list.incidents.len());
+        }
+        let open: u64 = self.state().features.incidents.counts().open.values().sum();
+        Ok(open.try_into().unwrap_or(usize::MAX))
+    }
+
+    pub(super) fn render(&self, page: &impl Template) -> Page {
+        let status = self.outcome.as_ref().map(|(status, _)| *status);
+        let html = Html(page.render().map_err(Failure::internal)?);
+        Ok((status.unwrap_or(StatusCode::OK), html).into_response())
+    }
+}
+
+/// Redirects to a page after a successful form, so that reloading does not send the form again.
+/// `notice` is one of [`NOTICES`].
+pub(super) fn done(path: &str, notice: &str) -> Page {
+    Ok(Redirect::to(&format!("{path}?done={notice}")).into_response())
+}
+
+/// Returns the RFC 3339 time that is `seconds` after `time`.
+pub(super) fn offset(time: jiff::Timestamp, seconds: i64) -> String {
+    let shifted = time.checked_add(jiff::SignedDuration::from_secs(seconds));
+    shifted.unwrap_or(time).to_string()
+}
