@@ -43,7 +43,7 @@ TARGET_DIR = $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 BIN = $(TARGET_DIR)/$(PROFILE)
 
 .PHONY: help up demo down build where env prepare rocksdb tools real \
-  check test test-long fmt shellcheck lint-fixtures clippy clippy-lean doc doctest deny build-tests nextest nextest-long \
+  check test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest deny build-tests nextest nextest-long \
   generate captures screenshots release packages installs containers \
   live fuzz simulate soak-verdict alert-latency kill-cycles mixed flood page-load away push-away
 
@@ -60,6 +60,7 @@ Build and test
   make check         Run formatting, lints and the fastest tests, without RocksDB.
   make test          Run everything that CI runs on each change.
   make test-long     Run the tests that need minutes of real time, or root.
+  make test-deploy   Run the integrations in deploy/ with the real tools (root).
   make generate      Regenerate the reference pages, the OpenAPI document and the dashboards.
   make captures      Regenerate the probe screenshots in docs/captures.
   make screenshots   Capture and audit every web page, and regenerate docs/images.
@@ -144,11 +145,11 @@ check: fmt
 	  -E 'not package(tests) or test(/^(tidy|layers|sequence|tls)::/)'
 
 test:
-	@MAKE="$(MAKE)" tests/stages.sh fmt shellcheck lint-fixtures deny clippy doc build-tests doctest real nextest
+	@MAKE="$(MAKE)" tests/stages.sh fmt shellcheck lint-fixtures lint-deploy deny clippy doc build-tests doctest real nextest
 
 # The packages come last because they replace the binaries with ones that bundle RocksDB.
 test-long:
-	@MAKE="$(MAKE)" tests/stages.sh clippy-lean build-tests real nextest-long installs
+	@MAKE="$(MAKE)" tests/stages.sh clippy-lean build-tests real nextest-long test-deploy installs
 
 fmt:
 	$(CARGO) fmt --all --check
@@ -157,9 +158,18 @@ fmt:
 shellcheck:
 	shellcheck .ci/run deploy/cargo-tools.sh deploy/prebuilt-rocksdb.sh tests/stages.sh tests/compatibility/record.sh \
 	  tests/fixtures/lint.sh
+	shellcheck --external-sources tests/deploy/*.sh
 
 lint-fixtures:
 	@tests/fixtures/lint.sh $(TOOLS)
+
+lint-deploy:
+	@for script in tests/deploy/lint-*.sh; do $$script || exit; done
+
+test-deploy: build
+	@deploy/prepare.sh python3:python3 curl:curl jq:jq ip:iproute2 ps:procps openssl:openssl mmdebstrap:mmdebstrap \
+	  buildah:buildah busybox:busybox-static
+	@for script in tests/deploy/test-*.sh; do echo "$$script"; $$script $(BIN) || exit; done
 
 # The fuzz targets are a separate workspace. Only their lock file is checked here.
 clippy: rocksdb

@@ -69,6 +69,7 @@ jobs:
           name: release
           path: dist
       - run: cd dist && sha256sum --check SHA256SUMS
+      - run: sudo apt-get update && sudo apt-get install --yes busybox-static # the shell of parallax-ci
       - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
         env:
           TOKEN: ${{ github.token }}
@@ -86,6 +87,11 @@ jobs:
         with:
           subject-name: ${{ steps.push.outputs.images }}parallax-cli
           subject-digest: ${{ steps.push.outputs.cli }}
+          push-to-registry: true
+      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+        with:
+          subject-name: ${{ steps.push.outputs.images }}parallax-ci
+          subject-digest: ${{ steps.push.outputs.ci }}
           push-to-registry: true
       - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with:

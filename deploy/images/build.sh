@@ -7,6 +7,9 @@
 # image contains one binary, its shared libraries, the host's CA certificates and user 65532.
 # PLATFORM is linux/amd64 or linux/arm64 (default: the host's). IMAGES is a prefix for the image
 # names, such as ghcr.io/example/. Requires docker, or buildah with ENGINE=buildah.
+#
+# parallax-ci is parallax-cli with a shell, for CI systems. It needs a static BusyBox for PLATFORM in
+# BINARIES, or the host's from the busybox-static package.
 set -euo pipefail
 cd "$(dirname "$0")"
 
@@ -19,16 +22,32 @@ epoch=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 context=$(mktemp -d)
 trap 'rm -rf "$context"' EXIT
 
+busybox=$binaries/busybox
+if [ ! -x "$busybox" ] && [ "$platform" = "linux/$(dpkg --print-architecture)" ]; then
+  busybox=$(command -v busybox || true)
+fi
+
+# add_shell ROOT: installs BusyBox with the commands that GitLab's and Jenkins' job scripts use.
+add_shell() {
+  local command
+  install -D -m 755 "$busybox" "$1/bin/busybox"
+  for command in sh awk basename cat chmod cp cut date dirname echo env grep head kill ln ls mkdir mktemp mv nohup \
+    printf ps rm sed sleep tail tee test touch tr uname wc; do
+    ln -s busybox "$1/bin/$command"
+  done
+}
+
 # lay_out NAME BINARY: creates a tar archive of an image's root file system.
 lay_out() {
   local root=$context/$1 binary=$binaries/$2 library
   mkdir -p "$root"/{etc/ssl/certs,tmp,usr/bin,var/lib/parallax}
   install -m 755 "$binary" "$root/usr/bin/"
+  [ "$1" != ci ] || add_shell "$root"
   cp -L /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
   echo 'parallax:x:65532:65532::/var/lib/parallax:/sbin/nologin' > "$root/etc/passwd"
   echo 'parallax:x:65532:' > "$root/etc/group"
   # For a static binary, ldd lists no libraries and exits with an error.
-  for library in $(ldd "$binary" 2> /dev/null | grep -o '/[^ ]*' || true); do
+  for library in $(for program in "$binary" "$root/bin/busybox"; do ldd "$program" 2> /dev/null || true; done | grep -o '/[^ ]*' || true); do
     install -D "$library" "$root$library"
   done
   chmod 1777 "$root/tmp"
@@ -39,15 +58,21 @@ lay_out() {
     --directory "$root" ./var/lib/parallax
 }
 
-for name in agent cli coordinator; do
+for name in agent cli ci coordinator; do
   binary=parallax-$name
-  [ "$name" != cli ] || binary=parallax
+  [[ $name != cli && $name != ci ]] || binary=parallax
   [ -x "$binaries/$binary" ] || continue
+  if [ "$name" = ci ] && [ ! -x "$busybox" ]; then
+    echo "build.sh: parallax-ci is not built for $platform; install busybox-static, or put busybox into BINARIES" >&2
+    continue
+  fi
+  licenses=Apache-2.0
+  [ "$name" != ci ] || licenses+=" AND GPL-2.0-only"
   lay_out "$name" "$binary"
   "$engine" build --quiet --platform "$platform" --file "$name.Dockerfile" --tag "${IMAGES:-}parallax-$name:$tag" \
     --label "org.opencontainers.image.title=parallax-$name" \
     --label "org.opencontainers.image.description=Monitors MCP servers from multiple regions and providers" \
-    --label "org.opencontainers.image.licenses=Apache-2.0" \
+    --label "org.opencontainers.image.licenses=$licenses" \
     --label "org.opencontainers.image.version=$tag" \
     --label "org.opencontainers.image.revision=$revision" \
     --label "org.opencontainers.image.created=$(date -ud "@$epoch" +%FT%TZ)" \

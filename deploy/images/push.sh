@@ -24,13 +24,15 @@ for architecture in x86_64:amd64 aarch64:arm64; do
   ENGINE=buildah IMAGES=localhost/$platform/ ./build.sh "$work/$platform" "$version" "linux/$platform" >&2
 done
 
-for name in agent cli coordinator; do
+for name in agent cli ci coordinator; do
   image=${IMAGES}parallax-$name:$version
   parts=()
   for platform in amd64 arm64; do
     part=localhost/$platform/parallax-$name:$version
     if buildah inspect --type image "$part" > "$work/part" 2>&1; then parts+=("$part"); fi
   done
+  # build.sh has already reported a missing BusyBox.
+  [ "$name" != ci ] || [ "${#parts[@]}" -gt 0 ] || continue
   buildah manifest create "$image" "${parts[@]}" >&2
   buildah manifest push --all --digestfile "$work/$name" "$image" "docker://$image" >&2
   # Some versions of buildah exit with 0 even if nothing was pushed.

@@ -1,0 +1,79 @@
+#!/usr/bin/env bash
+# Applies deploy/terraform with Terraform and with OpenTofu:
+#
+#   tests/deploy/test-terraform.sh BINARY-DIRECTORY
+set -euo pipefail
+# shellcheck source=tests/deploy/mesh.sh
+. "$(dirname "$0")/mesh.sh" "$1"
+
+start_servers
+start_coordinator --canaries=
+export CHECKPOINT_DISABLE=1 TF_CLI_CONFIG_FILE=/dev/null TF_IN_AUTOMATION=1 TF_CLI_ARGS=-no-color
+export PARALLAX_API_KEY=$key MCP_TOKEN=token-of-the-server
+
+apply() { exits "$1" "$tf" apply -auto-approve -var "url=$2" -var "release=$tf-$3" "${@:4}"; }
+tainted() {
+  local found
+  found=$(jq '[.resources[].instances[] | select(.status == "tainted")] | length' terraform.tfstate)
+  [ "$found" = "$1" ] || fail "$found resources are tainted, expected $1"
+}
+has_no_secret() { ! grep -aFq -e "$key" -e "$MCP_TOKEN" "$@" || fail "a secret is in one of: $*"; }
+
+for tf in terraform tofu; do
+  cp -r "$repository/deploy/terraform" "$work/$tf"
+  cd "$work/$tf/example"
+  cat >test_override.tf <<'END'
+variable "release" { default = "" }
+module "mcp" {
+  wait    = "20s"
+  headers = { X-Token = "$${MCP_TOKEN}" }
+  monitor = var.monitor
+  options = { interval = "100ms", wait = var.wait, monitor-header = var.monitor == null ? "" : "X-Token: $${MCP_TOKEN}" }
+}
+END
+  cat >test.tf <<'END'
+variable "monitor" {
+  type    = string
+  default = "docs"
+}
+variable "wait" { default = "20s" }
+END
+  exits 0 "$tf" init
+
+  step "$tf: a broken server taints the resource and registers nothing"
+  apply 1 "$broken" 1 -var wait=1s
+  tainted 1
+  api_is monitors '.monitors | length' 0
+
+  step "$tf: a healthy server is registered, and no secret is in the plan or the state"
+  exits 0 "$tf" plan -out plan -var "url=$healthy" -var "release=$tf-1"
+  exits 0 "$tf" apply plan
+  tainted 0
+  api_is monitors/docs '.spec | [.url, .labels.team, .interval, .max_agents]' "[\"$healthy\",\"search\",\"30s\",4]"
+  "$tf" show -json plan >plan.json
+  python3 -m zipfile --extract plan plan.d
+  has_no_secret -r plan.json plan.d terraform.tfstate* "$work/log"
+
+  step "$tf: a second apply changes nothing"
+  apply 0 "$healthy" 1
+  logged '0 added, 0 changed, 0 destroyed'
+
+  step "$tf: a new release, even a broken one, keeps the monitor"
+  exits 0 parallax monitor edit docs --owner on-call
+  apply 0 "$healthy" 2
+  apply 1 "$broken" 3 -var wait=1s
+  tainted 1
+  api_is monitors/docs '.spec | [.url, .owner]' "[\"$healthy\",\"on-call\"]"
+  api_is 'deploys?limit=3' '[.deploys[] | .version + " " + .result]' \
+    "[\"$tf-3 failed\",\"$tf-2 succeeded\",\"$tf-1 succeeded\"]"
+
+  step "$tf: destroy deletes the monitor, although the check is tainted"
+  apply 0 "$broken" 3 -destroy
+  api_is monitors '.monitors | length' 0
+
+  step "$tf: without a monitor, no key is needed"
+  echo 'monitor = null' >terraform.tfvars
+  PARALLAX_API_KEY='' apply 0 "$healthy" 4
+  PARALLAX_API_KEY='' apply 0 "$healthy" 4 -destroy
+  api_is monitors '.monitors | length' 0
+done
