@@ -23,6 +23,10 @@ const RULES: [(f64, Window, Window, bool); 4] = [
     (1.0, D3, H6, false),
 ];
 
+/// The share of an alert's threshold that must be reached without the bad probes of any one region
+/// or provider. With a share of 0, one stray failure elsewhere would confirm a faulty agent.
+const CONFIRMING_SHARE: f64 = 0.25;
+
 /// Returns the burn rate over each window that an alert uses, shortest first. Outages are included.
 #[must_use]
 pub fn burn_rates(objective: Objective, series: &Series, now: u64) -> Vec<BurnRate> {
@@ -38,22 +42,26 @@ pub fn burn_rates(objective: Objective, series: &Series, now: u64) -> Vec<BurnRa
 
 /// Returns the alerts whose conditions hold, the most severe first.
 ///
-/// Both windows must exceed the threshold without the outages that have paged, and the long window
-/// must have bad probes from two independent witnesses. A monitor that has only one witness cannot
-/// meet the second condition, so it causes a warning instead.
+/// Both windows must exceed the threshold without the outages that have paged. The long window must
+/// also exceed a quarter of it without the bad probes of any one region or provider. A monitor that
+/// has only one witness cannot meet the second condition, so it causes a warning instead.
 #[must_use]
 pub fn firing(objective: Objective, series: &Series, now: u64) -> Vec<BurnAlert> {
-    let rate_without_outages = |counts: &Counts| {
-        let bad = counts.bad().saturating_sub(counts.paged_bad);
+    let rate = |bad: u64, counts: &Counts| {
         objective.burn_rate(bad, counts.total().saturating_sub(counts.paged))
     };
+    let rate_without_outages =
+        |counts: &Counts| rate(counts.bad().saturating_sub(counts.paged_bad), counts);
     let evaluate = |(threshold, long, short, is_critical): (f64, Window, Window, bool)| {
         let counts = series.last(long.1, now);
         let long_rate = rate_without_outages(&counts)?;
         let short_rate = rate_without_outages(&series.last(short.1, now))?;
-        let is_confirmed = counts.has_independent_witnesses();
-        let is_burning = long_rate > threshold && short_rate > threshold;
-        (is_burning && (is_confirmed || counts.has_single_witness)).then(|| BurnAlert {
+        if long_rate <= threshold || short_rate <= threshold {
+            return None;
+        }
+        let confirming = series.last_by_witness(long.1, now).without_worst_domain();
+        let is_confirmed = rate(confirming, &counts)? > threshold * CONFIRMING_SHARE;
+        (is_confirmed || counts.has_single_witness).then(|| BurnAlert {
             critical: is_critical && is_confirmed,
             threshold,
             long_window: long.0.to_owned(),

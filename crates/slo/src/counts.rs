@@ -1,10 +1,12 @@
 //! The probe counters of one period.
 
+use std::collections::BTreeMap;
+
 use api_types::slos::SloExclusions;
 use serde::{Deserialize, Serialize};
 
 /// The failure domains of an agent.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Witness {
     /// The agent's region, in lower case.
     pub region: String,
@@ -12,9 +14,36 @@ pub struct Witness {
     pub provider: String,
 }
 
-impl Witness {
-    fn is_independent_of(&self, other: &Self) -> bool {
-        self.region != other.region && self.provider != other.provider
+/// The number of bad probes outside outages, by region and then by provider. A negative number
+/// withdraws probes that were added earlier. This is a stored format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BadProbes(BTreeMap<String, BTreeMap<String, i64>>);
+
+impl BadProbes {
+    pub(crate) fn add(&mut self, region: &str, provider: &str, count: i64) {
+        let providers = self.0.entry(region.to_owned()).or_default();
+        *providers.entry(provider.to_owned()).or_default() += count;
+    }
+
+    pub(crate) fn merge(&mut self, other: &Self) {
+        for (region, providers) in &other.0 {
+            for (provider, count) in providers {
+                self.add(region, provider, *count);
+            }
+        }
+    }
+
+    /// Returns the number of probes that remain without the region or provider that has the most.
+    /// It is above 0 exactly if two of the agents differ in both region and provider.
+    pub(crate) fn without_worst_domain(&self) -> u64 {
+        let mut by_provider = BTreeMap::<&str, i64>::new();
+        for (provider, count) in self.0.values().flatten() {
+            *by_provider.entry(provider).or_default() += count;
+        }
+        let total: i64 = by_provider.values().sum();
+        let by_region = self.0.values().map(|region| region.values().sum());
+        let worst = by_region.chain(by_provider.into_values()).max();
+        u64::try_from(total - worst.unwrap_or(0)).unwrap_or(0)
     }
 }
 
@@ -29,8 +58,7 @@ pub struct Counts {
     /// The counted probes that belong to an outage that paged, and the bad ones among them.
     pub(crate) paged: u64,
     pub(crate) paged_bad: u64,
-    /// At most two witnesses of bad probes. See [`Self::add_witness`].
-    pub(crate) witnesses: Vec<Witness>,
+    pub(crate) by_witness: BadProbes,
     /// Whether a monitor with only one independent witness had a bad probe.
     pub(crate) has_single_witness: bool,
 }
@@ -46,8 +74,8 @@ impl Counts {
         self.good + self.bad()
     }
 
-    /// Adds the counts of another period.
-    pub fn merge(&mut self, other: &Self) {
+    /// Adds the counts of another period, except for those by witness.
+    pub(crate) const fn add_totals(&mut self, other: &Self) {
         self.good += other.good;
         self.failed += other.failed;
         self.slow += other.slow;
@@ -60,30 +88,5 @@ impl Counts {
         self.paged += other.paged;
         self.paged_bad += other.paged_bad;
         self.has_single_witness |= other.has_single_witness;
-        for witness in &other.witnesses {
-            self.add_witness(witness);
-        }
-    }
-
-    /// Records the witness of a bad probe.
-    ///
-    /// Witnesses without an independent pair all share one region or one provider. Any witness that
-    /// is independent of a third of them is also independent of one of the first two, so two
-    /// suffice.
-    pub(crate) fn add_witness(&mut self, new: &Witness) {
-        if self.has_independent_witnesses() || self.witnesses.contains(new) {
-            return;
-        }
-        let mut known = self.witnesses.iter();
-        if let Some(other) = known.find(|known| known.is_independent_of(new)) {
-            self.witnesses = vec![other.clone(), new.clone()];
-        } else if self.witnesses.len() < 2 {
-            self.witnesses.push(new.clone());
-        }
-    }
-
-    /// Returns whether two agents that differ in both region and provider had bad probes.
-    pub(crate) fn has_independent_witnesses(&self) -> bool {
-        matches!(&self.witnesses[..], [first, second] if first.is_independent_of(second))
     }
 }

@@ -67,7 +67,8 @@ impl Criteria {
             counts.paged += 1;
             counts.paged_bad += u64::from(is_bad);
         } else if is_bad {
-            counts.add_witness(&probe.witness);
+            let Witness { region, provider } = &probe.witness;
+            counts.by_witness.add(region, provider, 1);
             counts.has_single_witness |= probe.is_single_witness;
         }
         is_bad
@@ -78,6 +79,8 @@ impl Criteria {
         if self.count(probe, &mut Counts::default()) {
             counts.paged += 1;
             counts.paged_bad += 1;
+            let Witness { region, provider } = &probe.witness;
+            counts.by_witness.add(region, provider, -1);
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use crate::counts::BadProbes;
 use crate::{Counts, DAY, HOUR, MINUTE};
 
 /// The length of a bucket.
@@ -62,7 +63,12 @@ impl Series {
     pub fn add(&mut self, at: u64, counts: &Counts) -> [BucketKey; 3] {
         Level::ALL.map(|level| {
             let key = (level, level.start(at));
-            self.buckets.entry(key).or_default().merge(counts);
+            let bucket = self.buckets.entry(key).or_default();
+            bucket.add_totals(counts);
+            // Only alerts need the witnesses, and they do not read days.
+            if level != Level::Day {
+                bucket.by_witness.merge(&counts.by_witness);
+            }
             key
         })
     }
@@ -107,24 +113,40 @@ impl Series {
         buckets.map(|((_, start), counts)| (*start, counts))
     }
 
-    /// Returns the sum of the buckets of `level` that start within `time`.
+    /// Returns the totals of the buckets of `level` that start within `time`.
     pub(crate) fn sum(&self, level: Level, time: Range<u64>) -> Counts {
         let mut sum = Counts::default();
         for (_, counts) in self.range(level, time) {
-            sum.merge(counts);
+            sum.add_totals(counts);
         }
         sum
     }
 
-    /// Returns the counts of the last `length` seconds. The start is rounded down to a minute, or
+    /// Returns the totals of the last `length` seconds. The start is rounded down to a minute, or
     /// to an hour if `length` is above 6 hours.
     #[must_use]
     pub fn last(&self, length: u64, now: u64) -> Counts {
-        let level = if length <= 6 * HOUR {
-            Level::Minute
-        } else {
-            Level::Hour
-        };
-        self.sum(level, level.start(now.saturating_sub(length))..now + 1)
+        let (level, time) = window(length, now);
+        self.sum(level, time)
     }
+
+    /// Like [`Self::last`], for the bad probes of each witness.
+    pub(crate) fn last_by_witness(&self, length: u64, now: u64) -> BadProbes {
+        let (level, time) = window(length, now);
+        let mut sum = BadProbes::default();
+        for (_, counts) in self.range(level, time) {
+            sum.merge(&counts.by_witness);
+        }
+        sum
+    }
+}
+
+/// Returns the level and the starts of the buckets that cover the last `length` seconds.
+const fn window(length: u64, now: u64) -> (Level, Range<u64>) {
+    let level = if length <= 6 * HOUR {
+        Level::Minute
+    } else {
+        Level::Hour
+    };
+    (level, level.start(now.saturating_sub(length))..now + 1)
 }

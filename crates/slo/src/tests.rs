@@ -23,12 +23,15 @@ fn witness(region: &str, provider: &str) -> Witness {
 
 /// Returns 10,000 probes, of which two independent witnesses saw `failed` fail.
 fn counts(failed: u64) -> Counts {
-    Counts {
+    let mut counts = Counts {
         good: 10_000 - failed,
         failed,
-        witnesses: vec![witness("eu", "a"), witness("us", "b")],
         ..Counts::default()
-    }
+    };
+    let failed = failed.cast_signed();
+    counts.by_witness.add("eu", "a", failed / 2);
+    counts.by_witness.add("us", "b", failed - failed / 2);
+    counts
 }
 
 /// Returns three days without failures that end at `MARCH`.
@@ -163,6 +166,40 @@ fn an_alert_needs_two_independent_witnesses() {
     assert_eq!(alerts_after(&[from("eu", "a"), from("eu", "b")]), []);
     assert_eq!(alerts_after(&[from("eu", "a"), from("us", "a")]), []);
     assert!(alerts_after(&[from("eu", "a"), from("us", "b")])[0].critical);
+}
+
+#[test]
+fn a_stray_failure_does_not_confirm_a_faulty_agent() {
+    // One hour of 8 agents, of which one fails half of its probes.
+    let mut probes = vec![probe(None); 448];
+    probes.extend(vec![probe(Some(Reason::TcpRefused)); 30]);
+    let stray = Probe {
+        witness: witness("us", "b"),
+        ..probe(Some(Reason::TcpRefused))
+    };
+    let pages = |probes: &[Probe]| alerts_after(probes).iter().any(|it| it.threshold == 14.4);
+    probes.push(stray.clone());
+    assert!(!pages(&probes));
+    // 2 of 480 is a burn rate of 4.2, which is above a quarter of 14.4.
+    probes.push(stray);
+    assert!(pages(&probes));
+}
+
+#[test]
+fn failures_that_led_to_an_outage_do_not_confirm_a_faulty_agent() {
+    let (criteria, mut counts) = (Criteria::default(), Counts::default());
+    let faulty = probe(Some(Reason::TcpRefused));
+    let first = Probe {
+        witness: witness("us", "b"),
+        ..faulty.clone()
+    };
+    criteria.count(&first, &mut counts);
+    criteria.count(&faulty, &mut counts);
+    let (mut series, mut correction) = (Series::default(), Counts::default());
+    series.add(MARCH, &counts);
+    criteria.mark_paged(&first, &mut correction);
+    series.add(MARCH, &correction);
+    assert_eq!(firing(THREE_NINES, &series, MARCH), []);
 }
 
 #[test]
@@ -332,16 +369,17 @@ proptest! {
     fn merged_counts_find_any_independent_pair(
         periods in prop::collection::vec(prop::collection::vec((0..3_u8, 0..3_u8), 0..4), 0..4),
     ) {
-        let mut sum = Counts::default();
+        let mut series = Series::default();
         for period in &periods {
             let mut counts = Counts::default();
             for (region, provider) in period {
-                counts.add_witness(&witness(&region.to_string(), &provider.to_string()));
+                counts.by_witness.add(&region.to_string(), &provider.to_string(), 1);
             }
-            sum.merge(&counts);
+            series.add(MARCH, &counts);
         }
+        let remaining = series.last_by_witness(HOUR, MARCH).without_worst_domain();
         let all = periods.concat();
         let expected = all.iter().any(|a| all.iter().any(|b| a.0 != b.0 && a.1 != b.1));
-        prop_assert_eq!(sum.has_independent_witnesses(), expected);
+        prop_assert_eq!(remaining > 0, expected);
     }
 }

@@ -39,7 +39,9 @@ impl Slos {
                 continue;
             };
             slo.alerts = slo::firing(objective, &slo.series, now / 1000);
-            if slo.alerts.is_empty() || slo.monitors.is_empty() {
+            // A backfill starts with the newest hour, so until it ends a long window may hold only
+            // the last few minutes.
+            if slo.alerts.is_empty() || slo.monitors.is_empty() || slo.head.backfill.is_some() {
                 slo.burning_since = None;
                 slo.alerts.clear();
             } else if now.abs_diff(*slo.burning_since.get_or_insert(now)) < PENDING_MS {

@@ -23,12 +23,13 @@ pub(super) struct Periods {
     monitors: HashMap<String, (usize, Vec<Transition>)>,
 }
 
-/// The agent and start time of a probe.
+/// The agent and the times of a probe.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Origin<'a> {
     pub(super) agent: &'a str,
     pub(super) witness: &'a Witness,
     pub(super) at: Ms,
+    pub(super) received_at: Ms,
 }
 
 impl Periods {
@@ -40,8 +41,13 @@ impl Periods {
         current: CurrentVerdict,
         origin: Origin<'_>,
     ) -> Result<Period, StoreError> {
-        if current.verdict == Verdict::Up && current.since <= origin.at {
-            return Ok(Period::Normal);
+        // These verdicts need no details, so a mass outage does not cause a read for each monitor.
+        if current.since <= origin.at {
+            if current.verdict == Verdict::Up {
+                return Ok(Period::Normal);
+            } else if current.verdict == Verdict::Outage {
+                return Ok(Period::PagedOutage);
+            }
         }
         let id: MonitorId = monitor.parse().map_err(StoreError::permanent)?;
         let (limit, known) = self.monitors.entry(monitor.to_owned()).or_default();
@@ -52,6 +58,12 @@ impl Periods {
             *limit = (*limit * 8).clamp(FIRST_READ, MAX_TRANSITIONS);
             let rows = transitions::recent(store, &id, *limit).await?.into_iter();
             *known = rows.map(|(_, transition)| transition).collect();
+        }
+        // Evidence outlives the transitions of a deleted monitor of the same name. Its failures may
+        // have paged already, and must not page again when an SLO is created.
+        let first_verdict_at = known.last().map_or(current.since, |oldest| oldest.at);
+        if origin.received_at < first_verdict_at {
+            return Ok(Period::PagedOutage);
         }
         Ok(period(known, origin))
     }
@@ -150,7 +162,12 @@ mod tests {
             (600, Period::Normal),
         ] {
             let agent = "eu-a";
-            let origin = Origin { agent, witness, at };
+            let origin = Origin {
+                agent,
+                witness,
+                at,
+                received_at: at,
+            };
             assert_eq!(period(&transitions, origin), expected, "{at}");
         }
     }

@@ -109,6 +109,7 @@ impl LaneScan<'_> {
                     let is_counted = is_in_range && batch.key.position <= range.through;
                     beyond += usize::from(!is_counted);
                     self.add_batch(batch, is_counted).await?;
+                    tokio::task::coop::consume_budget().await;
                 }
                 tokio::task::yield_now().await;
             }
@@ -174,6 +175,7 @@ impl LaneScan<'_> {
             agent: &from.agent,
             witness: &witness,
             at,
+            received_at: from.received_at_ms,
         };
         let store = &self.sources.store;
         let period = self.periods.of(store, monitor, current, origin).await?;
