@@ -174,7 +174,7 @@ impl StatusPages {
             let days = usize::from(page.spec.days);
             cache
                 .histories
-                .update(&self.sources.store, &current.monitors)
+                .update(&self.sources.store, &current.monitors, now, page.spec.days)
                 .await?;
             let mut components = current.components.clone();
             for (component, spec) in components.iter_mut().zip(&page.spec.components) {
@@ -196,7 +196,10 @@ impl StatusPages {
             started
         };
         let interval = (started.elapsed() * CHECK_BACKOFF).max(MIN_CHECK_INTERVAL);
-        Ok((started + interval).min(built_at + MAX_AGE))
+        // A build that outlasts `MAX_AGE` must still be served, or every waiting request would
+        // repeat it.
+        let earliest = started + started.elapsed() * 2;
+        Ok((started + interval).min(built_at + MAX_AGE).max(earliest))
     }
 }
 

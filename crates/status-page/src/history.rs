@@ -1,5 +1,7 @@
 //! Converts changes of state into daily durations and uptime.
 
+use std::collections::BTreeMap;
+
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
@@ -101,11 +103,16 @@ pub fn days(sources: &[&[Change]], now: Timestamp, count: usize) -> Vec<Day> {
     events.sort_by_key(|(at, ..)| *at);
 
     let mut states = vec![State::NoData; sources.len()];
+    // The number of sources in each state.
+    let mut counts = BTreeMap::from([(State::NoData, sources.len())]);
     let ends = events.iter().skip(1).map(|(at, ..)| *at).chain([end]);
     for (&(mut from, source, state), until) in events.iter().zip(ends) {
-        states[source] = state;
-        let known = states.iter().filter(|state| **state != State::NoData);
-        let worst = State::worst(known.copied());
+        let previous = std::mem::replace(&mut states[source], state);
+        *counts.entry(state).or_default() += 1;
+        *counts.entry(previous).or_default() -= 1;
+        let present = counts.iter().filter(|(_, count)| **count > 0);
+        let present = present.map(|(state, _)| *state);
+        let worst = State::worst(present.filter(|state| *state != State::NoData));
         while from < until {
             let number = from.div_euclid(DAY_MS);
             let stop = until.min((number + 1) * DAY_MS);

@@ -88,7 +88,8 @@ async fn read_component(
         monitors.insert(monitor.clone(), Change { at, state });
         (worst, since) = (worst.max(state), since.max(Some(at)));
         for region in &view.regions {
-            if let Some(name) = page.regions.get(&region.name) {
+            let mut names = page.regions.iter();
+            if let Some((_, name)) = names.find(|(id, _)| id.eq_ignore_ascii_case(&region.name)) {
                 let shown = regions.entry(Text::new(name)).or_insert(State::Operational);
                 *shown = region_state(state, region.state).max(*shown);
             }

@@ -9,9 +9,14 @@ use status_page::{Change, Day};
 use store::{DynStore, MAX_TRANSITIONS, StoreError};
 
 use super::current::public_state;
+use crate::base::clock::unix_ms;
 use crate::control::transitions;
 
-/// The public changes of each monitor. A monitor's transitions are read again only after a new one.
+/// Each read of a monitor's transitions goes back this many times as far as the previous one.
+const READ_GROWTH: usize = 16;
+const DAY_MS: u64 = 86_400_000;
+
+/// The public changes of each monitor.
 #[derive(Debug, Default)]
 pub(super) struct Histories(BTreeMap<MonitorId, History>);
 
@@ -24,32 +29,59 @@ struct History {
     changes: Vec<Change>,
 }
 
+impl History {
+    /// Adds the new transitions, back to the one that was in effect at `from`.
+    async fn update(
+        &mut self,
+        store: &DynStore,
+        monitor: &MonitorId,
+        current: Change,
+        from: u64,
+    ) -> Result<(), StoreError> {
+        let mut limit = 1;
+        let (stored, known) = loop {
+            let stored = transitions::recent(store, monitor, limit).await?;
+            let mut keys = stored.iter().map(|(seq, change)| (*seq, change.at));
+            let known = keys.position(|key| Some(key) == self.latest);
+            let is_enough = known.is_some() || stored.last().is_some_and(|(_, it)| it.at <= from);
+            if is_enough || stored.len() < limit || limit == MAX_TRANSITIONS {
+                break (stored, known);
+            }
+            limit = (limit * READ_GROWTH).min(MAX_TRANSITIONS);
+        };
+        self.changes.pop();
+        if known.is_none() {
+            self.changes.clear();
+        }
+        let new = stored.iter().take(known.unwrap_or(usize::MAX)).rev();
+        self.changes.extend(new.map(|(_, change)| Change {
+            at: Time::from_unix_ms(change.at).0,
+            state: public_state(change.verdict),
+        }));
+        self.changes.dedup_by_key(|change| change.state);
+        let excess = self.changes.len().saturating_sub(MAX_TRANSITIONS);
+        self.changes.drain(..excess);
+        self.latest = stored.first().map(|(seq, change)| (*seq, change.at));
+        // The latest transition may not be stored yet.
+        self.changes.push(current);
+        Ok(())
+    }
+}
+
 impl Histories {
-    /// Loads the histories of `monitors`, each of which comes with its current state.
+    /// Loads the last `days` days of `monitors`, each of which comes with its current state.
     pub(super) async fn update(
         &mut self,
         store: &DynStore,
         monitors: &BTreeMap<MonitorId, Change>,
+        now: Timestamp,
+        days: u16,
     ) -> Result<(), StoreError> {
         self.0.retain(|monitor, _| monitors.contains_key(monitor));
+        let from = unix_ms(now).saturating_sub(u64::from(days) * DAY_MS);
         for (monitor, current) in monitors {
             let history = self.0.entry(monitor.clone()).or_default();
-            let latest = transitions::recent(store, monitor, 1).await?;
-            let latest = latest.first().map(|(seq, change)| (*seq, change.at));
-            if history.latest == latest {
-                history.changes.pop();
-            } else {
-                let stored = transitions::recent(store, monitor, MAX_TRANSITIONS).await?;
-                let changes = stored.iter().rev().map(|(_, change)| Change {
-                    at: Time::from_unix_ms(change.at).0,
-                    state: public_state(change.verdict),
-                });
-                history.changes = changes.collect();
-                history.changes.dedup_by_key(|change| change.state);
-                history.latest = latest;
-            }
-            // The latest transition may not be stored yet.
-            history.changes.push(*current);
+            history.update(store, monitor, *current, from).await?;
             tokio::task::yield_now().await;
         }
         Ok(())
