@@ -1,4 +1,3 @@
-/* global document, location, DOMParser */
 // Refreshes the page in place, and warns when its data is stale. The page works without this script.
 "use strict";
 
