@@ -1,5 +1,6 @@
 //! SLO figures, reports and alerts in a mesh.
 
+mod history;
 mod recount;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use support::http_client::send_with_headers;
 use support::mesh::{Agent, Coordinator, config};
 use tempfile::NamedTempFile;
 use testbed::ca::{Ca, Flaw};
+use testbed::proxy::{Fault, Path};
 use testbed::server::{Dialect, Options, Server};
 
 const MONITORS: [&str; 5] = ["regional", "slow", "planned", "blocked", "broken"];
@@ -234,6 +236,41 @@ async fn check_changes(coordinator: Coordinator) {
         &expected,
         90.0,
     );
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failures_of_the_agents_own_network_are_excluded() {
+    let coordinator = Coordinator::start().await;
+    let (mut servers, ca) = tls_servers(3).await;
+    servers.push(Server::start(Options::new(Dialect::Modern)).await.unwrap());
+    let open = |to: &Server| Path::open(testbed::free_address(), to.address()).unwrap();
+    let paths: Vec<Path> = servers.iter().map(open).collect();
+    let (target, canaries) = paths.split_last().unwrap();
+    let agent = Agent::start_by(agent::Config {
+        token: Some(coordinator.token("eu-1", "eu").await.parse().unwrap()),
+        canaries: canaries.iter().map(|it| it.address().to_string()).collect(),
+        extra_roots: vec![ca.path().to_owned()],
+        ..config()
+    });
+    let spec = json!({
+        "url": format!("http://{}/mcp", target.address()),
+        "interval": "10s", "step_timeout": "4s", "total_timeout": "8s",
+    });
+    coordinator.put("docs", &spec).await;
+    put_slo(&coordinator, "docs", json!({ "monitors": ["docs"] })).await;
+    coordinator.until_verdict("docs", "up").await;
+
+    // Only the self-test after the first failure reveals the fault, so the agent has its vote when
+    // that probe starts.
+    for path in &paths {
+        path.set(Fault::Reset);
+    }
+    let is_counted =
+        |slo: &Value| slo["failed"] != 0 || slo["excluded"]["no_vote"].as_u64() > Some(1);
+    let slo = until_slo(&coordinator, "docs", is_counted).await;
+    assert_eq!(slo["failed"], 0, "{slo:#}");
+    agent.stop().await;
     coordinator.stop().await;
 }
 

@@ -3,12 +3,17 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use coordinator::Storage;
+use model::verdict::Verdict;
 use serde_json::{Value, json};
+use store::{MemoryStore, Store as _};
 use support::http_client::{Response, client};
 use support::mesh::{Agent, Coordinator, config};
 use support::process::binary;
 use testbed::free_address;
 use testbed::server::{Dialect, Options, Server};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 
 /// Every private value in these tests contains this word.
 const PLANTED: &str = "planted";
@@ -57,7 +62,8 @@ fn page() -> Value {
     json!({
         "title": "Example status",
         "components": [{ "name": "Docs & search", "monitors": [MONITOR] }],
-        "regions": { "planted-eu": "Europe" },
+        // Region IDs are not case-sensitive.
+        "regions": { "Planted-EU": "Europe" },
         "domain": DOMAIN,
     })
 }
@@ -283,6 +289,11 @@ async fn publishes_maintenance_and_public_notes_but_not_reasons_or_drills() {
         maintenance,
     )
     .await;
+    site.call("PUT", "monitors/other", idle_monitor()).await;
+    let elsewhere = json!({
+        "monitors": ["other"], "title": "Other", "note": "planted-elsewhere", "public": true,
+    });
+    site.call("POST", "incidents", elsewhere).await;
     let incidents = [
         json!({ "drill": true, "note": "planted-drill", "public": true }),
         json!({ "title": "planted-title", "note": "planted-note" }),
@@ -381,4 +392,106 @@ async fn page_show_warns_without_a_public_listener() {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(stderr.contains("--public-listen"), "{stderr}");
     coordinator.stop().await;
+}
+
+/// Stores a monitor that no agent probes, with a transition for each time and verdict.
+pub(crate) async fn store_monitor(store: &MemoryStore, name: &str, verdicts: &[(u64, Verdict)]) {
+    let id: model::MonitorId = name.parse().unwrap();
+    let spec = model::MonitorSpec::new("http://127.0.0.1:9/mcp".parse().unwrap());
+    store.put_monitor(&id, spec).await.unwrap();
+    let fence = store.take_shard(id.lane()).await.unwrap();
+    let mut previous = Verdict::Unknown;
+    for (&(at, verdict), number) in verdicts.iter().zip(0..) {
+        let change = verdict::Transition {
+            at,
+            since: at,
+            previous: std::mem::replace(&mut previous, verdict),
+            verdict,
+            scope: None,
+            reason: None,
+            flags: Vec::new(),
+            why: String::new(),
+            page: verdict == Verdict::Outage,
+            evidence: verdict::Evidence::default(),
+        };
+        let row = json!({ "version": 1, "change": change }).to_string();
+        let stored = store.transition(fence, &id, number, row.into_bytes()).await;
+        assert!(stored.unwrap());
+    }
+}
+
+#[tokio::test]
+async fn uptime_covers_the_stored_transitions_of_the_pages_days() {
+    const HOUR_MS: u64 = 3_600_000;
+    const DAY_MS: u64 = 24 * HOUR_MS;
+    let today = telemetry::clock::wall().as_millisecond().unsigned_abs() / DAY_MS;
+    // Each day has an outage of 3 hours, or of 6 hours if it is more than 100 days ago.
+    let day = |ago: u64| {
+        let (start, hours) = ((today - ago) * DAY_MS, if ago > 100 { 6 } else { 3 });
+        [
+            (start, Verdict::Outage),
+            (start + hours * HOUR_MS, Verdict::Up),
+        ]
+    };
+    let mut verdicts: Vec<_> = (1..=200).rev().flat_map(day).collect();
+    verdicts.push((today * DAY_MS, Verdict::Unknown));
+    let store = MemoryStore::new(1);
+    store_monitor(&store, MONITOR, &verdicts).await;
+    let coordinator = Coordinator::start_with(Storage::Memory(store)).await;
+    for (days, uptime) in [(7, 87.5), (90, 87.5), (365, 81.25)] {
+        let mut page = page();
+        page["days"] = json!(days);
+        call(&coordinator, "PUT", "status-pages/main", page).await;
+        let status = call(&coordinator, "GET", "status-pages/main/status", Value::Null).await;
+        assert_eq!(status["components"][0]["uptime"], uptime, "{days}");
+    }
+    coordinator.stop().await;
+}
+
+#[tokio::test]
+async fn visitors_share_one_build_until_it_expires() {
+    let site = Site::start(&idle_monitor()).await;
+    let (started, mut builds) = (
+        tokio::time::Instant::now(),
+        std::collections::BTreeSet::new(),
+    );
+    // The pause lets the second round check the page for changes.
+    for pause in [Duration::ZERO, Duration::from_millis(1100)] {
+        tokio::time::sleep(pause).await;
+        let url = format!("http://{}{SUMMARY}", site.public);
+        let requests = (0..20).map(|_| Response::fetch(client().get(&url)));
+        for response in requests
+            .collect::<tokio::task::JoinSet<_>>()
+            .join_all()
+            .await
+        {
+            builds.insert(response.json()["page"]["updated_at"].to_string());
+        }
+    }
+    let expiries = started.elapsed().as_secs() / 30;
+    assert!(builds.len() as u64 <= 1 + expiries, "{builds:?}");
+    site.coordinator.stop().await;
+}
+
+/// The limit is 256, as documented in docs/guides/status-pages.md.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn public_connections_have_a_limit_of_their_own() {
+    let site = Site::start(&idle_monitor()).await;
+    let open = async || {
+        let mut stream = TcpStream::connect(site.public).await?;
+        let request = b"HEAD /status/main HTTP/1.1\r\nhost: x\r\n\r\n";
+        stream.write_all(request).await?;
+        let mut response = [0; 12];
+        stream.read_exact(&mut response).await?;
+        assert_eq!(&response, b"HTTP/1.1 200");
+        std::io::Result::Ok(stream)
+    };
+    let mut connections = Vec::new();
+    for _ in 0..256 {
+        connections.push(open().await.unwrap());
+    }
+    assert!(open().await.is_err());
+    site.call("GET", "status-pages/main", Value::Null).await;
+    drop(connections);
+    site.coordinator.stop().await;
 }

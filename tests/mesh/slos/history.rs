@@ -1,0 +1,98 @@
+//! SLOs that are created when evidence already exists.
+
+use coordinator::Storage;
+use model::verdict::Verdict;
+use model::{Failure, Outcome, Phase, Reason, Step};
+use prost::Message as _;
+use rpc::{convert, v1};
+use serde_json::json;
+use store::{Batch, MemoryStore, Provenance, Store as _};
+use support::mesh::Coordinator;
+
+use super::{put_slo, until_slo};
+use crate::status_pages::store_monitor;
+
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+
+/// Stores a failed probe from each of two independent witnesses.
+async fn store_failures(store: &MemoryStore, monitor: &str, at: u64) {
+    let lane = monitor.parse::<model::MonitorId>().unwrap().lane();
+    let fence = store.take_shard(lane).await.unwrap();
+    let mut outcome = v1::ProbeOutcome {
+        monitor_id: monitor.to_owned(),
+        ..Default::default()
+    };
+    let failure = Failure {
+        step: Step::Initialize,
+        phase: Phase::ALL[0],
+        reason: Reason::TcpRefused,
+    };
+    convert::outcome_into(&Outcome::of_failure(failure), &mut outcome);
+    let record = v1::Record {
+        kind: Some(v1::record::Kind::Outcome(outcome)),
+        ..Default::default()
+    };
+    for name in ["eu", "us"] {
+        let batch = Batch {
+            provenance: Provenance {
+                agent: name.into(),
+                region: name.into(),
+                provider: name.into(),
+                spool_epoch: 1,
+                boot_id: "boot".into(),
+                sent_at_us: 0,
+                received_at_ms: at,
+            },
+            lane,
+            applied: Default::default(),
+            records: vec![(0, record.encode_to_vec())],
+        };
+        store.append(fence, batch).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_new_slo_counts_old_failures_but_alerts_only_on_current_ones() {
+    let now = telemetry::clock::wall().as_millisecond().unsigned_abs();
+    let (store, up) = (MemoryStore::new(1), (now - 20 * HOUR_MS, Verdict::Up));
+    let outage = (now - 2 * MINUTE_MS, Verdict::Outage);
+    let recovery = (now - MINUTE_MS / 2, Verdict::Up);
+    let monitors = [
+        ("old", vec![up], 8 * HOUR_MS),
+        ("paged", vec![up, outage, recovery], MINUTE_MS),
+        // Deleting a monitor deletes its transitions, but not its evidence.
+        ("recreated", vec![], MINUTE_MS),
+        ("burning", vec![up], MINUTE_MS),
+    ];
+    for (name, verdicts, age) in &monitors {
+        store_monitor(&store, name, verdicts).await;
+        store_failures(&store, name, now - age).await;
+    }
+    let coordinator = Coordinator::start_with(Storage::Memory(store)).await;
+    for (name, ..) in monitors {
+        put_slo(&coordinator, name, json!({ "monitors": [name] })).await;
+    }
+    // This SLO is the youngest, so the others have had time to alert too.
+    until_slo(&coordinator, "burning", |slo| slo["alerts"] != json!([])).await;
+    for name in ["old", "paged", "recreated"] {
+        let slo = until_slo(&coordinator, name, |_| true).await;
+        let found = (&slo["failed"], &slo["alerts"]);
+        assert_eq!(found, (&json!(2), &json!([])), "{name}");
+    }
+    for _ in 0..600 {
+        let list = coordinator
+            .call("GET", "/api/v1/incidents", "")
+            .await
+            .json();
+        let mut incidents = list["incidents"].as_array().unwrap().iter();
+        if let Some(incident) = incidents.find(|it| it["kind"] == "slo") {
+            assert_eq!(incident["monitors"], json!(["burning"]));
+            assert_eq!(incident["severity"], "critical");
+            coordinator.stop().await;
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    }
+    panic!("timed out waiting for the SLO's incident");
+}
