@@ -240,10 +240,10 @@ async fn rejected_write_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn expiring_credential_opens_a_warning() {
+async fn expiring_credential_opens_a_warning_that_follows_edits_of_the_monitor() {
     let coordinator = Coordinator::start().await;
     let tomorrow = jiff::Timestamp::now() + Duration::from_secs(86_400);
-    let spec = json!({
+    let mut spec = json!({
         "url": "http://127.0.0.1:9/mcp", "headers": { "x-key": "secret" },
         "credential_expires_at": format!("{tomorrow:.0}"),
     });
@@ -253,6 +253,19 @@ async fn expiring_credential_opens_a_warning() {
     assert_eq!(incident["kind"], "expiry");
     assert_eq!(incident["severity"], "warning");
     assert_eq!(incident["reason"], "credential_expiry");
+
+    spec["owner"] = json!("Docs team");
+    coordinator.put("docs", &spec).await;
+    until(&coordinator, 1, |found| {
+        found["members"][0]["owner"] == "Docs team"
+    })
+    .await;
+    spec["credential_expires_at"] = json!("2999-01-01T00:00:00Z");
+    coordinator.put("docs", &spec).await;
+    until(&coordinator, 1, |found| {
+        found["members"][0]["state"] == "recovered"
+    })
+    .await;
     coordinator.stop().await;
 }
 

@@ -35,7 +35,7 @@ model::closed_words! {
         Paused = "paused",
         /// The monitor was deleted, and has left the incident.
         Deleted = "deleted",
-        /// The monitor's problem turned out to be part of another incident, which it has joined.
+        /// The monitor has joined another incident: that of its hosting provider, or a later one.
         Moved = "moved",
     }
 }
@@ -193,6 +193,10 @@ pub struct IncidentMember {
     pub regions: Vec<String>,
     /// The failure reason or condition.
     pub reason: Option<String>,
+    /// The problem of this monitor alone, such as `docs is down`. In a manual incident or a drill,
+    /// this is the incident's title.
+    #[serde(default)]
+    pub title: String,
     /// The evidence for this monitor in one sentence.
     pub summary: String,
     /// When the problem began for this monitor.

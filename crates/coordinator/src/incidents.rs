@@ -240,6 +240,18 @@ impl Incidents {
         Ok(read(&edit.slot.insert(edit.loaded).engine))
     }
 
+    /// Discards the engine if the store is ahead of it. A commit that was cancelled or reported as
+    /// failed can be applied after the engine was loaded again.
+    async fn discard_if_outdated(&self) -> Result<(), StoreError> {
+        let mut slot = self.loaded.lock().await;
+        if let Some(loaded) = &*slot
+            && !loaded.head.is_current(&self.sources.store).await?
+        {
+            *slot = None;
+        }
+        Ok(())
+    }
+
     /// Returns the time on the clock that transitions use.
     fn now(&self) -> Ms {
         let now = tokio::time::Instant::now().into_std();
@@ -252,7 +264,8 @@ impl Incidents {
             return Ok(None);
         };
         let monitor = self.sources.store.monitor(&id).await?;
-        Ok(monitor.map(|model::Monitor { spec, .. }| {
+        Ok(monitor.map(|monitor| {
+            let spec = monitor.spec;
             let hosting = spec.hosting.unwrap_or_default().to_ascii_lowercase();
             let host = spec.url.as_url().host_str().unwrap_or_default();
             MonitorInfo {
@@ -261,6 +274,7 @@ impl Incidents {
                 labels: spec.labels,
                 owner: spec.owner,
                 runbook: spec.runbook,
+                generation: monitor.generation,
             }
         }))
     }
@@ -288,6 +302,10 @@ impl Incidents {
 
 impl IncidentSource for Incidents {
     fn incident(&self, id: u64) -> BoxFuture<'_, Result<Option<Incident>, StoreError>> {
-        self.get(id).boxed()
+        let read = async move {
+            self.discard_if_outdated().await?;
+            self.get(id).await
+        };
+        read.boxed()
     }
 }

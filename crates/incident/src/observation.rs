@@ -54,6 +54,9 @@ pub struct MonitorInfo {
     pub server: String,
     /// The declared or derived hosting provider.
     pub hosting: String,
+    /// The generation of the monitor from which these values were read.
+    #[serde(default)]
+    pub generation: u64,
 }
 
 /// The description of a problem.

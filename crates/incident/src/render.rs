@@ -37,7 +37,7 @@ impl Record {
         let all: Vec<Described<'_>> = described.collect();
         let leading = leading(&all, header);
         let lead = leading.first().map(|(.., details)| *details);
-        let members: Vec<_> = all.iter().filter_map(member).collect();
+        let members: Vec<_> = all.iter().filter_map(|it| member(header, it)).collect();
         let regions = leading.iter().flat_map(|(.., details)| &details.regions);
         let regions: BTreeSet<&String> = regions.collect();
         let has = |state| all.iter().any(|(_, member, _)| member.state == state);
@@ -156,7 +156,8 @@ pub(crate) fn names(names: &[impl AsRef<str>], noun: &str) -> String {
     }
 }
 
-fn member((name, member, details): &Described<'_>) -> Option<IncidentMember> {
+fn member(header: &Header, described: &Described<'_>) -> Option<IncidentMember> {
+    let (name, member, details) = described;
     let info = member.monitor.clone()?;
     Some(IncidentMember {
         monitor: (*name).to_owned(),
@@ -171,6 +172,7 @@ fn member((name, member, details): &Described<'_>) -> Option<IncidentMember> {
         scope: details.scope.clone(),
         regions: details.regions.clone(),
         reason: details.reason.clone(),
+        title: title(header, &[*described], &[*described]),
         summary: details.summary.clone(),
         since: Time::from_unix_ms(member.since),
         until: member.until.map(Time::from_unix_ms),
@@ -240,6 +242,7 @@ pub fn example() -> Incident {
             runbook: Some("https://wiki.example.com/docs".to_owned()),
             server: "mcp.example.com:443".to_owned(),
             hosting: "example.com".to_owned(),
+            generation: 1,
         },
         at: AT,
         since: AT - 10_000,

@@ -1,6 +1,6 @@
 //! Finds the problems that cause no verdict transition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::deliveries::ChannelState;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
@@ -28,6 +28,8 @@ pub(super) struct Findings {
     pub(super) signals: BTreeMap<Subject, Signal>,
     /// Each monitor's verdict and its start.
     pub(super) verdicts: BTreeMap<String, (Verdict, Ms)>,
+    pub(super) generations: BTreeMap<String, u64>,
+    pub(super) paused: BTreeSet<String>,
 }
 
 fn warning(reason: &str, headline: String, summary: String, since: Ms) -> Condition {
@@ -61,7 +63,7 @@ impl Findings {
                 let summary = format!(
                     "The coordinator receives nothing from agent {id} (region {region}, provider \
                      {provider}), so the agent has no vote. Check that it is running and can \
-                     reach the coordinator"
+                     reach the coordinator. If it will not return, run `parallax agents revoke {id}`"
                 );
                 let (title, since) = (format!("Agent {id} is silent"), since.unwrap_or(now));
                 Signal::Failing(Condition {
@@ -86,7 +88,9 @@ impl Findings {
                  then run `parallax channel test {name}`"
             );
             let title = format!("Channel {name} is disabled");
-            let signal = Signal::Failing(warning("channel_disabled", title, summary, now));
+            let mut condition = warning("channel_disabled", title, summary, now);
+            condition.details.scope = Some(notify::outbox::channel_scope(&name));
+            let signal = Signal::Failing(condition);
             self.add(IncidentKind::Mesh, format!("channel {name}"), signal);
         }
     }
@@ -136,10 +140,14 @@ impl Findings {
         self.kinds.push(IncidentKind::Expiry);
         let wall = telemetry::clock::wall();
         let mut certificates: BTreeMap<String, i64> = BTreeMap::new();
-        for row in sources.states.regions(sources.states.clock.instant(now)) {
-            // Without a current result, the certificate may have been renewed unseen.
-            let expiry = row.counters.certificate_expires_at();
-            if let Some(at) = expiry.filter(|_| row.state != RegionState::Unknown) {
+        let mut probed = BTreeSet::new();
+        // Without a current result, the certificate may have been renewed unseen.
+        let rows = sources.states.regions(sources.states.clock.instant(now));
+        for row in rows.filter(|row| row.state != RegionState::Unknown) {
+            if row.counters.last_probes().next().is_some() {
+                probed.insert(row.monitor.clone());
+            }
+            if let Some(at) = row.counters.certificate_expires_at() {
                 let earliest = certificates.entry(row.monitor).or_insert(i64::MAX);
                 *earliest = at.as_second().min(*earliest);
             }
@@ -150,10 +158,12 @@ impl Findings {
             .collect();
         for (name, (verdict, _)) in &self.verdicts {
             let certificate = certificates.get(name).copied();
+            // An edit or a restart can leave the verdict `up` until the next probe.
+            let is_reached = *verdict == Verdict::Up && probed.contains(name);
             let signal = match expiry(certificate, credentials.get(name).copied(), wall, now) {
                 Some(condition) => Signal::Failing(condition),
                 // A server that cannot be reached shows no certificate.
-                None if certificate.is_none() && *verdict != Verdict::Up => Signal::Unknown,
+                None if certificate.is_none() && !is_reached => Signal::Unknown,
                 None => continue,
             };
             let subject = Subject::new(IncidentKind::Expiry, name);

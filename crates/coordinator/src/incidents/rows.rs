@@ -36,6 +36,11 @@ pub(super) struct Head {
 }
 
 impl Head {
+    /// Returns whether this is still the stored head.
+    pub(super) async fn is_current(&self, store: &DynStore) -> Result<bool, StoreError> {
+        Ok(store.read_entry(HEAD, HEAD_ID).await? == self.stored)
+    }
+
     /// Makes `transaction` replace the stored head.
     pub(super) fn advance(
         &mut self,

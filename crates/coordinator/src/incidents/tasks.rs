@@ -1,6 +1,6 @@
 //! The background work: timers, periodic scans and retention.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +22,9 @@ const SCAN_TICKS: u64 = 2;
 const MONITORS_PER_SCAN: usize = 300;
 /// Number of ticks for which SLOs are not scanned after a start, while they are being evaluated.
 const SLO_WARMUP_TICKS: u64 = 30;
+/// How long after a start no delayed problem opens an incident. Its delay may have ended while the
+/// coordinator was stopped, and agents need this time to reconnect and probe.
+const STARTUP_GRACE: Ms = 2 * MINUTE;
 /// Number of ticks between deletions of old incidents.
 const RETENTION_TICKS: u64 = 3600;
 /// How long a resolved incident is stored.
@@ -34,8 +37,9 @@ const MAX_DEPLOY_LOOKUPS: usize = 20;
 impl Incidents {
     /// Runs the timers, scans and retention. Returns only after a permanent store error.
     pub(crate) async fn run(self: Arc<Self>) -> anyhow::Result<()> {
+        let opens_from = self.now() + STARTUP_GRACE;
         for tick in 0.. {
-            match self.tick(tick).await {
+            match self.tick(tick, opens_from).await {
                 Ok(()) => {}
                 Err(error) if error.is_retryable() => {
                     tracing::warn!(%error, "cannot update incidents; retrying");
@@ -48,7 +52,7 @@ impl Incidents {
         Ok(())
     }
 
-    async fn tick(self: &Arc<Self>, tick: u64) -> Result<(), StoreError> {
+    async fn tick(self: &Arc<Self>, tick: u64, opens_from: Ms) -> Result<(), StoreError> {
         let is_scan = tick % SCAN_TICKS == SCAN_TICKS - 1;
         let findings = if is_scan {
             let service = Arc::clone(self);
@@ -63,8 +67,12 @@ impl Incidents {
         }
         let engine = &mut edit.loaded.engine;
         if let Some(findings) = findings {
+            self.refresh_monitors(engine, &findings.generations).await?;
             self.apply_findings(engine, findings).await?;
             self.find_late_deploys(engine).await?;
+        }
+        if self.now() < opens_from {
+            engine.defer_openings(opens_from);
         }
         // After a start, the feed and the first scan may cancel timers that are already overdue.
         if tick > 0 {
@@ -78,10 +86,12 @@ impl Incidents {
         Ok(())
     }
 
-    fn scan(&self, tick: u64) -> (Findings, BTreeSet<String>) {
+    fn scan(&self, tick: u64) -> Findings {
         let (sources, now) = (&self.sources, self.now());
         let mut findings = Findings {
             verdicts: sources.states.verdicts(),
+            generations: sources.states.generations(),
+            paused: sources.states.paused(),
             ..Findings::default()
         };
         findings.scan_mesh(sources, now);
@@ -93,13 +103,33 @@ impl Incidents {
             findings.scan_contracts(sources, now);
             findings.scan_expiries(sources, now);
         }
-        (findings, sources.states.paused())
+        findings
+    }
+
+    /// Gives open incidents the current labels and contacts of the monitors that were edited.
+    async fn refresh_monitors(
+        &self,
+        engine: &mut Engine,
+        generations: &BTreeMap<String, u64>,
+    ) -> Result<(), StoreError> {
+        let mut edited = Vec::new();
+        for (id, name, known) in engine.generations() {
+            if generations.get(name).is_some_and(|it| *it != known) {
+                edited.push((id, name.to_owned()));
+            }
+        }
+        for (id, name) in edited {
+            if let Some(monitor) = self.monitor_info(&name).await? {
+                engine.handle_monitor(id, &name, monitor, self.now());
+            }
+        }
+        Ok(())
     }
 
     async fn apply_findings(
         &self,
         engine: &mut Engine,
-        (mut findings, paused): (Findings, BTreeSet<String>),
+        mut findings: Findings,
     ) -> Result<(), StoreError> {
         let (states, now) = (&self.sources.states, self.now());
         let exists = |name: &str| findings.verdicts.contains_key(name) || states.has(name);
@@ -112,14 +142,19 @@ impl Incidents {
             } else {
                 Signal::Unknown
             };
-            findings.signals.entry(subject).or_insert(absent);
+            // An unseen certificate leaves no doubt about a credential.
+            let is_known = is_scanned && engine.reason(&subject) == Some("credential_expiry");
+            let signal = findings.signals.entry(subject).or_insert(absent);
+            if is_known && *signal == Signal::Unknown {
+                *signal = Signal::Clear;
+            }
         }
         for (subject, signal) in std::mem::take(&mut findings.signals) {
             let verdict = |name| findings.verdicts.get(name).map(|(verdict, _)| *verdict);
             let is_failing = matches!(signal, Signal::Failing(_));
             let signal = match subject.monitor() {
                 Some(name) if !exists(name) => Signal::Deleted,
-                Some(name) if paused.contains(name) => Signal::Paused,
+                Some(name) if findings.paused.contains(name) => Signal::Paused,
                 Some(name) if is_failing && verdict(name) == Some(Verdict::Maintenance) => {
                     Signal::Muted
                 }

@@ -3,7 +3,9 @@
 use api_types::incidents::{IncidentSeverity, TimelineEvent};
 
 use super::Engine;
-use crate::{Condition, GROUP_WINDOW, Group, Header, Ms, Observation};
+use crate::{
+    Condition, GROUP_WINDOW, Group, Header, Ms, Observation, REOPEN_WINDOW, SETTLE_DELAY, Subject,
+};
 
 /// Number of incidents with one key that are examined, newest first.
 const MAX_CANDIDATES: usize = 16;
@@ -20,8 +22,7 @@ impl Engine {
     ) -> (u64, TimelineEvent) {
         let hosting = seen.hosting();
         let is_outage = condition.group == Group::Hosting;
-        let own = self.memberships.get(&seen.subject);
-        let own = own.and_then(|id| self.header(*id));
+        let own = self.own_incident(&seen.subject, now);
         let shares_hosting = |header: &&Header| header.common_hosting.as_deref() == Some(hosting);
         let other = self.find_group(seen, condition, now);
         let chosen = match own {
@@ -53,6 +54,16 @@ impl Engine {
             self.add_group(id, hosting_key(hosting), now);
         }
         (id, event)
+    }
+
+    /// Returns the incident in which a further failure of the subject continues. A member that
+    /// recovered long ago has a new problem, even if other members keep its incident open.
+    fn own_incident(&self, subject: &Subject, now: Ms) -> Option<&Header> {
+        let (id, member) = self.member(subject)?;
+        let is_over = |until| until + SETTLE_DELAY + REOPEN_WINDOW <= now;
+        let is_new = !member.is_active() && member.until.is_some_and(is_over);
+        self.header(id)
+            .filter(|header| !is_new || header.resolved_at.is_some())
     }
 
     /// Returns an unresolved incident that the subject may join.

@@ -6,7 +6,8 @@ use model::verdict::Verdict;
 use super::{Engine, Track};
 use crate::verdicts::rank;
 use crate::{
-    Condition, Entry, Header, Member, Ms, Observation, REOPEN_WINDOW, SETTLE_DELAY, Signal, Subject,
+    Condition, Entry, Header, Member, MonitorInfo, Ms, Observation, REOPEN_WINDOW, SETTLE_DELAY,
+    Signal, Subject,
 };
 
 impl Engine {
@@ -36,6 +37,35 @@ impl Engine {
                 matches!(track, Some(Track::Pending { .. })) || state == Some(MemberState::Failing)
             }
             Signal::Paused | Signal::Deleted => track.is_some() || member.is_some(),
+        }
+    }
+
+    /// Returns the reason for which a subject is in an incident.
+    #[must_use]
+    pub fn reason(&self, subject: &Subject) -> Option<&str> {
+        self.member(subject)?.1.details.reason.as_deref()
+    }
+
+    /// Returns the members of unresolved incidents, with the generation that is known of each.
+    pub fn generations(&self) -> impl Iterator<Item = (u64, &str, u64)> {
+        let records = self.records().filter(|r| r.header.resolved_at.is_none());
+        records.flat_map(|record| {
+            let members = record.members.iter().filter(|(_, m)| !m.has_left());
+            members.filter_map(|(name, member)| {
+                let generation = member.monitor.as_ref()?.generation;
+                Some((record.header.id, name.as_str(), generation))
+            })
+        })
+    }
+
+    /// Replaces the labels and contacts of a member whose monitor was edited.
+    pub fn handle_monitor(&mut self, id: u64, name: &str, monitor: MonitorInfo, now: Ms) {
+        let known = self.record(id).and_then(|record| record.members.get(name));
+        if let Some(known) = known.filter(|known| known.monitor.as_ref() != Some(&monitor)) {
+            let mut member = known.clone();
+            member.monitor = Some(monitor);
+            self.put_member(id, name, member);
+            self.edit(id, now, |_| {});
         }
     }
 
@@ -139,12 +169,17 @@ impl Engine {
         let subject = &observation.subject;
         self.put_track(subject, None);
         let previous = self.member(subject).map(|(id, m)| (id, m.clone()));
-        let member = failing_member(previous.as_ref().map(|(_, m)| m), observation, condition);
+        let mut member = failing_member(previous.as_ref().map(|(_, m)| m), observation, condition);
         let (id, mut event) = self.place(observation, condition, member.severity, now);
         let mut is_raised = false;
         match previous {
-            Some((old, _)) if old != id => {
-                let text = format!("Moved to incident {id}, which has the same hosting provider");
+            Some((old, before)) if old != id => {
+                let text = if before.is_active() {
+                    format!("Moved to incident {id}, which has the same hosting provider")
+                } else {
+                    member = failing_member(None, observation, condition);
+                    format!("The monitor has a new problem, which is incident {id}")
+                };
                 let moved = Observation {
                     text,
                     ..observation.clone()

@@ -36,6 +36,19 @@ impl Engine {
         }
     }
 
+    /// Prevents the problems that are waiting out their delay from opening an incident before `at`.
+    pub fn defer_openings(&mut self, at: Ms) {
+        for (subject, track) in &mut self.tracks {
+            if let Track::Pending { due, .. } = track
+                && *due < at
+            {
+                *due = at;
+                self.timers.insert((at, Timer::Open(subject.clone())));
+                self.dirty.tracks.insert(subject.clone());
+            }
+        }
+    }
+
     pub(super) fn schedule_end(&mut self, id: u64) {
         if let Some(due) = self.header(id).and_then(ends_at) {
             self.timers.insert((due, Timer::End(id)));

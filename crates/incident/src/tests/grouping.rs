@@ -37,6 +37,7 @@ fn title_distinguishes_servers_and_problems() {
     world.set("c@h", "partial");
     let title = "a and b are down (2 servers at h), and 1 more monitor is affected";
     assert_eq!(world.incident(1).title, title);
+    assert_eq!(world.incident(1).members[1].title, "b is down");
     let confined = world.rows.record(1).render(|name| name == "c");
     assert_eq!(confined.title, "c is partly down from eu");
     assert_eq!((confined.evidence, confined.timeline.len()), (None, 1));

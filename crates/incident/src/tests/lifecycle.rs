@@ -54,7 +54,7 @@ fn severity_rises_at_once_and_falls_after_a_minute() {
         "a outage!; a regional r; 30; a outage; 600; = critical",
         "a outage!; ack; a regional r; 60; = acknowledged; a outage!; = critical",
         "a@h outage!; b@h partial; a@h up; 59; = critical; 1; = warning",
-        "a@h outage!; b@h outage!; ack; b@h up; 600; b@h outage!; = critical",
+        "a@h outage!; b@h outage!; ack; b@h up; 330; b@h outage!; = critical",
         "a outage!; ack; a maintenance; 600; a outage!; = critical",
     ]);
 }
@@ -70,6 +70,32 @@ fn recurrence_within_five_minutes_reopens_and_is_critical_only_if_it_pages() {
     let incident = World::run("a outage!; a up; 100; a outage").incident(1);
     assert_eq!((incident.reopened, incident.resolved_at), (1, None));
     assert_eq!(incident.raised_at, Time::from_unix_ms(START + 100_000));
+}
+
+#[test]
+fn later_outage_of_a_recovered_member_is_a_new_incident() {
+    let script = "a@h outage!; b@h outage!; b@h up; 360; b@h outage!; = critical critical";
+    let mut world = World::run(script);
+    let (old, new) = (world.incident(1), world.incident(2));
+    assert_eq!((&*old.title, &*new.title), ("a is down", "b is down"));
+    assert_eq!(old.members[1].until, Some(Time::from_unix_ms(START)));
+    assert_eq!(new.since, Time::from_unix_ms(START + 360_000));
+    world.set("b@h", "up");
+    world.wait(60);
+    assert_eq!(world.outline(), "critical resolved");
+}
+
+#[test]
+fn deferred_problem_opens_an_incident_only_if_it_continues() {
+    let mut world = World::run("a unknown witnesses_silent; b unknown witnesses_silent");
+    world.elapsed += 600 * MINUTE;
+    world.engine.defer_openings(world.now() + 2 * MINUTE);
+    world.wait(119);
+    assert_eq!(world.outline(), "");
+    world.set("a", "up");
+    world.restart();
+    world.wait(1);
+    assert_eq!(world.incident(1).monitors, ["b"]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::Lenient;
-use api_types::incidents::Incident;
+use api_types::incidents::{Incident, IncidentKind};
 use resource::{IncidentSeverity, Repeat, ResourceSet, RouteEvent, RouteMatch, RouteSpec};
 
 use super::{Ms, Subject, duration_ms};
@@ -46,6 +46,13 @@ pub(super) fn severity(value: &Lenient<IncidentSeverity>) -> IncidentSeverity {
     value.known().copied().unwrap_or(IncidentSeverity::Critical)
 }
 
+/// Returns the `scope` of an incident that is about a channel. That channel does not receive the
+/// incident, which would be outdated by the time that the channel works again.
+#[must_use]
+pub fn channel_scope(channel: &str) -> String {
+    format!("channel:{channel}")
+}
+
 /// Routes an incident. Without any route, every channel receives it.
 ///
 /// `unacknowledged_for` is `None` if the incident cannot escalate now. A channel for which
@@ -83,6 +90,10 @@ pub(super) fn route_incident(
                 routed.add(channel, &members, route.repeat).is_escalated = true;
             }
         }
+    }
+    if incident.kind == IncidentKind::Mesh {
+        let is_subject = |channel: &str| incident.scope == Some(channel_scope(channel));
+        routed.audiences.retain(|channel, _| !is_subject(channel));
     }
     routed
 }

@@ -77,7 +77,7 @@ fn member(name: &str, severity: IncidentSeverity) -> IncidentMember {
     let member = json!({
         "monitor": name, "labels": { "team": name.split('-').next() }, "server": "example.com:443",
         "severity": severity, "state": "failing", "regions": [], "summary": format!("{name} fails"),
-        "since": Time::from_unix_ms(START),
+        "since": Time::from_unix_ms(START), "title": format!("{name} is down"),
     });
     serde_json::from_value(member).unwrap()
 }

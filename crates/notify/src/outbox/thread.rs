@@ -16,8 +16,6 @@ const UPDATE_INTERVAL: Ms = MINUTE;
 /// How long a channel's members must have recovered before it receives a resolution, while other
 /// members still fail. Incidents use the same period.
 const CLEAR_PERIOD: Ms = MINUTE;
-/// New members cause an update only if there are this many, and they double the incident.
-const MIN_GROWTH: usize = 10;
 /// Maximum number of member names that a thread stores for its final message.
 const MAX_NAMES: usize = 100;
 /// Maximum number of timeline entries in a message. The latest are included.
@@ -86,6 +84,20 @@ impl<'a> View<'a> {
         latest.filter(|_| is_over)
     }
 
+    /// Returns a measure of the problem that grows when a member joins, becomes critical, fails
+    /// again or is still failing after its maintenance.
+    fn impact(&self, now: Ms) -> usize {
+        let counts = |member: &&&IncidentMember| {
+            let is_recent = |until| now < unix_ms(until) + CLEAR_PERIOD;
+            member.state == MemberState::Failing
+                || member.state == MemberState::Recovered && member.until.is_some_and(is_recent)
+        };
+        let members = self.members.iter().filter(counts);
+        members
+            .map(|member| 1 + usize::from(severity(&member.severity) == IncidentSeverity::Critical))
+            .sum()
+    }
+
     fn noted_at(&self) -> Option<Time> {
         let mut entries = self.incident.timeline.iter().rev();
         Some(entries.find(|entry| entry.event == TimelineEvent::Note)?.at)
@@ -101,21 +113,50 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Returns whether the problem lasted until the first message was due.
+    fn was_due(&self, now: Ms) -> bool {
+        let end = self.recovered_at().or(self.incident.resolved_at);
+        end.map_or(now, unix_ms) >= self.opens_at()
+    }
+
+    /// Removes the members of other channels from `seen`, and everything that describes them.
+    fn confine(&self, seen: &mut Incident) {
+        seen.members = self.members.iter().copied().cloned().collect();
+        seen.monitors = seen.members.iter().map(|it| it.monitor.clone()).collect();
+        // Members are sorted by name.
+        let is_own = |monitor: &String| seen.monitors.binary_search(monitor).is_ok();
+        let timeline = &mut seen.timeline;
+        timeline.retain(|entry| entry.monitor.as_ref().is_none_or(is_own));
+        seen.evidence.take_if(|it| !is_own(&it.monitor));
+        if seen.deploy.take_if(|it| !is_own(&it.monitor)).is_some() {
+            seen.change.clear();
+        }
+        let members = || self.members.iter();
+        let weight = |it: &&&IncidentMember| (is_ongoing(it), severity(&it.severity));
+        let Some(lead) = members().rev().max_by_key(weight) else {
+            return;
+        };
+        seen.since = members().map(|it| it.since).fold(lead.since, Time::min);
+        seen.summary.clone_from(&lead.summary);
+        seen.reason.clone_from(&lead.reason);
+        seen.scope.clone_from(&lead.scope);
+        seen.regions.clone_from(&lead.regions);
+        if !seen.manual {
+            let affected = members().filter(|it| is_ongoing(it) == is_ongoing(lead));
+            seen.title = match affected.count() - 1 {
+                0 => lead.title.clone(),
+                1 => format!("{}, and 1 more monitor is affected", lead.title),
+                more => format!("{}, and {more} more monitors are affected", lead.title),
+            };
+        }
+    }
+
     /// Returns the incident as the channel sees it in a message about `change`.
     pub(super) fn render(&self, change: Change) -> Incident {
         let mut seen = self.incident.clone();
         seen.severity = self.severity().into();
         if !self.is_whole() {
-            seen.members = self.members.iter().copied().cloned().collect();
-            seen.monitors = seen.members.iter().map(|it| it.monitor.clone()).collect();
-            // Members are sorted by name.
-            let is_own = |monitor: &String| seen.monitors.binary_search(monitor).is_ok();
-            let timeline = &mut seen.timeline;
-            timeline.retain(|entry| entry.monitor.as_ref().is_none_or(is_own));
-            let foreign = seen.evidence.take_if(|it| !is_own(&it.monitor));
-            if let (Some(_), Some(first)) = (foreign, self.members.first()) {
-                seen.summary.clone_from(&first.summary);
-            }
+            self.confine(&mut seen);
         }
         let recovered_at = self.recovered_at();
         if change == Change::Resolved && !seen.is_resolved() && recovered_at.is_some() {
@@ -153,7 +194,9 @@ pub(super) struct Thread {
     is_acknowledged: bool,
     severity: IncidentSeverity,
     noted_at: Option<Time>,
-    members: usize,
+    /// The latest [`View::impact`], and whether it has grown since the latest message.
+    impact: usize,
+    has_grown: bool,
     monitors: Vec<String>,
     /// When the latest message was queued.
     pub(super) sent_at: Ms,
@@ -171,12 +214,13 @@ impl Thread {
         };
         if view.incident.is_resolved() {
             // The coordinator may have been stopped for the whole life of the incident.
-            let was_due = view.incident.resolved_at.map_or(now, unix_ms) >= view.opens_at();
-            if was_due && !self.is_settled {
+            if view.was_due(now) && !self.is_settled {
                 return Next::Send(Change::Resolved);
             }
             return self.close();
         }
+        let impact = view.impact(now);
+        self.has_grown |= std::mem::replace(&mut self.impact, impact) < impact;
         let clears_at = view.recovered_at().map(|at| unix_ms(at) + CLEAR_PERIOD);
         if clears_at.is_some_and(|at| at <= now) {
             // If no member fails, the incident is about to be resolved as a whole.
@@ -193,6 +237,9 @@ impl Thread {
         }
         let (change, at) = if self.is_open {
             self.next_update(view, clears_at.is_some())
+        } else if clears_at.is_some() && (view.is_escalated || !view.was_due(now)) {
+            // The problem ended before this channel was to be told.
+            return Next::Wait(None);
         } else if view.is_escalated {
             (Change::Escalation, Some(view.opens_at()))
         } else {
@@ -225,8 +272,7 @@ impl Thread {
         if view.is_escalated && !self.is_escalated && !has_recovered {
             return (Change::Escalation, Some(0));
         }
-        let has_grown = view.members.len() >= self.members + self.members.max(MIN_GROWTH);
-        let has_news = !has_recovered && (severity < self.severity || has_grown);
+        let has_news = !has_recovered && (severity < self.severity || self.has_grown);
         let update = has_news || view.noted_at() > self.noted_at;
         let update_at = update.then_some(self.sent_at + UPDATE_INTERVAL);
         let repeat = view.repeat.filter(|_| !is_acknowledged && !has_recovered);
@@ -255,7 +301,7 @@ impl Thread {
         self.is_escalated = self.is_open && view.is_escalated;
         self.severity = view.severity();
         self.noted_at = view.noted_at();
-        self.members = view.members.len();
+        self.has_grown = false;
         let members = view.members.iter().take(MAX_NAMES);
         self.monitors = members.map(|member| member.monitor.clone()).collect();
         self.sent_at = now;

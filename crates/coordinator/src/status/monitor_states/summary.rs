@@ -36,6 +36,12 @@ impl MonitorStates {
         verdicts.collect()
     }
 
+    /// Returns each monitor's generation.
+    pub(crate) fn generations(&self) -> BTreeMap<String, u64> {
+        self.scan(|monitor, entry, _| (monitor.clone(), entry.generation))
+            .collect()
+    }
+
     /// Returns each agent's latest probe of the current generation of a monitor.
     pub(crate) fn last_probes(&self, monitor: &str) -> BTreeMap<String, LastProbe> {
         let state = self.lock();

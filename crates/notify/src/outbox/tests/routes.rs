@@ -108,6 +108,25 @@ fn each_channel_is_notified_once_about_its_own_members() {
     assert_eq!(world.log("s"), ["opened@0", "resolved@60"]);
     assert!(world.accepted("s")[1].incident().is_resolved());
     assert_eq!(world.log("all"), ["opened@0", "resolved@100"]);
+    let title = |channel, at: usize| world.accepted(channel)[at].incident().title.clone();
+    assert_eq!([title("s", 0), title("s", 1)], ["shop is down"; 2]);
+    assert_eq!(
+        title("d", 0),
+        "docs-1 is down, and 1 more monitor is affected"
+    );
+}
+
+#[test]
+fn a_channel_does_not_receive_the_incident_about_itself() {
+    let mut world = World::new(&["a", "b"], &[]);
+    let id = world.create(WARNING, &[]);
+    world.change(id, |incident, _| {
+        incident.kind = api_types::incidents::IncidentKind::Mesh.into();
+        incident.scope = Some("channel:a".to_owned());
+    });
+    world.run(60);
+    assert!(world.log("a").is_empty());
+    assert_eq!(world.log("b"), ["opened@30"]);
 }
 
 #[test]

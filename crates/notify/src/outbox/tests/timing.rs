@@ -9,11 +9,9 @@ fn a_plain_outage_has_one_opening_and_one_resolution() {
     world.run(10);
     world.change(id, |incident, _| {
         incident.summary = "5 of 5 witnesses fail".to_owned();
-        incident.members.push(member("shop", CRITICAL));
     });
     world.run(290);
     world.recover(id, 0);
-    world.recover(id, 1);
     world.run(61);
     world.resolve(id);
     world.run(3600);
@@ -34,6 +32,48 @@ fn a_hosting_fault_has_one_opening_and_reports_its_size_once() {
     world.run(3600);
     assert_eq!(world.log("slack"), ["opened@0", "updated@60"]);
     assert_eq!(world.requests[1].incident().members.len(), 500);
+}
+
+#[test]
+fn a_member_that_joins_or_fails_again_is_reported() {
+    let mut world = World::new(&["a"], &[]);
+    let id = world.open(CRITICAL, &["docs"]);
+    world.run(10);
+    world.change(id, |it, _| it.members.push(member("shop", CRITICAL)));
+    let fail = |it: &mut Incident, _| it.members[1] = member("shop", CRITICAL);
+    // A recovery of less than a minute does not count.
+    for seconds in [30, 60] {
+        world.run(100);
+        world.recover(id, 1);
+        world.run(seconds);
+        // The incident changes when a recovery has lasted a minute.
+        world.change(id, |_, _| {});
+        world.change(id, fail);
+    }
+    world.change(id, |it, _| it.members[1].state = MemberState::Muted.into());
+    world.run(600);
+    world.change(id, fail);
+    world.run(600);
+    assert_eq!(
+        world.log("a"),
+        ["opened@0", "updated@60", "updated@300", "updated@900"]
+    );
+}
+
+#[test]
+fn a_warning_that_recovers_within_30_seconds_is_sent_only_if_it_recurs() {
+    let mut world = World::new(&["a"], &[]);
+    let [brief, recurring] = ["x", "y"].map(|name| world.open(WARNING, &[name]));
+    world.run(20);
+    world.recover(brief, 0);
+    world.recover(recurring, 0);
+    world.run(30);
+    world.change(recurring, |it, _| it.members[0] = member("y", WARNING));
+    world.run(30);
+    world.resolve(brief);
+    world.run(600);
+    assert_eq!(world.log("a"), ["opened@50"]);
+    assert_eq!(world.requests[0].incident().id, recurring);
 }
 
 #[test]
@@ -106,6 +146,17 @@ fn an_acknowledged_incident_escalates_only_after_its_severity_rises() {
     world.set_severity(id, CRITICAL);
     world.run(1000);
     assert_eq!(world.log("pagerduty"), ["escalation@2900"]);
+}
+
+#[test]
+fn an_incident_that_has_recovered_does_not_escalate() {
+    let mut world = escalating();
+    let id = world.open(CRITICAL, &["docs"]);
+    world.run(880);
+    world.recover(id, 0);
+    world.run(60);
+    world.resolve(id);
+    assert!(world.log("pagerduty").is_empty());
 }
 
 #[test]
