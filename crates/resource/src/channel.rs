@@ -13,6 +13,9 @@ use serde_json::{Map, Value};
 
 use crate::spec::field_error;
 
+/// An unknown field with a longer name is more likely a secret than a misspelling.
+const MAX_FIELD_NAME: usize = 20;
+
 model::closed_words! {
     /// The service that a channel sends to.
     pub enum ChannelType ("channel type") {
@@ -234,7 +237,9 @@ impl ChannelSpec {
                 *value = Value::Array(vec![value.take()]);
             }
         }
-        let value = Value::Object(map);
+        let fields = map.into_iter();
+        let value = fields.map(|(name, value)| (without_secret(name), value));
+        let value: Value = value.collect();
         let spec = match channel_type {
             ChannelType::Slack => fields::read(value).map(Self::Slack),
             ChannelType::PagerDuty => fields::read(value).map(Self::PagerDuty),
@@ -252,6 +257,19 @@ impl ChannelSpec {
             *secret = Secret::new(secret.expose().trim());
         }
         Ok(spec)
+    }
+}
+
+/// Shortens a name that cannot be that of a field, so that an error can quote it. A missing `:` or a
+/// missing name, as in `{routing_key abc}`, makes a secret part of the name.
+fn without_secret(name: String) -> String {
+    let end = name.find(|c: char| !c.is_ascii_alphabetic() && c != '_');
+    match name.split_at(end.unwrap_or(name.len())) {
+        (word, rest) if word.len() <= MAX_FIELD_NAME && rest.starts_with([' ', ':', '=']) => {
+            format!("{word}{}…", &rest[..1])
+        }
+        _ if name.len() <= MAX_FIELD_NAME && !name.contains(char::is_numeric) => name,
+        _ => "…".to_owned(),
     }
 }
 

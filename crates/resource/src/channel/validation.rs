@@ -118,9 +118,14 @@ fn telegram(spec: &TelegramSpec, checks: &mut Checks) {
 }
 
 fn email(spec: &EmailSpec, checks: &mut Checks) {
-    let is_server = spec.url.is_hidden() || parse(spec.url.expose(), &["smtp", "smtps"]).is_some();
-    let detail = "must be smtp://USER:PASSWORD@HOST:587 or smtps://USER:PASSWORD@HOST:465; \
-                  percent-encode special characters in the user name and password";
+    // An unencoded `/`, `?` or `#` in the password would turn a part of it into the host.
+    let ends_with_host = |url: Url| {
+        matches!(url.path(), "" | "/") && url.query().is_none() && url.fragment().is_none()
+    };
+    let url = parse(spec.url.expose(), &["smtp", "smtps"]);
+    let is_server = spec.url.is_hidden() || url.is_some_and(ends_with_host);
+    let detail = "must be smtp://USER:PASSWORD@HOST:587 or smtps://USER:PASSWORD@HOST:465, without \
+                  a path or query; percent-encode special characters in the user name and password";
     checks.require(is_server, "/url", detail);
     let detail = "must be one address, such as ops@example.com or `Ops <ops@example.com>`";
     checks.require(is_mailbox(&spec.from), "/from", detail);

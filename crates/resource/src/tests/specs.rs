@@ -89,6 +89,24 @@ fn assert_rejects(
 }
 
 #[test]
+fn a_secret_is_not_mistaken_for_a_field_name_or_a_host() {
+    for (name, pointer) in [
+        ("routing_key s3cret", "/routing_key …"),
+        ("routing_key:s3cret", "/routing_key:…"),
+        ("xoxb-s3cret", "/…"),
+        ("routing-keys", "/routing-keys"),
+    ] {
+        let case = (name, Value::Null, pointer, "unknown field");
+        assert_rejects(Kind::Channel, &channels()[2], case);
+    }
+    for password in ["25/s3cret", "a@s3cret/b", "a@s3cret?b", "a@s3cret#b"] {
+        let url = json!(format!("smtp://me:{password}@127.0.0.1:9"));
+        let case = ("url", url, "/url", "percent-encode");
+        assert_rejects(Kind::Channel, &channels()[7], case);
+    }
+}
+
+#[test]
 fn channel_errors_name_the_field_and_never_quote_a_secret() {
     let injected = json!(["a@example.com\r\nBcc: b@example.com"]);
     let table = [
