@@ -7,7 +7,7 @@ use std::time::Duration;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
 use lettre::transport::smtp::client::AsyncSmtpConnection;
 use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
-use lettre::transport::smtp::extension::{Extension, MailParameter};
+use lettre::transport::smtp::extension::{ClientId, Extension, MailParameter};
 use tokio::time::timeout;
 use url::Url;
 
@@ -26,7 +26,7 @@ pub(crate) async fn send(
     mail: &lettre::Message,
 ) -> Result<Vec<String>, Outcome> {
     let session = async {
-        let mut connection = connect::open(transport, url).await?;
+        let mut connection = connect::open(transport, url, &client_name(mail)).await?;
         if let Some((user, password)) = login(url) {
             let credentials = Credentials::new(user, password);
             let reply = connection.auth(&[Mechanism::Plain, Mechanism::Login], &credentials);
@@ -40,6 +40,14 @@ pub(crate) async fn send(
     let (mut connection, refused) = finished?;
     let _ = timeout(QUIT_TIMEOUT, connection.quit()).await;
     Ok(refused)
+}
+
+/// Returns the name for `EHLO`: the sender's domain. Some relays, such as Google Workspace's, refuse
+/// lettre's default, which is `[127.0.0.1]`.
+fn client_name(mail: &lettre::Message) -> ClientId {
+    let domain = mail.envelope().from().map(lettre::Address::domain);
+    let domain = domain.filter(|domain| domain.is_ascii());
+    domain.map_or_else(ClientId::default, |it| ClientId::Domain(it.to_owned()))
 }
 
 async fn submit(

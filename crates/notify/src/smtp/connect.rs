@@ -33,20 +33,32 @@ const MAIL_PORTS: [u16; 3] = [25, 465, 587];
 const ORDINARY_PORT: u16 = 2525;
 
 /// Connects, and returns a session that is encrypted unless the server is on loopback.
-pub(super) async fn open(transport: &Transport, url: &Url) -> Result<AsyncSmtpConnection, Outcome> {
-    let is_implicit = url.scheme() == "smtps";
-    let port = url.port().unwrap_or(if is_implicit { 465 } else { 587 });
-    let addresses = addresses(transport, url, port).await?;
-    let (socket, address) = connect(&addresses).await.map_err(io_failure)?;
+pub(super) async fn open(
+    transport: &Transport,
+    url: &Url,
+    hello: &ClientId,
+) -> Result<AsyncSmtpConnection, Outcome> {
+    let default_port = if url.scheme() == "smtps" { 465 } else { 587 };
+    let addresses = addresses(transport, url, url.port().unwrap_or(default_port)).await?;
+    let connected = connect(&addresses).await.map_err(io_failure)?;
+    greet(transport, url, hello, connected).await
+}
+
+/// Starts the session on a socket that is connected to `address`.
+async fn greet(
+    transport: &Transport,
+    url: &Url,
+    hello: &ClientId,
+    (socket, address): (std::net::TcpStream, SocketAddr),
+) -> Result<AsyncSmtpConnection, Outcome> {
     let failed = |error| failure(transport, &error);
-    let hello = ClientId::default();
     let mut greeting: &[u8] = b"";
-    if !is_implicit {
+    if url.scheme() != "smtps" {
         // lettre does not return its stream, so it gets a duplicate. Dropping that session also
         // discards any plain text that was injected after the reply to STARTTLS.
         let duplicate = socket.try_clone().and_then(TcpStream::from_std);
         let duplicate = Box::new(duplicate.map_err(io_failure)?);
-        let plain = AsyncSmtpConnection::connect_with_transport(duplicate, &hello);
+        let plain = AsyncSmtpConnection::connect_with_transport(duplicate, hello);
         let mut plain = plain.await.map_err(failed)?;
         if !plain.can_starttls() {
             let error = "the mail server does not offer STARTTLS, which is required except on \
@@ -62,7 +74,7 @@ pub(super) async fn open(transport: &Transport, url: &Url) -> Result<AsyncSmtpCo
     let socket = TcpStream::from_std(socket).map_err(io_failure)?;
     let tls = handshake(transport, url, socket, address).await?;
     let stream = Box::new(Encrypted { greeting, tls });
-    let session = AsyncSmtpConnection::connect_with_transport(stream, &hello);
+    let session = AsyncSmtpConnection::connect_with_transport(stream, hello);
     session.await.map_err(failed)
 }
 
@@ -181,5 +193,63 @@ impl AsyncWrite for Encrypted {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.tls).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dial::{Dialer, DialerOptions};
+    use serde_json::json;
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::redact::Redactor;
+
+    /// Serves one client without offering STARTTLS, and returns the client's commands.
+    async fn serve_plain_text(listener: &TcpListener) -> Vec<String> {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        let (reader, mut writer) = socket.split();
+        writer.write_all(b"220 ready\r\n").await.unwrap();
+        let (mut lines, mut commands) = (BufReader::new(reader).lines(), Vec::new());
+        while let Ok(Some(line)) = lines.next_line().await {
+            commands.push(line);
+            let reply = b"250-mail.example.com\r\n250 AUTH PLAIN\r\n";
+            writer.write_all(reply).await.unwrap();
+        }
+        commands
+    }
+
+    #[tokio::test]
+    async fn only_a_server_on_loopback_may_omit_starttls() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let local = listener.local_addr().unwrap();
+        let url = Url::parse(&format!("smtp://user:password@{local}")).unwrap();
+        let spec = json!({ "type": "email", "url": url, "from": "a@example.com", "to": [] });
+        let transport = Transport {
+            dialer: Dialer::new(DialerOptions::default()).unwrap(),
+            redactor: Redactor::of(&serde_json::from_value(spec).unwrap()),
+            now_ms: 0,
+        };
+        let mail = lettre::Message::builder()
+            .from("a@example.com".parse().unwrap())
+            .to("b@example.org".parse().unwrap());
+        let hello = crate::smtp::client_name(&mail.body(String::new()).unwrap());
+        // The socket always leads to the local listener. Only the reported address differs.
+        for (address, is_allowed) in [
+            ("127.0.0.1:587", true),
+            ("[::ffff:127.0.0.1]:587", true),
+            ("192.0.2.1:587", false),
+        ] {
+            let (socket, _) = connect(&[local]).await.unwrap();
+            let connected = (socket, address.parse().unwrap());
+            let client = async { greet(&transport, &url, &hello, connected).await.err() };
+            let (failure, commands) = tokio::join!(client, serve_plain_text(&listener));
+            assert_eq!(commands, ["EHLO example.com"]);
+            assert_eq!(failure.is_none(), is_allowed, "{address}: {failure:?}");
+            let is_explained =
+                |it: Outcome| it.error().unwrap().contains("does not offer STARTTLS");
+            assert!(failure.is_none_or(is_explained));
+        }
     }
 }
