@@ -75,6 +75,22 @@ async fn a_rejected_edit_neither_disables_the_channel_nor_loses_the_message() {
 }
 
 #[tokio::test]
+async fn a_locked_slack_thread_does_not_lose_the_resolution() {
+    let (receiver, mut channel) = Channel::to(Service::SlackApi).await;
+    channel.deliver(&opened()).await;
+    let locked = json!({ "ok": false, "error": "restricted_action_thread_locked" });
+    // The first reply is to the edit.
+    receiver.fail_next(Reply::json(200, json!({ "ok": true })));
+    receiver.fail_next(Reply::json(200, locked));
+    channel
+        .deliver(&about(Change::Resolved, resolved(outage())))
+        .await;
+    let last = &receiver.messages()[1];
+    assert!(last.headline().starts_with("RESOLVED"));
+    assert_eq!(last.json.get("thread_ts"), None);
+}
+
+#[tokio::test]
 async fn a_thread_is_not_continued_at_another_destination() {
     let (_old, mut channel) = Channel::to(Service::SlackApi).await;
     channel.deliver(&opened()).await;

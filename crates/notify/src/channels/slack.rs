@@ -23,7 +23,13 @@ const TRANSIENT: &str = "ratelimited rate_limited internal_error fatal_error ser
 /// Web API errors that every message to this channel would get.
 const MISCONFIGURED: &str = "invalid_auth not_authed account_inactive token_revoked token_expired \
                              missing_scope no_permission not_allowed_token_type access_denied \
-                             channel_not_found not_in_channel is_archived restricted_action";
+                             channel_not_found not_in_channel is_archived restricted_action \
+                             restricted_action_read_only_channel ekm_access_denied \
+                             restricted_action_thread_only_channel team_access_not_granted \
+                             accesslimited";
+/// Web API errors that concern only a reply, so that a new message can still be posted.
+const NO_REPLIES: &str = "thread_not_found cannot_reply_to_message restricted_action_thread_locked \
+                          restricted_action_non_threadable_channel";
 
 pub(super) async fn send(spec: &SlackSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
     if let Some(url) = &spec.url {
@@ -32,6 +38,22 @@ pub(super) async fn send(spec: &SlackSpec, job: &Job<'_>, state: &mut ChannelSta
     }
     // The edit comes first because it is safe to repeat.
     edit_first_message(spec, job, state).await?;
+    let mut response = post_message(spec, job, state).await?;
+    if state.thread.is_some() && has_error(&response, NO_REPLIES) {
+        state.thread = None;
+        response = post_message(spec, job, state).await?;
+    }
+    check(&response)?;
+    if state.thread.is_none() {
+        let field = |name| response.json[name].as_str().filter(|it| it.len() <= 64);
+        state.thread = field("ts").map(str::to_owned);
+        state.chat = field("channel").map(str::to_owned);
+    }
+    Ok(())
+}
+
+/// Posts the message, as a reply if the incident has a thread.
+async fn post_message(spec: &SlackSpec, job: &Job<'_>, state: &ChannelState) -> Sent<Response> {
     let mut body = payload(&job.message);
     body["unfurl_links"] = false.into();
     body["unfurl_media"] = false.into();
@@ -40,14 +62,7 @@ pub(super) async fn send(spec: &SlackSpec, job: &Job<'_>, state: &mut ChannelSta
         body["thread_ts"] = json!(thread);
         body["reply_broadcast"] = is_for_everyone(job, state).into();
     }
-    let response = call(spec, job, "chat.postMessage", &body).await?;
-    check(&response)?;
-    if state.thread.is_none() {
-        let field = |name| response.json[name].as_str().filter(|it| it.len() <= 64);
-        state.thread = field("ts").map(str::to_owned);
-        state.chat = field("channel").map(str::to_owned);
-    }
-    Ok(())
+    call(spec, job, "chat.postMessage", &body).await
 }
 
 /// Shows the incident's current state in its first message. If that was deleted, the next message
@@ -97,20 +112,23 @@ fn check(response: &Response) -> Sent {
     if response.json["ok"] == true {
         return Ok(());
     }
-    let Some(code) = response.json["error"].as_str() else {
+    if !response.json["error"].is_string() || has_error(response, TRANSIENT) {
         return Err(response.retry());
-    };
-    let is_in = |codes: &str| codes.split_whitespace().any(|known| known == code);
+    }
     let error = response.description.clone();
-    Err(if is_in(TRANSIENT) {
-        response.retry()
-    } else if is_in(MISCONFIGURED) {
+    Err(if has_error(response, MISCONFIGURED) {
         let fix = "check the token and its chat:write scope, and invite the bot to the channel";
         let error = format!("{error}; {fix}");
         Outcome::Disable { error }
     } else {
         Outcome::DeadLetter { error }
     })
+}
+
+/// Returns `true` if the reply has one of the space-separated error `codes`.
+fn has_error(response: &Response, codes: &str) -> bool {
+    let mut codes = codes.split_whitespace();
+    codes.any(|code| response.json["error"] == code)
 }
 
 fn escape(c: char, out: &mut String) {
