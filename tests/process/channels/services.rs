@@ -3,7 +3,7 @@
 use api_types::incidents::IncidentSeverity;
 use notify::Change;
 use serde_json::{Value, json};
-use testbed::receivers::{Receiver, Reply, Service};
+use testbed::receivers::{Receiver, Reply, Request, Service};
 
 use super::errors::class;
 use super::fixtures::{
@@ -69,6 +69,30 @@ async fn a_change_of_severity_replaces_the_alert_on_every_peer() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn a_monitor_that_joins_does_not_end_the_alert() {
+    let receiver = Receiver::start(Service::Webhook).await.unwrap();
+    let mut channel = Channel::new(json!({ "type": "alertmanager", "urls": [receiver.url()] }));
+    channel.deliver(&opened()).await;
+    let mut incident = outage();
+    let mut other = incident.members[0].clone();
+    other.monitor = "search".into();
+    other.labels.clear();
+    incident.members.push(other);
+    channel
+        .deliver(&about(Change::Updated, incident.clone()))
+        .await;
+    incident.members.remove(0);
+    channel.deliver(&about(Change::Updated, incident)).await;
+    let monitors = |request: &Request| -> Value {
+        let alerts = request.json.as_array().unwrap().iter();
+        alerts.map(|it| it["labels"]["monitor"].clone()).collect()
+    };
+    let sent: Value = receiver.messages().iter().map(monitors).collect();
+    // In the last request, the alert about `docs` ends because that monitor left the incident.
+    assert_eq!(sent, json!([["docs"], ["docs"], ["search", "docs"]]));
 }
 
 #[tokio::test]

@@ -1,12 +1,13 @@
 //! Prometheus Alertmanager, through its API v2.
 //!
 //! An alert's labels are its identity. When an incident's labels change, the request therefore also
-//! ends the alert with the previous labels.
+//! ends the alert with the previous labels. Alertmanager reports that as a resolution, so the labels
+//! stay the same when monitors join the incident.
 
 use std::time::Duration;
 
 use api_types::Time;
-use api_types::incidents::Incident;
+use api_types::incidents::{Incident, IncidentMember};
 use resource::AlertmanagerSpec;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -73,8 +74,10 @@ fn alerts(
 ) -> Vec<Value> {
     let now_ms = job.transport.now_ms;
     let is_resolved = change == Change::Resolved;
-    if !is_resolved || state.labels.is_empty() {
-        let previous = std::mem::replace(&mut state.labels, labels(incident));
+    let keeps_labels =
+        is_resolved || (state.is_open && describes_a_member(&state.labels, incident));
+    if !keeps_labels || state.labels.is_empty() {
+        let previous = std::mem::replace(&mut state.labels, labels(incident, &incident.members));
         if !previous.is_empty() {
             state.ended.insert(0, (previous, now_ms));
         }
@@ -95,10 +98,19 @@ fn alerts(
         .collect()
 }
 
-/// Returns the incident's own labels, and the monitor labels that all its members share.
-fn labels(incident: &Incident) -> Labels {
+/// Returns `true` if an alert about one of the members alone would have all of the `sent` labels.
+fn describes_a_member(sent: &Labels, incident: &Incident) -> bool {
+    incident.members.chunks(1).any(|member| {
+        let own = labels(incident, member);
+        sent.iter()
+            .all(|(name, value)| own.get(name) == Some(value))
+    })
+}
+
+/// Returns the incident's own labels, and the monitor labels that all `members` share.
+fn labels(incident: &Incident, members: &[IncidentMember]) -> Labels {
     let mut labels = Labels::new();
-    if let [first, others @ ..] = &incident.members[..] {
+    if let [first, others @ ..] = members {
         for (name, value) in &first.labels {
             let is_shared = others.iter().all(|it| it.labels.get(name) == Some(value));
             let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
