@@ -147,7 +147,9 @@ async fn a_stopped_server_opens_and_resolves_once_on_every_channel() {
     for part in [
         "tcp_refused",
         "independent witnesses",
-        "no deploy in the last 30 minutes",
+        // The agents have no canaries.
+        "Caution: This is weak evidence",
+        "no deploy in the preceding 30 minutes",
         "Owner: Docs team",
         "Runbook: https://wiki.example.com/docs",
         "Details: https://mesh.example.com/",

@@ -5,6 +5,7 @@
 
 mod incident;
 mod other;
+mod reason;
 
 use api_types::Time;
 use url::Url;

@@ -3,6 +3,7 @@
 use api_types::deploys::Deploy;
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
+use api_types::incidents::MemberState;
 use notify::{Change, DigestEntry, Event, Notification};
 
 use super::fixtures::{about, acknowledged, notification, opened, outage, resolved, test, time};
@@ -42,7 +43,7 @@ fn an_outage_says_what_where_and_since_when_and_then_the_evidence() {
         opened().text(),
         "CRITICAL: docs is down from ap, eu and us since 14:02:11 UTC\n\
          \n\
-         Reason: server_5xx\n\
+         Reason: server_5xx (the server returns an HTTP 5xx error)\n\
          Evidence: 4 of 4 independent witnesses fail: server_5xx at initialize\n\
          Monitor: docs (mcp.example.com:443)\n\
          Deploy: began 41 s after deploy 1.5.0 by ci\n\
@@ -88,7 +89,7 @@ fn each_incident_event_is_recognisable() {
         (
             about(Change::Opened, undeployed),
             "CRITICAL",
-            "Deploy: no deploy in the last 30 minutes",
+            "Deploy: no deploy in the preceding 30 minutes",
         ),
         (
             about(Change::Reminder, outage()),
@@ -116,6 +117,25 @@ fn each_incident_event_is_recognisable() {
             "is still open",
         ),
         (next_day, "CRITICAL", "since 2025-03-01 14:02:11 UTC"),
+    ]);
+}
+
+#[test]
+fn a_resolution_without_a_recovery_does_not_read_as_one() {
+    let ended = |state: MemberState, actor: Option<&str>| {
+        let mut incident = resolved(outage());
+        incident.members[0].state = state.into();
+        incident.resolved_by = actor.map(str::to_owned);
+        about(Change::Resolved, incident)
+    };
+    let closed = "RESOLVED: docs is down (closed 14:06:23 UTC without a recovery)";
+    let recovered = "RESOLVED: docs is down (ended 14:05:23 UTC";
+    assert_texts([
+        (ended(MemberState::Paused, None), closed, "was paused"),
+        (ended(MemberState::Deleted, None), closed, "was deleted"),
+        (ended(MemberState::Moved, None), closed, "another incident"),
+        (ended(MemberState::Failing, Some("ci")), closed, "by ci"),
+        (ended(MemberState::Recovered, None), recovered, "Reason was"),
     ]);
 }
 

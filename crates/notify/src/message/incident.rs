@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::incidents::{
-    Incident, IncidentSeverity, IncidentState, MemberState, TimelineEvent, WitnessState,
+    Incident, IncidentMember, IncidentSeverity, IncidentState, MemberState, TimelineEvent,
+    WitnessState,
 };
 
-use super::{Message, Tone, clock, elapsed};
+use super::{Message, Tone, clock, elapsed, reason};
 use crate::notification::Change;
 use crate::text::list;
 
@@ -19,9 +20,17 @@ pub(super) fn message(change: Change, incident: &Incident, now: Time) -> Message
     }
     message.fact("Status", status(change, incident, now).as_deref());
     message.fact("Note", latest_note(incident).as_deref());
-    message.fact("Reason", incident.reason.as_deref());
-    message.fact("Evidence", incident.summary.as_str());
+    let reason = incident.reason.as_deref().map(reason::explain);
+    if change == Change::Resolved && incident.is_resolved() {
+        // The labels keep the last failure from being read as the current state.
+        message.fact("Reason was", reason.as_deref());
+        message.fact("Evidence was", incident.summary.as_str());
+    } else {
+        message.fact("Reason", reason.as_deref());
+        message.fact("Evidence", incident.summary.as_str());
+    }
     if change != Change::Resolved {
+        message.fact("Caution", weakness(incident));
         message.fact("Still reachable from", &*healthy_regions(incident));
     }
     affected(&mut message, incident);
@@ -68,6 +77,9 @@ fn heading(change: Change, incident: &Incident, now: Time) -> Message {
         format!("{state}: {}", incident.title)
     };
     let continuation = match incident.resolved_at.filter(|_| change == Change::Resolved) {
+        Some(resolved_at) if why_not_recovered(incident).is_some() => {
+            format!("(closed {} without a recovery)", clock(resolved_at, now))
+        }
         Some(resolved_at) => {
             let end = recovery(incident).unwrap_or(resolved_at);
             let lasted = elapsed(incident.since, end);
@@ -82,6 +94,29 @@ fn heading(change: Change, incident: &Incident, now: Time) -> Message {
 fn recovery(incident: &Incident) -> Option<Time> {
     let ends: Option<Vec<_>> = incident.members.iter().map(|it| it.until).collect();
     ends?.into_iter().max()
+}
+
+/// Returns why a resolved incident's first member stopped counting, if no member recovered.
+fn why_not_recovered(incident: &Incident) -> Option<&'static str> {
+    let has_recovered = |member: &IncidentMember| member.state == MemberState::Recovered;
+    if incident.drill || incident.manual || incident.members.iter().any(has_recovered) {
+        return None;
+    }
+    match incident.members.first()?.state.known()? {
+        MemberState::Paused => Some("the monitor was paused"),
+        MemberState::Deleted => Some("the monitor was deleted"),
+        MemberState::Moved => Some("the problem continues in another incident"),
+        MemberState::Failing | MemberState::Muted | MemberState::Recovered => incident
+            .resolved_by
+            .as_ref()
+            .map(|_| "no recovery was seen"),
+    }
+}
+
+/// Returns the sentence in which the verdict calls its own evidence weak, if there is one.
+fn weakness(incident: &Incident) -> Option<&str> {
+    let mut sentences = incident.evidence.as_ref()?.why.split(". ");
+    sentences.find(|sentence| sentence.starts_with("This is weak evidence"))
 }
 
 /// Returns `from REGIONS `, unless there are none or the title names them.
@@ -105,8 +140,10 @@ fn status(change: Change, incident: &Incident, now: Time) -> Option<String> {
     };
     match change {
         Change::Resolved if incident.is_resolved() => {
-            let actor = incident.resolved_by.as_ref()?;
-            Some(by("resolved", actor, incident.resolved_at))
+            let actor = incident.resolved_by.as_ref();
+            let actor = actor.map(|actor| by("resolved", actor, incident.resolved_at));
+            let parts = [actor.as_deref(), why_not_recovered(incident)];
+            Some(Vec::from_iter(parts.into_iter().flatten()).join("; "))
         }
         Change::Resolved => {
             Some("the incident is still open, but no longer matches this channel's routes".into())
@@ -150,10 +187,17 @@ fn affected(message: &mut Message, incident: &Incident) {
         };
         return message.fact("Monitor", &*target);
     }
-    for (label, is_failing) in [("Failing", true), ("No longer failing", false)] {
+    for (label, state) in [
+        ("Failing", MemberState::Failing),
+        ("Recovered", MemberState::Recovered),
+        ("In maintenance", MemberState::Muted),
+        ("Paused", MemberState::Paused),
+        ("Deleted", MemberState::Deleted),
+        ("In another incident", MemberState::Moved),
+    ] {
         let members = incident.members.iter();
         let names: Vec<_> = members
-            .filter(|member| (member.state == MemberState::Failing) == is_failing)
+            .filter(|member| member.state == state)
             .map(|member| &member.monitor)
             .collect();
         message.fact(label, &*list(&names, 8));
@@ -166,7 +210,7 @@ fn deploy(incident: &Incident) -> String {
         // `change` is empty if no deploy could have been related.
         return match incident.change.as_str() {
             "" => String::new(),
-            _ => "no deploy in the last 30 minutes".to_owned(),
+            _ => "no deploy in the preceding 30 minutes".to_owned(),
         };
     };
     if deploy.at > incident.since {
