@@ -311,6 +311,8 @@ async fn invalid_file_in_the_directory_leaves_the_previous_configuration() {
     until(&coordinator, "routes/all", |route| route.status == 200).await;
     let route = get(&coordinator, "routes/all").await.json();
     assert_eq!(route["managed_by"], "file");
+    let monitor = get(&coordinator, "monitors/docs").await.json();
+    assert_eq!(monitor["spec"]["url"], "http://127.0.0.1:9/mcp");
     assert_eq!(
         call(&coordinator, "PUT", "channels/ops", &slack())
             .await
@@ -328,10 +330,9 @@ async fn invalid_file_in_the_directory_leaves_the_previous_configuration() {
     })
     .await;
     assert_eq!(get(&coordinator, "routes/all").await.json(), route);
-    assert_eq!(
-        get(&coordinator, "monitors/docs").await.json()["generation"],
-        1
-    );
+    let kept = get(&coordinator, "monitors/docs").await.json();
+    assert_eq!(kept["generation"], monitor["generation"]);
+    assert_eq!(kept["spec"], monitor["spec"]);
 
     replace_file(folder.path(), "channels: []");
     until(&coordinator, "channels/ops", |channel| {
