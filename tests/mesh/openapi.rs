@@ -95,6 +95,9 @@ async fn malformed_bodies_get_problem_documents() {
         }
         operations_with_body += 1;
         for (body, statuses) in table {
+            if body.is_empty() && operation["requestBody"]["required"] == false {
+                continue;
+            }
             // A batch of resources may be larger than other bodies.
             let is_allowed = statuses == [413] && path == "/api/v1/apply/resources";
             let statuses = if is_allowed { &[422] } else { statuses };
@@ -105,11 +108,14 @@ async fn malformed_bodies_get_problem_documents() {
                 "{method} {path} {shown}: {response:?}"
             );
         }
+        // Hooks accept any media type, so only the missing fields are rejected.
+        let is_hook = path.starts_with("/api/v1/hooks/");
+        let expected = if is_hook { 422 } else { 415 };
         for media in ["text/plain", "application/jsonp", ""] {
             let headers = [("content-type", media)];
             let response = send_with_headers(http, key, &method, &path, &headers, "{}").await;
             assert_eq!(
-                response.status, 415,
+                response.status, expected,
                 "{method} {path} {media}: {response:?}"
             );
         }
