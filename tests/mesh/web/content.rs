@@ -119,12 +119,12 @@ async fn restricted_session_sees_and_changes_only_its_monitors() {
     add_monitor(&coordinator, "docs").await;
     add_monitor(&coordinator, "payroll").await;
     let both = json!({ "monitors": ["docs", "payroll"], "objective": 99 });
-    api(&coordinator, "PUT", "slos/with-payroll", both).await;
-    // Another session has filled the caches.
+    api(&coordinator, "PUT", "slos/and-payroll", both).await;
+    // Another session fills the caches. Of SLOs with equal budgets, the page shows the first.
     let admin = Browser::log_in(&coordinator, &coordinator.key).await;
     admin.page("/ui?q=127").await;
     admin.page("/ui/monitors/payroll").await;
-    admin.until("/ui/monitors/docs", "with-payroll").await;
+    admin.until("/ui/monitors/docs", "and-payroll").await;
 
     let scopes = ["write", "probe", "respond"];
     let request = json!({ "name": "team", "scopes": scopes, "monitors": ["docs"] });
@@ -145,7 +145,7 @@ async fn restricted_session_sees_and_changes_only_its_monitors() {
         "/ui/deploys/2",
         "/ui/gates/2",
         "/ui/slos/payroll",
-        "/ui/slos/with-payroll/report.csv",
+        "/ui/slos/and-payroll/report.csv",
     ] {
         let response = browser.get(path).await;
         assert!([403, 404].contains(&response.status), "{path}");

@@ -110,12 +110,14 @@ fn field_errors(failure: Failure) -> Vec<FieldError> {
     if !failure.errors.is_empty() {
         return failure.errors;
     }
-    let (field, detail) = match failure.detail.split_once(": ") {
+    let (field, detail) = match failure.detail.trim_start_matches('/').split_once(": ") {
         _ if failure.status == StatusCode::PRECONDITION_FAILED => (
             "name",
             "A monitor with this name already exists. Choose another name.",
         ),
-        Some((field @ ("url" | "interval" | "labels"), detail)) => (field, detail),
+        Some((field @ ("url" | "interval" | "labels"), detail)) => {
+            (field, detail.trim_start_matches("url: "))
+        }
         Some(_) | None => ("", failure.detail.as_str()),
     };
     vec![FieldError {

@@ -147,5 +147,22 @@ pub(super) async fn run_probe(
     mut spec: Map<String, Value>,
 ) -> Result<RegionalProbe, Failure> {
     spec.insert("timeout".to_owned(), PROBE_TIMEOUT.into());
-    decode(visit.api.post("/probes", &Value::Object(spec)).await?).await
+    // A monitor without regions is probed from all of them, but an on-demand probe must say so.
+    if spec
+        .get("regions")
+        .is_none_or(|regions| *regions == json!([]))
+    {
+        spec.insert("regions".to_owned(), json!(["all"]));
+    }
+    match visit.api.post("/probes", &Value::Object(spec)).await {
+        Ok(response) => decode(response).await,
+        Err(failure)
+            if !failure.errors.is_empty() && visit.state().agents.fleet.connected() == 0 =>
+        {
+            let detail = "No agent is connected, so the probe cannot run. Restart the coordinator \
+                          with --local-agent, or enrol an agent with `parallax token create`.";
+            Err(Failure::new(failure.status, detail))
+        }
+        Err(failure) => Err(failure),
+    }
 }
