@@ -1,0 +1,3 @@
+{{ include "parallax-hooks.postUpgrade" . }}
+---
+{{ include "parallax-hooks.test" . }}

@@ -1,0 +1,31 @@
+{{- if and .Values.coordinator.enabled .Values.networkPolicy.enabled }}
+{{- $policy := .Values.networkPolicy }}
+{{- $sources := dict "api" $policy.apiFrom "agents" $policy.agentsFrom "status" $policy.statusFrom }}
+{{- if .Values.monitoring.serviceMonitor.enabled }}{{ $_ := set $sources "metrics" $policy.metricsFrom }}{{ end }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "parallax.metadata" (list . "coordinator" "-coordinator") | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "parallax.selector" (list . "coordinator") | nindent 6 }}
+  policyTypes: [Ingress{{ if $policy.coordinatorEgress }}, Egress{{ end }}]
+  ingress:
+    {{- range $port, $peers := $sources }}
+    - ports: [{port: {{ $port }}}]
+      {{- with $peers }}
+      from:
+        {{- toYaml . | nindent 8 }}
+        {{- if has $port (list "api" "agents") }}
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: parallax, app.kubernetes.io/instance: {{ quote $.Release.Name }}}
+        {{- end }}
+      {{- end }}
+    {{- end }}
+  {{- with $policy.coordinatorEgress }}
+  egress:
+    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}

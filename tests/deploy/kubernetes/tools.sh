@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Installs a pinned set of tools from conda-forge unless it is cached, and prints its prefix.
+#
+#   tools.sh helm          Helm and kustomize
+#   tools.sh kubernetes    The control plane, the node components and kubectl (0.9 GB)
+set -euo pipefail
+
+case ${1:-} in
+  helm) packages=(kubernetes-helm=4.2.0 kustomize=5.8.1) ;;
+  kubernetes) packages=(kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 cni-plugins=1.3.0 coredns=1.8.4) ;;
+  *) echo "usage: tools.sh helm|kubernetes" >&2 && exit 2 ;;
+esac
+
+prefix=$HOME/.cache/parallax/$1
+mkdir -p "$prefix"
+exec 8>"$prefix.lock"
+flock 8
+if [ "$(cat "$prefix/complete" 2>/dev/null)" != "${packages[*]}" ]; then
+  rm -rf "$prefix"
+  micromamba create --quiet --yes --prefix "$prefix" --override-channels -c conda-forge "${packages[@]}" >&2
+  echo "${packages[*]}" >"$prefix/complete"
+fi
+echo "$prefix"
