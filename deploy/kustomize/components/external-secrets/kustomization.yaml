@@ -1,0 +1,5 @@
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+resources: [external-secret.yaml]
+patches:
+  - path: coordinator.yaml

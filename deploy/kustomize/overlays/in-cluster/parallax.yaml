@@ -1,0 +1,2 @@
+monitors:
+  docs: {url: "http://docs.docs.svc:8080/mcp"}
