@@ -7,7 +7,7 @@ set -euo pipefail
 
 case ${1:-} in
   helm) packages=(kubernetes-helm=4.2.0 kustomize=5.8.1) ;;
-  kubernetes) packages=(kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 cni-plugins=1.3.0 coredns=1.8.4) ;;
+  kubernetes) packages=(kubernetes-{server,node,client}"=1.34.3" etcd=3.4.16 cni-plugins=1.3.0 coredns=1.8.4) ;;
   *) echo "usage: tools.sh helm|kubernetes" >&2 && exit 2 ;;
 esac
 

@@ -1,0 +1,82 @@
+#!/usr/bin/env bash
+# Lints and renders the Helm charts and builds every kustomization. It needs no cluster.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+if ! command -v micromamba >/dev/null; then
+  echo "skipped: Helm and kustomize need micromamba (https://mamba.readthedocs.io)"
+  [ "${PARALLAX_REQUIRE_REAL:-}" != 1 ]
+  exit
+fi
+PATH=$(tests/deploy/kubernetes/tools.sh helm)/bin:$PATH
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+# No command here may contact the developer's cluster or read their repositories.
+export KUBECONFIG=$work/none HELM_CONFIG_HOME=$work HELM_CACHE_HOME=$work
+
+fail() { echo "lint-kubernetes: $*" >&2 && exit 1; }
+quietly() { "$@" >"$work/output" 2>&1 || fail "$* failed: $(<"$work/output")"; }
+output_has() { grep -qF -- "$1" "$work/output" || fail "expected \"$1\" in: $(head -c 2000 "$work/output")"; }
+
+# rejects CHART VALUES MESSAGE
+rejects() {
+  ! helm template mesh "$1" --set "$2" >"$work/output" 2>&1 || fail "$1 accepts $2"
+  output_has "$3"
+}
+
+shellcheck tests/deploy/kubernetes/*.sh deploy/kustomize/generate.sh
+
+# The archive is what users install, and it must contain the files behind the symbolic links.
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
+quietly helm package deploy/helm/parallax --destination "$work"
+chart=$work/parallax-$version.tgz
+[ -f "$chart" ] || fail "set the version in deploy/helm/parallax/Chart.yaml to $version"
+! grep -rnE '(parallax-cli:|^appVersion: )[0-9]' deploy/helm/parallax{,-hooks} deploy/helm/example/values.yaml deploy/gitops |
+  grep -vF "$version" || fail "the lines above must name version $version"
+
+quietly helm lint --strict "$chart" deploy/helm/parallax-hooks
+for values in deploy/helm/parallax/examples/*.yaml deploy/gitops/monitors.yaml; do
+  quietly helm lint --strict "$chart" --values "$values"
+  quietly helm template mesh "$chart" --values "$values"
+  # A GitOps controller renders the chart at every sync, and reports any difference as drift.
+  helm template mesh "$chart" --values "$values" | cmp - "$work/output"
+done
+
+quietly helm template mesh "$chart" --values deploy/helm/parallax/examples/ingress.yaml
+sed -n 's/^ *- alert: /alert: /p' deploy/prometheus/*.rules.yml | while read -r alert; do output_has "$alert"; done
+cp "$work/output" "$work/chart.yaml"
+quietly kustomize build deploy/kustomize/overlays/production
+for dashboard in deploy/grafana/dashboards/*.json; do
+  grep -qF "parallax-${dashboard##*/}:" "$work/chart.yaml" || fail "the chart lacks $dashboard"
+  grep -qF "parallax-${dashboard##*/}:" "$work/output" || fail "add $dashboard to deploy/grafana/kustomization.yaml"
+done
+
+rejects "$chart" agent.replica=3 "'replica' not allowed"
+rejects "$chart" agent.replicas=-1 /agent/replicas
+rejects "$chart" 'agent.region=eu central' /agent/region
+rejects "$chart" 'agent.allow={everything}' /agent/allow/0
+rejects "$chart" agent.enrolment.api=http://mesh.example.com /agent/enrolment/api
+rejects "$chart" coordinator.endpoint=mesh.example.com /coordinator/endpoint
+rejects "$chart" coordinator.persistence.size=big /coordinator/persistence/size
+rejects "$chart" config.monitor.docs.url=x "'monitor' not allowed"
+rejects "$chart" coordinator.enabled=false "agent.enrolment: agents without a coordinator"
+rejects "$chart" agent.enrolment.tokenSecret.name=token "a token enrols one agent"
+rejects "$chart" tls.enabled=false "agent.enrolment.api: agents enrol over HTTPS"
+rejects "$chart" expose.agents.passthrough.enabled=true "coordinator.endpoint: is required"
+rejects "$chart" expose.kind=Gateway,expose.api.host=mesh.example.com "expose.api.parentRefs: is required"
+rejects "$chart" "agent.namePrefix=$(printf %050d 0)x" "exceeds 64 characters"
+
+cp -r deploy/helm/{example,parallax-hooks} "$work"
+quietly helm dependency update --skip-refresh "$work/example"
+quietly helm lint --strict "$work/example"
+rejects "$work/example" parallax.url= "parallax.url: is required"
+rejects "$work/example" parallax.gates=true "parallax.gates: is not a known value"
+rejects "$work/example" parallax.gate=yes "parallax.gate: must be true or false"
+rejects "$work/example" parallax.gate=true "parallax.monitor: is required"
+rejects "$work/example" parallax.monitor=docs "parallax.api: is required"
+
+deploy/kustomize/generate.sh --check
+grep -rlx 'kind: Kustomization' deploy --include kustomization.yaml | while read -r file; do
+  quietly kustomize build "${file%/*}"
+done
+echo "charts and kustomizations: ok"

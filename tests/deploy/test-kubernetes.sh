@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# Installs the charts, kustomizations and GitOps Jobs on a disposable cluster, with images of the
+# binaries in BIN_DIR:
+#
+#   test-kubernetes.sh BIN_DIR
+#
+# PARALLAX_CRD_DIR (default: ../shared/ecosystem/schemas) is an optional directory of third-party
+# CustomResourceDefinitions. Manifests whose definitions are not there are reported as skipped.
+set -euo pipefail
+bin=$(realpath "${1:?usage: test-kubernetes.sh BIN_DIR}")
+cd "$(dirname "$0")/../.."
+
+if [ "$(id -u)" != 0 ] || [ ! -d /sys/fs/cgroup/memory ]; then
+  echo "skipped: the Kubernetes cluster needs root and cgroup v1"
+  exit
+fi
+if ! command -v micromamba >/dev/null; then
+  echo "skipped: the Kubernetes cluster needs micromamba (https://mamba.readthedocs.io)"
+  [ "${PARALLAX_REQUIRE_REAL:-}" != 1 ]
+  exit
+fi
+deploy/prepare.sh containerd:containerd runc:runc nft:nftables iptables:iptables busybox:busybox-static ip:iproute2 \
+  jq:jq curl:curl openssl:openssl strip:binutils
+exec tests/deploy/kubernetes/cluster.sh tests/deploy/kubernetes/scenario.sh "$bin" \
+  "$(realpath -m "${PARALLAX_CRD_DIR:-../shared/ecosystem/schemas}")"
