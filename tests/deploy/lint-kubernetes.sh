@@ -79,4 +79,10 @@ deploy/kustomize/generate.sh --check
 grep -rlx 'kind: Kustomization' deploy --include kustomization.yaml | while read -r file; do
   quietly kustomize build "${file%/*}"
 done
+# No overlay uses this component.
+mkdir "$work/gateway"
+kustomize=$(realpath --relative-to "$work/gateway" deploy/kustomize)
+echo "{resources: [$kustomize/base], components: [$kustomize/components/gateway]}" >"$work/gateway/kustomization.yaml"
+quietly kustomize build "$work/gateway"
+output_has "kind: TLSRoute"
 echo "charts and kustomizations: ok"

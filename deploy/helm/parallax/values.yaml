@@ -152,7 +152,9 @@ networkPolicy:
   agentEgress: []
 
 monitoring:
-  # Opens the metrics port and creates a ServiceMonitor for the Prometheus Operator.
+  # Serves /metrics without a key on port 9090.
+  metricsPort: false
+  # A ServiceMonitor for the Prometheus Operator. It also opens the metrics port.
   serviceMonitor: {enabled: false, interval: 15s, labels: {}}
   # The alert rules, as a PrometheusRule. The two URLs are the bases of the links in alerts.
   rules: {enabled: false, labels: {}, grafanaUrl: "", runbookUrl: ""}

@@ -96,6 +96,9 @@ install_mesh() {
   run helm test parallax -n parallax --logs
   run request --fail --location https://parallax.parallax.svc:7081/status/main/
   grep -q 'Cluster status' "$work/output" || fail "the status page lacks its title"
+  run request --fail https://parallax.parallax.svc:9090/metrics
+  grep -q '^parallax_monitor_state{.*monitor="docs"' "$work/output" || fail "the metrics lack the monitor"
+  same "status of /metrics on the API port" 401 "$(request -o /dev/null -w '%{http_code}' "$PARALLAX_API/metrics")"
 }
 
 outage() {
@@ -135,6 +138,15 @@ restarts() {
   eventually holds agents '[.agents[] | select(.connected and .dropped_records == 0)] | length == 2'
   eventually holds monitors/docs/status '.verdict == "up"'
   same "state after deleting the Pods" "$before" "$(durable_state)"
+}
+
+lost_volume() {
+  step "an agent that lost its volume enrols again under its name"
+  local agents='[.agents[] | select(.connected)]' enrolled
+  enrolled=$(api agents | jq "$agents | map(.enrolled_at)")
+  run kubectl -n parallax delete --wait=false pvc/data-parallax-agent-1 pod/parallax-agent-1
+  eventually holds agents "$agents | length == 2 and (map(.enrolled_at) - $enrolled | length == 1)"
+  run holds agents '.agents | length == 2'
 }
 
 # A gate needs a second witness, which these releases also provide.
@@ -244,6 +256,9 @@ dry_runs() {
   fi
   run kubectl -n docs delete jobs --all
   for name in argocd flux-system empty; do namespace "$name"; done
+  # Shows that the check can fail.
+  as_json deploy/gitops/app/server.yaml | sed s/maxSurge/maxSurges/ >"$work/misspelt.json"
+  ! (accepted misspelt empty <"$work/misspelt.json") >/dev/null 2>&1 || fail "a misspelt field was accepted"
   for file in deploy/helm/parallax/examples/*.yaml; do
     helm template mesh "$chart" -n empty --values "$file" | accepted "$file" empty
   done
@@ -260,6 +275,7 @@ prepare
 install_mesh
 outage
 restarts
+lost_volume
 remote_agents
 helm_hooks
 gitops

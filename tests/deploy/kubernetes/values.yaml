@@ -14,6 +14,7 @@ config:
     main:
       title: Cluster status
       components: [{name: Docs, monitors: [docs]}]
+monitoring: {metricsPort: true}
 configSecrets: [variables]
 coordinator:
   allow: [10.200.0.0/15]

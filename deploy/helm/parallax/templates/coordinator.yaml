@@ -2,7 +2,7 @@
 {{- $name := include "parallax.name" . }}
 {{- $values := .Values.coordinator }}
 {{- $scheme := include "parallax.scheme" . }}
-{{- $metrics := .Values.monitoring.serviceMonitor.enabled }}
+{{- $metrics := or .Values.monitoring.metricsPort .Values.monitoring.serviceMonitor.enabled }}
 {{- $statusHost := first .Values.expose.status.hosts }}
 apiVersion: v1
 kind: Service

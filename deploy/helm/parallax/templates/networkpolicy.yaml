@@ -1,7 +1,7 @@
 {{- if and .Values.coordinator.enabled .Values.networkPolicy.enabled }}
 {{- $policy := .Values.networkPolicy }}
 {{- $sources := dict "api" $policy.apiFrom "agents" $policy.agentsFrom "status" $policy.statusFrom }}
-{{- if .Values.monitoring.serviceMonitor.enabled }}{{ $_ := set $sources "metrics" $policy.metricsFrom }}{{ end }}
+{{- if or .Values.monitoring.metricsPort .Values.monitoring.serviceMonitor.enabled }}{{ $_ := set $sources "metrics" $policy.metricsFrom }}{{ end }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
