@@ -11,9 +11,9 @@
 # parallax-ci is parallax-cli with a shell, for CI systems. It needs a static BusyBox for PLATFORM in
 # BINARIES, or the host's from the busybox-static package.
 set -euo pipefail
+binaries=$(realpath --canonicalize-existing "$1")
 cd "$(dirname "$0")"
 
-binaries=$(realpath "$1")
 tag=$2
 platform=${3:-linux/$(dpkg --print-architecture)}
 engine=${ENGINE:-docker}

@@ -6,9 +6,9 @@
 # DIST is the output directory of deploy/release.sh. Prints one NAME=DIGEST line per image. Requires
 # buildah, logged in to the registry.
 set -euo pipefail
+dist=$(realpath --canonicalize-existing "$1")
 cd "$(dirname "$0")"
 
-dist=$(realpath "$1")
 version=$2
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
