@@ -13,7 +13,7 @@ work=$(mktemp -d)
 started=()
 clean() {
   {
-    [ "${#started[@]}" = 0 ] || kill -KILL "${started[@]}" || true
+    [ "${#started[@]}" = 0 ] || kill "${started[@]}" || true
     wait
   } 2>/dev/null
   rm -rf "$work"

@@ -23,6 +23,10 @@ monitors = ["docs", "gitlab"]
 scopes = ["write", "deploy"]
 END
 start_coordinator --config coordinator.toml --local-agent --canaries= --allow 127.0.0.1 --max-requests-per-minute 100000
+# A gate promotes only with agents in two regions.
+PARALLAX_API_KEY=$key parallax token create --region eu --provider other >token 2>/dev/null
+parallax-agent --state-dir agent --token-file token --canaries= --allow 127.0.0.1 >agent.log 2>&1 &
+started+=($!)
 
 mkdir -p project/.github/workflows
 cp -r "$repository/deploy/github/verify" project/

@@ -23,18 +23,22 @@ for tf in terraform tofu; do
   cp -r "$repository/deploy/terraform" "$work/$tf"
   cd "$work/$tf/example"
   cat >test_override.tf <<'END'
-variable "release" { default = "" }
 module "mcp" {
-  wait    = "20s"
+  wait    = var.wait
   headers = { X-Token = "$${MCP_TOKEN}" }
   monitor = var.monitor
-  options = { interval = "100ms", wait = var.wait, monitor-header = var.monitor == null ? "" : "X-Token: $${MCP_TOKEN}" }
+  register = var.register
+  options = { interval = "100ms", monitor-header = var.monitor == null || !var.register ? "" : "X-Token: $${MCP_TOKEN}" }
 }
 END
   cat >test.tf <<'END'
 variable "monitor" {
   type    = string
   default = "docs"
+}
+variable "register" {
+  type    = bool
+  default = true
 }
 variable "wait" { default = "20s" }
 END
@@ -70,6 +74,13 @@ END
   step "$tf: destroy deletes the monitor, although the check is tainted"
   apply 0 "$broken" 3 -destroy
   api_is monitors '.monitors | length' 0
+
+  step "$tf: a monitor that is defined elsewhere is neither changed nor deleted"
+  exits 0 parallax monitor add "$healthy" --name docs --no-probe --no-wait
+  apply 0 "$healthy" 4 -var register=false
+  apply 0 "$healthy" 4 -var register=false -destroy
+  api_is monitors/docs '[.id, .spec.labels.team]' '["docs",null]'
+  exits 0 parallax delete docs
 
   step "$tf: without a monitor, no key is needed"
   echo 'monitor = null' >terraform.tfvars

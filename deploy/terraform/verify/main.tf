@@ -14,6 +14,8 @@ locals {
     PARALLAX_API_CA_FILE  = var.api_ca_file
   } : name => value if value != null }
 
+  registers = var.monitor != null && var.register
+
   options = merge({
     url           = var.url
     wait          = var.wait
@@ -21,9 +23,9 @@ locals {
     call          = join("\n", var.calls)
     header        = join("\n", [for name, value in var.headers : "${name}: ${value}"])
     monitor       = var.monitor
-    monitor-label = join("\n", [for name, value in var.labels : "${name}=${value}"])
-    monitor-set   = join("\n", [for field, value in var.settings : "${field}=${try(tostring(value), jsonencode(value))}"])
-    no-register   = var.register ? null : "true"
+    monitor-label = join("\n", [for name, value in var.labels : "${name}=${value}" if local.registers])
+    monitor-set   = join("\n", [for field, value in var.settings : "${field}=${try(tostring(value), jsonencode(value))}" if local.registers])
+    no-register   = var.monitor != null && !var.register ? "true" : null
     version       = var.monitor == null ? null : var.release
     gate          = var.gate ? "true" : null
   }, var.options)
@@ -32,7 +34,7 @@ locals {
     "PARALLAX_VERIFY_${upper(replace(name, "-", "_"))}" => value if value != null
   }
 
-  deletes = var.monitor != null && var.register && var.delete_on_destroy
+  deletes = local.registers && var.delete_on_destroy
 }
 
 # Deletes the monitor. This is a separate resource because a new release replaces `verify`, which

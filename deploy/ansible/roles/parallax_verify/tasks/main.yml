@@ -10,7 +10,7 @@
       wait: "{{ parallax_verify_wait }}"
       consecutive: "{{ parallax_verify_consecutive }}"
       monitor: "{{ parallax_verify_monitor }}"
-      monitor-label: "{{ parallax_verify_labels.items() | map('join', '=') | list }}"
+      monitor-label: "{{ parallax_verify_labels.items() | map('join', '=') | list if parallax_verify_monitor else [] }}"
       version: "{{ parallax_verify_version if parallax_verify_monitor else '' }}"
       gate: "{{ parallax_verify_gate | bool }}"
       api: "{{ parallax_verify_api }}"
