@@ -244,7 +244,7 @@ async fn expiring_credential_opens_a_warning_that_follows_edits_of_the_monitor()
     let coordinator = Coordinator::start().await;
     let tomorrow = jiff::Timestamp::now() + Duration::from_secs(86_400);
     let mut spec = json!({
-        "url": "http://127.0.0.1:9/mcp", "headers": { "x-key": "secret" },
+        "url": "http://127.0.0.1:9/mcp", "headers": { "x-key": "k7Qw2ZpX9d" },
         "credential_expires_at": format!("{tomorrow:.0}"),
     });
     let response = coordinator.put("docs", &spec).await;

@@ -50,7 +50,8 @@ pub fn check(method: &str, path: &str, sent: &[u8], response: &Response) -> Resu
         check_problem(response, &[response.status])?;
     }
     let wanted = &operation["requestBody"]["content"]["application/json"]["schema"];
-    if response.status < 300 && wanted.is_object() {
+    let is_omitted = sent.is_empty() && operation["requestBody"]["required"] == false;
+    if response.status < 300 && wanted.is_object() && !is_omitted {
         let sent = serde_json::from_slice(sent).map_err(|error| error.to_string())?;
         validate(wanted, &sent)
             .map_err(|errors| format!("an invalid request was accepted: {errors}"))?;

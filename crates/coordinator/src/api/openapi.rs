@@ -105,7 +105,7 @@ fn operation_object(operation: &Operation, schemas: &mut Schemas) -> Value {
     }
     if let Some(body) = operation.request {
         object["requestBody"] = json!({
-            "required": true,
+            "required": !operation.is_body_optional,
             "content": { "application/json": { "schema": schemas.request(body) } },
         });
     }

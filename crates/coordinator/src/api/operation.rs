@@ -62,6 +62,8 @@ pub(super) struct Operation {
     /// Whether the operation needs no API key.
     pub(super) is_public: bool,
     pub(super) request: Option<Type>,
+    /// Whether the request body may be empty.
+    pub(super) is_body_optional: bool,
     pub(super) query: Vec<Query>,
     pub(super) responses: Vec<(StatusCode, Body)>,
     /// Whether the response has the monitor's generation as its `ETag`.
@@ -84,6 +86,7 @@ impl Operation {
             summary: "",
             is_public: false,
             request: None,
+            is_body_optional: false,
             query: Vec::new(),
             responses: Vec::new(),
             has_etag: false,
@@ -136,6 +139,12 @@ impl Operation {
     pub(super) fn request_body<T: JsonSchema>(mut self) -> Self {
         self.request = Some(Type::of::<T>());
         self
+    }
+
+    /// Declares a JSON request body that may be left out.
+    pub(super) fn optional_request_body<T: JsonSchema>(mut self) -> Self {
+        self.is_body_optional = true;
+        self.request_body::<T>()
     }
 
     /// Declares a query parameter.

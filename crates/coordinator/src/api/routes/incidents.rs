@@ -24,7 +24,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "acknowledgeIncident",
                 "Acknowledge an incident. This stops reminders and escalation until its severity rises.",
             )
-            .request_body::<IncidentAction>()
+            .optional_request_body::<IncidentAction>()
             .response::<Incident>(OK)
             .errors(&[StatusCode::CONFLICT]),
         Operation::post("/api/v1/incidents/{id}/notes", incidents::note)
@@ -37,7 +37,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "resolveIncident",
                 "Resolve an incident. If its problem continues, only a new transition opens another.",
             )
-            .request_body::<IncidentAction>()
+            .optional_request_body::<IncidentAction>()
             .response::<Incident>(OK)
             .errors(&[StatusCode::CONFLICT]),
     ]
