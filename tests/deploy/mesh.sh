@@ -71,7 +71,7 @@ start_servers() {
   parallax-testbed serve --hostile tools-object >"$work/broken.log" 2>&1 &
   started+=($!)
   for _ in {1..600}; do
-    if broken=$(grep -Eom1 'http://[^ ]+' "$work/broken.log"); then break; fi
+    if broken=$(grep -Esom1 'http://[^ ]+' "$work/broken.log"); then break; fi
     sleep 0.1
   done
   export broken

@@ -24,9 +24,13 @@ scopes = ["write", "deploy"]
 END
 start_coordinator --config coordinator.toml --local-agent --canaries= --allow 127.0.0.1 --max-requests-per-minute 100000
 # A gate promotes only with agents in two regions.
-PARALLAX_API_KEY=$key parallax token create --region eu --provider other >token 2>/dev/null
-parallax-agent --state-dir agent --token-file token --canaries= --allow 127.0.0.1 >agent.log 2>&1 &
+PARALLAX_API_KEY=$key parallax token create --region eu --provider other >agent.token 2>/dev/null
+parallax-agent --state-dir agent --token-file agent.token --canaries= --allow 127.0.0.1 >agent.log 2>&1 &
 started+=($!)
+for _ in {1..600}; do
+  [ "$(PARALLAX_API_KEY=$key parallax agents -o json | jq '[.agents[] | select(.connected)] | length')" != 2 ] || break
+  sleep 0.1
+done
 
 mkdir -p project/.github/workflows
 cp -r "$repository/deploy/github/verify" project/
