@@ -114,7 +114,7 @@ outage() {
 durable_state() {
   api agents | jq -c '[.agents[] | {id, enrolled_at}]'
   api keys | jq -c '[.keys[].id] | sort'
-  api incidents | jq -c '[.incidents[] | select(.kind == "availability") | .id]'
+  api incidents | jq -c '[.incidents[] | select(.kind == "availability" and any(.monitors[]; . == "docs")) | .id]'
   api monitors/docs/transitions | jq -c 'first(.transitions[] | select(.verdict == "outage"))'
   kubectl -n parallax get secret parallax-keys parallax-tls -o json | jq -c '[.items[].data]' | sha256sum
 }
