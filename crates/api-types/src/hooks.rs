@@ -11,6 +11,7 @@ use crate::{Lenient, Time};
 
 /// The payload of a Flagger webhook.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("additionalProperties" = true))]
 pub struct FlaggerHook {
     /// Name of the Canary.
     pub name: String,
@@ -28,6 +29,7 @@ pub struct FlaggerHook {
 /// The settings in a Flagger webhook's `metadata`. It also holds the API key as `token`, unless the
 /// request has an `Authorization` header. Only `start` uses the fields other than `monitor`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("additionalProperties" = true))]
 pub struct FlaggerMetadata {
     /// The monitor to gate.
     pub monitor: MonitorId,
@@ -62,6 +64,7 @@ pub struct FlaggerMetadata {
 
 /// The state of an Argo CD application. Each field names its source in the Application.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("additionalProperties" = true))]
 pub struct ArgoCdHook {
     /// `metadata.name`.
     pub app: String,
@@ -94,6 +97,7 @@ pub struct ArgoCdHook {
 /// An event from a Flux `generic` Provider.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("additionalProperties" = true))]
 pub struct FluxHook {
     /// The object that was reconciled.
     pub involved_object: FluxObject,
@@ -108,6 +112,7 @@ pub struct FluxHook {
 
 /// A reference to a Kubernetes object that Flux reconciles.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("additionalProperties" = true))]
 pub struct FluxObject {
     /// The kind, such as `Kustomization` or `HelmRelease`.
     pub kind: String,

@@ -100,8 +100,10 @@ fn objects_forbid_unknown_properties() {
             .iter()
             .any(|rule| value.get(rule) == Some(&false.into()));
         // `Outcome` extends `Failure` and forbids unknown properties for both.
+        // The requests of deployment controllers have many fields that the hooks ignore.
+        let is_hook = ["/Flagger", "/ArgoCd", "/Flux"].map(|start| at.starts_with(start));
         assert!(
-            !has_fields || is_closed || at == "/Failure",
+            !has_fields || is_closed || at == "/Failure" || is_hook.contains(&true),
             "{at} allows unknown properties"
         );
     });
