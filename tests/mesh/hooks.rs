@@ -163,15 +163,32 @@ async fn history_condition_promotes_only_after_a_covered_and_available_window() 
         let spec = json!({ "url": url, "interval": "10s", "regions": regions });
         assert_eq!(scene.coordinator.put(name, &spec).await.status, 201);
     }
+    // The history of the gated monitor ends at the start of the gate.
+    let own = async {
+        let history = json!({ "availability": 99.9, "for": "12s" });
+        for attempt in 0..10 {
+            let body = json!({
+                "monitor": "broken", "key": attempt.to_string(), "history": history,
+                "warmup": "10s", "for": "1s", "timeout": "1s",
+            });
+            let gate = scene.analyse(&scene.coordinator.key, &body).await;
+            if gate["evidence"]["conditions"][0]["state"] == "failing" {
+                return gate["decision"].as_str().unwrap().to_owned();
+            }
+        }
+        panic!("the history never covered the window");
+    };
     let results = tokio::join!(
+        own,
         gate("covered", "billing", "12s", "2m"),
         gate("failing", "broken", "12s", "2m"),
         gate("too-young", "billing", "24h", "20s"),
         gate("empty-region", "partial", "12s", "30s"),
     );
     assert_eq!(
-        <[String; 4]>::from(results),
+        <[String; 5]>::from(results),
         [
+            "inconclusive",
             "promote passing",
             "rollback failing",
             "inconclusive no_data",

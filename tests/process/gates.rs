@@ -94,18 +94,19 @@ async fn good_deploy_is_promoted(rig: &Rig, api: &Api) {
 
 async fn errors_are_rolled_back(rig: &Rig, api: &Api) {
     let server = target(rig, "errors", Options::new(Dialect::Modern)).await;
-    let fail_every_fifth = async {
+    // Three of 14 probes fail. With every fifth, the same one of the five agents would always fail.
+    let fail_some = async {
         loop {
             let listed = server.log().methods().get("tools/list").copied();
-            let status =
-                (listed.unwrap_or_default() % 5 == 4).then(|| ("tools/list".to_owned(), 500));
+            let status = matches!(listed.unwrap_or_default() % 14, 2 | 5 | 11)
+                .then(|| ("tools/list".to_owned(), 500));
             server.script(|script| script.status_on = status.into_iter().collect());
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
     let stdout = tokio::select! {
         stdout = expect(api, "deploy create errors --version 2.0 --gate -o json", 1) => stdout,
-        () = fail_every_fifth => unreachable!(),
+        () = fail_some => unreachable!(),
     };
     let document: Value = serde_json::from_str(&stdout).unwrap();
     assert_eq!(document["decision"], "rollback");
@@ -120,15 +121,27 @@ async fn tripled_latency_is_rolled_back(rig: &Rig, api: &Api) {
     // The probes of the first gate are the baseline of the second.
     expect(api, "deploy create slow --version 1.0 --gate --for 35s", 0).await;
     server.script(|script| script.delay_ms = 3 * DELAY_MS);
-    let stdout = expect(api, "deploy create slow --version 1.1 --gate --for 2m", 1).await;
-    let headline = stdout.lines().next().unwrap();
-    assert!(
-        headline.starts_with("ROLLBACK after ") && headline.contains("slow"),
-        "{stdout}"
-    );
+    let rolled_back = async |args: &str| {
+        let stdout = expect(api, &format!("deploy create {args} --gate --for 2m"), 1).await;
+        let headline = stdout.lines().next().unwrap();
+        assert!(
+            headline.starts_with("ROLLBACK after ") && headline.contains("slow"),
+            "{stdout}"
+        );
+        stdout
+    };
+    let stdout = rolled_back("slow --version 1.1").await;
     assert!(
         stdout.contains("\nLast promoted version: 1.0\n"),
         "{stdout}"
+    );
+    // The probes of version 1.1 must not become the baseline, neither of a second attempt nor of a
+    // canary that has no history of its own.
+    let canary = target(rig, "canary", Options::new(Dialect::Modern)).await;
+    canary.script(|script| script.delay_ms = 3 * DELAY_MS);
+    tokio::join!(
+        rolled_back("slow --version 1.2"),
+        rolled_back("canary --version 1.2 --baseline slow"),
     );
 }
 
@@ -146,6 +159,13 @@ async fn broken_agent_does_not_prevent_a_promotion(rig: &Rig, api: &Api, issuer:
     let document: Value = serde_json::from_str(&stdout).unwrap();
     let errors = &document["gates"][0]["evidence"]["errors"];
     assert!(errors["bad"].as_u64().unwrap() >= 5, "{document:#}");
+
+    let is_regional = |status: &Value| status["verdict"] == "regional";
+    rig.until("monitors/sick/status", 60, is_regional).await;
+    let stdout = expect(api, "deploy create sick --version 2.1 --gate -o json", 0).await;
+    let gate = &serde_json::from_str::<Value>(&stdout).unwrap()["gates"][0];
+    assert_eq!(gate["excluded_agents"], json!(["eu-e"]), "{gate:#}");
+    assert_eq!(gate["evidence"]["errors"]["bad"], 0, "{gate:#}");
 }
 
 async fn gate_without_agents_is_inconclusive(rig: &Rig, api: &Api) {
@@ -179,7 +199,7 @@ async fn gates_tell_good_deploys_from_bad_ones() {
         gate_without_agents_is_inconclusive(&rig, &api),
     );
     let list = expect(&api, "deploy list slow", 0).await;
-    let id = list.lines().nth(1).unwrap().split(' ').next().unwrap();
+    let id = list.lines().nth(2).unwrap().split(' ').next().unwrap();
     let shown = expect(&api, &format!("deploy show {id} -o json"), 0).await;
     let all = &serde_json::from_str::<Value>(&shown).unwrap()["comparison"][0];
     let p50 = |period: &str| all[period]["p50_ms"].as_f64().unwrap();
@@ -189,7 +209,8 @@ async fn gates_tell_good_deploys_from_bad_ones() {
 #[tokio::test]
 async fn command_waits_through_a_crash_and_no_error_looks_like_a_decision() {
     let mut rig = Rig::start(&COORDINATOR).await;
-    let _agent = rig.agent("a", "eu/a", &ALLOW).await;
+    let _eu = rig.agent("a", "eu/a", &ALLOW).await;
+    let _us = rig.agent("b", "us/b", &ALLOW).await;
     rig.put(json!({})).await;
     let api = Api::of(&rig);
     expect(&api, "gate run missing", 2).await;

@@ -137,6 +137,8 @@ pub(crate) struct Participant {
     pub(crate) seen: Tally,
     /// Omits the successes of other versions than the expected one.
     pub(crate) candidate: Candidate,
+    /// When the latest counted probe arrived.
+    pub(crate) counted_at: Option<Ms>,
     queue: VecDeque<Sample>,
     /// Number of probes still to skip, by [`Symptom`].
     skips: [u8; 3],
@@ -152,6 +154,7 @@ impl Participant {
             agent,
             seen: Tally::default(),
             candidate: Candidate::default(),
+            counted_at: None,
             queue: VecDeque::new(),
             skips: [0; 3],
         }

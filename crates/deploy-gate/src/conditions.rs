@@ -27,8 +27,9 @@ pub(crate) struct External {
     pub(crate) name: String,
     pub(crate) state: ConditionState,
     pub(crate) detail: String,
-    /// How long the condition must fail before it causes a rollback.
-    pending: Ms,
+    /// How long the condition must fail before it causes a rollback. `None` for the history of the
+    /// gated monitor: an earlier outage must not roll back the version that fixes it.
+    pending: Option<Ms>,
     /// When the condition first had its current state.
     since: Ms,
     updated: Ms,
@@ -45,16 +46,16 @@ impl External {
             since: 0,
             updated: 0,
         };
-        let history = spec
-            .history
-            .iter()
-            .map(|_| new(Condition::History, "history".to_owned(), 0));
+        let history = spec.history.iter().map(|check| {
+            let pending = check.monitor.as_ref().map(|_| 0);
+            new(Condition::History, "history".to_owned(), pending)
+        });
         let queries = spec.promql.iter().enumerate().map(|(n, query)| {
             let pending = query.pending.map_or(0, |period| ms(period.duration()));
             new(
                 Condition::Promql(n),
                 format!("promql {}", query.name),
-                pending,
+                Some(pending),
             )
         });
         history.chain(queries).collect()
@@ -81,7 +82,12 @@ impl External {
 
     /// Returns whether the condition has failed for long enough to roll back.
     pub(crate) fn is_firing(&self) -> bool {
-        self.state == ConditionState::Failing
-            && self.updated.saturating_sub(self.since) >= self.pending
+        let lasted = self.updated.saturating_sub(self.since);
+        self.state == ConditionState::Failing && self.pending.is_some_and(|it| lasted >= it)
+    }
+
+    /// Returns whether the condition fails, and can neither recover nor roll back.
+    pub(crate) fn has_failed_for_good(&self) -> bool {
+        self.state == ConditionState::Failing && self.pending.is_none()
     }
 }

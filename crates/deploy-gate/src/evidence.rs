@@ -11,7 +11,10 @@ use crate::agent::{Participant, has_independent_pair};
 use crate::gate::Gate;
 use crate::promotion::Support;
 use crate::statistics::{Count, Shares};
-use crate::text;
+use crate::{Ms, text};
+
+/// A result is recent for three probe intervals and this long.
+const RECENT_MARGIN: Ms = 60_000;
 
 impl Gate {
     /// Returns what the gate has observed.
@@ -100,13 +103,23 @@ impl Gate {
         format!("{errors}. {slow}.")
     }
 
-    /// Returns one sentence for each thing that a promotion still needs, apart from time.
+    /// Returns one sentence for each thing that a promotion still needs, apart from time. During
+    /// the warm-up, it returns only what the schedule cannot provide.
     pub(crate) fn missing(&self) -> Vec<String> {
+        if self.now < self.warmup_until {
+            return self.obstacle().into_iter().collect();
+        }
         let mut missing = Vec::new();
-        if self.agents.is_empty() {
+        if self.lacks_agents() {
+            missing.extend(self.obstacle());
+        } else if self.agents.is_empty() {
             missing.push("No agent probes this monitor.".to_owned());
         } else if !self.has_witnesses() {
             missing.push("A promotion needs results from two agents that differ in both region and provider.".to_owned());
+        } else if !self.has_recent_witnesses() {
+            missing.push(
+                "The latest results of independent agents are too old for a promotion.".to_owned(),
+            );
         } else if let Some(version) = self
             .expect_version
             .as_ref()
@@ -123,6 +136,7 @@ impl Gate {
             missing.extend(
                 support.and_then(|s| shortfall(&s, Shares::SLOW, self.slow(), "were slow")),
             );
+            missing.extend(self.obstacle().filter(|_| !missing.is_empty()));
         }
         if !missing.is_empty() && self.uncounted > self.failed().probes {
             missing.push(format!(
@@ -163,6 +177,12 @@ impl Gate {
         has_independent_pair(reporting.map(|p| &p.agent))
     }
 
+    fn has_recent_witnesses(&self) -> bool {
+        let max_age = 3 * self.schedule.interval + RECENT_MARGIN;
+        let is_recent = |p: &&Participant| p.counted_at.is_some_and(|at| at + max_age >= self.now);
+        has_independent_pair(self.agents.iter().filter(is_recent).map(|p| &p.agent))
+    }
+
     fn failed(&self) -> Count {
         self.agents.iter().map(|p| p.seen.failed).sum()
     }
@@ -177,7 +197,7 @@ impl Gate {
     }
 
     /// Returns `None` if latency is not tested, because too few agents have a baseline.
-    fn latency_support(&self) -> Option<Support<'_>> {
+    pub(crate) fn latency_support(&self) -> Option<Support<'_>> {
         let timed = self.agents.iter().filter(|p| p.slow_after.is_some());
         let timed: Vec<&Participant> = timed.collect();
         let is_tested =

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::agent::{Agent, Participant, Probe, ProbeResult};
 use crate::conditions::{Condition, External};
 use crate::rollback::RollbackTests;
+use crate::schedule::Schedule;
 use crate::thresholds::Threshold;
 use crate::{Ms, ms};
 
@@ -28,7 +29,8 @@ pub struct Gate {
     /// The latest time that [`Self::advance`] has received.
     pub(crate) now: Ms,
     /// When the current round ends.
-    round_end: Ms,
+    pub(crate) round_end: Ms,
+    pub(crate) schedule: Schedule,
     pub(crate) decision: Decision,
     /// The reason for the decision. Empty while the gate is pending.
     reason: String,
@@ -37,7 +39,8 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// Starts a gate at `now`. `spec` must be valid.
+    /// Starts a gate at `now`. `spec` must be valid, and its `history` must name a monitor only if
+    /// that is not the gated one.
     #[must_use]
     pub fn new(spec: GateSpec, expect_version: Option<String>, now: Ms) -> Self {
         let warmup_until = now + ms(spec.effective_warmup());
@@ -57,6 +60,11 @@ impl Gate {
             conditions: External::all_of(&spec),
             now,
             round_end: warmup_until + ms(spec.effective_interval()),
+            schedule: Schedule {
+                interval: ms(spec.effective_interval()),
+                timeout: ms(spec.effective_timeout()),
+                promotion_time: Some(0),
+            },
             decision: Decision::Pending,
             reason: String::new(),
             decided_at: None,
@@ -92,6 +100,7 @@ impl Gate {
             self.uncounted += 1;
             return;
         };
+        participant.counted_at = Some(now);
         let expected = self.expect_version.as_deref();
         let is_expected = expected.is_none() || probe.version == expected;
         self.is_version_seen |= is_expected;
@@ -174,16 +183,22 @@ impl Gate {
             self.armed_until = self.armed_until.filter(|until| now < *until);
         } else if now >= self.observe_until() {
             self.conclude(now);
+        } else if self.lacks_agents() && self.thresholds.is_empty() && self.conditions.is_empty() {
+            // Only those additional rules could still decide.
+            self.decide(Decision::Inconclusive, self.missing().join(" "), now);
         }
     }
 
     fn run_round(&mut self) {
-        let interval = ms(self.spec.effective_interval());
+        let interval = self.schedule.interval;
         // Rounds that passed while the coordinator was stopped are skipped.
         self.round_end += ((self.now - self.round_end) / interval + 1) * interval;
         // Half of the stake is spread over the rounds. An armed gate divides it between its phases.
         let (timeout, armed_for) = (self.spec.effective_timeout(), self.spec.armed_for);
+        // The stake is used up when the original timeout passes, even if the timeout has grown.
+        let is_late = self.now > self.warmup_until + ms(timeout);
         let (stake, span) = match armed_for {
+            _ if is_late && self.decision == Decision::Pending => (0.0, timeout),
             None => (0.5, timeout),
             Some(_) if self.decision == Decision::Pending => (0.25, timeout),
             Some(period) => (0.25, period.duration()),
@@ -202,7 +217,10 @@ impl Gate {
                 .spec
                 .armed_for
                 .map(|period| now + ms(period.duration()));
-        } else if now >= self.timeout_at() || !self.could_have_witnesses() {
+        } else if now >= self.timeout_at()
+            || !self.could_have_witnesses()
+            || self.conditions.iter().any(External::has_failed_for_good)
+        {
             self.decide(Decision::Inconclusive, missing.join(" "), now);
         }
     }
@@ -246,10 +264,10 @@ impl Gate {
         if self.decision != Decision::Pending {
             return self.reason.clone();
         }
-        if self.now < self.warmup_until {
+        let missing = self.missing();
+        if missing.is_empty() && self.now < self.warmup_until {
             return "Results are ignored until the warm-up ends.".to_owned();
         }
-        let missing = self.missing();
         if missing.is_empty() {
             return "The evidence supports a promotion when the observation time ends.".to_owned();
         }
@@ -260,7 +278,7 @@ impl Gate {
         self.warmup_until + ms(self.spec.effective_observe())
     }
 
-    pub(crate) fn timeout_at(&self) -> Ms {
-        self.warmup_until + ms(self.spec.effective_timeout())
+    pub(crate) const fn timeout_at(&self) -> Ms {
+        self.warmup_until + self.schedule.timeout
     }
 }

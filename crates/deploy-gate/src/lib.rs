@@ -17,6 +17,7 @@ mod evidence;
 mod gate;
 mod promotion;
 mod rollback;
+mod schedule;
 mod statistics;
 mod text;
 mod thresholds;

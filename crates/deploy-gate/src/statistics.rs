@@ -70,6 +70,16 @@ impl Shares {
         let good = count.probes - count.bad;
         (good as f64 * per_good + count.bad as f64 * per_bad) / PROMOTION_RATIO.ln()
     }
+
+    /// Returns the number of faultless probes that is enough for a promotion.
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the number is positive, and the cast saturates"
+    )]
+    pub(crate) fn probes_to_promote(self) -> u64 {
+        self.support(Count { probes: 1, bad: 0 }).recip().ceil() as u64
+    }
 }
 
 /// The wealth of a gambler who bets in each round that the share of bad probes is too high.
@@ -114,6 +124,7 @@ mod tests {
         };
         let clean = |probes| shares.support(Count { probes, bad: 0 });
         assert!(clean(72) < 1.0 && clean(73) > 1.0);
+        assert_eq!(shares.probes_to_promote(), 73);
     }
 
     /// This is the supermartingale property on which the false rollback bound rests. It is checked

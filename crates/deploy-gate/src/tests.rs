@@ -277,17 +277,78 @@ fn promql_condition_needs_a_recent_result_and_fires_after_its_time() {
 }
 
 #[test]
-fn history_check_must_pass() {
-    for (state, decision) in [
-        (ConditionState::Passing, Decision::Promote),
-        (ConditionState::Failing, Decision::Rollback),
-        (ConditionState::NoData, Decision::Inconclusive),
+fn history_check_must_pass_and_only_that_of_another_monitor_rolls_back() {
+    for (monitor, state, decision, second) in [
+        (None, ConditionState::Passing, Decision::Promote, 330),
+        (None, ConditionState::Failing, Decision::Inconclusive, 330),
+        (None, ConditionState::NoData, Decision::Inconclusive, 630),
+        (
+            Some("stage"),
+            ConditionState::Failing,
+            Decision::Rollback,
+            5,
+        ),
     ] {
-        let mut gate = gate(json!({"history": {"availability": 99.9, "for": "24h"}}));
+        let history = json!({"monitor": monitor, "availability": 99.9, "for": "24h"});
+        let mut gate = gate(json!({ "history": history }));
         gate.handle_condition(Condition::History, state, "", 0);
         run(&mut gate, 0..700, |_, _| FAST);
-        assert_eq!(gate.decision(), decision);
+        let decided = (gate.decision(), gate.decided_at());
+        assert_eq!(decided, (decision, Some(second * 1000)), "{state:?}");
     }
+}
+
+#[test]
+fn gate_that_cannot_promote_ends_at_once_unless_a_rule_can_roll_back() {
+    let threshold = json!({"thresholds": [{"error_rate": 0.05, "for": "1m"}]});
+    for (spec, decision, second) in [
+        (json!({}), Decision::Inconclusive, 5),
+        (threshold, Decision::Rollback, 90),
+    ] {
+        let mut gate = gate_with(spec, None, (0..1).map(agent));
+        gate.handle_schedule(Duration::from_secs(5), &[agent(0)]);
+        assert!(gate.why().contains("cannot promote"), "{}", gate.why());
+        run(&mut gate, 0..700, |_, _| ProbeResult::ServerError);
+        let decided = (gate.decision(), gate.decided_at());
+        assert_eq!(decided, (decision, Some(second * 1000)));
+    }
+}
+
+/// One agent in each region needs 20 probes, because ln 20 / ln(0.99 / 0.85) is 19.6.
+#[test]
+fn long_interval_extends_the_default_timeout_and_is_reported_for_an_explicit_one() {
+    let agents: Vec<Agent> = (0..8).map(agent).collect();
+    let start = |spec, seconds| {
+        let mut gate = gate(spec);
+        gate.handle_schedule(Duration::from_secs(seconds), &agents);
+        gate
+    };
+    assert_eq!(start(json!({}), 6).timeout_at(), 630_000);
+    let explicit = start(json!({"timeout": "10m"}), 60);
+    assert!(
+        explicit.why().contains("at least 20m"),
+        "{}",
+        explicit.why()
+    );
+    for (mut gate, result, decision) in [
+        (explicit, FAST, Decision::Inconclusive),
+        (start(json!({}), 60), FAST, Decision::Promote),
+        (start(json!({}), 60), SLOW, Decision::Rollback),
+    ] {
+        for second in (0..2000).step_by(60) {
+            run(&mut gate, second..second + 1, |_, _| result);
+        }
+        assert_eq!(gate.decision(), decision, "{}", gate.why());
+    }
+}
+
+#[test]
+fn old_results_do_not_promote_a_version_that_now_refuses_every_probe() {
+    let gate = decide(json!({}), |_, second| {
+        when(second >= 200, ProbeResult::Uncounted)
+    });
+    assert_eq!(gate.decision(), Decision::Inconclusive);
+    assert!(gate.why().contains("too old"), "{}", gate.why());
 }
 
 #[test]

@@ -1,6 +1,15 @@
 //! Formats numbers for the explanations of a gate.
 
+use crate::Ms;
 use crate::statistics::Count;
+
+/// Formats a duration in seconds, or from two minutes on in whole minutes, rounded up.
+pub(crate) fn duration(duration: Ms) -> String {
+    match duration.div_ceil(1000) {
+        seconds @ ..120 => format!("{seconds}s"),
+        seconds => format!("{}m", seconds.div_ceil(60)),
+    }
+}
 
 /// Formats a fraction as a percentage with at most two decimals, such as `0.5%`.
 pub(crate) fn percent(fraction: f64) -> String {

@@ -186,6 +186,99 @@ async fn armed_gate_rolls_back_after_its_promotion() {
     );
 }
 
+/// With these shares, two agents need a hundred rounds for a statistical rollback.
+#[tokio::test]
+async fn outage_pages_during_a_gate_and_rolls_it_back() {
+    let scene = Scene::start().await;
+    let coordinator = &scene.coordinator;
+    let spec = json!({ "url": scene.server.url(), "interval": "1h", "accept_weak": true });
+    assert_eq!(coordinator.put("docs", &spec).await.status, 200);
+    let shares = json!({ "acceptable": 0.45, "limit": 0.5 });
+    let rules = json!({ "interval": "1s", "warmup": "1s", "error_rate": shares });
+    let route = start(coordinator, rules).await;
+    until(coordinator, &route, |gate| probes(gate) >= 4).await;
+    scene.server.script(|script| script.status = Some(500));
+    let gate = decided(coordinator, &route, "rollback").await;
+    assert_eq!(gate["why"], "An outage began after the warm-up.");
+    until_load(coordinator, |rate| rate < 1.0).await;
+    let changes = coordinator.transitions("docs").await;
+    let pages = changes.iter().filter(|(_, _, pages)| *pages);
+    assert_eq!(pages.count(), 1, "{changes:?}");
+    let status = get(coordinator, "monitors/docs/status").await;
+    assert_eq!(status["verdict"], "outage", "{status:#}");
+}
+
+#[tokio::test]
+async fn request_without_a_key_follows_the_latest_deploy_which_rolls_back_once() {
+    let coordinator = coordinator_with(&["docs"]).await;
+    let receiver = webhook(&coordinator).await;
+    let decide = async |route: &str, decision: &str| {
+        decided(&coordinator, route, "inconclusive").await;
+        let body = json!({ "decision": decision, "reason": "test" });
+        let response = post(&coordinator, &format!("{route}/override"), body).await;
+        response.json()["deploy"].as_u64()
+    };
+    for (id, decision) in [(1, "promote"), (2, "rollback")] {
+        let deploy = json!({ "monitors": ["docs"], "version": id.to_string() });
+        post(&coordinator, "deploys", deploy).await;
+        let route = start(&coordinator, json!({})).await;
+        assert_eq!(decide(&route, decision).await, Some(id));
+        let polled = post(&coordinator, "gates", json!({ "monitor": "docs" })).await;
+        assert_eq!(polled.json()["decision"], decision);
+    }
+    let retry = start(&coordinator, json!({ "version": "2" })).await;
+    assert_eq!(decide(&retry, "rollback").await, Some(2));
+    for key in ["unmarked-1", "unmarked-2"] {
+        let route = start(&coordinator, json!({ "key": key })).await;
+        assert_eq!(decide(&route, "rollback").await, None);
+    }
+    let mut events = events(&receiver, 11).await;
+    events.retain(|event| event.starts_with("gate.rollback"));
+    let expected = ["gate.rollback 2", "gate.rollback 4", "gate.rollback 5"];
+    assert_eq!(events, expected);
+}
+
+#[tokio::test]
+async fn gate_ends_early_if_its_version_is_replaced_or_it_has_one_agent() {
+    let scene = Scene::start().await;
+    let coordinator = &scene.coordinator;
+    let deploy = |version| json!({ "monitors": ["docs"], "version": version });
+    post(coordinator, "deploys", deploy("1")).await;
+    let route = start(coordinator, json!({ "for": "2m" })).await;
+    until(coordinator, &route, |gate| probes(gate) > 0).await;
+    post(coordinator, "deploys", deploy("2")).await;
+    let gate = decided(coordinator, &route, "inconclusive").await;
+    assert_eq!(gate["why"], "A later deploy has started.");
+
+    let spec = json!({ "url": scene.server.url(), "regions": ["eu"] });
+    assert_eq!(coordinator.put("docs", &spec).await.status, 200);
+    let route = start(coordinator, json!({ "warmup": "1h" })).await;
+    let gate = decided(coordinator, &route, "inconclusive").await;
+    assert!(gate["why"].to_string().contains("two agents"), "{gate:#}");
+}
+
+#[tokio::test]
+async fn request_cap_lengthens_the_interval_and_the_default_timeout() {
+    let scene = Scene::start().await;
+    let coordinator = &scene.coordinator;
+    let spec = json!({ "url": scene.server.url(), "max_requests_per_minute": 20 });
+    assert_eq!(coordinator.put("docs", &spec).await.status, 200);
+    let gate = get(coordinator, &start(coordinator, json!({})).await).await;
+    let time = |name: &str| -> jiff::Timestamp {
+        gate["evidence"][name].as_str().unwrap().parse().unwrap()
+    };
+    let timeout_ms = time("timeout_at").as_millisecond() - time("warmup_until").as_millisecond();
+    let interval_ms = gate["interval_ms"].as_i64().unwrap();
+    // Without one of the two providers, one agent must supply 73 faultless probes.
+    assert!(
+        interval_ms > 10_000 && timeout_ms > 73 * interval_ms,
+        "{gate:#}"
+    );
+    let short = start(coordinator, json!({ "key": "short", "timeout": "10m" })).await;
+    let why = get(coordinator, &short).await["why"].to_string();
+    assert!(why.contains("longer than the timeout"), "{why}");
+}
+
 #[tokio::test]
 async fn breaking_drift_rolls_back() {
     let Scene {

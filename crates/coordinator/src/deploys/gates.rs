@@ -18,7 +18,7 @@ use super::runner::{RUNNING_GATES, RunningGate};
 use super::{DeployError, Deploys, RecordFilter, Requester, now_ms};
 use crate::base::clock::unix_ms;
 
-/// Number of a monitor's latest gates that are searched for the last promoted version.
+/// Number of a monitor's latest gates that are searched for promotions and rollbacks.
 const MAX_SEARCHED_GATES: usize = 200;
 
 impl Record for Gate {
@@ -231,10 +231,15 @@ impl Deploys {
 
     /// Returns the version to restore if `gate` rolls back.
     pub(super) async fn last_promoted(&self, gate: &Gate) -> Result<Option<String>, StoreError> {
-        let gates = self
-            .gates
-            .until(Some(&gate.monitor), u64::MAX, MAX_SEARCHED_GATES);
-        Ok(last_promoted(gate.version.as_deref(), &gates.await?))
+        let gates = self.recent_gates(&gate.monitor).await?;
+        Ok(last_promoted(gate.version.as_deref(), &gates))
+    }
+
+    /// Returns a monitor's latest gates as they are stored, newest first.
+    pub(super) async fn recent_gates(&self, monitor: &str) -> Result<Vec<Gate>, StoreError> {
+        self.gates
+            .until(Some(monitor), u64::MAX, MAX_SEARCHED_GATES)
+            .await
     }
 
     pub(super) fn running_gate(&self, id: u64) -> Option<Arc<RunningGate>> {

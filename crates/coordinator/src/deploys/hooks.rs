@@ -50,6 +50,12 @@ impl Deploys {
     }
 }
 
+/// Returns whether a controller's hook created the marker.
+pub(super) fn is_from_hook(deploy: &Deploy) -> bool {
+    let starts = ["argocd:", "flux:", "flagger:"];
+    starts.iter().any(|start| deploy.key.starts_with(start))
+}
+
 /// Returns a request that addresses `deploy`, even if it is no longer the latest.
 fn update_of(deploy: &Deploy, monitors: &[MonitorId]) -> DeployRequest {
     DeployRequest {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api_types::deploys::DeployKind;
+use api_types::deploys::{Deploy, DeployKind};
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
 use deploy_gate::{Agent, MIN_BASELINE_PROBES, Probe, ProbeResult};
@@ -15,9 +15,10 @@ use store::{Store as _, StoreError};
 use window::Distribution;
 
 use super::Deploys;
+use super::hooks::is_from_hook;
 use super::records::Record as _;
 use super::runner::Progress;
-use crate::base::clock::unix_ms;
+use crate::base::clock::{duration_ms, unix_ms};
 use crate::control::transitions;
 use crate::history::probes::{self, Stored, StoredProbe};
 
@@ -171,29 +172,56 @@ impl Deploys {
         }
     }
 
+    /// Reports the monitor's probe interval and agents. The interval changes whenever another gate
+    /// on the same origin starts or ends.
+    pub(super) fn observe_schedule(&self, progress: &mut Progress) {
+        let (budgets, monitor) = (&self.assigner.budgets, &progress.monitor);
+        let Some(interval) = budgets.gate_interval(monitor).or(budgets.interval(monitor)) else {
+            return;
+        };
+        let witnesses = self.assigner.states.witnesses(monitor.as_str());
+        let assigned: Vec<Agent> = witnesses
+            .into_iter()
+            .flatten()
+            .filter(|witness| !progress.gate.excluded_agents.contains(&witness.agent))
+            .map(|witness| Agent {
+                name: witness.agent,
+                region: witness.region,
+                provider: witness.provider,
+                baseline_p95: None,
+            })
+            .collect();
+        progress.core.handle_schedule(interval, &assigned);
+        progress.gate.interval_ms = duration_ms(interval);
+    }
+
     /// Returns the p95 of each agent that had enough successful probes before the deploy.
+    ///
+    /// Probes from gates that rolled back are skipped. There are enough of them to raise the p95,
+    /// so a second attempt with the same slow version would be promoted.
     async fn baseline(
         &self,
         progress: &Progress,
     ) -> Result<BTreeMap<String, Duration>, StoreError> {
         let monitor = progress.core.spec().baseline.as_ref();
+        let monitor = monitor.unwrap_or(&progress.monitor);
+        let mut gates = self.recent_gates(monitor.as_str()).await?;
+        gates.retain(|gate| gate.decision == Decision::Rollback);
+        let period = |gate: &Gate| Some(gate.at_ms()..=unix_ms(gate.decided_at?.0));
+        let skipped: Vec<_> = gates.iter().filter_map(period).collect();
         let range = progress.deployed_ms.saturating_sub(BASELINE_MS)..progress.deployed_ms;
         let mut durations: BTreeMap<String, Distribution> = BTreeMap::new();
         let add = |probe: StoredProbe<'_>| {
-            if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
+            if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. })
+                && !skipped.iter().any(|period| period.contains(&probe.at_ms))
+            {
                 durations
                     .entry(probe.from.agent.clone())
                     .or_default()
                     .add(probe.total_us);
             }
         };
-        probes::read(
-            &self.store,
-            monitor.unwrap_or(&progress.monitor),
-            range,
-            add,
-        )
-        .await?;
+        probes::read(&self.store, monitor, range, add).await?;
         durations.retain(|_, durations| durations.count() >= MIN_BASELINE_PROBES);
         let p95 = |(agent, durations): (String, Distribution)| {
             Some((agent, Duration::from_micros(durations.quantile(0.95)?)))
@@ -281,32 +309,25 @@ impl Deploys {
         Ok(())
     }
 
-    /// Returns whether another version was deployed or gated after an armed gate's promotion. That
-    /// version's faults must not roll back the promoted one.
+    /// Returns whether another version has replaced the gate's, so that the probes no longer show
+    /// the gated version.
     async fn is_superseded(&self, gate: &Gate) -> Result<bool, StoreError> {
-        let Some(promoted) = gate
-            .decided_at
-            .filter(|_| gate.decision == Decision::Promote)
-        else {
-            return Ok(false);
+        let is_other =
+            |version: Option<&String>| version.is_none() || version != gate.version.as_ref();
+        let deploy = self.latest(&gate.monitor, u64::MAX).await?;
+        let deploy = deploy.filter(|deploy| {
+            (deploy.kind == DeployKind::Deploy || deploy.kind == DeployKind::Rollback)
+                && is_other(Some(&deploy.version))
+        });
+        let Some(promoted_ms) = gate.decided_at.map(|at| unix_ms(at.0)) else {
+            // A controller's marker can describe the gated release by another name, and so can any
+            // marker if the gate has none of its own.
+            let is_later = |deploy: Deploy| deploy.at_ms() > gate.at_ms() && !is_from_hook(&deploy);
+            return Ok(gate.deploy.is_some() && deploy.is_some_and(is_later));
         };
-        let is_other = |at_ms: u64, version: Option<&String>| {
-            at_ms > unix_ms(promoted.0) && (version.is_none() || version != gate.version.as_ref())
-        };
-        let deploy = self
-            .latest(&gate.monitor, u64::MAX)
-            .await?
-            .filter(|deploy| {
-                deploy.kind == DeployKind::Deploy || deploy.kind == DeployKind::Rollback
-            });
-        let newest = self
-            .gates
-            .until(Some(&gate.monitor), u64::MAX, 1)
-            .await?
-            .pop();
-        Ok(
-            deploy.is_some_and(|deploy| is_other(deploy.at_ms(), Some(&deploy.version)))
-                || newest.is_some_and(|gate| is_other(gate.at_ms(), gate.version.as_ref())),
-        )
+        let newest = self.gates.until(Some(&gate.monitor), u64::MAX, 1);
+        let newest = newest.await?.pop();
+        Ok(deploy.is_some_and(|deploy| deploy.at_ms() > promoted_ms)
+            || newest.is_some_and(|it| it.at_ms() > promoted_ms && is_other(it.version.as_ref())))
     }
 }

@@ -36,8 +36,6 @@ pub(super) struct Progress {
     pub(super) monitor: MonitorId,
     pub(super) gate: Gate,
     pub(super) core: deploy_gate::Gate,
-    /// The probe interval in the rules, before the request caps.
-    requested_interval: Duration,
     /// When the deploy happened, or else when the gate started.
     pub(super) deployed_ms: u64,
     /// The p95 of each agent before the deploy. `None` until it has been read.
@@ -55,19 +53,12 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(
-        monitor: MonitorId,
-        gate: Gate,
-        rules: GateSpec,
-        requested_interval: Duration,
-        deployed_ms: u64,
-    ) -> Self {
+    pub(super) fn new(monitor: MonitorId, gate: Gate, rules: GateSpec, deployed_ms: u64) -> Self {
         let started_ms = gate.at_ms();
-        let mut progress = Self {
+        Self {
             monitor,
             core: deploy_gate::Gate::new(rules, gate.expect_version.clone(), started_ms),
             gate,
-            requested_interval,
             deployed_ms,
             baseline: None,
             was_compatible: false,
@@ -75,9 +66,7 @@ impl Progress {
             queue: Vec::new(),
             has_ended: false,
             stored_ms: started_ms,
-        };
-        progress.update_gate();
-        progress
+        }
     }
 
     /// Adds the gate and its progress to a transaction.
@@ -87,7 +76,7 @@ impl Progress {
     }
 
     /// Copies the core's decision and evidence to the gate.
-    fn update_gate(&mut self) {
+    pub(super) fn update_gate(&mut self) {
         let (gate, core) = (&mut self.gate, &self.core);
         gate.decision = core.decision().into();
         gate.why = core.why();
@@ -101,6 +90,7 @@ impl Progress {
 #[derive(Debug)]
 pub(super) struct RunningGate {
     pub(super) monitor: MonitorId,
+    /// The probe interval in the rules, before the request caps.
     requested_interval: Duration,
     /// The gate makes no decision before this time.
     resume_ms: u64,
@@ -113,7 +103,7 @@ impl RunningGate {
     pub(super) fn new(progress: Progress, resume_ms: u64) -> Self {
         Self {
             monitor: progress.monitor.clone(),
-            requested_interval: progress.requested_interval,
+            requested_interval: progress.core.spec().effective_interval(),
             resume_ms,
             view: watch::Sender::new(progress.gate.clone()),
             progress: Mutex::new(progress),
@@ -214,6 +204,7 @@ impl Deploys {
         self.read_probes(progress, now_ms).await?;
         if now_ms >= running.resume_ms {
             self.observe_monitor(progress, now_ms).await?;
+            self.observe_schedule(progress);
             progress.core.advance(now_ms);
         }
         progress.update_gate();

@@ -15,7 +15,7 @@ use super::records::Record as _;
 use super::request::check_texts;
 use super::runner::{Progress, RunningGate};
 use super::{DeployError, Deploys, Requester, Written, now_ms};
-use crate::base::clock::{duration_ms, unix_ms};
+use crate::base::clock::unix_ms;
 
 /// Maximum number of pending or armed gates. Each reads its monitor's lane twice a second.
 const MAX_RUNNING: usize = 256;
@@ -25,6 +25,8 @@ const MAX_RUNNING_PER_MONITOR: usize = 8;
 const KEY_LIFETIME_MS: u64 = 300_000;
 /// Maximum age of a deploy that a gate judges without naming it, in milliseconds.
 const MAX_DEPLOY_AGE_MS: u64 = 30 * 60_000;
+/// The key of a request that has no key, deploy or version.
+const DEFAULT_KEY: &str = "default";
 
 impl Deploys {
     /// Starts a gate, or returns the one with the same monitor and key.
@@ -43,7 +45,9 @@ impl Deploys {
         let key = key_of(&request);
         let _writing = self.gate_writes.lock().await;
         let known = self.gate_by_key(requester, monitor.as_str(), &key).await?;
-        if let Some(gate) = known.filter(|gate| answers_repeats(gate, now_ms())) {
+        if let Some(gate) = known.filter(|gate| answers_repeats(gate, now_ms()))
+            && !self.is_outdated(&gate).await?
+        {
             return Ok((gate, Written::Unchanged));
         }
         let rules = self.rules_for(requester, &request).await?;
@@ -69,35 +73,45 @@ impl Deploys {
         Ok((started?, Written::Created))
     }
 
+    /// Returns whether a deploy was recorded after a gate with the default key. The next request
+    /// without a key is then about that deploy, and must not receive the earlier decision.
+    async fn is_outdated(&self, gate: &Gate) -> Result<bool, DeployError> {
+        if gate.key != DEFAULT_KEY {
+            return Ok(false);
+        }
+        let latest = self.latest(&gate.monitor, u64::MAX).await?;
+        Ok(latest.is_some_and(|deploy| {
+            deploy.at_ms() > gate.at_ms() || gate.deploy.is_some_and(|id| deploy.id > id)
+        }))
+    }
+
     /// Speeds up the schedule, stores the gate and passes it to the runner.
     async fn launch(
         &self,
         monitor: &MonitorId,
         mut gate: Gate,
-        rules: GateSpec,
+        mut rules: GateSpec,
         deployed_ms: u64,
     ) -> Result<Gate, DeployError> {
-        let requested = rules.effective_interval();
-        self.reschedule(monitor, Some(requested)).await?;
-        let budgets = &self.assigner.budgets;
-        let interval = budgets.gate_interval(monitor).or(budgets.interval(monitor));
-        let interval = interval.unwrap_or(requested);
+        self.reschedule(monitor, Some(rules.effective_interval()))
+            .await?;
         let agents = self
             .assigner
             .assignments
             .watchers(monitor)
             .unwrap_or_default();
-        gate.interval_ms = duration_ms(interval);
         gate.agents = u32::try_from(agents.len()).unwrap_or(u32::MAX);
         gate.excluded_agents = self.failing_regionally(monitor, deployed_ms).await?;
         gate.last_promoted_version = self.last_promoted(&gate).await?;
-        gate.rules = rules.clone().into();
+        gate.rules = with_durations(rules.clone()).into();
         let (id, transaction) = self.gates.allocate().await?;
         gate.id = id;
-        // A round of the statistical tests is one probe from each agent.
-        let mut paced = rules;
-        paced.interval = period(interval).or(paced.interval);
-        let progress = Progress::new(monitor.clone(), gate, paced, requested, deployed_ms);
+        if let Some(history) = &mut rules.history {
+            history.monitor.take_if(|named| named == monitor);
+        }
+        let mut progress = Progress::new(monitor.clone(), gate, rules, deployed_ms);
+        self.observe_schedule(&mut progress);
+        progress.update_gate();
         self.commit(progress.store(transaction)?).await?;
         let gate = progress.gate.clone();
         self.running
@@ -117,7 +131,7 @@ impl Deploys {
         let monitor = self.store.monitor(&request.monitor).await?;
         let monitor = monitor.ok_or_else(|| DeployError::NoMonitor(request.monitor.to_string()))?;
         let defaults = monitor.spec.gate.unwrap_or_default();
-        let mut rules = request.rules().or(&defaults);
+        let rules = request.rules().or(&defaults);
         for (_, other) in other_monitors(&rules) {
             requester.require(other.as_str())?;
         }
@@ -129,10 +143,6 @@ impl Deploys {
                 return Err(DeployError::field(pointer, &detail));
             }
         }
-        let (observe, timeout) = (rules.effective_observe(), rules.effective_timeout());
-        (rules.observe, rules.timeout) = (period(observe), period(timeout));
-        rules.warmup = period(rules.effective_warmup());
-        rules.interval = period(rules.effective_interval());
         Ok(rules)
     }
 
@@ -150,17 +160,17 @@ impl Deploys {
         let Some(deploy) = self.latest(monitor, u64::MAX).await? else {
             return Ok(None);
         };
+        if deploy.at_ms() + MAX_DEPLOY_AGE_MS < now_ms() {
+            return Ok(None);
+        }
+        if let Some(version) = &request.version {
+            return Ok((*version == deploy.version).then_some(deploy));
+        }
         // After a rollback, the next gate judges another release, even if that has no marker.
-        let previous = self.gates.until(Some(monitor), u64::MAX, 1).await?.pop();
-        let is_rolled_back = previous.is_some_and(|gate| {
-            gate.deploy == Some(deploy.id) && gate.decision == Decision::Rollback
-        });
-        let is_recent = deploy.at_ms() + MAX_DEPLOY_AGE_MS >= now_ms();
-        let has_version = request
-            .version
-            .as_ref()
-            .is_none_or(|version| *version == deploy.version);
-        Ok((is_recent && has_version && !is_rolled_back).then_some(deploy))
+        let rolls_back =
+            |gate: &Gate| gate.deploy == Some(deploy.id) && gate.decision == Decision::Rollback;
+        let is_rolled_back = self.recent_gates(monitor).await?.iter().any(rolls_back);
+        Ok((!is_rolled_back).then_some(deploy))
     }
 
     fn require_capacity(&self, monitor: &MonitorId) -> Result<(), DeployError> {
@@ -183,13 +193,22 @@ fn key_of(request: &GateRequest) -> String {
     let version = request.version.as_ref().or(request.expect_version.as_ref());
     let version = version.map(|version| format!("version:{version}"));
     let key = request.key.clone().or(deploy).or(version);
-    key.unwrap_or_else(|| "default".to_owned())
+    key.unwrap_or_else(|| DEFAULT_KEY.to_owned())
 }
 
 /// Returns whether a gate is running, or was decided recently.
 fn answers_repeats(gate: &Gate, now_ms: u64) -> bool {
     let is_recent = |at: Time| now_ms < unix_ms(at.0) + KEY_LIFETIME_MS;
     gate.armed_until.is_some() || gate.decided_at.is_none_or(is_recent)
+}
+
+/// Fills in the default durations, for display.
+fn with_durations(mut rules: GateSpec) -> GateSpec {
+    let (observe, timeout) = (rules.effective_observe(), rules.effective_timeout());
+    (rules.observe, rules.timeout) = (period(observe), period(timeout));
+    rules.warmup = period(rules.effective_warmup());
+    rules.interval = period(rules.effective_interval());
+    rules
 }
 
 /// Returns `None` for more than 24 hours.

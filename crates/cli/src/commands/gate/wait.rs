@@ -42,6 +42,8 @@ impl WaitArgs {
         let gate = self.call(api, &request, limit).await?;
         if gate.decision == Decision::Pending {
             self.note(&text::plan(&gate));
+        } else {
+            self.note(&text::repeated(&gate));
         }
         Ok(gate)
     }

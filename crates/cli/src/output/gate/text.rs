@@ -5,6 +5,7 @@ use std::time::Duration;
 use api_types::Time;
 use api_types::gate_evidence::{Decision, ShareTest};
 use api_types::gates::Gate;
+use model::monitor::GateSpec;
 
 use crate::table::{join, plural, prose, seconds, table, text};
 
@@ -82,11 +83,11 @@ pub(super) fn regions(gate: &Gate) -> impl Iterator<Item = [String; 5]> {
     })
 }
 
-/// Returns the line that announces a gate.
+/// Returns the lines that announce a gate, and anything that already stands in its way.
 pub(crate) fn plan(gate: &Gate) -> String {
     let evidence = &gate.evidence;
     let after_warmup = |until| short(between(evidence.warmup_until, until));
-    format!(
+    let mut lines = format!(
         "{}. Probing every {} from {} for {} to {}, after a warm-up of {}.\n",
         title(gate),
         short(Duration::from_millis(gate.interval_ms)),
@@ -94,6 +95,25 @@ pub(crate) fn plan(gate: &Gate) -> String {
         after_warmup(evidence.observe_until),
         after_warmup(evidence.timeout_at),
         short(between(gate.started_at, evidence.warmup_until)),
+    );
+    let requested = gate.rules.known().map(GateSpec::effective_interval);
+    if let Some(requested) = requested.filter(|it| it.as_millis() < u128::from(gate.interval_ms)) {
+        let requested = short(requested);
+        lines +=
+            &format!("The request caps or `idle_stream` do not allow a probe every {requested}.\n");
+    }
+    if !evidence.missing.is_empty() {
+        lines += &format!("{}\n", prose(&gate.why));
+    }
+    lines
+}
+
+/// Returns the line that explains why a command has not started a new gate.
+pub(crate) fn repeated(gate: &Gate) -> String {
+    format!(
+        "{} has the same key and is already decided. `parallax gate run` without --key starts a \
+         new gate.\n",
+        title(gate)
     )
 }
 

@@ -5,14 +5,12 @@ use api_types::deploys::{Deploy, DeployKind, DeployRequest, DeployResult};
 use api_types::hooks::{ArgoCdHook, FluxHook, HookResponse};
 use model::MonitorId;
 
-use super::{ignored, key_part, response, update_of};
+use super::{ignored, is_from_hook, key_part, response, update_of};
 use crate::base::clock::unix_ms;
 use crate::deploys::markers::is_link;
 use crate::deploys::request::MAX_TEXT_BYTES;
 use crate::deploys::{DeployError, Deploys, RETENTION_MS, Requester, now_ms};
 
-/// The starts of the keys of the markers that hooks create.
-const HOOK_KEYS: [&str; 3] = ["argocd:", "flux:", "flagger:"];
 /// The Flux objects that fetch artifacts. Their events have revisions, but change no server.
 const FLUX_SOURCES: [&str; 6] = [
     "Bucket",
@@ -42,7 +40,7 @@ impl Report {
     /// Returns whether a marker can be the object's current deploy. Besides the object's own
     /// markers, these are a pipeline's markers with this revision or with a reported state.
     fn concerns(&self, deploy: &Deploy) -> bool {
-        if HOOK_KEYS.iter().any(|start| deploy.key.starts_with(start)) {
+        if is_from_hook(deploy) {
             return deploy.key.starts_with(&self.object);
         }
         deploy.sync.is_some() || self.has_revision_of(deploy)

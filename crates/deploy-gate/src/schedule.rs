@@ -1,0 +1,87 @@
+//! Adapts a gate to the probes that it really gets, which depend on its agents and the request caps.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::agent::{Agent, has_independent_pair};
+use crate::gate::Gate;
+use crate::statistics::Shares;
+use crate::{Ms, ms, text};
+
+/// Maximum length to which a default timeout grows. It is the limit for an explicit one.
+const MAX_TIMEOUT: Ms = 2 * 3_600_000;
+
+/// What the schedule of a gate allows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Schedule {
+    /// The length of a round.
+    pub(crate) interval: Ms,
+    /// The time from the end of the warm-up to the timeout.
+    pub(crate) timeout: Ms,
+    /// The time in which faultless probes allow a promotion. `None` if the assigned agents are not
+    /// two independent witnesses.
+    pub(crate) promotion_time: Option<Ms>,
+}
+
+impl Gate {
+    /// Reports the probe interval after the request caps, and the agents that are assigned and not
+    /// excluded. Unless the rules set `timeout`, it grows until a good version can be promoted.
+    pub fn handle_schedule(&mut self, interval: Duration, assigned: &[Agent]) {
+        let interval = ms(interval).max(1);
+        let rounds = self.rounds_to_promote(assigned);
+        let promotion_time = rounds.map(|rounds| rounds.saturating_mul(interval));
+        if let Some(time) = promotion_time.filter(|_| self.spec.timeout.is_none()) {
+            // The margin allows for a few bad or missed probes.
+            let wanted = time.saturating_add(time / 2).min(MAX_TIMEOUT);
+            self.schedule.timeout = self.schedule.timeout.max(wanted);
+        }
+        if interval != self.schedule.interval {
+            self.round_end = self.now.max(self.warmup_until) + interval;
+        }
+        (self.schedule.interval, self.schedule.promotion_time) = (interval, promotion_time);
+    }
+
+    fn rounds_to_promote(&self, assigned: &[Agent]) -> Option<u64> {
+        if !has_independent_pair(assigned.iter()) {
+            return None;
+        }
+        let mut providers: BTreeMap<&str, u64> = BTreeMap::new();
+        for agent in assigned {
+            *providers.entry(&agent.provider).or_default() += 1;
+        }
+        let without_one = providers.values().sum::<u64>() - providers.values().min()?;
+        let rounds = |shares: Shares| {
+            let fleet = shares.probes_to_promote().div_ceil(without_one);
+            fleet.max(shares.for_one_agent().probes_to_promote())
+        };
+        let latency = self.latency_support().map(|_| rounds(Shares::SLOW));
+        Some(rounds(self.error_shares()).max(latency.unwrap_or(0)))
+    }
+
+    /// Returns whether two independent witnesses are neither assigned nor taking part.
+    pub(crate) fn lacks_agents(&self) -> bool {
+        self.schedule.promotion_time.is_none() && !self.could_have_witnesses()
+    }
+
+    /// Returns sentences with the cause and the fix if the schedule rules out a promotion.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        if self.lacks_agents() {
+            return Some(
+                "The gate cannot promote without two agents that differ in both region and \
+                 provider. Assign such agents to the monitor."
+                    .to_owned(),
+            );
+        }
+        let time = self.schedule.promotion_time?;
+        (time > self.schedule.timeout).then(|| {
+            format!(
+                "With a probe every {}, a promotion takes at least {}, which is longer than the \
+                 timeout. Raise `timeout`, or shorten the interval within the request caps.",
+                text::duration(self.schedule.interval),
+                text::duration(time)
+            )
+        })
+    }
+}
