@@ -17,8 +17,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use api_types::apply::MAX_BATCH;
 use serde_json::{Value, json};
+use store::Store as _;
+use store_rocksdb::{Durability, RocksStore};
 use support::flooding::{MonitorRef, ReportStream};
 use support::http_client::{Response, client};
 use support::ledger::{failed_checks, report_failures, table};
@@ -63,9 +64,9 @@ async fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     let (folder, public) = (tempfile::tempdir().unwrap(), free_address());
+    seed(&folder.path().join("data"), monitors).await;
     let mut mesh = start(folder.path(), public).await;
     let member = Member::enrol(mesh.grpc, &mesh.token(REGION).await, &mesh.path(REGION)).await;
-    register(&mesh, monitors).await;
     println!("{monitors} monitors, {seconds} s for each phase");
     let mut failed = status_page(&mesh, &member, public, Duration::from_secs(seconds as u64)).await;
     failed.extend(overview(&mesh).await);
@@ -85,19 +86,20 @@ fn monitor_name(number: usize) -> String {
     format!("monitor-{number:05}")
 }
 
-/// Creates the monitors. Nothing probes their targets.
-async fn register(mesh: &Mesh, count: usize) {
-    let monitor = |number| {
+/// Writes the monitors into a new store, which is much faster than the API. Nothing probes them.
+async fn seed(data_dir: &Path, count: usize) {
+    let options = store_rocksdb::Options {
+        durability: Durability::Process,
+        seed: 0,
+        secrets_key: None,
+    };
+    let store = RocksStore::open(data_dir, &options).unwrap();
+    for number in 0..count {
         let url = format!("http://127.0.0.1:9/mcp/{number}");
         let spec = json!({ "url": url, "interval": "10s", "regions": [REGION] });
-        json!({ "name": monitor_name(number), "spec": spec })
-    };
-    let monitors: Vec<Value> = (0..count).map(monitor).collect();
-    for batch in monitors.chunks(MAX_BATCH) {
-        let response = mesh
-            .call("POST", "/api/v1/apply", &json!({ "monitors": batch }))
-            .await;
-        assert_eq!(response.status, 200, "{}", response.body);
+        let id = monitor_name(number).parse().unwrap();
+        let spec = serde_json::from_value(spec).unwrap();
+        store.put_monitor(&id, spec).await.unwrap();
     }
 }
 
