@@ -25,7 +25,7 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(200);
 
 /// Returns the step's row before it has run.
 pub(super) fn row() -> Row {
-    let expected = format!("gate {ROLLBACK}, {MONITOR} {UP}");
+    let expected = format!("gate {ROLLBACK}; no outage");
     Row::named(StepName::Deploy.word(), expected)
 }
 
@@ -58,7 +58,8 @@ pub(super) async fn run(runner: &Runner<'_>, admin: &Api) -> anyhow::Result<Row>
     let (observed, took) = (&row.observed, seconds(took));
     line(&format!("     observed  {observed} after {took}"));
     line(&format!("     why       {}", gate.why));
-    if row.observed == row.expected {
+    // The verdict becomes `degraded` once the monitor has a latency baseline.
+    if gate.decision == ROLLBACK && [UP, "degraded"].contains(&status.verdict.as_str()) {
         let (page, start) = (
             format!("gates/{}", gate.id),
             format!("ROLLBACK: {MONITOR} {VERSION} "),
@@ -73,6 +74,8 @@ pub(super) async fn run(runner: &Runner<'_>, admin: &Api) -> anyhow::Result<Row>
     let key = format!("demo-rollback-{}", gate.id);
     let rollback = json!({ "monitors": [MONITOR], "kind": ROLLBACK, "actor": "demo", "key": key });
     admin.record_deploy(&rollback).await?;
+    let recovered = runner.recover(RECOVERY_TIMEOUT).await?;
+    row.problems.extend(recovered.problem);
     row.print_result("Result as expected: the gate rolled back a release that caused no outage");
     Ok(row)
 }

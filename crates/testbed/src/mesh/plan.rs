@@ -174,10 +174,8 @@ impl<'a> Plan<'a> {
         let prefix = if control.is_ipv4() { 32 } else { 128 };
         let receiver = format!("{}/{prefix}#{}", control.ip(), control.port());
         command.extend(["--allow".to_owned(), receiver]);
-        if self.fleet.agents.iter().any(|agent| agent.is_apart) {
-            // With the default limit, the coordinator would throttle twelve agents.
-            command.extend(["--max-requests-per-minute", "2000"].map(str::to_owned));
-        }
+        // The default limit would throttle twelve agents, and the gate of the demo.
+        command.extend(["--max-requests-per-minute", "2000"].map(str::to_owned));
         Ok(command)
     }
 
