@@ -28,6 +28,14 @@ fail() {
   exit 1
 }
 
+# has PROGRAM: whether a tool from conda-forge is installed. If micromamba is present, install.sh
+# fails when it cannot install one.
+has() {
+  [ ! -x "$tools/conda/bin/$1" ] || return 0
+  echo "skipped: $1 needs micromamba (https://mamba.readthedocs.io)"
+  return 1
+}
+
 # exits STATUS COMMAND...: runs a command with its output in $work/log, and checks its exit status.
 exits() {
   local expected=$1 status=0

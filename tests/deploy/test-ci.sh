@@ -66,14 +66,15 @@ git init --quiet project
 git -C project remote add origin https://github.com/example/docs.git
 oidc=(--env "ACTIONS_ID_TOKEN_REQUEST_URL=$issuer/token?api-version=2" --env ACTIONS_ID_TOKEN_REQUEST_TOKEN=request-token)
 
-step "action: a broken server fails the job with an annotation"
-workflow 1 "${oidc[@]}" <<<"{ url: '$broken', wait: 1s, monitor: docs }"
-logged '::error '
-outputs_are '[.outcome, .["failed-step"], .["exit-code"], .changed]' '["unhealthy","probe","1","false"]'
-api_is monitors '.monitors | length' 0
+if has act; then
+  step "action: a broken server fails the job with an annotation"
+  workflow 1 "${oidc[@]}" <<<"{ url: '$broken', wait: 1s, monitor: docs }"
+  logged '::error '
+  outputs_are '[.outcome, .["failed-step"], .["exit-code"], .changed]' '["unhealthy","probe","1","false"]'
+  api_is monitors '.monitors | length' 0
 
-step "action: downloads the release, and registers, marks and gates with an OIDC token"
-workflow 0 "${oidc[@]}" <<END
+  step "action: downloads the release, and registers, marks and gates with an OIDC token"
+  workflow 0 "${oidc[@]}" <<END
 release-url: $release
 url: $healthy
 monitor: docs
@@ -89,18 +90,19 @@ args: |
   --gate-interval=1s
   --gate-error-limit=50%
 END
-logged 'Summary.*✅'
-outputs_are '[.outcome, .["failed-step"], .changed, .decision]' '["healthy","","true","promote"]'
-api_is monitors/docs .spec.labels '{"team":"search","tier":"1"}'
-api_is deploys '.deploys[0] | [.version, .revision]' "[\"1.0 '\$(false)\",\"$(git -C project rev-parse HEAD)\"]"
+  logged 'Summary.*✅'
+  outputs_are '[.outcome, .["failed-step"], .changed, .decision]' '["healthy","","true","promote"]'
+  api_is monitors/docs .spec.labels '{"team":"search","tier":"1"}'
+  api_is deploys '.deploys[0] | [.version, .revision]' "[\"1.0 '\$(false)\",\"$(git -C project rev-parse HEAD)\"]"
 
-step "action: rejects a release with another checksum"
-workflow 1 <<<"{ url: '$healthy', release-url: '$release', sha256: '$(printf '0%.0s' {1..64})' }"
-logged 'checksum of parallax-cli.* does not match'
+  step "action: rejects a release with another checksum"
+  workflow 1 <<<"{ url: '$healthy', release-url: '$release', sha256: '$(printf '0%.0s' {1..64})' }"
+  logged 'checksum of parallax-cli.* does not match'
 
-step "action: only probes without a monitor"
-workflow 0 <<<"{ url: '$healthy', consecutive: 1 }"
-outputs_are '[.outcome, .changed]' '["healthy","false"]'
+  step "action: only probes without a monitor"
+  workflow 0 <<<"{ url: '$healthy', consecutive: 1 }"
+  outputs_are '[.outcome, .changed]' '["healthy","false"]'
+fi
 
 step "build the parallax-ci image"
 cat >storage.conf <<END

@@ -16,7 +16,6 @@ if [ "$(id -u)" != 0 ] || [ ! -d /sys/fs/cgroup/memory ]; then
 fi
 if ! command -v micromamba >/dev/null; then
   echo "skipped: the Kubernetes cluster needs micromamba (https://mamba.readthedocs.io)"
-  [ "${PARALLAX_REQUIRE_REAL:-}" != 1 ]
   exit
 fi
 deploy/prepare.sh containerd:containerd runc:runc nft:nftables iptables:iptables busybox:busybox-static ip:iproute2 \

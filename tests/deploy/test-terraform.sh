@@ -6,6 +6,7 @@ set -euo pipefail
 # shellcheck source=tests/deploy/mesh.sh
 . "$(dirname "$0")/mesh.sh" "$1"
 
+has terraform || exit 0
 start_servers
 start_coordinator --canaries=
 export CHECKPOINT_DISABLE=1 TF_CLI_CONFIG_FILE=/dev/null TF_IN_AUTOMATION=1 TF_CLI_ARGS=-no-color
@@ -28,6 +29,7 @@ module "mcp" {
   headers = { X-Token = "$${MCP_TOKEN}" }
   monitor = var.monitor
   register = var.register
+  gate = var.gate
   options = { interval = "100ms", monitor-header = var.monitor == null || !var.register ? "" : "X-Token: $${MCP_TOKEN}" }
 }
 END
@@ -39,6 +41,10 @@ variable "monitor" {
 variable "register" {
   type    = bool
   default = true
+}
+variable "gate" {
+  type    = bool
+  default = false
 }
 variable "wait" { default = "20s" }
 END
@@ -70,6 +76,14 @@ END
   api_is monitors/docs '.spec | [.url, .owner]' "[\"$healthy\",\"on-call\"]"
   api_is 'deploys?limit=3' '[.deploys[] | .version + " " + .result]' \
     "[\"$tf-3 failed\",\"$tf-2 succeeded\",\"$tf-1 succeeded\"]"
+
+  # No agent is enrolled, so the gate cannot decide.
+  step "$tf: an inconclusive gate taints the resource, and the next apply starts another gate"
+  for _ in 1 2; do
+    apply 1 "$healthy" gated -var gate=true
+    tainted 1
+  done
+  api_is gates "[.gates[] | select(.version == \"$tf-gated\") | .decision]" '["inconclusive","inconclusive"]'
 
   step "$tf: destroy deletes the monitor, although the check is tainted"
   apply 0 "$broken" 3 -destroy

@@ -34,6 +34,8 @@ locals {
     "PARALLAX_VERIFY_${upper(replace(name, "-", "_"))}" => value if value != null
   }
 
+  gates_release = var.gate && var.release != null
+
   deletes = local.registers && var.delete_on_destroy
 }
 
@@ -66,6 +68,11 @@ resource "terraform_data" "verify" {
     # No shell is involved, so the values need no quoting.
     interpreter = [var.parallax]
     command     = "verify"
-    environment = merge(local.coordinator, local.variables)
+    # With the default key, a second change to one release would reuse the first one's gate.
+    environment = merge(
+      local.coordinator,
+      local.gates_release ? { PARALLAX_VERIFY_DEPLOY_KEY = "terraform:${self.id}" } : {},
+      local.variables,
+    )
   }
 }

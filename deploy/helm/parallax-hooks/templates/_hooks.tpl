@@ -24,6 +24,10 @@ the deploy and optionally gates it. A failure fails the release.
   {{- $args = list (print "--monitor=" (tpl $values.monitor .)) (print "--version=" $version) "--deploy-actor=helm" -}}
   {{- if not $values.register }}{{ $args = append $args "--no-register" }}{{ end -}}
   {{- $args = append $args (ternary "--gate" "--best-effort" $values.gate) -}}
+  {{- /* With the default key, an upgrade that keeps the version would reuse the previous gate. */ -}}
+  {{- if and $values.gate (not (contains "--deploy-key" (join " " $values.monitorArgs))) -}}
+    {{- $args = append $args (printf "--deploy-key=helm:%d:%s" .Release.Revision $version) -}}
+  {{- end -}}
   {{- $args = concat $args $values.monitorArgs -}}
 {{- end -}}
 apiVersion: batch/v1
