@@ -14,6 +14,8 @@ parallax_verify_version: ""
 parallax_verify_gate: false
 # Any other options of `parallax verify`. Give a repeatable option as a list:
 #   { call: [search], gate-for: 10m, bearer-file: /run/secrets/mcp }
+# Ansible puts these values on a command line and prints them with -vvv. Refer to a secret with a file,
+# or with a variable of that host: { header: ["Authorization: Bearer ${MCP_TOKEN}"] }
 parallax_verify_options: {}
 
 # The host that runs `parallax`, and the name or path of the program there.
