@@ -95,6 +95,8 @@ async fn keeps_the_settings_that_the_options_do_not_name() {
     let mut expected = rig.get("monitors/docs").await["spec"].take();
     let document = verify(&rig, &server, "--monitor-label tier=1", 0).await;
     assert_eq!(document["monitor"]["changes"].as_array().unwrap().len(), 1);
+    let invalid = verify(&rig, &server, "--monitor-header no-colon", 2).await;
+    assert_eq!(invalid["message"], "--monitor-header: expected NAME: VALUE");
     expected["labels"]["tier"] = json!("1");
     assert_eq!(rig.get("monitors/docs").await["spec"], expected);
 }

@@ -43,7 +43,7 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
     let before = before.transpose().map_err(Error::Conflict)?;
     let mut fields = before.clone().map_or_else(|| new_fields(args), Ok)?;
     fields["url"] = url(args);
-    args.settings.0.apply(&mut fields)?;
+    args.settings.0.apply(&mut fields).map_err(with_prefix)?;
     let is_same = before.as_ref() == Some(&fields);
     if current.as_ref().is_some_and(is_managed_by_file) {
         registered.result = Effect::ManagedByFile;
@@ -87,6 +87,14 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
     let warnings = warnings.map(|it| format!("{}: {}", text(&it.pointer), prose(&it.detail)));
     registered.warnings.extend(warnings);
     Ok(registered)
+}
+
+/// Corrects the option in an error, because `--header` is also an option of the probe.
+fn with_prefix(error: Error) -> Error {
+    if let Error::Usage(problem) = &error {
+        return Error::Usage(problem.replacen("--", "--monitor-", 1));
+    }
+    error
 }
 
 fn is_managed_by_file(monitor: &Monitor) -> bool {
