@@ -167,14 +167,6 @@ impl Incidents {
         Ok(())
     }
 
-    /// Returns an incident with its deliveries.
-    pub(crate) async fn detail(&self, id: u64) -> Result<Option<Incident>, StoreError> {
-        match self.get(id).await? {
-            Some(incident) => Ok(Some(self.with_deliveries(incident).await?)),
-            None => Ok(None),
-        }
-    }
-
     /// Lists an incident's deliveries, and adds the successful ones to its timeline.
     pub(crate) async fn with_deliveries(
         &self,
