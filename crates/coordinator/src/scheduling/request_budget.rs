@@ -46,6 +46,8 @@ struct Origin {
     monitors: BTreeSet<MonitorId>,
     /// Whether the origin's limit throttles its monitors. Used to log the warning only once.
     is_throttled: bool,
+    /// The requests per minute of its monitors, if they were summed after the last change.
+    load: Option<f64>,
 }
 
 impl RequestBudgets {
@@ -72,6 +74,7 @@ impl RequestBudgets {
         state.changed.insert(origin.clone());
         let group = state.origins.entry(origin.clone()).or_default();
         group.monitors.insert(id.clone());
+        group.load = None;
         let monitor = MonitorLoad {
             origin,
             demand,
@@ -126,6 +129,7 @@ impl RequestBudgets {
                 );
             }
             origin.is_throttled = is_throttled;
+            origin.load = None;
             changed_intervals.extend(state.share_among_gates(&name, self.cap));
         }
         changed_intervals
@@ -138,13 +142,14 @@ impl RequestBudgets {
 
     /// Returns a monitor's current load on its target.
     pub(crate) fn load(&self, id: &MonitorId) -> Option<Load> {
-        let state = self.lock();
+        let state = &mut *self.lock();
         let monitor = state.monitors.get(id)?;
-        let origin = state.origins.get(&monitor.origin)?;
+        let origin = state.origins.get_mut(&monitor.origin)?;
         let all = origin.monitors.iter();
         let all = all.filter_map(|id| state.monitors.get(id));
         let all = all.map(|monitor| monitor.demand.per_minute(monitor.interval()));
-        Some(self.build_load(&monitor.demand, monitor.interval(), all.sum()))
+        let all = *origin.load.get_or_insert_with(|| all.sum());
+        Some(self.build_load(&monitor.demand, monitor.interval(), all))
     }
 
     /// Returns the load that a monitor would cause with `spec`, without changing anything.
@@ -238,6 +243,7 @@ impl State {
         let name = monitor.origin.clone();
         if let Some(origin) = self.origins.get_mut(&name) {
             origin.monitors.remove(id);
+            origin.load = None;
             if origin.monitors.is_empty() {
                 self.origins.remove(&name);
             } else {
@@ -306,6 +312,21 @@ mod tests {
         pairs
             .map(|(id, seconds)| ((*id).to_owned(), *seconds))
             .collect()
+    }
+
+    #[test]
+    fn load_of_an_origin_follows_each_change() {
+        let budgets = RequestBudgets::new(100);
+        let total = || budgets.load(&id("a")).unwrap().origin_requests_per_minute;
+        budgets.set(&id("a"), &spec("https://x/mcp"), 10);
+        let mut totals = vec![total()];
+        budgets.set(&id("b"), &spec("https://x/sse"), 10);
+        totals.push(total());
+        budgets.recompute();
+        totals.push(total());
+        budgets.remove(&id("b"));
+        totals.push(total());
+        assert_eq!(totals, [60.0, 120.0, 100.0, 50.0]);
     }
 
     /// Ten agents with a 60 s interval and six requests per probe send 60 requests per minute.
