@@ -22,9 +22,13 @@ impl<V, const CAPACITY: usize> Default for Cache<V, CAPACITY> {
 impl<V, const CAPACITY: usize> Cache<V, CAPACITY> {
     /// Returns a value if it was inserted less than `max_age` ago.
     pub(super) fn get(&self, key: &str, max_age: Duration) -> Option<Arc<V>> {
-        let entries = self.0.lock();
-        let (at, value) = entries.get(key)?;
-        (at.elapsed() < max_age).then(|| Arc::clone(value))
+        let (at, value) = self.entry(key)?;
+        (at.elapsed() < max_age).then_some(value)
+    }
+
+    /// Returns a value and the time of its insertion.
+    pub(super) fn entry(&self, key: &str) -> Option<(Instant, Arc<V>)> {
+        self.0.lock().get(key).cloned()
     }
 
     pub(super) fn insert(&self, key: &str, value: V) -> Arc<V> {
@@ -46,15 +50,18 @@ impl<V, const CAPACITY: usize> Cache<V, CAPACITY> {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn values_expire_and_the_oldest_is_evicted() {
+    #[test]
+    fn values_expire_and_the_oldest_is_evicted() {
         let cache = Cache::<u8, 2>::default();
         for (key, value) in [("b", 1), ("a", 2), ("c", 3)] {
             cache.insert(key, value);
-            tokio::time::advance(Duration::from_secs(1)).await;
+            std::thread::sleep(Duration::from_millis(1));
         }
-        let get = |key, seconds| cache.get(key, Duration::from_secs(seconds)).map(|it| *it);
-        assert_eq!((get("b", 9), get("a", 9)), (None, Some(2)));
-        assert_eq!((get("a", 2), get("c", 2)), (None, Some(3)));
+        let get = |key, max_age| cache.get(key, max_age).map(|it| *it);
+        assert_eq!(
+            ["a", "b", "c"].map(|key| get(key, Duration::MAX)),
+            [Some(2), None, Some(3)]
+        );
+        assert_eq!(get("c", Duration::from_millis(1)), None);
     }
 }

@@ -43,12 +43,12 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         page: parameter("page"),
     };
     let (selection, labels) = select(&visit, &query).await?;
-    let mut reloads = RELOADS_PER_PAGE;
+    let reloads = due_for_reload(&visit.web.overview, &selection.names);
     let mut rows = Vec::new();
     for (name, labels) in selection.names.iter().zip(labels) {
         // The monitor may have been deleted meanwhile.
         if let Some(status) = visit.api.find(&format!("/monitors/{name}/status")).await? {
-            let days = days(&visit, name, &mut reloads).await;
+            let days = days(&visit, name, reloads.contains(&name)).await;
             rows.push(Row {
                 status,
                 labels,
@@ -116,17 +116,26 @@ async fn urls(visit: &Visit, count: usize) -> Result<Arc<BTreeMap<String, String
     Ok(cache.insert("", urls.collect()))
 }
 
-/// Returns a monitor's uptime on each of the last 30 days, or `None` if it cannot be read. Reading
-/// a cached history again uses up one of `reloads`.
-async fn days(visit: &Visit, name: &str, reloads: &mut usize) -> Option<History> {
-    let cache = &visit.web.overview.days;
-    if let Some(cached) = cache.get(name, HISTORY_MAX_AGE) {
+/// Returns the rows whose cached history this page reads again. The oldest go first, so that rows
+/// without results, which are always due, do not starve the others.
+fn due_for_reload<'a>(caches: &Caches, names: &'a [String]) -> Vec<&'a String> {
+    let due = names.iter().filter_map(|name| {
+        let (at, history) = caches.days.entry(name)?;
         // A new monitor shows its first results as soon as they are rolled up.
-        let is_fresh = cached.total.uptime.is_some() && cache.get(name, HISTORY_REFRESH).is_some();
-        if is_fresh || *reloads == 0 {
-            return Some(History::clone(&cached));
-        }
-        *reloads -= 1;
+        let is_due = history.total.uptime.is_none() || at.elapsed() >= HISTORY_REFRESH;
+        is_due.then_some((at, name))
+    });
+    let mut due: Vec<_> = due.collect();
+    due.sort_unstable();
+    due.truncate(RELOADS_PER_PAGE);
+    due.into_iter().map(|(_, name)| name).collect()
+}
+
+/// Returns a monitor's uptime on each of the last 30 days, or `None` if it cannot be read.
+async fn days(visit: &Visit, name: &str, reload: bool) -> Option<History> {
+    let cache = &visit.web.overview.days;
+    if !reload && let Some(cached) = cache.get(name, HISTORY_MAX_AGE) {
+        return Some(History::clone(&cached));
     }
     let from = offset(telemetry::clock::wall(), -29 * 86_400);
     let path = format!("/monitors/{name}/history?step=1d&from={from}");
@@ -141,4 +150,33 @@ async fn days(visit: &Visit, name: &str, reloads: &mut usize) -> Option<History>
     }
     cache.insert(name, history.clone());
     Some(history)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn rows_without_results_take_turns_with_the_others() {
+        let time = "2026-01-01T00:00:00Z";
+        let empty = json!({
+            "monitor": "m", "from": time, "to": time, "step_seconds": 86_400, "points": [],
+            "total": { "results": [], "phases": [] }, "regions": [], "percentile_error": 0.01,
+        });
+        let empty: History = serde_json::from_value(empty).unwrap();
+        let caches = Caches::default();
+        let names: Vec<String> = (0..7).map(|n| format!("m{n}")).collect();
+        for name in &names {
+            caches.days.insert(name, empty.clone());
+        }
+        std::thread::sleep(Duration::from_millis(1));
+        let first = due_for_reload(&caches, &names);
+        assert_eq!(first, ["m0", "m1", "m2", "m3", "m4"]);
+        for name in first {
+            caches.days.insert(name, empty.clone());
+        }
+        assert_eq!(due_for_reload(&caches, &names)[..2], ["m5", "m6"]);
+    }
 }
