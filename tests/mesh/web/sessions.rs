@@ -99,6 +99,12 @@ async fn external_url_is_the_base_of_links_and_makes_the_cookie_secure() {
     let browser = Browser::new(&coordinator);
     let response = browser.send("POST", "/ui/login", &origin, &form).await;
     assert!(response.header("set-cookie").unwrap().contains("; Secure"));
+
+    // Through a forwarded port, the browser uses plain HTTP.
+    let origin = format!("http://{}", browser.address);
+    let (origin, form) = ([("origin", &*origin)], [("key", &*coordinator.key)]);
+    let response = browser.send("POST", "/ui/login", &origin, &form).await;
+    assert!(!response.header("set-cookie").unwrap().contains("; Secure"));
 }
 
 #[tokio::test]

@@ -45,11 +45,14 @@ pub(super) fn token(headers: &HeaderMap) -> Option<String> {
 /// Returns the `Set-Cookie` value that stores `token`, or that deletes the cookie.
 pub(super) fn set_cookie(state: &AppState, request: &HeaderMap, token: Option<&str>) -> String {
     let lifetime = token.map_or(0, |_| SESSION_LIFETIME_MS.cast_signed());
+    // A browser that bypasses the TLS proxy, as with a forwarded port, may drop a secure cookie.
+    let origin = header_url(request, header::ORIGIN);
+    let is_plain = origin.is_some_and(|origin| origin.scheme() == "http");
     Cookie::build((COOKIE, token.unwrap_or_default()))
         .path("/ui")
         .http_only(true)
         .same_site(SameSite::Lax)
-        .secure(is_https(state, request))
+        .secure(!is_plain && is_https(state, request))
         .max_age(cookie::time::Duration::milliseconds(lifetime))
         .to_string()
 }
