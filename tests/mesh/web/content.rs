@@ -247,3 +247,27 @@ async fn probed_monitor_is_shown_and_markup_stays_text() {
     }
     assert!(!seen.contains("<planted") && !seen.contains("planted x='"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn markup_in_the_error_of_a_target_stays_text() {
+    let fail = |axum::Json(request): axum::Json<Value>| async move {
+        let error = json!({ "code": -32603, "message": markup("error1x") });
+        axum::Json(json!({ "jsonrpc": "2.0", "id": request["id"], "error": error }))
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/mcp", listener.local_addr().unwrap());
+    let target = axum::Router::new().route("/mcp", axum::routing::post(fail));
+    tokio::spawn(axum::serve(listener, target).into_future());
+    let coordinator = Coordinator::start().await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    coordinator.until_connected("eu-1").await;
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    let form = [("url", &*url), ("name", "docs"), ("interval", "10s")];
+    browser.submit("/ui/add", &form).await;
+    let monitor = browser.until("/ui/monitors/docs", "error1x").await;
+    let probe = browser.post("/ui/monitors/docs/probe", &[]).await.body;
+    assert!(probe.contains("error1x") && probe.contains("Probe of docs"));
+    for page in [monitor, probe] {
+        assert!(!page.contains("<planted") && !page.contains("planted x='"));
+    }
+}

@@ -29,6 +29,7 @@ fn steps(config: &Config, http: SocketAddr, has_local_agent: bool) -> Vec<String
     }
     commands.push("parallax monitor add https://YOUR-SERVER/mcp".to_owned());
     commands.push("parallax status".to_owned());
+    commands.push("parallax ui   # prints a link that logs in to the web UI".to_owned());
     let mut lines = vec!["this mesh has no monitors yet; next steps:".to_owned()];
     lines.extend(commands.iter().map(|command| format!("  {command}")));
     if has_local_agent && config.allow.is_empty() {
