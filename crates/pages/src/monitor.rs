@@ -80,7 +80,7 @@ impl Range {
 /// | Form under `/ui/monitors/{name}` | Fields | Scope |
 /// |---|---|---|
 /// | `/pause`, `/resume` | | `write` |
-/// | `/probe`, answered with a [`ProbePage`](crate::ProbePage) | | `probe` |
+/// | `/probe`, answered with a [`ProbePage`](crate::ProbePage) or this page | | `probe` |
 /// | `/approve` | `fingerprint`, `comment` | `write` |
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "monitor.html")]

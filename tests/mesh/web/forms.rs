@@ -1,8 +1,9 @@
 //! Forms: their effects, permissions and errors.
 
 use serde_json::{Value, json};
-use support::mesh::Coordinator;
+use support::mesh::{Agent, Coordinator};
 use testbed::receivers::{Receiver, Service};
+use testbed::server::{Dialect, Options, Server};
 
 use super::{Browser, FIELDS, FORMS, add_monitor, api, audited, create_key, read};
 
@@ -207,4 +208,35 @@ async fn administrator_tests_a_channel_and_retries_a_delivery() {
     let retry = format!("/ui/deliveries/{id}/retry");
     let page = browser.submit(&retry, &[("incident", "1")]).await;
     assert!(page.contains("queued again") && page.contains("Search is down"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn probe_now_uses_the_credential_of_the_monitor() {
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    server.script(|script| (script.walled, script.version) = (true, "probed1x".to_owned()));
+    let coordinator = Coordinator::start().await;
+    let headers = json!({ "authorization": "Bearer planted-token" });
+    let spec = json!({ "url": server.url(), "interval": "24h", "headers": headers });
+    assert_eq!(coordinator.put("docs", &spec).await.status, 201);
+    let (browser, path) = (
+        session(&coordinator, json!(["probe"])).await,
+        "/ui/monitors/docs/probe",
+    );
+    let response = browser.post(path, &[]).await;
+    assert!(response.status == 409 && response.body.contains("no agent of monitor docs"));
+
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    browser.until("/ui/monitors/docs", "probed1x").await;
+    server.script(|script| "probed2x".clone_into(&mut script.version));
+    assert!(browser.submit(path, &[]).await.contains("asked to probe"));
+    let page = browser.until("/ui/monitors/docs", "probed2x").await;
+    assert!(!page.contains("planted-token"));
+    assert_eq!(
+        audited(&coordinator, "operator").await,
+        ["createSession -", "probeMonitor docs"]
+    );
+
+    api(&coordinator, "POST", "monitors/docs/pause", Value::Null).await;
+    let response = browser.post(path, &[]).await;
+    assert!(response.status == 409 && response.body.contains("resume it first"));
 }

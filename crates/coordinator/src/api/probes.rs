@@ -1,4 +1,4 @@
-//! The handler for on-demand probes.
+//! The handlers for on-demand probes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +15,8 @@ use store::{DynStore, Store as _};
 
 use super::Shared;
 use super::keys::{Caller, restricted_key};
-use super::problem::{Json, Problem, parse_spec};
+use super::monitors::parse_id;
+use super::problem::{Id, Json, Problem, parse_spec};
 use crate::diagnostics::on_demand::{
     self, AgentSelection, MAX_PER_REGION, MAX_TIMEOUT, OnDemandError,
 };
@@ -67,6 +68,26 @@ pub(super) async fn run(
     // If the client disconnects, this future is dropped, which cancels the probe.
     let runner = &state.diagnostics.on_demand_runner;
     Ok(axum::Json(runner.run(caller.as_str(), &request).await?))
+}
+
+/// Makes a monitor's own agents probe it now, with its secrets.
+pub(super) async fn probe_monitor(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Id(id): Id,
+) -> Result<StatusCode, Problem> {
+    let monitor = state.store.monitor(&parse_id(&id)?).await?;
+    let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
+    let runner = &state.diagnostics.on_demand_runner;
+    let (kind, detail) = if monitor.spec.is_paused() {
+        ("paused", format!("monitor {id} is paused; resume it first"))
+    } else if runner.probe_monitor(caller.as_str(), &monitor)? {
+        return Ok(StatusCode::ACCEPTED);
+    } else {
+        let detail = format!("no agent of monitor {id} is available; see `parallax agents`");
+        ("no-agent", detail)
+    };
+    Err(Problem::new(StatusCode::CONFLICT, kind, detail))
 }
 
 /// Checks that a restricted key probes only the target of one of its `monitors`.

@@ -55,7 +55,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(monitors::batches_and_pauses());
     all.extend(results());
     all.extend(maintenance());
-    all.push(probe());
+    all.extend([probe(), monitor_probe()]);
     all.extend(contracts());
     all.extend(resources::operations());
     all.extend(incidents::operations());
@@ -168,6 +168,17 @@ fn probe() -> Operation {
             StatusCode::TOO_MANY_REQUESTS,
             StatusCode::INTERNAL_SERVER_ERROR,
         ])
+}
+
+fn monitor_probe() -> Operation {
+    Operation::post("/api/v1/monitors/{id}/probe", probes::probe_monitor)
+        .named(
+            "probeMonitor",
+            "Ask one of a monitor's agents in each region to probe it now. The results count \
+             towards the verdict.",
+        )
+        .response_with(StatusCode::ACCEPTED, Body::Empty)
+        .errors(&[StatusCode::CONFLICT, INVALID])
 }
 
 fn contracts() -> [Operation; 3] {

@@ -10,7 +10,6 @@ use api_types::status::Status;
 use api_types::transitions::TransitionList;
 use axum::Extension;
 use axum::extract::Path;
-use http::StatusCode;
 use pages::{MonitorPage, ProbePage, Range};
 use serde_json::{Map, Value, json};
 
@@ -100,39 +99,23 @@ async fn act(visit: Visit, name: &str, action: &str, body: Value, notice: &str) 
     }
 }
 
-/// Probes a monitor's target on demand. A key cannot read the monitor's secrets, so it cannot have
-/// them sent either.
-pub(super) async fn probe(
-    Extension(mut visit): Extension<Visit>,
-    Path(name): Path<String>,
-) -> Page {
-    let monitor: Monitor = visit
-        .api
-        .get(&format!("/monitors/{}", encode(&name)))
-        .await?;
+/// Probes a monitor's target on demand, and shows the reports. An on-demand probe cannot use a
+/// monitor's secrets, so a monitor that has any is probed by its own agents, without a report.
+pub(super) async fn probe(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    let path = format!("/monitors/{}", encode(&name));
+    let monitor: Monitor = visit.api.get(&path).await?;
+    let spec = monitor.spec.known();
+    if spec.is_none_or(|spec| spec.has_credential() || !spec.headers.is_empty()) {
+        return act(visit, &name, "probe", json!({}), "probing").await;
+    }
     let Ok(Value::Object(mut spec)) = serde_json::to_value(&monitor.spec) else {
         return Err(Failure::internal("a monitor's spec is not an object"));
     };
-    spec.retain(|field, _| {
-        PROBE_FIELDS.contains(&field.as_str()) && !["headers", "idle_stream"].contains(&&**field)
-    });
+    spec.retain(|field, _| PROBE_FIELDS.contains(&field.as_str()) && field != "idle_stream");
     let probe = match run_probe(&visit, spec).await {
         Ok(probe) => probe,
         Err(failure) => return page(visit.rejected(&failure), &name).await,
     };
-    let status: Status = visit
-        .api
-        .get(&format!("/monitors/{}/status", monitor.id))
-        .await?;
-    let has_headers = monitor
-        .spec
-        .known()
-        .is_some_and(|it| !it.headers.is_empty());
-    if has_headers || status.credential.is_some() {
-        let text = "This probe was sent without the monitor's headers and credential, so its \
-                    result can differ from that of the scheduled probes.";
-        visit.outcome = Some((StatusCode::OK, text.to_owned()));
-    }
     let frame = visit.frame("").await?;
     visit.render(&ProbePage {
         frame,

@@ -39,6 +39,7 @@ impl Scope {
             "gates" if kind.split('/').nth(2) == Some("override") => Self::Respond,
             "deploys" | "gates" | "hooks" => Self::Deploy,
             "probes" => Self::Probe,
+            "monitors" if kind.split('/').nth(2) == Some("probe") => Self::Probe,
             "monitors" | "apply" | "slos" => Self::Write,
             "agents" | "tokens" => Self::Agents,
             _ => Self::Admin,
@@ -76,7 +77,8 @@ mod tests {
             ("GET", "/api/v1/audit", Scope::Admin),
             ("HEAD", "/api/v1/audit", Scope::Admin),
             ("POST", "/api/v1/probes", Scope::Probe),
-            ("PUT", "/api/v1/monitors/docs", Scope::Write),
+            ("POST", "/api/v1/monitors/docs/probe", Scope::Probe),
+            ("PUT", "/api/v1/monitors/probe", Scope::Write),
             (
                 "POST",
                 "/api/v1/monitors/docs/contract/approve",

@@ -1,11 +1,12 @@
 //! Executes a run, from agent selection to the combined result.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::monitor::FieldError;
 use model::regional::{Absence, NoReport, RegionalProbe, RegionalResult};
-use model::{MonitorSpec, Report};
+use model::{Monitor, MonitorSpec, Report, Step};
 use rpc::v1;
 use store::{DynStore, StoreError};
 use tokio_util::sync::CancellationToken;
@@ -113,6 +114,58 @@ impl OnDemandRunner {
             elapsed_us: u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX),
             results,
         })
+    }
+
+    /// Asks one of a monitor's agents in each region for a confirmation probe, within the quotas of
+    /// a run. These agents already have the monitor's secrets, and their results count as votes.
+    /// Returns `false` if no agent is available.
+    pub(crate) fn probe_monitor(
+        &self,
+        key: &str,
+        monitor: &Monitor,
+    ) -> Result<bool, OnDemandError> {
+        let (spec, now) = (&monitor.spec, tokio::time::Instant::now().into_std());
+        let mut witnesses = self
+            .states
+            .witnesses(monitor.id.as_str())
+            .unwrap_or_default();
+        witnesses.retain(|witness| {
+            self.fleet.is_connected(&witness.agent) && self.states.fault(&witness.agent).0.is_none()
+        });
+        let agents = witnesses.into_iter().map(|it| (it.region, it.agent));
+        let agents: BTreeMap<String, String> = agents.collect();
+        if agents.is_empty() {
+            return Ok(false);
+        }
+        let held = self.on_demand.lock().holds.until(&spec.url.origin(), now);
+        if let Some(until) = held {
+            let after = until.saturating_duration_since(now);
+            let why = paused_report(after).detail;
+            return Err(OnDemandError::TooMany { why, after });
+        }
+        let (requests, budget) = self.cost(spec, agents.len())?;
+        let destination = quota_destination(spec);
+        let _permit = self
+            .on_demand
+            .admit(key, &destination, requests, budget, now)?;
+        let with_calls = spec.confirms_calls() && !spec.calls.is_empty();
+        let to_step = if with_calls {
+            Step::ToolsCall
+        } else {
+            Step::ToolsList
+        };
+        for agent in agents.values() {
+            let request = v1::ConfirmationRequest {
+                confirmation_id: String::new(),
+                monitor_id: monitor.id.to_string(),
+                generation: monitor.generation,
+                to_step: to_step.to_string(),
+                timeout_ms: millis(spec.total_timeout.duration()),
+                with_calls,
+            };
+            self.commands.request_confirmation(agent, request);
+        }
+        Ok(true)
     }
 
     /// Returns the number of requests that a run sends to its origin, and the origin's per-minute
