@@ -78,7 +78,7 @@ async fn seeded() -> (Present, Site, Network) {
 async fn serve() -> ExitCode {
     let (_present, site, _network) = seeded().await;
     println!("web UI       {}/ui", site.url());
-    println!("API key      {}", site.path("data/admin.key").display());
+    println!("API key      {}", site.path(site::KEY_FILE).display());
     println!("status page  {}", site.status_page_url());
     println!("process      {}", std::process::id());
     std::future::pending().await
@@ -155,7 +155,7 @@ fn seeded_pages(site: &Site, present: &Present, images: &Path) -> Vec<Value> {
             760,
         ),
         pictured(page("monitor", "/monitors/docs?range=30d"), 900),
-        pictured(status, 900),
+        pictured(status, 1150),
         page("overview-filtered", "?label=team%3Dplatform"),
         page("monitor-outage", "/monitors/checkout"),
         page("monitor-regional", "/monitors/search?range=24h"),

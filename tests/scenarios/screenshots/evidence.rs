@@ -150,6 +150,8 @@ impl Generator {
         });
         // Recent results are all good, because the coordinator evaluates them when it starts.
         let is_stray = self.random.f64() < BACKGROUND_ERRORS && at_ms + HOUR < self.now_ms;
+        // In an hourly sample, one failure would stand for sixty.
+        let is_stray = is_stray && self.spacing(at_ms) < HOUR;
         let reason = match episode {
             Some(episode) => episode.reason(),
             None if is_stray => Reason::TcpTimeout,

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use store::Store as _;
 
-use crate::company::{self, AGENTS, Agent, DAY, EPISODES, Episode, MINUTE};
+use crate::company::{self, AGENTS, Agent, DAY, EPISODES, Episode, MINUTE, SERVERS};
 use crate::network::Network;
 use crate::site::Site;
 
@@ -13,6 +13,10 @@ pub(crate) async fn replay(site: &mut Site, network: &Network) {
     site.start(Some(site.now_ms - 31 * DAY)).await;
     company::configure(site, network).await;
     site.stop().await;
+    // A status page has no data for the time before a monitor's first verdict.
+    for (name, ..) in SERVERS {
+        append(site, name, up("unknown", site.now_ms - 31 * DAY + MINUTE)).await;
+    }
     for episode in &EPISODES {
         let began = site.now_ms - episode.age;
         append(site, episode.monitor, failure(episode, began)).await;
@@ -36,7 +40,7 @@ pub(crate) async fn replay(site: &mut Site, network: &Network) {
         site.stop().await;
 
         let ended = began + episode.duration;
-        append(site, episode.monitor, recovery(episode, ended)).await;
+        append(site, episode.monitor, up(episode.verdict(), ended)).await;
         site.start(Some(ended + MINUTE)).await;
         until_delivered(site, &incident, "incident.resolved").await;
         site.stop().await;
@@ -111,9 +115,9 @@ fn failure(episode: &Episode, at: u64) -> Value {
     })
 }
 
-fn recovery(episode: &Episode, at: u64) -> Value {
+fn up(previous: &str, at: u64) -> Value {
     json!({
-        "at": at, "since": at, "previous": episode.verdict(), "verdict": "up", "flags": [],
+        "at": at, "since": at, "previous": previous, "verdict": "up", "flags": [],
         "why": "4 independent witnesses can reach the target", "page": false,
         "evidence": evidence(Vec::new(), &AGENTS.each_ref()),
     })

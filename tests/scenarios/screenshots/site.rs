@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use store_rocksdb::{Durability, Options, RocksStore};
 use support::http_client::{Response, client};
 use support::process::{Daemon, binary};
@@ -18,6 +18,8 @@ use tokio::time::{Instant, sleep};
 /// Maximum time for any one wait. An unoptimised coordinator needs minutes for the first rollups.
 const TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Holds an admin key with a short name, which the pages show as the user.
+pub(crate) const KEY_FILE: &str = "sre.key";
 
 pub(crate) struct Site {
     coordinator: Option<Daemon>,
@@ -54,7 +56,8 @@ impl Site {
     }
 
     pub(crate) fn key(&self) -> String {
-        let key = std::fs::read_to_string(self.path("data/admin.key"));
+        let key = std::fs::read_to_string(self.path(KEY_FILE));
+        let key = key.or_else(|_| std::fs::read_to_string(self.path("data/admin.key")));
         key.unwrap().trim().to_owned()
     }
 
@@ -81,6 +84,11 @@ impl Site {
         while !ready().await.is_ok_and(|it| it.status().is_success()) {
             assert!(Instant::now() < deadline, "{}", self.log());
             sleep(POLL_INTERVAL).await;
+        }
+        if !self.path(KEY_FILE).exists() {
+            let request = json!({ "name": "sre", "scope": "admin" });
+            let created = self.call("POST", "keys", &request).await;
+            std::fs::write(self.path(KEY_FILE), created["key"].as_str().unwrap()).unwrap();
         }
     }
 
