@@ -99,6 +99,8 @@ struct Marker {
     x: f64,
     /// Empty if it would overlap the label of a later marker.
     label: String,
+    /// Whether the label follows the dot, because an earlier dot is in its usual place.
+    is_flipped: bool,
 }
 
 /// A row of a chart's table.
@@ -256,7 +258,14 @@ impl Chart {
             } else {
                 label
             };
-            self.markers.push(Marker { x, label });
+            for later in &mut self.markers {
+                later.is_flipped |= later.x - x < 0.06 && later.x < 0.9;
+            }
+            self.markers.push(Marker {
+                x,
+                label,
+                is_flipped: false,
+            });
             self.note(at, event);
         }
     }
