@@ -138,24 +138,24 @@ fn empty_pages(site: &Site) -> Vec<Value> {
 
 fn seeded_pages(site: &Site, present: &Present, images: &Path) -> Vec<Value> {
     let page = |name: &str, path: &str| page(site, name, path);
-    let pictured = |mut page: Value, height: u32| {
+    let pictured = |mut page: Value, [width, height]: [u32; 2]| {
         let path = images.join(format!("{}.png", page["name"].as_str().unwrap()));
-        page["picture"] = json!({ "path": path, "height": height });
+        page["picture"] = json!({ "path": path, "width": width, "height": height });
         page
     };
     let status = json!({ "name": "status-page", "url": site.status_page_url() });
     let mut pages = vec![
-        pictured(page("overview", ""), 900),
+        pictured(page("overview", ""), [1440, 930]),
         pictured(
             page("incident", &format!("/incidents/{}", present.outage)),
-            860,
+            [1440, 940],
         ),
         pictured(
             page("gate", &format!("/gates/{}", present.running_gate)),
-            760,
+            [1440, 800],
         ),
-        pictured(page("monitor", "/monitors/docs?range=30d"), 900),
-        pictured(status, 1150),
+        pictured(page("monitor", "/monitors/docs?range=30d"), [1440, 1040]),
+        pictured(status, [960, 1190]),
         page("overview-filtered", "?label=team%3Dplatform"),
         page("monitor-outage", "/monitors/checkout"),
         page("monitor-regional", "/monitors/search?range=24h"),
