@@ -22,7 +22,7 @@ if [ -z "${BOOTED:-}" ]; then
   ln -s /dev/null "$root/etc/systemd/system/console-getty.service"
   "$here/../packages/boot.sh" "$root" >/dev/null 2>&1 &
   for _ in {1..600}; do
-    BOOTED=$(pgrep -P $!) && [ -S "/proc/$BOOTED/root/run/systemd/private" ] && break
+    BOOTED=$(pgrep -P $!) && inside=/proc/$BOOTED/root && [ -S "$inside/run/systemd/private" ] && break
     sleep 0.1
   done
   export BOOTED=${BOOTED:?the system did not boot}

@@ -247,5 +247,7 @@ fn shortfall(support: &Support<'_>, shares: Shares, count: Count, symptom: &str)
     };
     let share = text::share(count, symptom, shares.acceptable);
     let limit = text::percent(limit);
-    Some(format!("{share}, which does not rule out {limit}{place}."))
+    Some(format!(
+        "{share}. More probes are needed to rule out {limit}{place}."
+    ))
 }

@@ -134,7 +134,11 @@ fn budget(figures: &SloFigures) -> String {
     let left = figures
         .budget_remaining
         .zip(figures.budget_remaining_minutes);
-    optional(left.map(|(share, minutes)| format!("{:.0}% ({minutes:.0} min)", share * 100.0)))
+    // A young SLO extrapolates to its whole window, so the size of an overrun would mislead.
+    optional(left.map(|(share, minutes)| match share {
+        ..0.0 => "spent".to_owned(),
+        _ => format!("{:.0}% ({minutes:.0} min)", share * 100.0),
+    }))
 }
 
 fn burn_rate(rate: Option<f64>) -> String {
@@ -159,6 +163,16 @@ mod tests {
     use api_types::slos::BurnRate;
 
     use super::*;
+
+    #[test]
+    fn overspent_budget_has_no_extrapolated_size() {
+        let figures = SloFigures {
+            budget_remaining: Some(-199.0),
+            budget_remaining_minutes: Some(-8597.0),
+            ..SloFigures::default()
+        };
+        assert_eq!(budget(&figures), "spent");
+    }
 
     #[test]
     fn list_shows_the_budget_and_never_shows_missing_data_as_success() {
