@@ -201,9 +201,16 @@ impl Row {
         }
     }
 
-    fn host(&self) -> String {
+    /// Returns the host and port in parts, between which a line can break.
+    fn host_parts(&self) -> Vec<String> {
         let url = &self.status.url;
-        url.split('/').nth(2).unwrap_or(url).cut(48)
+        let host = url.split('/').nth(2).unwrap_or(url).cut(48);
+        let (name, port) = host.split_at(host.rfind(':').unwrap_or(host.len()));
+        let parts = name.split_inclusive('.').chain([port]);
+        parts
+            .filter(|part| !part.is_empty())
+            .map(str::to_owned)
+            .collect()
     }
 
     fn bars(&self, now: &Time) -> Days {
