@@ -143,23 +143,35 @@ impl Chart {
     /// Draws the share of an error budget that is left. Returns `None` if there are no points.
     pub(crate) fn burn_down(points: &[(Time, f64)]) -> Option<Self> {
         let axis = TimeAxis::new(points.first()?.0, points.last()?.0);
-        let lowest = points.iter().map(|point| point.1).fold(0.0, f64::min);
+        // The axis ends at -100%, because a short outage can overspend a new SLO many times over.
+        let lowest = points
+            .iter()
+            .map(|point| point.1)
+            .fold(0.0, f64::min)
+            .max(-1.0);
+        let label = |left: f64| {
+            if left <= -1.0 {
+                "≤-100%".to_owned()
+            } else {
+                left.share()
+            }
+        };
         let mut chart = Self {
             title: "Error budget left over time",
             axis,
             columns: vec!["Budget left".to_owned()],
             ..Self::default()
         };
-        let y = chart.scale(lowest, 1.0, |share| share.share());
+        let y = chart.scale(lowest, 1.0, label);
         let line = points
             .iter()
-            .map(|(at, left)| (axis.position(*at), y(*left)));
+            .map(|(at, left)| (axis.position(*at), y(left.max(lowest))));
         chart.add_series("budget", &[line.collect()], true);
         if lowest < 0.0 {
             chart.failures = rectangle(0.0, y(0.0), 1.0, 0.005);
         }
         for (at, left) in points {
-            chart.add_row(axis.position(*at), *at, vec![left.share()]);
+            chart.add_row(axis.position(*at), *at, vec![label(*left)]);
         }
         Some(chart)
     }

@@ -1,6 +1,6 @@
 //! The list of SLOs and the page of one SLO.
 
-use api_types::slos::{BurnAlert, SloExclusions, SloFigures, SloStatus};
+use api_types::slos::{BurnAlert, SloExclusions, SloFigures, SloReport, SloStatus};
 use askama::Template;
 use jiff::ToSpan as _;
 use jiff::civil::Date;
@@ -10,6 +10,13 @@ use crate::charts::{Chart, Trend};
 use crate::format::{Moment as _, Number as _, Text as _};
 use crate::state::{State, Stateful, Tone};
 use crate::{Frame, Notice};
+
+/// An SLO is shown as burning from this burn rate over 1 hour, even if no alert is firing.
+const HIGH_BURN_RATE: f64 = 6.0;
+
+/// The budget is shown as time only if the data spans this share of the period, because the time is
+/// extrapolated from the share of bad probes.
+const MIN_COVERAGE: f64 = 0.9;
 
 impl Stateful for SloFigures {
     fn shown(&self) -> State {
@@ -23,24 +30,58 @@ impl Stateful for SloFigures {
 
 impl Stateful for SloStatus {
     fn shown(&self) -> State {
+        let is_burning = self
+            .burn_rate("1h")
+            .is_some_and(|rate| rate >= HIGH_BURN_RATE);
         match self.figures.budget_remaining {
             None => Tone::Unknown.named("No data"),
             Some(..=0.0) => Tone::Down.named("Budget spent"),
             Some(_) if self.alerts.iter().any(|alert| alert.critical) => {
                 Tone::Down.named("Burning fast")
             }
-            Some(_) if !self.alerts.is_empty() => Tone::Warn.named("Burning"),
+            Some(_) if is_burning || !self.alerts.is_empty() => Tone::Warn.named("Burning"),
             Some(..0.25) => Tone::Degraded.named("Budget low"),
             Some(_) => Tone::Up.named("On track"),
         }
     }
 }
 
-/// Describes the error budget that is left as time, such as `26m of 43m left`.
-fn time_left(figures: &SloFigures) -> String {
+/// Formats the share of the error budget that is left, or returns `Spent`.
+fn share_left(figures: &SloFigures) -> String {
+    if figures.is_exhausted() {
+        "Spent".to_owned()
+    } else {
+        figures.budget_remaining.share()
+    }
+}
+
+/// Describes the budget of the rolling window. The burn-down starts in the first hour with data.
+fn window_budget(slo: &SloStatus) -> String {
+    let seconds = slo
+        .burn_down
+        .first()
+        .map_or(0, |first| slo.as_of.0.as_second() - first.at.0.as_second());
+    let coverage = seconds as f64 / (f64::from(slo.window_days) * 86_400.0);
+    budget(&slo.figures, coverage >= MIN_COVERAGE)
+}
+
+/// Describes the budget of a report's month.
+fn month_budget(report: &SloReport) -> String {
+    let days = report.days.iter().filter(|day| day.figures.total > 0);
+    let coverage = days.count() as f64 / report.days.len() as f64;
+    budget(&report.figures, report.complete && coverage >= MIN_COVERAGE)
+}
+
+/// Describes the error budget as time, such as `26m of 43m left`. Returns the number of bad probes
+/// instead if the data does not cover the period.
+fn budget(figures: &SloFigures, is_covered: bool) -> String {
     let time = |minutes: f64| (minutes.abs() * 60.0).duration();
     match figures.budget_remaining_minutes {
         None => "no probes counted".to_owned(),
+        Some(_) if !is_covered => {
+            let bad = figures.failed + figures.slow;
+            format!("{} bad of {}", bad.grouped(), figures.total.of("probe"))
+        }
         Some(left @ ..0.0) => format!("{} over budget", time(left)),
         Some(left) => format!("{} of {} left", time(left), time(figures.budget_minutes)),
     }

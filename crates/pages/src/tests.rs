@@ -10,6 +10,7 @@ use std::path::Path;
 
 use api_types::deploys::DeployDetail;
 use api_types::incidents::Incident;
+use api_types::slos::SloStatus;
 
 use crate::overview::{PAGE_SIZE, Query, Row};
 use crate::*;
@@ -217,6 +218,55 @@ fn pages_state_the_essential_facts() {
         assert!(site.page(page).contains(fact), "{page} lacks {fact}");
     }
     assert!(!site.page("slo").contains("Next month"));
+}
+
+/// Renders the list of SLOs and the page of one SLO.
+fn slo_pages(slo: &SloStatus) -> [String; 2] {
+    let (frame, slos) = (Frame::default(), std::slice::from_ref(slo));
+    [
+        SlosPage { frame, slos }.render(),
+        SloPage { frame, slo }.render(),
+    ]
+    .map(Result::unwrap)
+}
+
+#[test]
+fn overspent_budget_is_shown_as_time_only_if_the_data_covers_the_window() {
+    let mut slo = PLAIN.decode::<Vec<SloStatus>>(sample::slos()).remove(0);
+    (slo.figures.total, slo.figures.failed, slo.figures.slow) = (100, 20, 0);
+    slo.figures.budget_remaining = Some(-199.0);
+    slo.figures.budget_remaining_minutes = Some(-199.0 * 43.2);
+    slo.burn_down.last_mut().unwrap().budget_remaining = -199.0;
+    for html in slo_pages(&slo) {
+        assert!(html.contains("5d 23h over budget"));
+    }
+    slo.burn_down.drain(..slo.burn_down.len() - 2);
+    for html in slo_pages(&slo) {
+        assert!(html.contains(">Spent<") && html.contains("20 bad of 100 probes"));
+        assert!(!html.contains("over budget") && !html.contains("19900%"));
+    }
+}
+
+#[test]
+fn high_burn_rate_is_shown_without_an_alert() {
+    let mut slo = PLAIN.decode::<Vec<SloStatus>>(sample::slos()).remove(0);
+    assert!(slo.alerts.is_empty());
+    for (rate, is_burning) in [
+        (None, false),
+        (Some(5.9), false),
+        (Some(6.0), true),
+        (Some(28.5), true),
+    ] {
+        slo.burn_rates
+            .iter_mut()
+            .find(|burn| burn.window == "1h")
+            .unwrap()
+            .rate = rate;
+        for html in slo_pages(&slo) {
+            assert_eq!(html.contains("Burning"), is_burning, "{rate:?}");
+            assert_eq!(html.contains("On track"), !is_burning, "{rate:?}");
+        }
+    }
 }
 
 #[test]
