@@ -100,10 +100,4 @@ impl Resources {
         }
         Ok(effects)
     }
-
-    /// Replaces the resources in memory, without validating or storing them.
-    #[cfg(test)]
-    pub(crate) fn replace(&self, set: ResourceSet) {
-        self.current.send_replace(Arc::new(set));
-    }
 }

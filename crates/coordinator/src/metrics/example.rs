@@ -41,15 +41,17 @@ pub fn metrics() -> anyhow::Result<Vec<u8>> {
     Ok(encoded.collect::<Vec<_>>().concat())
 }
 
-pub(super) fn full_snapshot() -> anyhow::Result<Snapshot> {
-    let docs: model::MonitorId = DOCS.parse()?;
-
-    let identity = |agent: &str| Identity {
+fn identity(agent: &str) -> Identity {
+    Identity {
         agent: agent.to_owned(),
         region: "eu".to_owned(),
         provider: "a".to_owned(),
         is_private: false,
-    };
+    }
+}
+
+pub(super) fn full_snapshot() -> anyhow::Result<Snapshot> {
+    let docs: model::MonitorId = DOCS.parse()?;
     Ok(Snapshot {
         histograms: Histograms::Native,
         notifications: super::notifications::Values::example(),
