@@ -81,7 +81,9 @@ fn rolls_back_errors_or_slowness_in_all_regions() {
         (ProbeResult::NetworkError, "Failures remain"),
         (SLOW, "Slow probes remain"),
     ] {
-        let gate = decide(json!({}), |n, second| when((n + second / 5) % 3 == 0, bad));
+        let gate = decide(json!({}), |n, second| {
+            when((n + second / 5).is_multiple_of(3), bad)
+        });
         assert_eq!(gate.decision(), Decision::Rollback);
         assert!(gate.why().contains(words), "{}", gate.why());
     }
@@ -353,7 +355,8 @@ fn old_results_do_not_promote_a_version_that_now_refuses_every_probe() {
 
 #[test]
 fn serialised_gate_reaches_the_same_decision() {
-    let result = |n: u64, second: Ms| when((n + second / 5) % 7 == 0, ProbeResult::ServerError);
+    let result =
+        |n: u64, second: Ms| when((n + second / 5).is_multiple_of(7), ProbeResult::ServerError);
     let whole = decide(json!({}), result);
     let mut first = gate(json!({}));
     run(&mut first, 0..45, result);
