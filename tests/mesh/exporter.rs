@@ -218,9 +218,11 @@ fn assert_phases_add_up(response: &Response, server: &Server) {
     assert!(whole + 1e-5 >= total, "{whole} {total}");
     let waited = response.value("probe_http_duration_seconds{phase=\"processing\"}");
     let request_count: u64 = server.log().methods().values().sum();
+    // The server's delay also passes during the prober's own work, which is in no phase.
+    let own = response.value("probe_mcp_own_seconds").unwrap();
     assert!(
-        waited.unwrap() >= 0.02 * request_count as f64,
-        "{waited:?} for {request_count}"
+        waited.unwrap() + own >= 0.02 * request_count as f64,
+        "{waited:?} and {own} for {request_count}"
     );
 }
 

@@ -13,14 +13,14 @@ shift 2
 work=$(mktemp -d "$CLUSTER/image-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 
-install -D "$binary" "$work/root/usr/bin/${binary##*/}"
-strip "$work/root/usr/bin/${binary##*/}"
-install -D -m 644 {,"$work/root"}/etc/ssl/certs/ca-certificates.crt
+install -D "$binary" "$work/rootfs/usr/bin/${binary##*/}"
+strip "$work/rootfs/usr/bin/${binary##*/}"
+install -D -m 644 {,"$work/rootfs"}/etc/ssl/certs/ca-certificates.crt
 # ldd fails for a static binary.
-{ ldd "$binary" 2>/dev/null || true; } | { grep -o '/[^ ]*' || true; } | xargs -r -I{} install -D {} "$work/root{}"
+{ ldd "$binary" 2>/dev/null || true; } | { grep -o '/[^ ]*' || true; } | xargs -r -I{} install -D {} "$work/rootfs{}"
 
 cd "$work"
-tar -cf layer.tar -C root .
+tar -cf layer.tar -C rootfs .
 jq -n --arg layer "sha256:$(sha256sum layer.tar | head -c 64)" --arg cpu "$(dpkg --print-architecture)" '{
   os: "linux", architecture: $cpu, rootfs: {type: "layers", diff_ids: [$layer]},
   config: {Entrypoint: $ARGS.positional, User: "65532:65532"}}' --args -- "/usr/bin/${binary##*/}" "$@" >image.json

@@ -166,7 +166,8 @@ fn is_plausible(number: f64, unit: &str) -> bool {
         "percentunit" => (0.0..=1.0).contains(&number),
         // A clock offset may be negative, and no certificate is valid for thirty years.
         "s" => (-5.0..=1e9).contains(&number),
-        _ => (0.0..=1e12).contains(&number),
+        // The largest of these values is the time of a deploy annotation, in milliseconds.
+        _ => (0.0..=1e13).contains(&number),
     }
 }
 
