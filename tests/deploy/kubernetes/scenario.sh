@@ -105,7 +105,9 @@ outage() {
   step "scaling the server to zero gives an outage and a webhook"
   run kubectl -n docs scale deployment/docs --replicas 0
   eventually holds monitors/docs/status '.verdict == "outage"'
-  eventually jq -se 'any(.type == "incident.opened" and (.data | tostring | contains("\"docs\"")))' "$work/webhooks"
+  # docs-canary has the same host. If it fails first, docs joins its incident and arrives in an update.
+  eventually jq -se 'any(.type == "incident.opened") and
+    any((.type | startswith("incident.")) and any(.data.monitors[]; . == "docs"))' "$work/webhooks"
   run kubectl -n docs scale deployment/docs --replicas 1
   eventually holds monitors/docs/status '.verdict == "up"'
 }
