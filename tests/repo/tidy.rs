@@ -40,6 +40,10 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("rpc", &["model"]),
     ("store", &["model", "window", "delivery"]),
     (
+        "store-postgres",
+        &["delivery", "model", "store", "vault", "window"],
+    ),
+    (
         "store-rocksdb",
         &["model", "window", "delivery", "store", "vault"],
     ),
@@ -90,6 +94,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "settings",
             "telemetry",
             "store",
+            "store-postgres",
             "store-rocksdb",
             "verdict",
             "backup",
@@ -182,7 +187,7 @@ fn crates_import_only_what_the_table_allows() {
     let ours: Vec<&str> = metadata.packages.iter().map(|p| short(&p.name)).collect();
     for package in &metadata.packages {
         let name = short(&package.name);
-        if name == "tests" || name == "benches" {
+        if ["tests", "benches", "scale-bench"].contains(&&name[..]) {
             continue; // they may import any crate, and no crate imports them
         }
         let allowed = table

@@ -1,0 +1,3 @@
+//! Measures the coordinator and the agent at scale.
+
+fn main() {}
