@@ -196,9 +196,20 @@ impl Store for RocksStore {
     }
 
     async fn numbered(&self, monitor: &MonitorId) -> Result<Vec<String>, StoreError> {
-        let control = self.control();
-        let agents = control.ordinals.get(monitor).into_iter().flatten();
-        Ok(agents.map(|(agent, _)| agent.clone()).collect())
+        let agents = ordinals::of_monitor(self, monitor).into_iter();
+        Ok(agents.map(|(agent, _)| agent).collect())
+    }
+
+    async fn ordinals(
+        &self,
+        monitors: &[MonitorId],
+    ) -> Result<Vec<Vec<(String, u32)>>, StoreError> {
+        let monitors = monitors.iter();
+        Ok(monitors.map(|id| ordinals::of_monitor(self, id)).collect())
+    }
+
+    async fn assign_ordinals(&self, pairs: &[(MonitorId, String)]) -> Result<Vec<u32>, StoreError> {
+        ordinals::assign(self, pairs).await
     }
 
     async fn spool_mark(

@@ -142,6 +142,25 @@ async fn ordinals<S: Store>(store: &S) {
     let unknown = store.numbered(&id("none")).await.expect("numbered");
     assert!(unknown.is_empty());
     assert_eq!(store.ordinal(&id("other"), "c").await.expect("ordinal"), 0);
+    let pairs = [
+        ("docs", "e"),
+        ("new", "b"),
+        ("docs", "b"),
+        ("docs", "d"),
+        ("docs", "e"),
+    ];
+    let pairs = pairs.map(|(monitor, agent)| (id(monitor), agent.to_owned()));
+    let assigned = store.assign_ordinals(&pairs).await.expect("assign");
+    assert_eq!(
+        assigned,
+        [3, 0, 1, 4, 3],
+        "new ordinals follow the order of the pairs"
+    );
+    let monitors = [id("new"), id("none"), docs];
+    let all = store.ordinals(&monitors).await.expect("ordinals");
+    let of_docs = [("a", 0), ("b", 1), ("c", 2), ("d", 4), ("e", 3)];
+    let of_docs = of_docs.map(|(agent, ordinal)| (agent.to_owned(), ordinal));
+    assert_eq!(all, [vec![("b".to_owned(), 0)], vec![], of_docs.to_vec()]);
 }
 
 async fn evidence<S: Store>(store: &S) {

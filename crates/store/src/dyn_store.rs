@@ -104,6 +104,10 @@ erase! {
         ) -> bool;
         async fn ordinal(monitor: &'a MonitorId => &MonitorId, agent: &'a str => &str) -> u32;
         async fn numbered(monitor: &'a MonitorId => &MonitorId) -> Vec<String>;
+        async fn ordinals(monitors: &'a [MonitorId] => &[MonitorId]) -> Vec<Vec<(String, u32)>>;
+        async fn assign_ordinals(
+            pairs: &'a [(MonitorId, String)] => &[(MonitorId, String)]
+        ) -> Vec<u32>;
         async fn spool_epoch(agent: &'a str => &str, claimed: u64) -> u64;
         async fn spool_mark(agent: &'a str => &str, spool_epoch: u64) -> Option<Vec<u8>>;
         async fn mark_spool(agent: &'a str => &str, spool_epoch: u64, mark: Vec<u8>) -> ();

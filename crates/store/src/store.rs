@@ -199,6 +199,41 @@ pub trait Store: History {
         }
     }
 
+    /// Returns the agents that have an ordinal for each of `monitors`, in the order of `monitors`.
+    /// The agents of one monitor are ordered by name. Writes nothing.
+    fn ordinals(
+        &self,
+        monitors: &[MonitorId],
+    ) -> impl Future<Output = Result<Vec<Vec<(String, u32)>>, StoreError>> + Send {
+        async move {
+            let mut all = Vec::with_capacity(monitors.len());
+            for monitor in monitors {
+                let mut agents = Vec::new();
+                for agent in self.numbered(monitor).await? {
+                    let ordinal = self.ordinal(monitor, &agent).await?;
+                    agents.push((agent, ordinal));
+                }
+                all.push(agents);
+            }
+            Ok(all)
+        }
+    }
+
+    /// Returns [`Self::ordinal`] for each pair of a monitor and an agent, in order. A backend should
+    /// store the new ordinals with one write. After an error, some of them may have been stored.
+    fn assign_ordinals(
+        &self,
+        pairs: &[(MonitorId, String)],
+    ) -> impl Future<Output = Result<Vec<u32>, StoreError>> + Send {
+        async move {
+            let mut ordinals = Vec::with_capacity(pairs.len());
+            for (monitor, agent) in pairs {
+                ordinals.push(self.ordinal(monitor, agent).await?);
+            }
+            Ok(ordinals)
+        }
+    }
+
     /// Returns the value of an entry in any collection, or `None` if it does not exist.
     fn read_entry(
         &self,

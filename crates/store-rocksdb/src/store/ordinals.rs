@@ -1,5 +1,7 @@
 //! Assigns each agent a permanent index among the agents of a monitor.
 
+use std::collections::BTreeMap;
+
 use model::MonitorId;
 use rocksdb::WriteBatch;
 use store::StoreError;
@@ -14,30 +16,55 @@ pub(super) async fn get_or_assign(
     monitor: &MonitorId,
     agent: &str,
 ) -> Result<u32, StoreError> {
-    // Returns the agent's ordinal, or the next free one as the error.
-    let look_up = |control: &Control| {
-        let agents = control.ordinals.get(monitor);
-        let next = u32::try_from(agents.map_or(0, |agents| agents.len()));
-        let existing = agents.and_then(|agents| agents.get(agent).copied());
-        existing.ok_or(next.unwrap_or(u32::MAX))
-    };
     // The ordinal nearly always exists, and reading it does not need the write lock.
-    if let Ok(ordinal) = look_up(&store.control()) {
+    if let Some(ordinal) = get(store, monitor, agent) {
         return Ok(ordinal);
     }
+    let assigned = assign(store, &[(monitor.clone(), agent.to_owned())]).await?;
+    Ok(assigned.first().copied().unwrap_or_default())
+}
+
+/// Returns the agents of a monitor with their ordinals, ordered by name.
+pub(super) fn of_monitor(store: &RocksStore, monitor: &MonitorId) -> Vec<(String, u32)> {
+    let control = store.control();
+    let agents = control.ordinals.get(monitor).into_iter().flatten();
+    agents
+        .map(|(agent, ordinal)| (agent.clone(), *ordinal))
+        .collect()
+}
+
+fn get(store: &RocksStore, monitor: &MonitorId, agent: &str) -> Option<u32> {
+    store.control().ordinals.get(monitor)?.get(agent).copied()
+}
+
+/// Implements [`store::Store::assign_ordinals`].
+pub(super) async fn assign(
+    store: &RocksStore,
+    pairs: &[(MonitorId, String)],
+) -> Result<Vec<u32>, StoreError> {
     let guard = store.lock_writes().await;
-    let next = match look_up(&store.control()) {
-        Ok(ordinal) => return Ok(ordinal),
-        Err(next) => next,
-    };
-    let mut batch = WriteBatch::default();
-    let key = keys::scoped(monitor.as_str(), agent.as_bytes());
-    batch.put_cf(family(&store.db, keys::ORDINALS)?, key, next.to_be_bytes());
-    let (monitor, agent) = (monitor.clone(), agent.to_owned());
-    let update_cache = move |control: &mut Control| {
-        let agents = control.ordinals.entry(monitor).or_default();
-        agents.insert(agent, next);
-    };
-    store.write(guard, batch, update_cache).await?;
-    Ok(next)
+    let mut monitors: BTreeMap<&MonitorId, BTreeMap<String, u32>> = BTreeMap::new();
+    let (mut batch, mut new, mut ordinals) = (WriteBatch::default(), Vec::new(), Vec::new());
+    for (monitor, agent) in pairs {
+        let family = family(&store.db, keys::ORDINALS)?;
+        let agents = monitors.entry(monitor);
+        let agents = agents.or_insert_with(|| of_monitor(store, monitor).into_iter().collect());
+        let next = u32::try_from(agents.len()).unwrap_or(u32::MAX);
+        ordinals.push(*agents.entry(agent.clone()).or_insert_with(|| {
+            let key = keys::scoped(monitor.as_str(), agent.as_bytes());
+            batch.put_cf(family, key, next.to_be_bytes());
+            new.push((monitor.clone(), agent.clone(), next));
+            next
+        }));
+    }
+    if !new.is_empty() {
+        let update_cache = move |control: &mut Control| {
+            for (monitor, agent, ordinal) in new {
+                let agents = control.ordinals.entry(monitor).or_default();
+                agents.insert(agent, ordinal);
+            }
+        };
+        store.write(guard, batch, update_cache).await?;
+    }
+    Ok(ordinals)
 }
