@@ -1,0 +1,107 @@
+//! A real agent with its own coordinator.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::nginx::Nginx;
+use super::{Options, SCHEDULED_CPU, SCHEDULED_MEMORY};
+use crate::deployment::{Deployment, write_private};
+use crate::process::{Process, START_TIMEOUT, cpu_time, resident_bytes, wait_until};
+use crate::table::{Table, count, megabytes, phase, time};
+
+/// The most monitors that one request to `/api/v1/apply` may have.
+const BATCH: usize = 100;
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Starts the agent at `program` with its state in `dir`, and waits until it has connected.
+pub(super) async fn join(
+    program: &Path,
+    dir: &Path,
+    deployment: &Deployment,
+) -> anyhow::Result<Process> {
+    let token = dir.join("token");
+    write_private(&token, &deployment.token(0).await?)?;
+    let mut command = Command::new(program);
+    command.args(["--canaries=", "--allow=127.0.0.1/32"]);
+    command.arg("--token-file").arg(token);
+    command.arg("--state-dir").arg(dir.join("agent"));
+    let mut agent = Process::spawn(&mut command, &dir.join("agent.log"))?;
+    let mut client = deployment.client();
+    let is_connected = wait_until(START_TIMEOUT, async || {
+        agent.check()?;
+        Ok(client.get("/health").await?["agents_connected"] == 1)
+    });
+    ensure!(is_connected.await?, "the agent did not connect");
+    Ok(agent)
+}
+
+/// Measures the CPU time and memory of an agent that probes nginx on a schedule.
+pub(super) async fn measure_scheduled(
+    bin: &Path,
+    dir: &Path,
+    nginx: &Nginx,
+    options: &Options,
+    table: &mut Table,
+) -> anyhow::Result<()> {
+    let deployment = Deployment::start(bin, dir, None).await?;
+    phase("scheduled: register", deployment.pid());
+    let registering = tokio::time::timeout(REGISTER_TIMEOUT, register(&deployment, nginx, options));
+    let stopped = || format!("registering stopped after {}", time(REGISTER_TIMEOUT));
+    registering.await.with_context(stopped)??;
+    let mut agent = join(&bin.join("parallax-agent"), dir, &deployment).await?;
+    phase("scheduled: warm-up", agent.pid());
+    sleep(Duration::from_secs(options.warm_up_seconds)).await;
+
+    phase("scheduled: steady", agent.pid());
+    let (requests, cpu) = (nginx.requests().await?, cpu_time(agent.pid())?);
+    let mut memory = 0;
+    for _ in 0..options.scheduled_seconds {
+        sleep(Duration::from_secs(1)).await;
+        agent.check()?;
+        memory = memory.max(resident_bytes(agent.pid())?);
+    }
+    let cpu = cpu_time(agent.pid())?.saturating_sub(cpu);
+    let probes = (nginx.requests().await? - requests) / 2;
+    ensure!(
+        probes > 0,
+        "the agent did not probe; increase --scheduled-seconds"
+    );
+    let mut client = deployment.client();
+    let summary = client.get("/api/v1/summary").await?;
+    let monitors = summary["monitors"].as_array().into_iter().flatten();
+    let up = monitors
+        .filter(|monitor| monitor["verdict"] == "up")
+        .count();
+    let (total, up) = (count(options.monitors.into()), count(up as u64));
+    let memory = megabytes(memory);
+    table.set(SCHEDULED_MEMORY, format!("{memory} ({up} of {total} up)"));
+    let each = time(cpu.div_f64(probes as f64));
+    table.set(SCHEDULED_CPU, format!("{each} ({} probes)", count(probes)));
+    Ok(())
+}
+
+async fn register(deployment: &Deployment, nginx: &Nginx, options: &Options) -> anyhow::Result<()> {
+    let origin = nginx.addresses(false)[0];
+    let interval = format!("{}s", options.interval_seconds);
+    let monitor = |number| {
+        let spec = json!({"url": format!("http://{origin}/two/{number}"), "interval": interval});
+        json!({"name": format!("monitor-{number:06}"), "spec": spec})
+    };
+    let monitors: Vec<Value> = (0..options.monitors).map(monitor).collect();
+    let mut client = deployment.client();
+    for batch in monitors.chunks(BATCH) {
+        let request = json!({"monitors": batch});
+        client.post("/api/v1/apply", &request).await?;
+    }
+    let registered = &client.get("/health").await?["monitors"];
+    ensure!(
+        *registered == options.monitors,
+        "only {registered} monitors were registered"
+    );
+    Ok(())
+}
