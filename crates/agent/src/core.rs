@@ -200,6 +200,7 @@ pub(crate) async fn run(
         events,
         requested_pause_ms: 0,
         is_identity_unsaved: false,
+        up_since: None,
     };
     let outputs = Outputs {
         relink,

@@ -19,7 +19,7 @@ use tonic::Code;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::identity::{Identity, IdentityError, IssuedCertificate, NewKey};
-use crate::link::{Route, connect, reconnect_delay};
+use crate::link::{Attempt, Route, connect, reconnect_delay};
 use crate::token::Token;
 use crate::version::version;
 
@@ -94,7 +94,7 @@ pub(crate) async fn enrol(
         generation: 0,
     };
     let endpoints = vec![token.endpoint.clone()];
-    let identity = key.into_identity(
+    let mut identity = key.into_identity(
         response.agent_id,
         response.region,
         response.provider,
@@ -106,6 +106,7 @@ pub(crate) async fn enrol(
     if let Some(folder) = folder {
         identity.save(folder)?;
     }
+    identity.set_advertised(&response.endpoints.unwrap_or_default(), folder);
     tracing::info!(
         agent = identity.agent(),
         region = identity.region(),
@@ -131,7 +132,7 @@ async fn request_enrolment(
     tls: &Arc<ClientConfig>,
     request: v1::EnrolRequest,
 ) -> Result<v1::EnrolResponse, tonic::Status> {
-    let channel = connect(route, endpoint, tls).await?;
+    let channel = connect(route, &Attempt::new(endpoint), tls).await?;
     let mut client = EnrolmentServiceClient::new(channel);
     let mut request = tonic::Request::new(request);
     request.set_timeout(Duration::from_secs(20));

@@ -1,6 +1,8 @@
 //! The agent's identity: the private key that it generated and the certificate that the mesh CA
 //! issued for it.
 
+mod advertised;
+
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -69,6 +71,7 @@ pub(crate) struct Identity {
     stored: StoredIdentity,
     /// When this process received the certificate, or `None` if it was loaded from disk.
     received_at: Option<Instant>,
+    advertised: Vec<String>,
 }
 
 /// A certificate chain and the CA certificates, as returned by the coordinator.
@@ -138,6 +141,7 @@ impl NewKey {
                 generation: 0,
             },
             received_at: None,
+            advertised: Vec::new(),
         };
         identity.set_certificate(issued);
         identity
@@ -159,8 +163,9 @@ impl Identity {
             Err(error) => return Err(IdentityError::Io { path, error }),
         };
         let stored = serde_json::from_slice(&bytes);
-        let stored = stored.map_err(|_| IdentityError::Damaged(path))?;
+        let stored: StoredIdentity = stored.map_err(|_| IdentityError::Damaged(path))?;
         Ok(Some(Self {
+            advertised: advertised::load(folder, &stored.token),
             stored,
             received_at: None,
         }))

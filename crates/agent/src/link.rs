@@ -5,11 +5,12 @@
 
 mod backoff;
 mod channel;
+mod failover;
 mod proxy;
+mod reconnect;
 mod renewal;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use rpc::v1::evidence_service_client::EvidenceServiceClient;
 use rpc::v1::schedule_service_client::ScheduleServiceClient;
@@ -27,14 +28,11 @@ use crate::identity::Identity;
 use crate::resolvers;
 use crate::version::version;
 pub(crate) use backoff::reconnect_delay;
-use backoff::requested_pause;
-pub(crate) use channel::{Route, connect};
+pub(crate) use channel::{Attempt, Route, connect};
 pub use proxy::LinkProxy;
 
 /// Maximum number of outgoing messages queued on each stream.
 const QUEUE_CAPACITY: usize = 16;
-/// The reconnect back-off is reset if the link stayed up for this long.
-const HEALTHY_AFTER: Duration = Duration::from_secs(60);
 
 /// The reason for reconnecting after a renewal. The coordinator must see the new certificate in
 /// use, so that it can treat later use of the old one as a cloned identity.
@@ -107,68 +105,22 @@ pub(crate) struct Link {
     pub(crate) requested_pause_ms: u32,
     /// Whether the identity has a renewed certificate that is not yet on disk.
     pub(crate) is_identity_unsaved: bool,
+    /// When the current connection opened both of its streams.
+    pub(crate) up_since: Option<tokio::time::Instant>,
 }
 
 impl Link {
     /// Keeps the link connected until `shutdown` is cancelled.
     pub(crate) async fn run(mut self, shutdown: CancellationToken) {
-        self.reconnect_loop(shutdown).await;
+        shutdown.run_until_cancelled(self.reconnect_loop()).await;
         self.save_identity();
     }
 
-    async fn reconnect_loop(&mut self, shutdown: CancellationToken) {
-        let mut failures = 0_u32;
-        let configured = &self.config.coordinators;
-        let coordinators = if configured.is_empty() {
-            self.identity.coordinators().to_vec()
-        } else {
-            configured.clone()
-        };
-        for coordinator in coordinators.iter().cycle() {
-            let started = tokio::time::Instant::now();
-            let ended = tokio::select! {
-                biased;
-                () = shutdown.cancelled() => return,
-                ended = self.run_connection(coordinator) => ended,
-            };
-            let event = if ended.code() == Code::PermissionDenied {
-                let why = model::text::line(ended.message(), 300);
-                tracing::error!(%why, "the coordinator rejected this agent; probing stops");
-                LinkEvent::Revoked
-            } else {
-                LinkEvent::Down
-            };
-            if self.events.send(event).await.is_err() {
-                return;
-            }
-            failures = if started.elapsed() >= HEALTHY_AFTER {
-                1
-            } else {
-                failures.saturating_add(1)
-            };
-            let requested = std::mem::take(&mut self.requested_pause_ms);
-            let requested = requested_pause(requested, fastrand::f64());
-            let pause = reconnect_delay(failures, fastrand::f64()).max(requested);
-            tracing::info!(%coordinator, reason = %ended, ?pause, "link down");
-            tokio::select! {
-                () = shutdown.cancelled() => return,
-                () = tokio::time::sleep(pause) => {}
-            }
-        }
-    }
-
-    /// Connects and runs the link until it ends. Returns the reason.
-    async fn run_connection(&mut self, coordinator: &str) -> Status {
-        match self.try_run_connection(coordinator).await {
-            Ok(()) => Status::ok("the coordinator closed the stream"),
-            Err(status) => status,
-        }
-    }
-
-    async fn try_run_connection(&mut self, coordinator: &str) -> Result<(), Status> {
+    /// Connects and runs the link until it ends. Returns `Ok` if the coordinator closed a stream.
+    async fn run_connection(&mut self, attempt: &Attempt) -> Result<(), Status> {
         let tls = self.identity.tls();
         let tls = tls.map_err(|error| Status::internal(error.to_string()))?;
-        let channel = connect(&self.route, coordinator, &Arc::new(tls)).await?;
+        let channel = connect(&self.route, attempt, &Arc::new(tls)).await?;
         // Use a new key for each stream, so that credentials encrypted for earlier streams can no
         // longer be decrypted.
         let recipient = Recipient::new().map_err(|error| Status::internal(error.to_string()))?;
@@ -187,7 +139,8 @@ impl Link {
         let claim = self.claim_receiver.borrow_and_update().clone();
         let spool_id = claim.spool_id;
         let (report_requests, mut acks) = self.report(channel.clone(), claim).await?;
-        tracing::info!(%coordinator, "link up");
+        tracing::info!(coordinator = %attempt.coordinator, "link up");
+        self.up_since = Some(tokio::time::Instant::now());
         let due = tokio::time::sleep(self.next_certificate_check());
         tokio::pin!(due);
         let mut is_requested = false;
@@ -353,9 +306,8 @@ impl Link {
             }
             v1::watch_response::Message::Trace(request) => LinkEvent::Trace(request),
             v1::watch_response::Message::Peers(list) => LinkEvent::Peers(list),
-            // Ignored, because the agent does not use additional endpoints.
-            v1::watch_response::Message::Endpoints(_) => return Ok(()),
-            // Already handled in `try_run_connection`.
+            v1::watch_response::Message::Endpoints(map) => return self.handle_endpoints(&map),
+            // Already handled in `run_connection`.
             v1::watch_response::Message::Renewal(_) => return Ok(()),
         };
         self.send_event(event).await
@@ -364,6 +316,20 @@ impl Link {
     async fn send_event(&self, event: LinkEvent) -> Result<(), Status> {
         let sent = self.events.send(event).await;
         sent.map_err(|_| Status::cancelled("the agent is stopping"))
+    }
+
+    /// Stores the advertised addresses. Ends the connection if they are the first, because the
+    /// keep-alive interval of an open connection cannot be shortened.
+    fn handle_endpoints(&mut self, map: &v1::EndpointMap) -> Result<(), Status> {
+        let was_clustered = self.is_clustered();
+        let folder = self.config.state_dir.as_deref();
+        self.identity.set_advertised(map, folder);
+        if self.is_clustered() && !was_clustered {
+            return Err(Status::aborted(
+                "reconnecting with the timeouts for a cluster",
+            ));
+        }
+        Ok(())
     }
 
     fn handle_go_away(&mut self, go_away: &v1::GoAway) -> Status {

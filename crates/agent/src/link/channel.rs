@@ -1,9 +1,10 @@
 //! Opens a gRPC channel to a coordinator.
 
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use dial::{Alpn, Dialer, Endpoint, Io, Origin};
+use dial::{Alpn, Dialer, Endpoint, Io, Origin, Progress};
 use hyper_util::rt::TokioIo;
 use model::{Reason, TargetUrl};
 use rpc::limits;
@@ -30,24 +31,58 @@ pub(crate) struct Route {
     pub(crate) proxy: Option<LinkProxy>,
 }
 
+/// The parameters of one attempt to connect to a coordinator.
+#[derive(Debug, Clone)]
+pub(crate) struct Attempt {
+    /// The coordinator, as `host:port`.
+    pub(super) coordinator: String,
+    /// The IP addresses to use. If it is empty, all addresses of the host are used.
+    pub(super) addresses: Vec<IpAddr>,
+    pub(super) connect_timeout: Duration,
+    /// The idle time after which a ping is sent, and the time within which it must be answered.
+    pub(super) keepalive: (Duration, Duration),
+    /// The address that accepted the TCP connection. Clones share it.
+    pub(super) reached: Arc<OnceLock<SocketAddr>>,
+}
+
+impl Attempt {
+    /// Creates an attempt with the timeouts for a single coordinator.
+    pub(crate) fn new(coordinator: &str) -> Self {
+        Self {
+            coordinator: coordinator.to_owned(),
+            addresses: Vec::new(),
+            connect_timeout: CONNECT_TIMEOUT,
+            keepalive: (limits::KEEPALIVE, limits::KEEPALIVE_TIMEOUT),
+            reached: Arc::default(),
+        }
+    }
+}
+
+/// Parses a coordinator's `host:port`.
+pub(super) fn endpoint(coordinator: &str) -> Result<Endpoint, Status> {
+    let invalid = |problem: String| Status::invalid_argument(format!("coordinator: {problem}"));
+    let target: Result<TargetUrl, _> = format!("http://{coordinator}/").parse();
+    let target = target.map_err(|error| invalid(error.to_string()))?;
+    Endpoint::of(&target).ok_or_else(|| invalid("the address has no host".to_owned()))
+}
+
 /// Opens a channel that uses the mesh's TLS. Like every outgoing connection, it is made through
 /// `dial`.
 pub(crate) async fn connect(
     route: &Route,
-    coordinator: &str,
+    attempt: &Attempt,
     tls: &Arc<ClientConfig>,
 ) -> Result<Channel, Status> {
-    let invalid = |problem: String| Status::invalid_argument(format!("coordinator: {problem}"));
-    let target: Result<TargetUrl, _> = format!("http://{coordinator}/").parse();
-    let target = target.map_err(|error| invalid(error.to_string()))?;
-    let endpoint =
-        Endpoint::of(&target).ok_or_else(|| invalid("the address has no host".to_owned()))?;
+    let (connect_timeout, (keepalive, keepalive_timeout)) =
+        (attempt.connect_timeout, attempt.keepalive);
+    let (endpoint, attempt) = (endpoint(&attempt.coordinator)?, attempt.clone());
     let endpoint = endpoint.through(route.proxy.as_ref().map(LinkProxy::current));
     let (dialer, tls) = (route.dialer.clone(), TlsConnector::from(Arc::clone(tls)));
     let connector = tower::service_fn(move |_: Uri| {
         let (dialer, endpoint, tls) = (dialer.clone(), endpoint.clone(), tls.clone());
+        let attempt = attempt.clone();
         async move {
-            let stream = open(&dialer, &endpoint).await;
+            let stream = open(&dialer, &endpoint, &attempt).await;
             let stream = stream.map_err(std::io::Error::other)?;
             let name =
                 ServerName::try_from(rpc::COORDINATOR_NAME).map_err(std::io::Error::other)?;
@@ -59,9 +94,9 @@ pub(crate) async fn connect(
     });
     let channel = Channel::from_static("http://coordinator");
     channel
-        .connect_timeout(CONNECT_TIMEOUT)
-        .http2_keep_alive_interval(limits::KEEPALIVE)
-        .keep_alive_timeout(limits::KEEPALIVE_TIMEOUT)
+        .connect_timeout(connect_timeout)
+        .http2_keep_alive_interval(keepalive)
+        .keep_alive_timeout(keepalive_timeout)
         .keep_alive_while_idle(true)
         .connect_with_connector(connector)
         .await
@@ -72,9 +107,21 @@ pub(crate) async fn connect(
 }
 
 /// Opens the connection that TLS runs over. Returns a description of the failure, if any.
-async fn open(dialer: &Dialer, endpoint: &Endpoint) -> Result<Io, String> {
-    // The address comes from the operator's settings or token, so private addresses are allowed.
-    let dialing = dialer.dial(endpoint, Origin::Operator, Alpn::Any, &[], &|_| {});
+async fn open(dialer: &Dialer, endpoint: &Endpoint, attempt: &Attempt) -> Result<Io, String> {
+    let watch = |progress: Progress<'_>| {
+        if let Progress::Connected(address) = progress {
+            attempt.reached.get_or_init(|| address);
+        }
+    };
+    // The address comes from the operator's settings, token or coordinator, so private addresses
+    // are allowed.
+    let dialing = dialer.dial(
+        endpoint,
+        Origin::Operator,
+        Alpn::Any,
+        &attempt.addresses,
+        &watch,
+    );
     match (
         tokio::time::timeout(DIAL_TIMEOUT, dialing).await,
         endpoint.proxy(),

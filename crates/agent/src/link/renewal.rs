@@ -145,6 +145,7 @@ mod tests {
             events: mpsc::channel(1).0,
             requested_pause_ms: 0,
             is_identity_unsaved: true,
+            up_since: None,
         }
     }
 
