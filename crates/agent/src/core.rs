@@ -35,7 +35,7 @@ use crate::config::Config;
 use crate::disk::{Disk, DiskEvent, OpenError};
 use crate::frames::Frames;
 use crate::identity::Identity;
-use crate::item::Item;
+use crate::item::Items;
 use crate::lag::Lag;
 use crate::link::{Link, LinkEvent, Route, SpoolClaim};
 use crate::metrics::Metrics;
@@ -54,8 +54,11 @@ use slow::SlowDetector;
 use state::RestoredState;
 use traceroute::Traces;
 
-/// Capacity of each channel between the core and the link or the disk thread.
+/// Capacity of the channels from the link and the disk thread to the core.
 const QUEUE_CAPACITY: usize = 64;
+/// Capacity of the queue for the watch stream. Every schedule update has a reply, and updates
+/// arrive in bursts.
+const WATCH_QUEUE_CAPACITY: usize = 1024;
 /// Delay before retrying when the link's send queue is full.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The disk is treated as failed if a write is still not durable after this long, even if earlier
@@ -76,8 +79,7 @@ struct Core {
     boot_at: u64,
     /// Total time that the machine had been suspended when this was last checked.
     slept: Duration,
-    /// The schedule, by monitor ID.
-    items: BTreeMap<String, Item>,
+    items: Items,
     timetable: Timetable,
     /// Back-off state and request budgets per origin. Shared with the exporter.
     origins: Arc<Origins>,
@@ -126,6 +128,8 @@ struct Core {
     restored: BTreeSet<String>,
     /// The monitors listed so far by a schedule snapshot that is arriving in several messages.
     partial_snapshot: Option<BTreeSet<String>>,
+    /// The earliest time at which another schedule update is logged at the level `info`.
+    next_update_log: Instant,
     running: BTreeMap<Id, RunningProbe>,
     /// Detects probes that take much longer than usual.
     slow_detector: SlowDetector,
@@ -178,7 +182,7 @@ pub(crate) async fn run(
     shutdown: CancellationToken,
 ) -> Result<(), OpenError> {
     let (events, link_receiver) = mpsc::channel(QUEUE_CAPACITY);
-    let (watch_sender, watch_receiver) = mpsc::channel(QUEUE_CAPACITY);
+    let (watch_sender, watch_receiver) = mpsc::channel(WATCH_QUEUE_CAPACITY);
     let (claims, claim_receiver) = watch::channel(SpoolClaim::default());
     let boot = now();
     let boot_id = format!("{:016x}", fastrand::u64(..));
@@ -248,7 +252,7 @@ impl Core {
             boot,
             boot_at: restored.spool.now(),
             slept: telemetry::clock::slept(),
-            items: BTreeMap::new(),
+            items: Items::default(),
             timetable: Timetable::default(),
             origins: outputs.origins,
             probes: JoinSet::new(),
@@ -281,6 +285,7 @@ impl Core {
             lease_stored_at: None,
             restored: BTreeSet::new(),
             partial_snapshot: None,
+            next_update_log: boot,
             running: BTreeMap::new(),
             slow_detector: SlowDetector::default(),
             self_test,

@@ -217,7 +217,7 @@ pub fn schedule(bytes: &[u8]) {
         };
         assert_eq!(parsed.monitor, sent.monitor_id);
         assert!(parsed.interval >= Duration::from_secs(1) && parsed.lane < 256);
-        assert!(!parsed.plan.total_timeout.is_zero());
+        assert!(!parsed.plan().total_timeout.is_zero());
         let stored = item::encode_stored(sent, 1_800_000_000_000);
         let decoded =
             item::decode_stored(&stored, 1_800_000_100_000).expect("a stored item decodes");

@@ -1,21 +1,25 @@
 //! Validates a schedule item from the coordinator and converts it into what the agent runs.
 
 pub(crate) mod connect;
+mod table;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use mcp::{ClientInfo, Plan, ToolCall};
-use model::Profile;
 use model::expect::HealthSpec;
 use model::monitor::LANES;
+use model::{Profile, TargetUrl};
 use prost::Message as _;
 use rpc::convert::{self, ConvertError};
 use rpc::v1;
 
 pub(crate) use connect::ConnectOptions;
+pub(crate) use table::Items;
 
 /// Largest accepted slot number. Slots count intervals since an epoch, so real ones are far
 /// smaller, and this leaves room to count on without overflow.
@@ -32,39 +36,76 @@ pub(crate) struct Item {
     pub(crate) interval: Duration,
     /// The target's scheme, host and port. Rate limits are tracked per origin.
     pub(crate) origin: String,
-    pub(crate) plan: Plan,
+    pub(crate) url: TargetUrl,
+    /// The target's hosting provider, as far as it is known. See [`model::hosting::of`].
+    pub(crate) hosting: String,
+    /// Whether this agent checks how the target treats unauthenticated clients.
+    pub(crate) checks_auth: bool,
+    pub(crate) spec: Arc<Spec>,
+}
+
+/// How a target is probed. [`Items`] shares it between monitors that differ only in their URL.
+#[derive(Debug, Clone)]
+pub(crate) struct Spec {
+    /// The SHA-256 hash of the message that this was read from, without the URL.
+    digest: SpecDigest,
+    /// The plan, with the URL of any of the monitors. [`Item::plan`] sets the right one.
+    pub(crate) template: Plan,
     pub(crate) headers: HeaderMap,
     /// Whether the credential is an access token that the coordinator renews.
     pub(crate) is_renewed: bool,
     /// Whether each probe sends trace context for distributed tracing.
     pub(crate) is_traced: bool,
-    /// Whether this agent checks how the target treats unauthenticated clients.
-    pub(crate) checks_auth: bool,
     /// The sorted, comma-separated names of the headers that carry a credential.
     pub(crate) credential: String,
     /// The health page to fetch in addition to the MCP steps. Confirmations skip it.
     pub(crate) health: Option<HealthSpec>,
     /// How to connect to the target.
     pub(crate) connect: ConnectOptions,
-    /// The target's hosting provider, as far as it is known. See [`model::hosting::of`].
-    pub(crate) hosting: String,
     /// For each tool call in the plan, whether it is idempotent and so may run in a confirmation.
     repeatable: Vec<bool>,
 }
 
+/// Identifies a [`Spec`]. It is derived from credentials, so `Debug` omits it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct SpecDigest([u8; 32]);
+
+impl std::fmt::Debug for SpecDigest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("..")
+    }
+}
+
+impl SpecDigest {
+    fn of(probe: &v1::ProbeSpec) -> Self {
+        let mut probe = probe.clone();
+        probe.url.clear();
+        let mut bytes = [0; 32];
+        bytes.copy_from_slice(digest(&SHA256, &probe.encode_to_vec()).as_ref());
+        Self(bytes)
+    }
+}
+
 impl Item {
+    /// Returns the plan for a scheduled probe.
+    pub(crate) fn plan(&self) -> Plan {
+        let mut plan = self.spec.template.clone();
+        plan.url = self.url.clone();
+        plan
+    }
+
     /// Returns the plan for a confirmation.
     ///
     /// Unless `time` is zero, it caps each step and call. The total timeout is unchanged, so that a
     /// slow server is not reported as down. The plan omits calls that are not idempotent and calls
     /// that depend on their results.
     pub(crate) fn confirmation(&self, with_calls: bool, time: Duration) -> Plan {
-        let mut plan = self.plan.clone();
+        let mut plan = self.plan();
         if !time.is_zero() {
             plan.step_timeout = plan.step_timeout.min(time);
             plan.call_timeout = plan.call_timeout.min(time);
         }
-        let mut repeatable = self.repeatable.iter();
+        let mut repeatable = self.spec.repeatable.iter();
         plan.calls
             .retain(|_| with_calls && repeatable.next().is_some_and(|repeatable| *repeatable));
         // Drop the calls that use values captured by an omitted call.
@@ -87,13 +128,13 @@ impl Item {
     /// Returns `true` if both items have the same headers, including credentials, and the same
     /// setting for the unauthenticated check.
     pub(crate) fn has_same_auth(&self, other: &Self) -> bool {
-        self.headers == other.headers && self.checks_auth == other.checks_auth
+        self.spec.headers == other.spec.headers && self.checks_auth == other.checks_auth
     }
 
     /// Returns the headers without credentials, for the unauthenticated check.
     pub(crate) fn anonymous_headers(&self) -> HeaderMap {
         let mut anonymous = HeaderMap::new();
-        for (name, value) in &self.headers {
+        for (name, value) in &self.spec.headers {
             if !model::header::is_credential(name.as_str()) {
                 anonymous.append(name, value.clone());
             }
@@ -134,15 +175,19 @@ pub(crate) fn read(item: &v1::ScheduleItem) -> Result<Item, ConvertError> {
         interval: Duration::from_millis(item.interval_ms.into()),
         origin: plan.url.origin(),
         hosting: model::hosting::of(&item.hosting, &plan.url),
-        repeatable: probe.calls.iter().map(|call| call.idempotent).collect(),
-        connect,
-        health: json("health_json", &probe.health_json)?,
-        is_renewed: !probe.access_token.is_empty(),
-        is_traced: probe.trace_context,
+        url: plan.url.clone(),
         checks_auth: item.looks_at_wall,
-        credential: credential(&headers),
-        plan,
-        headers,
+        spec: Arc::new(Spec {
+            digest: SpecDigest::of(probe),
+            repeatable: probe.calls.iter().map(|call| call.idempotent).collect(),
+            connect,
+            health: json("health_json", &probe.health_json)?,
+            is_renewed: !probe.access_token.is_empty(),
+            is_traced: probe.trace_context,
+            credential: credential(&headers),
+            template: plan,
+            headers,
+        }),
     })
 }
 
@@ -316,7 +361,7 @@ pub(crate) fn decode_stored(bytes: &[u8], wall_ms: u64) -> Option<v1::ScheduleIt
 mod tests {
     use super::*;
 
-    fn item() -> v1::ScheduleItem {
+    pub(super) fn item() -> v1::ScheduleItem {
         v1::ScheduleItem {
             monitor_id: "docs".into(),
             generation: 1,
@@ -346,7 +391,7 @@ mod tests {
         sent.probe.as_mut().unwrap().calls =
             vec![call("buy", false), call("look", true), call("sell", false)];
         let item = read(&sent).unwrap();
-        assert_eq!((item.plan.calls.len(), &item.hosting[..]), (3, "a"));
+        assert_eq!((item.plan().calls.len(), &item.hosting[..]), (3, "a"));
         let seconds = Duration::from_secs;
         let table = [
             (false, 5, vec![], 5),
@@ -407,8 +452,8 @@ mod tests {
         probe.headers = vec![header("x-api-key"), header("x-tenant")];
         probe.access_token = b"hunter2".to_vec();
         let one = read(&sent).unwrap();
-        assert_eq!(one.headers[AUTHORIZATION], "Bearer hunter2");
-        assert!(one.is_renewed && one.plan.has_credential);
+        assert_eq!(one.spec.headers[AUTHORIZATION], "Bearer hunter2");
+        assert!(one.spec.is_renewed && one.plan().has_credential);
         assert!(!format!("{one:?}").contains("hunter2"));
         let anonymous = one.anonymous_headers();
         assert_eq!(anonymous.keys().collect::<Vec<_>>(), ["x-tenant"]);

@@ -178,7 +178,14 @@ fn main() -> ExitCode {
         Ok(config) => config,
         Err(problem) => return daemon::refuse(NAME, &problem),
     };
-    daemon::run(async |shutdown| run(config, shutdown).await)
+    daemon::run(async |shutdown| {
+        // On a worker thread, the core starts a probe and receives its result without waking
+        // another thread.
+        match tokio::spawn(run(config, shutdown)).await {
+            Ok(result) => result,
+            Err(error) => std::panic::resume_unwind(error.into_panic()),
+        }
+    })
 }
 
 /// Checks the liveness endpoint of a running agent that uses these settings.

@@ -11,6 +11,7 @@ mod chunk;
 mod eviction;
 mod fallback;
 mod lane;
+mod totals;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -20,6 +21,7 @@ use prost::Message as _;
 use rpc::v1;
 
 pub(crate) use lane::{Cut, Lane};
+use totals::Totals;
 
 use crate::record;
 
@@ -91,7 +93,7 @@ pub(crate) struct Spool {
     lanes: BTreeMap<u16, Lane>,
     has_disk: bool,
     max_bytes: u64,
-    in_memory: usize,
+    totals: Totals,
     changes: VecDeque<(Ticket, Change, bool)>,
     waiting: VecDeque<PendingWrite>,
     ticket: Ticket,
@@ -116,7 +118,7 @@ impl Spool {
             lanes: BTreeMap::new(),
             has_disk: false,
             max_bytes: max_bytes.min(MAX_MEMORY_BYTES),
-            in_memory: 0,
+            totals: Totals::default(),
             changes: VecDeque::new(),
             waiting: VecDeque::new(),
             ticket: 0,
@@ -133,6 +135,7 @@ impl Spool {
     /// Creates a spool from the lanes that were read from disk.
     pub(crate) fn on_disk(boot_id: &str, max_bytes: u64, lanes: BTreeMap<u16, Lane>) -> Self {
         Self {
+            totals: Totals::of(lanes.values()),
             lanes,
             has_disk: true,
             max_bytes,
@@ -199,8 +202,8 @@ impl Spool {
 
     /// Adds a record and returns its sequence number.
     pub(crate) fn push(&mut self, lane: u16, record: v1::Record, urgent: bool) -> u64 {
-        let bytes = self.stored(&record);
         let is_failure = record::is_failure(&record);
+        let bytes = self.stored(record);
         let state = self.lanes.entry(lane).or_default();
         let overhead = if self.has_disk {
             0
@@ -208,8 +211,8 @@ impl Spool {
             RECORD_OVERHEAD_BYTES
         };
         let size = bytes.len() as u64 + overhead;
-        let seq = state.push(bytes.clone(), size, self.now, is_failure);
-        self.in_memory += 1;
+        let push = |state: &mut Lane| state.push(bytes.clone(), size, self.now, is_failure);
+        let seq = self.totals.track(state, push);
         if self.has_disk {
             let put = Change::Put {
                 lane,
@@ -232,8 +235,7 @@ impl Spool {
     }
 
     /// Encodes a record for storage, adding the boot ID so that a later process knows its source.
-    fn stored(&self, record: &v1::Record) -> Vec<u8> {
-        let mut stored = record.clone();
+    fn stored(&self, mut stored: v1::Record) -> Vec<u8> {
         if stored.other_boot_id.is_empty() {
             stored.other_boot_id.clone_from(&self.boot_id);
         }
@@ -308,13 +310,13 @@ impl Spool {
         if !self.has_disk {
             return;
         }
-        while self.in_memory > MAX_CACHED_RECORDS {
+        while self.totals.in_memory > MAX_CACHED_RECORDS {
             let longest = self.lanes.values_mut().max_by_key(|lane| lane.in_memory());
             let evicted = longest.map_or(0, |lane| lane.evict(lane.in_memory().div_ceil(2)));
             if evicted == 0 {
                 return; // The remaining records are not on disk yet.
             }
-            self.in_memory -= evicted;
+            self.totals.in_memory -= evicted;
         }
     }
 
@@ -348,10 +350,10 @@ impl Spool {
         let Some(state) = self.lanes.get_mut(&lane) else {
             return;
         };
-        let before = state.in_memory();
-        let is_change = state.release(end) || state.lost != lost;
-        state.lost = lost;
-        self.in_memory -= before - state.in_memory();
+        let is_change = self.totals.track(state, |state| {
+            let has_advanced = state.release(end);
+            std::mem::replace(&mut state.lost, lost) != lost || has_advanced
+        });
         let released = state.released;
         if is_change {
             let trim = Change::Trim {
@@ -366,28 +368,6 @@ impl Spool {
     /// Returns the lanes that have ever held a record.
     pub(crate) fn lanes(&self) -> impl Iterator<Item = u16> {
         self.lanes.keys().copied()
-    }
-
-    /// Returns the number of records in the spool.
-    pub(crate) fn len(&self) -> u64 {
-        self.lanes.values().map(Lane::records).sum()
-    }
-
-    /// Returns the size of the records in the spool, in bytes.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.lanes.values().map(Lane::bytes).sum()
-    }
-
-    /// Returns the number of dropped records whose gap has not been acknowledged.
-    pub(crate) fn gaps(&self) -> u64 {
-        self.lanes.values().map(Lane::gaps).sum()
-    }
-
-    /// Returns the number of lost records as counted by the coordinator. Only the coordinator knows
-    /// which dropped records it had already received.
-    pub(crate) fn lost(&self) -> u64 {
-        let lost = self.lanes.values().map(|lane| lane.lost);
-        lost.fold(0, u64::saturating_add)
     }
 }
 

@@ -4,7 +4,9 @@
 //! Each list is compared with the previous one by a keyed hash. Only a list that differs is
 //! converted to canonical form, which is far more expensive.
 
-use std::collections::{BTreeMap, VecDeque};
+mod cache;
+
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Instant;
 
@@ -12,8 +14,7 @@ use contract::{Surface, ToolListError};
 use mcp::Listing;
 use rpc::{limits, v1};
 
-/// Maximum total size of the compressed lists cached for upload. The oldest are evicted first.
-const MAX_CACHE_BYTES: usize = 4 << 20;
+use cache::Cache;
 
 /// How a probe's tool list compares with the previous one.
 #[derive(Debug)]
@@ -86,20 +87,51 @@ fn canonicalize(listing: &Listing) -> Result<CanonicalList, ToolListError> {
 struct MonitorState {
     /// The keyed hash of the most recent raw list.
     raw_hash: Option<u64>,
-    seen: v1::SurfaceSeen,
+    seen: LastList,
     /// When the list was last reported on the current stream.
     reported_at: Option<Instant>,
     /// The fingerprint of a list that the coordinator requested but that is not cached.
-    requested: Option<Vec<u8>>,
+    requested: Option<Box<[u8]>>,
+}
+
+/// The fields of the last [`v1::SurfaceSeen`] that describe the list itself.
+#[derive(Debug, Default)]
+struct LastList {
+    fingerprint: Box<[u8]>,
+    unfit: Box<str>,
+    credential: Box<str>,
+    generation: u64,
+    tools: u32,
+    is_sendable: bool,
+}
+
+impl LastList {
+    fn of(seen: &v1::SurfaceSeen) -> Self {
+        Self {
+            fingerprint: seen.fingerprint[..].into(),
+            unfit: seen.unfit[..].into(),
+            credential: seen.credential[..].into(),
+            generation: seen.generation,
+            tools: seen.tools,
+            is_sendable: seen.is_sendable,
+        }
+    }
+
+    /// Returns `true` if `seen` describes the same list, ignoring the time and server details.
+    fn is_same(&self, seen: &v1::SurfaceSeen) -> bool {
+        *self.fingerprint == *seen.fingerprint
+            && *self.unfit == *seen.unfit
+            && self.generation == seen.generation
+            && *self.credential == *seen.credential
+    }
 }
 
 /// The tool list state of all monitors on this agent.
 #[derive(Debug, Default)]
 pub(crate) struct ToolLists {
     hasher: RandomState,
-    monitors: BTreeMap<String, MonitorState>,
-    /// Monitor ID, fingerprint and compressed list, oldest first.
-    cache: VecDeque<(String, Vec<u8>, Vec<u8>)>,
+    monitors: BTreeMap<String, Box<MonitorState>>,
+    cache: Cache,
 }
 
 impl ToolLists {
@@ -126,8 +158,8 @@ impl ToolLists {
         match change {
             ListChange::Unchanged => {
                 let before = &state.seen;
-                seen.fingerprint.clone_from(&before.fingerprint);
-                seen.unfit.clone_from(&before.unfit);
+                seen.fingerprint = before.fingerprint.to_vec();
+                seen.unfit = before.unfit.to_string();
                 (seen.tools, seen.is_sendable) = (before.tools, before.is_sendable);
             }
             ListChange::Changed(raw_hash, Ok(canonical)) => {
@@ -146,21 +178,18 @@ impl ToolLists {
             .reported_at
             .is_none_or(|at| now.saturating_duration_since(at) >= limits::SURFACE_AGAIN);
         let mut records = Vec::new();
-        if is_due || !is_same_list(&state.seen, &seen) {
+        if is_due || !state.seen.is_same(&seen) {
             state.reported_at = Some(now);
             records.push(record(v1::record::Kind::SurfaceSeen(seen.clone())));
         }
         if let Some(compressed) = compressed {
-            let is_match = |requested: &mut Vec<u8>| *requested == seen.fingerprint;
+            let is_match = |requested: &mut Box<[u8]>| **requested == *seen.fingerprint;
             if state.requested.take_if(is_match).is_some() {
                 records.extend(parts(&monitor, &seen.fingerprint, &compressed));
             }
-            let fingerprint = seen.fingerprint.clone();
-            state.seen = seen;
-            self.add_to_cache(monitor, fingerprint, compressed);
-        } else {
-            state.seen = seen;
+            self.cache.insert(&seen.fingerprint, compressed);
         }
+        state.seen = LastList::of(&seen);
         records
     }
 
@@ -171,16 +200,14 @@ impl ToolLists {
             monitor_id,
             fingerprint,
         } = request;
-        let mut cache = self.cache.iter();
-        let entry = cache.find(|(cached_monitor, cached_fingerprint, _)| {
-            *cached_monitor == monitor_id && *cached_fingerprint == fingerprint
-        });
-        if let Some((_, _, compressed)) = entry {
+        let Some(state) = self.monitors.get_mut(&monitor_id) else {
+            return Vec::new();
+        };
+        if let Some(compressed) = self.cache.get(&fingerprint) {
             return parts(&monitor_id, &fingerprint, compressed).collect();
         }
-        let state = self.monitors.get_mut(&monitor_id);
-        if let Some(state) = state.filter(|state| state.seen.fingerprint == fingerprint) {
-            (state.raw_hash, state.requested) = (None, Some(fingerprint));
+        if *state.seen.fingerprint == *fingerprint {
+            (state.raw_hash, state.requested) = (None, Some(fingerprint.into()));
         }
         Vec::new()
     }
@@ -196,27 +223,7 @@ impl ToolLists {
     /// Discards the state of a removed monitor.
     pub(crate) fn remove(&mut self, monitor: &str) {
         self.monitors.remove(monitor);
-        self.cache
-            .retain(|(cached_monitor, _, _)| cached_monitor != monitor);
     }
-
-    fn add_to_cache(&mut self, monitor: String, fingerprint: Vec<u8>, compressed: Vec<u8>) {
-        self.cache
-            .retain(|(cached_monitor, _, _)| *cached_monitor != monitor);
-        self.cache.push_back((monitor, fingerprint, compressed));
-        let bytes = |(_, _, compressed): &(String, Vec<u8>, Vec<u8>)| compressed.len();
-        while self.cache.iter().map(bytes).sum::<usize>() > MAX_CACHE_BYTES {
-            self.cache.pop_front();
-        }
-    }
-}
-
-/// Returns `true` if two reports describe the same list, ignoring the time and server details.
-fn is_same_list(one: &v1::SurfaceSeen, other: &v1::SurfaceSeen) -> bool {
-    one.fingerprint == other.fingerprint
-        && one.unfit == other.unfit
-        && one.generation == other.generation
-        && one.credential == other.credential
 }
 
 fn parts(monitor: &str, fingerprint: &[u8], compressed: &[u8]) -> impl Iterator<Item = v1::Record> {

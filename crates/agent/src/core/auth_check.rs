@@ -4,6 +4,7 @@
 //! towards latency windows or votes. The protocol calls their result a `WallLook`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use dial::{Alpn, Origin};
@@ -30,7 +31,7 @@ const MAX_DETAIL_CHARS: usize = 200;
 /// The running checks, and when each monitor's last check started.
 #[derive(Default)]
 pub(super) struct AuthChecks {
-    pub(super) running: JoinSet<(Item, Report)>,
+    pub(super) running: JoinSet<(Arc<Item>, Report)>,
     last_started: BTreeMap<String, Instant>,
 }
 
@@ -51,12 +52,12 @@ impl Core {
         let last = self.auth_checks.last_started.get(monitor);
         let is_early =
             last.is_some_and(|last| at.saturating_duration_since(*last) < CHECK_INTERVAL);
-        let requester = Requester::anonymous(&item.plan.url);
+        let requester = Requester::anonymous(&item.url);
         let is_held = self.origins.held(&requester, at).is_some();
         if is_early || is_held || self.auth_checks.running.len() >= MAX_RUNNING {
             return;
         }
-        let item = item.clone();
+        let item = Arc::clone(item);
         let mut plan = item.confirmation(false, STEP_TIMEOUT);
         plan.lists.clear();
         // Skip the monitor's expectations. They apply to its credential, and an unauthenticated
@@ -70,7 +71,7 @@ impl Core {
             headers: item.anonymous_headers(),
             origin: Origin::Remote,
             proxy: None,
-            network: item.connect.network.clone(),
+            network: item.spec.connect.network.clone(),
             health: None,
             alpn: Alpn::Any,
             authorizer: None,
@@ -80,7 +81,7 @@ impl Core {
             contact: self.config.contact.clone(),
         };
         let (dialer, cancel) = (
-            item.connect.anonymous_dialer(&self.dialer),
+            item.spec.connect.anonymous_dialer(&self.dialer),
             self.cancel.clone(),
         );
         self.auth_checks
@@ -92,7 +93,7 @@ impl Core {
         });
     }
 
-    pub(super) fn handle_auth_check(&mut self, done: Result<(Item, Report), JoinError>) {
+    pub(super) fn handle_auth_check(&mut self, done: Result<(Arc<Item>, Report), JoinError>) {
         let (item, report) = match done {
             Ok(done) => done,
             Err(error) => {
@@ -100,7 +101,7 @@ impl Core {
                 return;
             }
         };
-        self.handle_rate_limit(&item, &Requester::anonymous(&item.plan.url), &report);
+        self.handle_rate_limit(&item, &Requester::anonymous(&item.url), &report);
         let Some(state) = state(&report) else {
             tracing::debug!(
                 monitor = %item.monitor,
@@ -110,7 +111,7 @@ impl Core {
             return;
         };
         let message = v1::WallLook {
-            monitor_id: item.monitor,
+            monitor_id: item.monitor.clone(),
             generation: item.generation,
             state: state.to_string(),
             findings: findings(&report),

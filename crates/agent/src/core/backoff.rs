@@ -47,7 +47,7 @@ impl Core {
         let at = now();
         self.origins.spend(requester, requests(report), at);
         if report.outcome.reason() != Some(Reason::RateLimited) {
-            return; // Avoid the scan over all monitors below.
+            return;
         }
         let backoff = BackoffPolicy {
             default_pause: self.default_pause(item, report),
@@ -62,14 +62,8 @@ impl Core {
     /// It is just under the shortest interval among the origin's monitors, because they all pause
     /// regardless of which one was rate-limited.
     fn default_pause(&self, item: &Item, report: &Report) -> Duration {
-        let same_origin = self
-            .items
-            .values()
-            .filter(|other| other.origin == item.origin);
-        let shortest = same_origin
-            .map(|other| other.interval)
-            .min()
-            .unwrap_or(item.interval);
+        let shortest = self.items.intervals(&item.origin).next();
+        let shortest = shortest.unwrap_or(item.interval);
         // End the pause before the next slot. Slots are measured from the start of a probe, so
         // subtract the time that this probe took.
         let took = Duration::from_micros(report.total_us.saturating_add(report.own_us));
@@ -79,9 +73,8 @@ impl Core {
     /// Returns the longest interval among `item` and the monitors of `origin`. Each of them has at
     /// least one slot in that time.
     fn longest_interval(&self, origin: &str, item: &Item) -> Duration {
-        let same_origin = self.items.values().filter(|other| other.origin == origin);
-        let intervals = same_origin.map(|other| other.interval);
-        intervals.fold(item.interval, Duration::max)
+        let longest = self.items.intervals(origin).next_back();
+        longest.unwrap_or_default().max(item.interval)
     }
 
     /// Pauses the health page's origin if the page rate-limited the agent. If the page shares the
@@ -113,7 +106,7 @@ impl Core {
 
     /// Returns the monitor's health page, unless requests to it are paused.
     pub(super) fn health_page(&self, item: &Item) -> Option<HealthSpec> {
-        let page = item.health.as_ref()?;
+        let page = item.spec.health.as_ref()?;
         let held = self.origins.held(&item.health_requester(&page.url), now());
         held.is_none().then(|| page.clone())
     }
@@ -164,7 +157,7 @@ mod tests {
     }
 
     async fn slot(core: &mut Core, monitor: &str, slot: u64) {
-        let interval = core.items[monitor].interval;
+        let interval = core.items.get(monitor).unwrap().interval;
         core.timetable.upsert(monitor, interval, slot, now());
         core.handle_time();
         while let Some(done) = core.probes.join_next_with_id().await {
@@ -237,16 +230,18 @@ mod tests {
         let names = ["quick", "slow", "slower"];
         schedule(&mut core, "http://127.0.0.1:1/mcp", &names);
         for (name, seconds) in names.into_iter().zip([10, 600, 3600]) {
-            core.items.get_mut(name).unwrap().interval = Duration::from_secs(seconds);
+            core.items
+                .change(name, |item| item.interval = Duration::from_secs(seconds));
         }
         let mut report = report(Outcome::Ok, None);
         report.total_us = 500_000;
         for name in names {
-            let default_pause = core.default_pause(&core.items[name], &report);
+            let default_pause = core.default_pause(core.items.get(name).unwrap(), &report);
             assert_eq!(default_pause, Duration::from_millis(8500), "{name}");
         }
-        core.items.get_mut("quick").unwrap().origin = "https://other.example".into();
-        let default_pause = core.default_pause(&core.items["slower"], &report);
+        core.items
+            .change("quick", |item| item.origin = "https://other.example".into());
+        let default_pause = core.default_pause(core.items.get("slower").unwrap(), &report);
         assert_eq!(default_pause, Duration::from_millis(539_500));
     }
 
@@ -260,8 +255,9 @@ mod tests {
         let (mut core, _inbox) = core(config());
         schedule(&mut core, &format!("{base}/mcp"), &["docs"]);
         let spec = serde_json::json!({ "url": format!("{page}/health") });
-        let item = core.items.get_mut("docs").unwrap();
-        item.health = serde_json::from_value(spec).unwrap();
+        core.items.change("docs", |item| {
+            Arc::make_mut(&mut item.spec).health = serde_json::from_value(spec).unwrap();
+        });
         slot(&mut core, "docs", 7).await;
         let first = count.load(Ordering::SeqCst);
         assert_eq!(requests.load(Ordering::SeqCst), 1);
@@ -272,8 +268,8 @@ mod tests {
             (1, vec![])
         );
         // A paused page on the target's own origin pauses the target too.
-        let item = core.items.get_mut("docs").unwrap();
-        item.origin.clone_from(&page);
+        core.items
+            .change("docs", |item| item.origin.clone_from(&page));
         slot(&mut core, "docs", 9).await;
         let held = ("docs".to_owned(), 9, v1::MissedReason::Held, true);
         assert_eq!(missed(&core), [held]);
@@ -330,7 +326,10 @@ mod tests {
         // With a two-minute interval, slot 50 would start in ten seconds, too soon after the
         // previous probe.
         core.handle_link(delta(schedule_item(120_000, 50, 10_000)));
-        assert_eq!(core.items["docs"].interval, Duration::from_secs(120));
+        assert_eq!(
+            core.items.get("docs").unwrap().interval,
+            Duration::from_secs(120)
+        );
         assert_eq!(core.timetable.next_slot("docs"), Some(51));
         let after = core.timetable.poll_timeout().unwrap();
         assert!(after >= before, "the next slot must not move earlier");

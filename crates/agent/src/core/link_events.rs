@@ -17,6 +17,8 @@ use crate::spool::Spool;
 /// Slots are resynchronized when they differ from the coordinator's by more than this. It exceeds
 /// normal message delay.
 const MAX_DRIFT: Duration = Duration::from_secs(5);
+/// Minimum time between two schedule updates that are logged at the level `info`.
+const UPDATE_LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Core {
     pub(super) fn handle_link(&mut self, event: LinkEvent) {
@@ -66,7 +68,7 @@ impl Core {
                 (self.frames, self.opening) = (None, None);
                 self.on_demand.cancel(None);
                 self.traces.cancel();
-                let all: Vec<String> = self.items.keys().cloned().collect();
+                let all: Vec<String> = self.items.monitors().cloned().collect();
                 self.remove(&all);
                 self.lease = None;
             }
@@ -122,7 +124,7 @@ impl Core {
         if !more && let Some(listed) = self.partial_snapshot.take() {
             let removed = self
                 .items
-                .keys()
+                .monitors()
                 .filter(|existing| !listed.contains(*existing));
             let removed: Vec<String> = removed.cloned().collect();
             self.remove(&removed);
@@ -174,7 +176,7 @@ impl Core {
             if !is_moved {
                 // Only the authentication settings changed. A running probe finishes with the old
                 // ones.
-                self.items.insert(item.monitor.clone(), item);
+                self.items.insert(item);
                 continue;
             }
             self.windows.close_monitor(&item.monitor);
@@ -191,18 +193,25 @@ impl Core {
             } else {
                 self.schedule(&item, received.next_slot, next_at, same_generation);
             }
-            self.items.insert(item.monitor.clone(), item);
+            self.items.insert(item);
         }
         self.spool_windows();
-        tracing::info!(
-            revision,
-            monitors = self.items.len(),
-            rejected = rejected.len(),
-            "schedule updated"
-        );
+        self.log_update(revision, rejected.len());
         let result = v1::ScheduleResult { revision, rejected };
         // The reply is dropped if the link is down. The snapshot after the reconnect gets one.
         let _ = self.watch_sender.try_send(Message::Result(result));
+    }
+
+    /// Logs a schedule update. Only the first of a burst, and those with rejected items, are logged
+    /// at the level `info`.
+    fn log_update(&mut self, revision: u64, rejected: usize) {
+        let (monitors, at) = (self.items.len(), now());
+        if rejected > 0 || at >= self.next_update_log {
+            self.next_update_log = at + UPDATE_LOG_INTERVAL;
+            tracing::info!(revision, monitors, rejected, "schedule updated");
+        } else {
+            tracing::debug!(revision, monitors, rejected, "schedule updated");
+        }
     }
 
     /// Puts an item on the coordinator's slots. A monitor that is new to this agent is also probed
@@ -211,10 +220,9 @@ impl Core {
         let (slot, at) = self.next_slot(item, slot, at, is_resumed);
         self.timetable
             .upsert(&item.monitor, item.interval, slot, at);
-        if !self.items.contains_key(&item.monitor) {
-            let origin = item.plan.url.origin();
+        if !self.items.contains(&item.monitor) {
             self.timetable
-                .plan_first_probe(&item.monitor, &origin, now());
+                .plan_first_probe(&item.monitor, &item.origin, now());
         }
     }
 
@@ -252,6 +260,7 @@ impl Core {
             self.items.remove(monitor);
             self.restored.remove(monitor);
             self.other_monitors.remove(monitor);
+            self.responders.remove(monitor);
             self.slow_detector.remove(monitor);
             self.auth_checks.forget(monitor);
             self.tool_lists.remove(monitor);

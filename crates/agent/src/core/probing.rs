@@ -3,6 +3,7 @@
 //! A confirmation is an extra probe that the coordinator requests after an agent saw a failure. It
 //! does not affect the monitor's slots.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use dial::Origin;
@@ -26,7 +27,7 @@ const MAX_CONFIRMATION_ID_BYTES: usize = 64;
 
 /// The result of a scheduled probe or a confirmation.
 pub(super) struct FinishedProbe {
-    item: Item,
+    item: Arc<Item>,
     cause: Cause,
     started: Instant,
     trace: Option<TraceId>,
@@ -38,9 +39,7 @@ pub(super) struct FinishedProbe {
 
 /// A scheduled probe or a confirmation that is in progress.
 pub(super) struct RunningProbe {
-    pub(super) monitor: String,
-    pub(super) generation: u64,
-    origin: String,
+    pub(super) item: Arc<Item>,
     pub(super) began: Instant,
     is_confirmation: bool,
     /// When to report the probe as unusually slow. `None` for confirmations, for monitors that are
@@ -80,7 +79,7 @@ impl Core {
             self.record_missed(monitor, slot, v1::MissedReason::Busy);
             return;
         }
-        let plan = item.plan.clone();
+        let plan = item.plan();
         self.probe(item, plan, Cause::Slot(slot));
     }
 
@@ -91,15 +90,15 @@ impl Core {
     /// rule some permits stay free even if several origins hang at once.
     fn exceeds_fair_share(&self, origin: &str, free: usize) -> bool {
         let running = self.running.values().filter(|run| !run.is_confirmation);
-        let of_origin = running.filter(|run| run.origin == origin).count();
-        of_origin >= free && self.items.values().any(|item| item.origin != origin)
+        let of_origin = running.filter(|run| run.item.origin == origin).count();
+        of_origin >= free && self.items.has_other_origin(origin)
     }
 
     /// Starts a confirmation. A refusal is not reported: the coordinator asks another agent when it
     /// gets no result.
     pub(super) fn confirm(&mut self, request: v1::ConfirmationRequest) {
         let item = match self.may_confirm(&request) {
-            Ok(item) => item.clone(),
+            Ok(item) => Arc::clone(item),
             Err(why) => {
                 let monitor = model::text::line(&request.monitor_id, 64);
                 tracing::debug!(%monitor, why, "confirmation request ignored");
@@ -116,7 +115,7 @@ impl Core {
     }
 
     /// Returns the item to probe, or the reason for ignoring the request.
-    fn may_confirm(&self, request: &v1::ConfirmationRequest) -> Result<&Item, &'static str> {
+    fn may_confirm(&self, request: &v1::ConfirmationRequest) -> Result<&Arc<Item>, &'static str> {
         let item = self.items.get(&request.monitor_id);
         let item = item.filter(|item| item.generation == request.generation);
         let item = item.ok_or("this agent does not have this version of the monitor")?;
@@ -133,7 +132,8 @@ impl Core {
         // A running probe can serve as the confirmation, unless it is an idle-stream probe. Those
         // wait for minutes and would not notice a new failure.
         let covers_request = |run: &RunningProbe| {
-            run.monitor == item.monitor && (run.is_confirmation || item.plan.idle.is_none())
+            run.item.monitor == item.monitor
+                && (run.is_confirmation || item.spec.template.idle.is_none())
         };
         if self.running.values().any(covers_request) {
             return Err("a probe of the monitor is running and its result will be used");
@@ -144,14 +144,17 @@ impl Core {
         Ok(item)
     }
 
-    fn probe(&mut self, item: Item, mut plan: Plan, cause: Cause) {
+    fn probe(&mut self, item: Arc<Item>, mut plan: Plan, cause: Cause) {
         let is_confirmation = matches!(cause, Cause::Confirmation { .. });
         plan.known = self.eras.lookup(plan.url.as_url().as_str(), now());
-        let trace = item.is_traced.then(|| TraceId::new(fastrand::u128(..)));
+        let trace = item
+            .spec
+            .is_traced
+            .then(|| TraceId::new(fastrand::u128(..)));
         plan.trace = trace;
         let job = probe::Job {
             plan,
-            headers: item.headers.clone(),
+            headers: item.spec.headers.clone(),
             // The target comes from the API, so private addresses are reachable only if this host's
             // allow list permits them.
             origin: Origin::Remote,
@@ -159,13 +162,13 @@ impl Core {
             proxy: None,
             network: probe::Network {
                 // Skip the Alt-Svc check in confirmations, because a verdict is waiting for them.
-                alt_svc: item.connect.network.alt_svc && !is_confirmation,
-                ..item.connect.network.clone()
+                alt_svc: item.spec.connect.network.alt_svc && !is_confirmation,
+                ..item.spec.connect.network.clone()
             },
             health: self.health_page(&item).filter(|_| !is_confirmation),
-            alpn: item.connect.alpn,
+            alpn: item.spec.connect.alpn,
             authorizer: None,
-            is_renewed: item.is_renewed,
+            is_renewed: item.spec.is_renewed,
             // Running the authentication checks from every agent every minute would put needless
             // load on the target.
             examines_walls: false,
@@ -177,14 +180,12 @@ impl Core {
             .slow_detector
             .slow_at(&item.monitor, item.generation, began);
         let running = RunningProbe {
-            monitor: item.monitor.clone(),
-            generation: item.generation,
-            origin: item.origin.clone(),
+            item: Arc::clone(&item),
             began,
             is_confirmation,
             slow_at: slow_at.filter(|_| !is_confirmation),
         };
-        let (dialer, cancel) = (item.connect.dialer(&self.dialer), self.cancel.clone());
+        let (dialer, cancel) = (item.spec.connect.dialer(&self.dialer), self.cancel.clone());
         let comparer = self.tool_lists.comparer(&item.monitor);
         let task = self.probes.spawn(async move {
             let started = now();
@@ -212,16 +213,16 @@ impl Core {
             let outcome = done.as_ref().ok().map(|(_, done)| &done.report.outcome);
             self.metrics.ended(ended.cause(), outcome);
             if !ended.is_confirmation {
-                self.timetable.finished(&ended.monitor);
+                self.timetable.finished(&ended.item.monitor);
             }
         }
         match done {
             Ok((_, done)) => {
-                let monitor = done.item.monitor.clone();
+                let item = Arc::clone(&done.item);
                 let is_slot = matches!(done.cause, Cause::Slot(_));
                 self.record_result(done);
                 if is_slot {
-                    self.check_auth(&monitor);
+                    self.check_auth(&item.monitor);
                 }
             }
             // The task panicked. This slot is lost, but the monitor continues.
@@ -244,7 +245,7 @@ impl Core {
             ..
         } = done;
         tracing::debug!(monitor = %item.monitor, ?cause, summary = %report.summary, "probed");
-        if self.items.contains_key(&item.monitor) {
+        if self.items.contains(&item.monitor) {
             let other_monitors = &mut self.other_monitors;
             other_monitors.handle_probe(&item.monitor, &item.hosting, &report, started);
         }
@@ -275,8 +276,10 @@ impl Core {
             }
             // Only scheduled probes enter latency windows, so that window counts match slot
             // outcomes.
+            // One timestamp gives the monitor's new windows the same deadline.
+            let at = now();
             for (series, us) in record::latencies(&item.monitor, &report) {
-                self.windows.record(&series, us, seq, now());
+                self.windows.record(&series, us, seq, at);
             }
             self.spool_windows();
         }
@@ -291,19 +294,20 @@ impl Core {
         let should_report =
             self.responders
                 .should_report(&item.monitor, item.generation, &answerer, !is_ok, now());
-        let items = &self.items;
-        self.responders
-            .prune(items.len(), |monitor| items.contains_key(monitor));
+        if !self.items.contains(&item.monitor) {
+            self.responders.remove(&item.monitor);
+        }
         should_report.then_some(answerer)
     }
 
     /// Caches the protocol era that a probe detected, or invalidates it after a failure.
     fn update_era_cache(&mut self, done: &FinishedProbe) {
-        let plan = &done.item.plan;
-        let endpoint = plan.url.as_url().as_str();
+        let endpoint = done.item.url.as_url().as_str();
         // Cache only auto-detected eras. A server that supports both eras accepts a forced one,
         // which says nothing about what detection would find.
-        let era = done.era.filter(|_| plan.era == EraPolicy::Auto);
+        let era = done
+            .era
+            .filter(|_| done.item.spec.template.era == EraPolicy::Auto);
         let is_confirmation = matches!(done.cause, Cause::Confirmation { .. });
         match (&done.report.outcome, era) {
             (Outcome::Ok | Outcome::Degraded { .. }, Some(era)) => {

@@ -76,11 +76,9 @@ impl ResponderLog {
         true
     }
 
-    /// Removes monitors that are no longer scheduled, if there are more entries than `monitors`.
-    pub(super) fn prune(&mut self, monitors: usize, is_scheduled: impl Fn(&str) -> bool) {
-        if self.0.len() > monitors {
-            self.0.retain(|monitor, _| is_scheduled(monitor));
-        }
+    /// Discards the entry of a removed monitor.
+    pub(super) fn remove(&mut self, monitor: &str) {
+        self.0.remove(monitor);
     }
 }
 
@@ -122,7 +120,7 @@ mod tests {
         for n in 0..100 {
             let monitor = n.to_string();
             responders.should_report(&monitor, 1, &answerer("1", ""), false, crate::core::now());
-            responders.prune(1, |id| id == monitor);
+            responders.remove(&(n - 1).to_string());
         }
         assert_eq!(responders.0.len(), 1);
     }

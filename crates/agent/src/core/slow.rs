@@ -79,10 +79,10 @@ impl Core {
             if !is_due || !self.slow_detector.try_report(at) {
                 continue;
             }
-            tracing::debug!(monitor = %run.monitor, "probe is unusually slow");
+            tracing::debug!(monitor = %run.item.monitor, "probe is unusually slow");
             let slow = v1::SlowProbe {
-                monitor_id: run.monitor.clone(),
-                generation: run.generation,
+                monitor_id: run.item.monitor.clone(),
+                generation: run.item.generation,
                 started_at_us: since_boot(run.began),
                 sent_at_us: since_boot(at),
             };

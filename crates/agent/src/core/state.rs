@@ -144,7 +144,7 @@ impl Core {
             let next_at = at + Duration::from_millis(stored.next_slot_in_ms.into());
             self.timetable
                 .upsert(&item.monitor, item.interval, stored.next_slot, next_at);
-            self.items.insert(item.monitor.clone(), item);
+            self.items.insert(item);
         }
         self.lease = (!self.items.is_empty()).then_some(remaining);
         tracing::info!(
@@ -164,7 +164,7 @@ impl Core {
             "the schedule expired without contact with the coordinator; probing stops until it \
              sends a new one"
         );
-        let all: Vec<String> = self.items.keys().cloned().collect();
+        let all: Vec<String> = self.items.monitors().cloned().collect();
         self.remove(&all);
         self.lease = None;
     }

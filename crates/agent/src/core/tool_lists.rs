@@ -37,7 +37,7 @@ impl Core {
             monitor_id: item.monitor.clone(),
             generation: item.generation,
             seen_at_us: record::micros(age),
-            credential: item.credential.clone(),
+            credential: item.spec.credential.clone(),
             era: field(report.era.map(|era| era.to_string())),
             protocol_version: field(report.protocol_version.map(|revision| revision.to_string())),
             server_name: field(server.map(|server| server.name.clone())),

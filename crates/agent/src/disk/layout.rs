@@ -44,7 +44,7 @@ const FORMAT: &str = "format";
 const CURRENT_FORMAT: u64 = 2;
 
 /// Size of the page cache. The redb default is one gigabyte.
-const CACHE_BYTES: usize = 4 << 20;
+const CACHE_BYTES: usize = 1 << 20;
 /// Number of corrupt database files to keep: the first and the most recent.
 const MAX_DAMAGED_FILES: u8 = 2;
 

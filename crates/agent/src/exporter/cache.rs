@@ -1,7 +1,7 @@
 //! Caches recent `/probe` results. While a target is rate-limited, requests get the cached result,
 //! so two Prometheus servers that scrape the same targets need no more budget than one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,10 @@ const MAX_ENTRIES: usize = 1024;
 
 /// Results and their expiry times, by module and target.
 #[derive(Default)]
-pub(super) struct ResultCache(BTreeMap<String, (Instant, Arc<ProbeResult>)>);
+pub(super) struct ResultCache {
+    results: BTreeMap<Arc<str>, (Instant, Arc<ProbeResult>)>,
+    by_expiry: BTreeSet<(Instant, Arc<str>)>,
+}
 
 impl ResultCache {
     /// Caches a result. If the cache is full, evicts the entry that expires first.
@@ -26,19 +29,22 @@ impl ResultCache {
         until: Instant,
         now: Instant,
     ) {
-        self.0.retain(|_, (until, _)| *until > now);
-        self.0.insert(endpoint, (until, Arc::clone(result)));
-        if self.0.len() > MAX_ENTRIES {
-            let first = self.0.iter().min_by_key(|(_, (until, _))| *until);
-            if let Some(first) = first.map(|(endpoint, _)| endpoint.clone()) {
-                self.0.remove(&first);
-            }
+        let (endpoint, entry) = (Arc::from(endpoint), (until, Arc::clone(result)));
+        if let Some((before, _)) = self.results.insert(Arc::clone(&endpoint), entry) {
+            self.by_expiry.remove(&(before, Arc::clone(&endpoint)));
+        }
+        self.by_expiry.insert((until, endpoint));
+        while let Some((until, endpoint)) = self.by_expiry.first()
+            && (*until <= now || self.results.len() > MAX_ENTRIES)
+        {
+            self.results.remove(endpoint);
+            self.by_expiry.pop_first();
         }
     }
 
     /// Returns the cached result unless it has expired.
     pub(super) fn get(&self, endpoint: &str, now: Instant) -> Option<Arc<ProbeResult>> {
-        let (until, result) = self.0.get(endpoint)?;
+        let (until, result) = self.results.get(endpoint)?;
         (*until > now).then(|| Arc::clone(result))
     }
 }
@@ -67,12 +73,12 @@ mod tests {
             let until = t + s(100 + n as u64);
             cache.insert(n.to_string(), &result, until, t);
         }
-        assert_eq!(cache.0.len(), MAX_ENTRIES);
+        assert_eq!(cache.results.len(), MAX_ENTRIES);
         assert!(
             cache.get("a", t).is_none(),
             "the entry that expires first is evicted"
         );
         cache.insert("b".to_owned(), &result, t + s(9000), t + s(8000));
-        assert_eq!(cache.0.len(), 1);
+        assert_eq!(cache.results.len(), 1);
     }
 }

@@ -3,6 +3,7 @@
 //! The client library that the coordinator uses has only OpenMetrics as a text format. Clients that
 //! state no preference, such as curl and many collectors, must get text format 0.0.4.
 
+use std::borrow::Cow;
 use std::fmt::{Display, Write as _};
 
 use http::HeaderMap;
@@ -10,6 +11,9 @@ use http::header::ACCEPT;
 use prometheus_client::encoding::prometheus_protobuf::prometheus_data_model as data;
 use prost::Message as _;
 pub(crate) use telemetry::exposition::Format;
+
+/// The initial capacity of a text page. It fits the metrics of a typical probe.
+const USUAL_PAGE_BYTES: usize = 8 << 10;
 
 /// Returns the format that the `Accept` header prefers. The default is the text format.
 pub(crate) fn negotiate(headers: &HeaderMap) -> Format {
@@ -58,7 +62,8 @@ impl Page {
             Kind::Counter => ("_total", "counter"),
             Kind::Info => ("_info", "info"),
         };
-        self.sample = format!("{name}{suffix}");
+        self.sample.clear();
+        self.sample.extend([name, suffix]);
         // In the text format, a family has the same name as its samples and there is no info type.
         let (family, type_name) = match (self.format, kind) {
             (Format::OpenMetrics, _) => (name, type_name),
@@ -66,10 +71,11 @@ impl Page {
             (Format::Text, Kind::Info) => (&*self.sample, "gauge"),
             (Format::Text, Kind::Gauge | Kind::Counter) => (&*self.sample, type_name),
         };
-        let _ = writeln!(
-            self.text,
-            "# HELP {family} {help}\n# TYPE {family} {type_name}"
-        );
+        if self.text.is_empty() {
+            self.text.reserve(USUAL_PAGE_BYTES);
+        }
+        self.text.extend(["# HELP ", family, " ", help, "\n"]);
+        self.text.extend(["# TYPE ", family, " ", type_name, "\n"]);
     }
 
     /// Starts a family in the protobuf format.
@@ -95,8 +101,9 @@ impl Page {
         }
         self.text.push_str(&self.sample);
         for (n, (name, value)) in labels.iter().enumerate() {
-            let separator = if n == 0 { '{' } else { ',' };
-            let _ = write!(self.text, "{separator}{name}=\"{}\"", escaped(value));
+            let separator = if n == 0 { "{" } else { "," };
+            self.text
+                .extend([separator, name, "=\"", &escaped(value), "\""]);
         }
         let end = if labels.is_empty() { "" } else { "}" };
         let _ = writeln!(self.text, "{end} {value}");
@@ -148,10 +155,14 @@ fn metric(kind: data::MetricType, labels: &[(&str, &str)], value: &str) -> data:
 }
 
 /// Escapes a label value. Both text formats use the same escapes.
-fn escaped(text: &str) -> String {
+fn escaped(text: &str) -> Cow<'_, str> {
+    if !text.contains(['\\', '"', '\n']) {
+        return text.into();
+    }
     text.replace('\\', "\\\\")
         .replace('"', "\\\"")
         .replace('\n', "\\n")
+        .into()
 }
 
 /// Formats microseconds as seconds without rounding.

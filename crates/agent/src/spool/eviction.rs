@@ -42,11 +42,9 @@ impl Spool {
         let Some(state) = self.lanes.get_mut(&lane) else {
             return false;
         };
-        let before = state.in_memory();
-        let Some(cut) = cut(state) else {
+        let Some(cut) = self.totals.track(state, cut) else {
             return false;
         };
-        self.in_memory -= before - state.in_memory();
         self.dropped += cut.records;
         self.change(Change::Cut { lane, cut }, false);
         true

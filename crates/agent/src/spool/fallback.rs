@@ -44,12 +44,12 @@ impl Spool {
                 let mut record = self.read_back(&stored);
                 renumber(&mut record, base);
                 let new = fresh.lanes.entry(lane).or_default();
-                new.skip_to(seq - base);
+                fresh.totals.track(new, |new| new.skip_to(seq - base));
                 fresh.push(lane, record, false);
             }
             if state.end > base {
                 let new = fresh.lanes.entry(lane).or_default();
-                new.skip_to(state.end - base);
+                fresh.totals.track(new, |new| new.skip_to(state.end - base));
             }
         }
         *self = fresh;

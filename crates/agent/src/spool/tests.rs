@@ -90,7 +90,7 @@ fn record_is_sendable_only_once_durable() {
 /// The dropped records are returned as one span and are released by an ordinary acknowledgement.
 #[test]
 fn evicts_from_the_largest_lane_and_reports_the_gap() {
-    let one = Spool::in_memory("b", 0).stored(&record(5)).len() as u64;
+    let one = Spool::in_memory("b", 0).stored(record(5)).len() as u64;
     let mut spool = Spool::in_memory("b", 1000 * (one + RECORD_OVERHEAD_BYTES));
     for slot in 0..1200 {
         spool.push(1, record(slot % 8 + 5), false);
@@ -115,8 +115,8 @@ fn evicts_from_the_largest_lane_and_reports_the_gap() {
 /// Eviction removes a chunk's other records first. Failures survive until they fill half the spool.
 #[test]
 fn failures_are_evicted_last() {
-    let small = Spool::in_memory("b", 0).stored(&record(5)).len() as u64;
-    let large = Spool::in_memory("b", 0).stored(&failure()).len() as u64;
+    let small = Spool::in_memory("b", 0).stored(record(5)).len() as u64;
+    let large = Spool::in_memory("b", 0).stored(failure()).len() as u64;
     let mut spool = Spool::on_disk("b", 600 * small, BTreeMap::new());
     for n in 0..10_000 {
         let is_failure = n % 100 == 50;
@@ -173,11 +173,18 @@ fn only_the_newest_records_are_in_memory() {
     for slot in 0..10_000 {
         spool.push(u16::from(slot % 2 == 0), record(slot), false);
     }
-    assert_eq!(spool.in_memory, 10_000, "unwritten records stay in memory");
+    assert_eq!(
+        spool.totals.in_memory, 10_000,
+        "unwritten records stay in memory"
+    );
     while let Some((ticket, _, _)) = spool.poll_change() {
         spool.handle_durable(ticket);
     }
-    assert!(spool.in_memory <= MAX_CACHED_RECORDS, "{}", spool.in_memory);
+    assert!(
+        spool.totals.in_memory <= MAX_CACHED_RECORDS,
+        "{}",
+        spool.totals.in_memory
+    );
     assert_eq!(spool.len(), 10_000);
     assert_eq!(spool.read(0, span(10, 20)), Lookup::OnDisk(span(10, 20)));
     assert_eq!(cached(&spool, 0, span(4998, 5000)).1, [9997, 9999]);
@@ -291,8 +298,7 @@ proptest! {
                     }
                 }
             }
-            let in_memory: usize = spool.lanes.values().map(Lane::in_memory).sum();
-            prop_assert_eq!(spool.in_memory, in_memory);
+            prop_assert_eq!(&spool.totals, &Totals::of(spool.lanes.values()));
             prop_assert!(spool.bytes() <= max_bytes);
             for (number, lane) in &spool.lanes {
                 prop_assert_eq!(lane.end, pushed.get(number).copied().unwrap_or_default());

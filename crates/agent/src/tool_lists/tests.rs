@@ -132,7 +132,7 @@ async fn requested_list_is_uploaded_from_the_cache_or_after_the_next_probe() {
         fingerprint
     );
 
-    tool_lists.cache.clear();
+    tool_lists.cache = Cache::default();
     assert_eq!(tool_lists.handle_request(request(&fingerprint)), []);
     let next = probe(&mut tool_lists, listing(&["a"]), now()).await;
     assert_eq!(reassemble(next), compressed);
@@ -175,7 +175,7 @@ async fn oversized_list_is_reported_but_not_cached() {
     let found = only_report(&found).clone();
     assert!(!found.is_sendable && found.fingerprint.len() == 32);
     assert_eq!(tool_lists.handle_request(request(&found.fingerprint)), []);
-    assert!(tool_lists.cache.is_empty());
+    assert!(tool_lists.cache.lists.is_empty());
 
     let found = probe(&mut tool_lists, Listing::TooLarge, now()).await;
     assert_eq!(only_report(&found).unfit, "too_large");
@@ -200,12 +200,9 @@ async fn cache_is_bounded_and_the_largest_list_fits_into_a_frame() {
         };
         tool_lists.handle_compared(seen, change.unwrap(), now());
     }
-    let cached_bytes: usize = tool_lists
-        .cache
-        .iter()
-        .map(|(_, _, compressed)| compressed.len())
-        .sum();
-    assert!(cached_bytes <= MAX_CACHE_BYTES && tool_lists.cache.len() > 1);
+    let lists = &tool_lists.cache.lists;
+    let cached_bytes: usize = lists.values().map(|compressed| compressed.len()).sum();
+    assert!(cached_bytes <= cache::MAX_CACHE_BYTES && lists.len() > 1);
     let monitor = "m".repeat(64);
     let records: Vec<_> = parts(&monitor, &[1; 32], &[0; limits::MAX_SURFACE_BYTES]).collect();
     let slice = records.iter().take(limits::SLICE_RECORDS);

@@ -76,7 +76,7 @@ fn core_with_item(item: v1::ScheduleItem) -> (Core, WatchReceiver) {
 }
 
 async fn slot(core: &mut Core, slot: u64) {
-    let interval = core.items["docs"].interval;
+    let interval = core.items.get("docs").unwrap().interval;
     core.timetable.upsert("docs", interval, slot, now());
     core.handle_time();
     while let Some(done) = core.probes.join_next_with_id().await {

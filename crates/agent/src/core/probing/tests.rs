@@ -72,7 +72,7 @@ async fn confirmation_does_not_affect_slots() {
     let url = closed().await;
     schedule(&mut core, &url, &["docs", "shop"]);
     core.handle_link(LinkEvent::Confirm(request("docs")));
-    let item = core.items["docs"].clone();
+    let item = core.items.get("docs").unwrap().clone();
     core.timetable.upsert("docs", item.interval, 9, now());
     core.handle_time();
     assert_eq!(core.probes.len(), 2, "both run although max_probes is 1");
@@ -123,14 +123,15 @@ async fn hanging_origins_leave_permits_for_other_origins() {
 
     let mut core = core_with_limit(8);
     schedule(&mut core, &url, &names);
-    let mut other = core.items["m9"].clone();
+    let mut other = Item::clone(core.items.get("m9").unwrap());
     (other.monitor, other.origin) = ("other".to_owned(), "https://other.example".to_owned());
-    core.items.insert(other.monitor.clone(), other);
+    core.items.insert(other);
     names.iter().for_each(|name| core.start(name, 1));
     assert_eq!((core.probes.len(), busy(&core).len()), (4, 6));
     // A second hanging origin gets only half of the remaining permits.
     for name in &names[4..] {
-        core.items.get_mut(*name).unwrap().origin = "https://second.example".to_owned();
+        let second = |item: &mut Item| item.origin = "https://second.example".to_owned();
+        core.items.change(name, second);
         core.start(name, 2);
     }
     assert_eq!((core.probes.len(), busy(&core).len()), (6, 10));
@@ -206,12 +207,13 @@ async fn confirmation_is_refused_when_invalid_or_redundant() {
     core.is_draining = true;
     assert!(core.may_confirm(&request("docs")).is_err());
     core.is_draining = false;
-    let item = core.items["docs"].clone();
-    core.probe(item.clone(), item.plan.clone(), Cause::Slot(1));
+    let item = core.items.get("docs").unwrap().clone();
+    core.probe(item.clone(), item.plan(), Cause::Slot(1));
     let error = core.may_confirm(&request("docs")).map(|_| ()).unwrap_err();
     assert!(error.contains("is running"), "{error}");
     let idle = Some(Duration::from_secs(50));
-    core.items.get_mut("docs").unwrap().plan.idle = idle;
+    let wait = |item: &mut Item| Arc::make_mut(&mut item.spec).template.idle = idle;
+    core.items.change("docs", wait);
     assert!(core.may_confirm(&request("docs")).is_ok());
     finish(&mut core).await;
     assert!(core.may_confirm(&request("docs")).is_ok());

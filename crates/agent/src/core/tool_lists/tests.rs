@@ -1,6 +1,6 @@
 use super::truncate;
 use crate::core::tests::{closed, config, core, schedule, spooled};
-use crate::item;
+use crate::item::{self, Item};
 use crate::link::LinkEvent;
 use crate::tool_lists::ListComparer;
 use mcp::Listing;
@@ -26,7 +26,7 @@ fn report() -> Report {
 async fn tool_list_is_spooled_like_other_records() {
     let (mut core, _inbox) = core(config());
     schedule(&mut core, &closed().await, &["docs"]);
-    let mut item = core.items["docs"].clone();
+    let mut item = Item::clone(core.items.get("docs").unwrap());
     let compare = async |comparer: ListComparer| {
         let tools = vec![json!({ "name": "a" })];
         let listing = Listing::Whole {
@@ -77,8 +77,8 @@ fn credential_is_identified_by_header_names_only() {
         ..Default::default()
     };
     let item = item::read(&sent).unwrap();
-    assert_eq!(item.credential, "authorization,x-key");
-    assert!(item.plan.keep_listing);
+    assert_eq!(item.spec.credential, "authorization,x-key");
+    assert!(item.spec.template.keep_listing);
     assert!(!item.confirmation(true, Duration::ZERO).keep_listing);
     assert_eq!(truncate("a".repeat(200)).len(), 128);
 }
