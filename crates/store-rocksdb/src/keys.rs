@@ -1,6 +1,6 @@
 //! Column families and their key layouts. Integers are big-endian, so keys sort numerically.
 
-use store::{Collection, EvidenceKey, Kind};
+use store::{Collection, EvidenceKey, Kind, Position};
 
 /// Counters, fencing tokens, feed cursors and the format version.
 pub(crate) const CONTROL: &str = "control";
@@ -12,7 +12,7 @@ pub(crate) const ORDINALS: &str = "ordinals";
 pub(crate) const SPOOLS: &str = "spools";
 /// Agent, 0, spool epoch, lane → applied sequence numbers.
 pub(crate) const APPLIED: &str = "applied";
-/// Hour, lane, position → batch.
+/// Hour, [`SEGMENTED`], segment, lane, position → batch. Release 0.1.0 wrote hour, lane, position.
 pub(crate) const EVIDENCE: &str = "evidence";
 /// Kind, ID → encrypted value. In a named collection: [`NAMED_COLLECTION`], name, 0, ID.
 pub(crate) const ENTRIES: &str = "entries";
@@ -131,7 +131,13 @@ pub(crate) fn spool(agent: &str, epoch: u64) -> Vec<u8> {
 
 /// Returns the key of one lane of a spool.
 pub(crate) fn lane(agent: &str, epoch: u64, lane: u16) -> Vec<u8> {
-    [&spool(agent, epoch)[..], &lane.to_be_bytes()].concat()
+    [
+        agent.as_bytes(),
+        &[0],
+        &epoch.to_be_bytes(),
+        &lane.to_be_bytes(),
+    ]
+    .concat()
 }
 
 /// Decodes the lane at the end of a key.
@@ -149,23 +155,43 @@ pub(crate) fn trailing_number(key: &[u8]) -> Option<u64> {
     key.last_chunk().copied().map(u64::from_be_bytes)
 }
 
+/// Marks the key of a batch that has a segment. These keys sort after the hour's other keys.
+const SEGMENTED: [u8; 2] = [u8::MAX; 2];
+
+/// A run of consecutive appends, named by its first position. `None` stands for all batches that
+/// release 0.1.0 wrote. See [`crate::writer`] for the purpose of segments.
+pub(crate) type Segment = Option<Position>;
+
 /// Returns the database key of a batch.
-pub(crate) fn evidence(key: EvidenceKey) -> Vec<u8> {
-    let mut bytes = key.hour.to_be_bytes().to_vec();
+pub(crate) fn evidence(segment: Segment, key: EvidenceKey) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(24);
+    bytes.extend(key.hour.to_be_bytes());
+    if let Some(segment) = segment {
+        bytes.extend(SEGMENTED);
+        bytes.extend(segment.to_be_bytes());
+    }
     bytes.extend(key.lane.to_be_bytes());
     bytes.extend(key.position.to_be_bytes());
     bytes
 }
 
 /// Decodes the output of [`evidence`].
-pub(crate) fn parse_evidence(bytes: &[u8]) -> Option<EvidenceKey> {
+pub(crate) fn parse_evidence(bytes: &[u8]) -> Option<(Segment, EvidenceKey)> {
     let (hour, rest) = bytes.split_first_chunk()?;
-    let (lane, rest) = rest.split_first_chunk()?;
-    Some(EvidenceKey {
+    let (rest, position) = rest.split_last_chunk()?;
+    let (rest, lane) = rest.split_last_chunk()?;
+    let segment = if rest.is_empty() {
+        None
+    } else {
+        let segment = rest.strip_prefix(&SEGMENTED)?;
+        Some(u64::from_be_bytes(segment.try_into().ok()?))
+    };
+    let key = EvidenceKey {
         hour: u32::from_be_bytes(*hour),
         lane: u16::from_be_bytes(*lane),
-        position: u64::from_be_bytes(rest.try_into().ok()?),
-    })
+        position: u64::from_be_bytes(*position),
+    };
+    Some((segment, key))
 }
 
 #[cfg(test)]
@@ -202,10 +228,12 @@ mod tests {
         fn evidence_keys_sort_as_their_parts(
             a in (any::<u32>(), any::<u16>(), any::<u64>()),
             b in (any::<u32>(), any::<u16>(), any::<u64>()),
+            segment: Segment,
         ) {
             let key = |(hour, lane, position)| EvidenceKey { hour, lane, position };
-            prop_assert_eq!(evidence(key(a)).cmp(&evidence(key(b))), key(a).cmp(&key(b)));
-            prop_assert_eq!(parse_evidence(&evidence(key(a))), Some(key(a)));
+            let encoded = |parts| evidence(segment, key(parts));
+            prop_assert_eq!(encoded(a).cmp(&encoded(b)), key(a).cmp(&key(b)));
+            prop_assert_eq!(parse_evidence(&encoded(a)), Some((segment, key(a))));
             prop_assert_eq!(trailing_lane(&lane("eu-1", a.2, a.1)), Some(a.1));
         }
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rocksdb::{ColumnFamilyDescriptor, DB, DBCompressionType};
+use rocksdb::{BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType};
 use vault::{Key, KeyId, Keyring};
 
 use crate::{keys, sealing};
@@ -22,6 +22,15 @@ const OLDEST_FORMAT: u64 = 1;
 pub(crate) const DOWNGRADE_HINT: &str = "a newer release wrote it; run that release, or downgrade by running `restore` with a backup from before the upgrade";
 /// Maximum total size of all memtables.
 const MAX_MEMTABLE_BYTES: usize = 64 << 20;
+/// Size of the memtable for applied sequence numbers. Every append overwrites one of its few keys,
+/// which is faster in a small memtable.
+const APPLIED_MEMTABLE_BYTES: usize = 4 << 20;
+/// Size of the memtable for rollups, which leaves room for two segments of evidence.
+const ROLLUP_MEMTABLE_BYTES: usize = 16 << 20;
+/// Size of the block cache, which all column families share.
+const BLOCK_CACHE_BYTES: usize = 16 << 20;
+/// Size of a block of evidence or rollups. Both are read in runs, and large blocks compress better.
+const HISTORY_BLOCK_BYTES: usize = 16 << 10;
 /// Size of the write-ahead log at which memtables are flushed, so that the log can be truncated.
 const MAX_WAL_BYTES: u64 = 128 << 20;
 /// Maximum number of files that RocksDB holds open.
@@ -170,7 +179,9 @@ pub(crate) fn open_database(folder: &Path) -> Result<DB, OpenError> {
             });
         }
     }
-    let families = keys::ALL.map(|name| ColumnFamilyDescriptor::new(name, family_options(name)));
+    let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
+    let families =
+        keys::ALL.map(|name| ColumnFamilyDescriptor::new(name, family_options(name, &cache)));
     DB::open_cf_descriptors(&options(), path, families).map_err(|error| {
         // RocksDB has no error code for a held lock. The first message means that another process
         // holds it, and the second that this process does.
@@ -202,12 +213,39 @@ fn options() -> rocksdb::Options {
     options
 }
 
-fn family_options(name: &str) -> rocksdb::Options {
+fn family_options(name: &str, cache: &Cache) -> rocksdb::Options {
     let mut options = rocksdb::Options::default();
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(cache);
     options.set_compression_type(DBCompressionType::Lz4);
-    if name == keys::EVIDENCE || name == keys::ROLLUPS {
-        // This data is rarely read and is deleted by age, so stronger compression is worthwhile.
-        options.set_bottommost_compression_type(DBCompressionType::Zstd);
+    match name {
+        keys::EVIDENCE => {
+            // A file is moved to the next level unchanged only if both use the same compression.
+            options.set_compression_type(DBCompressionType::Zstd);
+            // The second argument selects the fastest level. The others are RocksDB's defaults.
+            options.set_compression_options(-14, 1, 0, 0);
+            table.set_block_size(HISTORY_BLOCK_BYTES);
+        }
+        keys::ROLLUPS => {
+            // Old rollups are rarely read, so stronger compression is worthwhile.
+            options.set_bottommost_compression_type(DBCompressionType::Zstd);
+            options.set_write_buffer_size(ROLLUP_MEMTABLE_BYTES);
+            // Each compaction rewrites the current partition, so collect more files for it.
+            options.set_level_zero_file_num_compaction_trigger(8);
+            table.set_block_size(HISTORY_BLOCK_BYTES);
+        }
+        keys::APPLIED => options.set_write_buffer_size(APPLIED_MEMTABLE_BYTES),
+        _ => {}
     }
+    options.set_block_based_table_factory(&table);
     options
+}
+
+/// Stops RocksDB from rewriting each file of evidence when it reaches the last level. That rewrite
+/// removes old versions of keys, and evidence has none.
+pub(crate) fn skip_evidence_rewrites(db: &DB) -> Result<(), store::StoreError> {
+    let ten_years = [("bottommost_file_compaction_delay", "315360000")];
+    let evidence = crate::control::family(db, keys::EVIDENCE)?;
+    db.set_options_cf(evidence, &ten_years)
+        .map_err(crate::error::db_error)
 }

@@ -3,6 +3,11 @@
 //! A rollup's key is level, time partition, monitor ID, 0, start time and region. Old partitions
 //! can therefore be deleted by range, and a monitor's rollups are adjacent within a partition. The
 //! keys for rollup progress sort before all rollups: 0, hour, level and lane.
+//!
+//! There can be a minute rollup for every result, which makes it too expensive to read and rewrite
+//! each one. They are therefore written as *increments*: one row with a monitor's new counts in all
+//! regions, whose key has [`INCREMENT`] and a unique number in place of the region. Readers add up
+//! the increments, and the plain minute rollups that release 0.1.0 wrote.
 
 use model::{MonitorId, Phase, Step};
 use prost::Message as _;
@@ -10,6 +15,18 @@ use store::{RollupKey, StoreError};
 use window::{Counted, Distribution, Level, Rollup};
 
 use crate::error::corrupt;
+
+/// Marks the key of an increment. No region starts with this byte, because it is not valid UTF-8.
+const INCREMENT: u8 = u8::MAX;
+
+/// The rollup at each index belongs to the region at that index.
+#[derive(Clone, PartialEq, prost::Message)]
+struct IncrementRow {
+    #[prost(string, repeated, tag = "1")]
+    regions: Vec<String>,
+    #[prost(message, repeated, tag = "2")]
+    rollups: Vec<RollupRow>,
+}
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct RollupRow {
@@ -95,11 +112,25 @@ pub(crate) fn key(key: &RollupKey) -> Vec<u8> {
     [&prefix[..], key.region.as_bytes()].concat()
 }
 
-/// Decodes the start time and region from the part of a key that follows [`monitor_prefix`].
-pub(crate) fn time_and_region(level: Level, rest: &[u8]) -> Result<(u64, String), StoreError> {
+/// Returns the database key of an increment to the monitor and period of `key`.
+pub(crate) fn increment_key(key: &RollupKey, write_id: u64) -> Vec<u8> {
+    let prefix = period_prefix(key.level, key.begin, &key.monitor);
+    [&prefix[..], &[INCREMENT], &write_id.to_be_bytes()].concat()
+}
+
+/// Decodes the start time and region from the part of a key that follows [`monitor_prefix`]. An
+/// increment has no region.
+pub(crate) fn time_and_region(
+    level: Level,
+    rest: &[u8],
+) -> Result<(u64, Option<String>), StoreError> {
     let read = || {
         let (begin, region) = rest.split_first_chunk()?;
-        let region = String::from_utf8(region.to_vec()).ok()?;
+        let region = if region.first() == Some(&INCREMENT) {
+            None
+        } else {
+            Some(String::from_utf8(region.to_vec()).ok()?)
+        };
         Some((
             u64::from(u32::from_be_bytes(*begin)) * level.seconds(),
             region,
@@ -122,8 +153,32 @@ fn corrupt_rollup() -> StoreError {
     corrupt("a rollup")
 }
 
+/// Encodes the rollups of one monitor and period as an increment.
+pub(crate) fn encode_increment(rollups: &[(RollupKey, Rollup)]) -> Vec<u8> {
+    let row = IncrementRow {
+        regions: rollups.iter().map(|(key, _)| key.region.clone()).collect(),
+        rollups: rollups
+            .iter()
+            .map(|(_, rollup)| rollup_row(rollup))
+            .collect(),
+    };
+    row.encode_to_vec()
+}
+
+/// Decodes the output of [`encode_increment`] into regions and their rollups.
+pub(crate) fn decode_increment(bytes: &[u8]) -> Result<Vec<(String, Rollup)>, StoreError> {
+    let row = IncrementRow::decode(bytes).map_err(|_| corrupt_rollup())?;
+    let rows = row.regions.into_iter().zip(row.rollups);
+    rows.map(|(region, row)| Ok((region, from_row(row)?)))
+        .collect()
+}
+
 /// Encodes a rollup.
 pub(crate) fn encode(rollup: &Rollup) -> Vec<u8> {
+    rollup_row(rollup).encode_to_vec()
+}
+
+fn rollup_row(rollup: &Rollup) -> RollupRow {
     let results = rollup.results.iter().map(|(category, count)| {
         let (outcome, reason) = category.words();
         ResultRow {
@@ -138,12 +193,11 @@ pub(crate) fn encode(rollup: &Rollup) -> Vec<u8> {
         phase: phase.to_string(),
         latencies: latency_row(latencies),
     });
-    let row = RollupRow {
+    RollupRow {
         results: results.collect(),
         duration: latency_row(&rollup.duration),
         phases: phases.collect(),
-    };
-    row.encode_to_vec()
+    }
 }
 
 fn latency_row(latencies: &Distribution) -> Option<LatencyRow> {
@@ -165,7 +219,10 @@ fn latency_row(latencies: &Distribution) -> Option<LatencyRow> {
 
 /// Decodes the output of [`encode`].
 pub(crate) fn decode(bytes: &[u8]) -> Result<Rollup, StoreError> {
-    let row = RollupRow::decode(bytes).map_err(|_| corrupt_rollup())?;
+    from_row(RollupRow::decode(bytes).map_err(|_| corrupt_rollup())?)
+}
+
+fn from_row(row: RollupRow) -> Result<Rollup, StoreError> {
     let mut rollup = Rollup {
         duration: decode_latencies(row.duration)?,
         ..Rollup::default()
@@ -272,7 +329,7 @@ mod tests {
                 let key = at(a, "eu");
                 let rest = key.strip_prefix(&prefix[..]).unwrap();
                 let read = time_and_region(level, rest).unwrap();
-                prop_assert_eq!(read, (level.begin(a), "eu".to_owned()));
+                prop_assert_eq!(read, (level.begin(a), Some("eu".to_owned())));
                 prop_assert!(key > progress_prefix(level, u32::MAX));
             }
         }

@@ -22,7 +22,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rocksdb::{DB, WriteBatch};
 use store::{
     Batch, Collection, CommitOutcome, DEFAULT_FEED_CAPACITY, EvidenceKey, FeedPage, FeedPosition,
-    Kept, Kind, Position, Put, Snapshot, Store, StoreError, Transaction,
+    Kept, Kind, NewTransition, Position, Put, Snapshot, Store, StoreError, Transaction,
 };
 use tokio::sync::{mpsc, oneshot, watch};
 use vault::Keyring;
@@ -50,10 +50,12 @@ pub struct RocksStore {
     durability: Durability,
     feed_capacity: u64,
     control: Arc<Mutex<Control>>,
-    /// Serialises all writes except evidence and spool marks.
+    /// Serialises all writes except evidence, rollups and spool marks.
     write_lock: Arc<tokio::sync::Mutex<()>>,
     /// Held shared while a spool is marked, and exclusively while old spools are deleted.
     spool_lock: Arc<tokio::sync::RwLock<()>>,
+    /// Serialises writes of rollups, and holds the number of the latest one.
+    rollup_writes: Arc<tokio::sync::Mutex<u64>>,
     position: Mutex<Position>,
     work: Option<mpsc::Sender<Work>>,
     durable: watch::Receiver<Position>,
@@ -78,6 +80,7 @@ impl RocksStore {
         let failed = |error: StoreError| OpenError::io(folder, &error);
         let mut control = Control::load(&db, &keyring).map_err(failed)?;
         let start = control.record_start(&db).map_err(failed)? << APPEND_COUNTER_BITS;
+        open::skip_evidence_rewrites(&db).map_err(failed)?;
         let db = Arc::new(db);
         let (work, queue) = mpsc::channel(QUEUE_CAPACITY);
         let (durable, durable_receiver) = watch::channel(start);
@@ -86,6 +89,7 @@ impl RocksStore {
             durability: options.durability,
             work: queue,
             durable,
+            segment: (start, 0),
         };
         let writer = std::thread::Builder::new()
             .name("store-writer".to_owned())
@@ -101,6 +105,7 @@ impl RocksStore {
             control: Arc::new(Mutex::new(control)),
             write_lock: Arc::default(),
             spool_lock: Arc::default(),
+            rollup_writes: Arc::new(tokio::sync::Mutex::new(start)),
             position: Mutex::new(start),
             work: Some(work),
             durable: durable_receiver,
@@ -278,7 +283,18 @@ impl Store for RocksStore {
         expected: u64,
         row: Vec<u8>,
     ) -> Result<bool, StoreError> {
-        transitions::record(self, fence, monitor, expected, row).await
+        let monitor = monitor.clone();
+        let new = NewTransition {
+            fence,
+            monitor,
+            expected,
+            row,
+        };
+        Ok(transitions::record(self, vec![new]).await? == [true])
+    }
+
+    async fn append_transitions(&self, rows: Vec<NewTransition>) -> Result<Vec<bool>, StoreError> {
+        transitions::record(self, rows).await
     }
 
     async fn transitions(
@@ -377,5 +393,7 @@ impl Store for RocksStore {
 mod disk_usage_tests;
 #[cfg(test)]
 mod feed_tests;
+#[cfg(test)]
+mod layout_tests;
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,14 @@
 //! The thread that writes evidence. It combines queued appends into one write (group commit).
+//!
+//! Evidence is read by lane, but arrives for all lanes at once. If keys sorted only by lane, every
+//! new file would overlap the hour's other files, and compaction would rewrite each batch about ten
+//! times. Keys therefore sort by *segment* first, and each segment is flushed to its own file.
+//! These files do not overlap, so RocksDB moves them between levels without rewriting them.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use rocksdb::{DB, WriteBatch, WriteOptions};
+use rocksdb::{DB, FlushOptions, WriteBatch, WriteOptions};
 use store::{Batch, EvidenceKey, Position, StoreError};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -17,6 +22,12 @@ use crate::{keys, rows};
 pub(crate) const QUEUE_CAPACITY: usize = 1024;
 /// Maximum number of appends in one write.
 const MAX_GROUP_SIZE: usize = 512;
+/// How long the thread lets further appends queue up after it was idle. A frame has up to 256
+/// batches, and waking the thread costs more than writing one of them.
+const GROUP_DELAY: Duration = Duration::from_millis(1);
+/// The uncompressed size at which a segment ends. Larger segments need more memory, and smaller
+/// ones need more files and more seeks to read a lane.
+const SEGMENT_BYTES: usize = 24 << 20;
 /// How long to wait before retrying a failed write.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -34,6 +45,8 @@ pub(crate) struct Writer {
     pub(crate) durability: Durability,
     pub(crate) work: mpsc::Receiver<Work>,
     pub(crate) durable: watch::Sender<Position>,
+    /// The current segment: its first position, and the bytes that were written to it.
+    pub(crate) segment: (Position, usize),
 }
 
 impl Writer {
@@ -41,7 +54,7 @@ impl Writer {
     pub(crate) fn run(mut self) {
         let mut options = WriteOptions::default();
         options.set_sync(self.durability == Durability::Power);
-        while let Some(first) = self.work.blocking_recv() {
+        while let Some(first) = self.next_work() {
             let mut barriers = Vec::new();
             let mut appends = Vec::new();
             let mut next = Some(first);
@@ -63,9 +76,33 @@ impl Writer {
         }
     }
 
+    /// Waits for the first request of a group. Returns `None` if the queue is closed.
+    fn next_work(&mut self) -> Option<Work> {
+        if let Ok(work) = self.work.try_recv() {
+            return Some(work);
+        }
+        let work = self.work.blocking_recv()?;
+        if matches!(work, Work::Append { .. }) {
+            std::thread::sleep(GROUP_DELAY);
+        }
+        Some(work)
+    }
+
+    /// Starts a new segment at `first`, and flushes the previous one in the background.
+    fn start_segment(&mut self, first: Position) {
+        self.segment = (first, 0);
+        let mut options = FlushOptions::default();
+        options.set_wait(false);
+        let flush = |evidence| self.db.flush_cf_opt(evidence, &options).map_err(db_error);
+        // The segment is in the write-ahead log, and RocksDB flushes it later by itself.
+        if let Err(error) = family(&self.db, keys::EVIDENCE).and_then(flush) {
+            tracing::debug!(%error, "cannot flush a segment of probe results");
+        }
+    }
+
     /// Writes a group of appends, and retries while the disk is full. A group cannot be skipped,
     /// because later ones depend on it. Returns `false` after giving up, which stops the writer.
-    fn write(&self, appends: Vec<(Position, Batch)>, options: &WriteOptions) -> bool {
+    fn write(&mut self, appends: Vec<(Position, Batch)>, options: &WriteOptions) -> bool {
         let Some(last) = appends.last().map(|(position, _)| *position) else {
             return true;
         };
@@ -81,6 +118,9 @@ impl Writer {
         loop {
             let Err(error) = self.db.write_opt(WriteBatch::from_data(&group), options) else {
                 self.durable.send_replace(last);
+                if self.segment.1 >= SEGMENT_BYTES {
+                    self.start_segment(last + 1);
+                }
                 return true;
             };
             let error = db_error(error);
@@ -97,7 +137,7 @@ impl Writer {
         }
     }
 
-    fn group(&self, appends: Vec<(Position, Batch)>) -> Result<WriteBatch, StoreError> {
+    fn group(&mut self, appends: Vec<(Position, Batch)>) -> Result<WriteBatch, StoreError> {
         let evidence = family(&self.db, keys::EVIDENCE)?;
         let applied = family(&self.db, keys::APPLIED)?;
         let mut group = WriteBatch::default();
@@ -112,7 +152,8 @@ impl Writer {
                     position,
                 };
                 let row = rows::encode_batch(from, batch.records);
-                group.put_cf(evidence, keys::evidence(key), row);
+                self.segment.1 += row.len();
+                group.put_cf(evidence, keys::evidence(Some(self.segment.0), key), row);
             }
         }
         Ok(group)

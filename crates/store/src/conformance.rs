@@ -35,6 +35,8 @@ pub async fn all<S: Store>(fresh: impl Fn() -> S) {
     transitions::require_the_last_number_and_fence(&fresh()).await;
     transitions::are_limited_per_monitor(&fresh()).await;
     transitions::are_deleted_with_their_monitor(&fresh()).await;
+    transitions::are_written_and_read_in_bulk(&fresh()).await;
+    paging::lane_since(&fresh()).await;
     paging::monitors(&fresh()).await;
     paging::builtin_entries(&fresh()).await;
 }

@@ -11,7 +11,7 @@ use window::{Level, Rollup};
 
 use crate::{
     Batch, Collection, CommitOutcome, EvidenceKey, FeedPage, FeedPosition, History, Kept, Kind,
-    Position, Put, RollupKey, Snapshot, Store, StoreError, Transaction,
+    NewTransition, Position, Put, RollupKey, Snapshot, Store, StoreError, Transaction,
 };
 
 /// A shared handle to any [`Store`] backend.
@@ -124,6 +124,11 @@ erase! {
             monitor: &'a MonitorId => &MonitorId,
             limit: usize
         ) -> Vec<(u64, Vec<u8>)>;
+        async fn append_transitions(rows: Vec<NewTransition>) -> Vec<bool>;
+        async fn latest_transitions(
+            monitors: &'a [MonitorId] => &[MonitorId],
+            limit: usize
+        ) -> Vec<Vec<(u64, Vec<u8>)>>;
         async fn evidence(since_ms: u64, after: Option<EvidenceKey>, limit: usize) -> Vec<Kept>;
         async fn forget_evidence(before_ms: u64) -> ();
         async fn snapshot() -> Option<Snapshot>;
@@ -152,6 +157,12 @@ erase! {
 
     impl History {
         async fn lane_evidence(hour: u32, lane: u16, after: Position, limit: usize) -> Vec<Kept>;
+        async fn lane_evidence_since(
+            lane: u16,
+            since_ms: u64,
+            after: Option<EvidenceKey>,
+            limit: usize
+        ) -> Vec<Kept>;
         async fn rolled_up(level: Level, hour: u32) -> Vec<(u16, Position)>;
         async fn roll_up(
             level: Level,

@@ -34,6 +34,38 @@ pub trait History: Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<Vec<Kept>, StoreError>> + Send;
 
+    /// Returns up to `limit` batches that a lane received at or after `since_ms` (milliseconds
+    /// since the Unix epoch), with keys above `after`, in key order.
+    ///
+    /// A backend should seek to `since_ms`, whereas the default scans its whole hour. Seeking may
+    /// omit batches that were appended before the clock was set back.
+    fn lane_evidence_since(
+        &self,
+        lane: u16,
+        since_ms: u64,
+        after: Option<EvidenceKey>,
+        limit: usize,
+    ) -> impl Future<Output = Result<Vec<Kept>, StoreError>> + Send {
+        async move {
+            let first = EvidenceKey::hour_of(since_ms).max(after.map_or(0, |after| after.hour));
+            let hours = self.evidence_bytes().await?.into_iter();
+            let mut found = Vec::new();
+            for (hour, _) in hours.filter(|(hour, _)| *hour >= first) {
+                let after = after.filter(|after| after.hour == hour);
+                let mut position = after.map_or(0, |after| after.position);
+                while found.len() < limit {
+                    let page = self.lane_evidence(hour, lane, position, limit - found.len());
+                    let mut page = page.await?;
+                    let Some(last) = page.last() else { break };
+                    position = last.key.position;
+                    page.retain(|batch| batch.provenance.received_at_ms >= since_ms);
+                    found.append(&mut page);
+                }
+            }
+            Ok(found)
+        }
+    }
+
     /// Returns, for each lane, the position up to which the evidence of `hour` is rolled up at
     /// `level`. Omits lanes of which nothing is rolled up.
     fn rolled_up(

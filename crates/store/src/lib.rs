@@ -29,5 +29,5 @@ pub use feed::{DEFAULT_FEED_CAPACITY, FeedEntry, FeedPage, FeedPosition};
 pub use history::{History, RollupKey};
 pub use memory::MemoryStore;
 pub use snapshot::Snapshot;
-pub use store::{MAX_TRANSITIONS, Put, Store};
+pub use store::{MAX_TRANSITIONS, NewTransition, Put, Store, Transitions};
 pub use transaction::{CommitOutcome, CursorAdvance, EntryValue, Transaction};

@@ -26,6 +26,22 @@ pub struct Put {
     pub changed: bool,
 }
 
+/// Encoded transitions of one monitor with their numbers, newest first.
+pub type Transitions = Vec<(u64, Vec<u8>)>;
+
+/// The arguments of one [`Store::transition`], for [`Store::append_transitions`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewTransition {
+    /// The fencing token of the monitor's shard.
+    pub fence: u64,
+    /// The monitor whose verdict changed.
+    pub monitor: MonitorId,
+    /// The number of the monitor's latest stored transition, or 0 if it has none.
+    pub expected: u64,
+    /// The encoded transition.
+    pub row: Vec<u8>,
+}
+
 /// The coordinator's persistent state. Every method is atomic.
 ///
 /// The methods from [`Self::monitors_page`] on have defaults. Reads of monitors and built-in
@@ -231,6 +247,38 @@ pub trait Store: History {
                 ordinals.push(self.ordinal(monitor, agent).await?);
             }
             Ok(ordinals)
+        }
+    }
+
+    /// Does [`Self::transition`] for each row, in order, and returns the results. The monitors must
+    /// be distinct. A backend should use one durable write, whereas the default uses one per row.
+    /// After an error, some of the rows may therefore be stored.
+    fn append_transitions(
+        &self,
+        rows: Vec<NewTransition>,
+    ) -> impl Future<Output = Result<Vec<bool>, StoreError>> + Send {
+        async move {
+            let mut accepted = Vec::with_capacity(rows.len());
+            for new in rows {
+                let stored = self.transition(new.fence, &new.monitor, new.expected, new.row);
+                accepted.push(stored.await?);
+            }
+            Ok(accepted)
+        }
+    }
+
+    /// Returns [`Self::transitions`] for each of `monitors`, in that order.
+    fn latest_transitions(
+        &self,
+        monitors: &[MonitorId],
+        limit: usize,
+    ) -> impl Future<Output = Result<Vec<Transitions>, StoreError>> + Send {
+        async move {
+            let mut found = Vec::with_capacity(monitors.len());
+            for monitor in monitors {
+                found.push(self.transitions(monitor, limit).await?);
+            }
+            Ok(found)
         }
     }
 

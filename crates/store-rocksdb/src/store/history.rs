@@ -1,13 +1,16 @@
 //! The [`History`] implementation.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use model::MonitorId;
 use rocksdb::{DB, Direction, IteratorMode, Range, WriteBatch};
 use store::{EvidenceKey, History, Kept, Position, RollupKey, StoreError};
 use window::{Level, Rollup};
 
 use super::RocksStore;
-use super::evidence::{decode_or_skip, delete_range};
-use crate::control::{family, scan_prefix};
+use super::evidence::{self, HourReader, delete_range};
+use crate::control::{family, scan_prefix, write_batch};
 use crate::error::{corrupt, db_error};
 use crate::{keys, rollups};
 
@@ -19,23 +22,20 @@ impl History for RocksStore {
         after: Position,
         limit: usize,
     ) -> Result<Vec<Kept>, StoreError> {
-        let begin = keys::evidence(EvidenceKey {
-            hour,
-            lane,
-            position: after.saturating_add(1),
-        });
-        let begin = IteratorMode::From(&begin, Direction::Forward);
-        let evidence = family(&self.db, keys::EVIDENCE)?;
         let mut found = Vec::new();
-        for row in self.db.iterator_cf(evidence, begin) {
-            let (key, value) = row.map_err(db_error)?;
-            let key = evidence_key(&key)?;
-            if (key.hour, key.lane) != (hour, lane) || found.len() == limit {
-                break;
-            }
-            found.extend(decode_or_skip(key, &value));
-        }
+        HourReader::new(&self.db, hour)?.read(lane, after, limit, &mut found)?;
         Ok(found)
+    }
+
+    async fn lane_evidence_since(
+        &self,
+        lane: u16,
+        since_ms: u64,
+        after: Option<EvidenceKey>,
+        limit: usize,
+    ) -> Result<Vec<Kept>, StoreError> {
+        let last = *self.position.lock();
+        evidence::lane_page(&self.db, lane, since_ms, after, limit, last)
     }
 
     async fn rolled_up(&self, level: Level, hour: u32) -> Result<Vec<(u16, Position)>, StoreError> {
@@ -61,25 +61,24 @@ impl History for RocksStore {
         rollups: Vec<(RollupKey, Rollup)>,
     ) -> Result<bool, StoreError> {
         // The lock makes the read, merge and write atomic.
-        let guard = self.lock_writes().await;
-        let family = family(&self.db, keys::ROLLUPS)?;
-        let mut at = rollups::progress_prefix(level, through.hour);
-        at.extend(through.lane.to_be_bytes());
-        let stored = self.db.get_cf(family, &at).map_err(db_error)?;
-        if stored.unwrap_or_else(|| vec![0; 8]) != after.to_be_bytes() {
-            return Ok(false);
-        }
-        let mut batch = WriteBatch::default();
-        batch.put_cf(family, at, through.position.to_be_bytes());
-        for (key, mut rollup) in rollups {
-            let key = rollups::key(&key);
-            if let Some(stored) = self.db.get_pinned_cf(family, &key).map_err(db_error)? {
-                rollup.merge(&rollups::decode(&stored)?);
+        let mut writes = Arc::clone(&self.rollup_writes).lock_owned().await;
+        let sync = self.syncs_every_write();
+        self.run_blocking(move |db: &DB| {
+            let family = family(db, keys::ROLLUPS)?;
+            let mut at = rollups::progress_prefix(level, through.hour);
+            at.extend(through.lane.to_be_bytes());
+            let stored = db.get_cf(family, &at).map_err(db_error)?;
+            if stored.unwrap_or_else(|| vec![0; 8]) != after.to_be_bytes() {
+                return Ok(false);
             }
-            batch.put_cf(family, key, rollups::encode(&rollup));
-        }
-        self.write(guard, batch, |_| {}).await?;
-        Ok(true)
+            let mut batch = WriteBatch::default();
+            batch.put_cf(family, at, through.position.to_be_bytes());
+            *writes += 1;
+            add_rollups(db, &mut batch, *writes, rollups)?;
+            write_batch(db, batch, sync)?;
+            Ok(true)
+        })
+        .await
     }
 
     async fn rollups(
@@ -111,31 +110,46 @@ impl History for RocksStore {
 
     async fn evidence_bytes(&self) -> Result<Vec<(u32, u64)>, StoreError> {
         let family = family(&self.db, keys::EVIDENCE)?;
-        let mut hours = Vec::new();
-        let mut next = 0_u32;
-        // Seek to the next hour that has evidence, because a wrong clock can leave a gap of years.
-        loop {
-            let begin = next.to_be_bytes();
-            let begin = IteratorMode::From(&begin, Direction::Forward);
-            let Some(row) = self.db.iterator_cf(family, begin).next() else {
-                return Ok(hours);
-            };
-            let hour = evidence_key(&row.map_err(db_error)?.0)?.hour;
-            next = hour.saturating_add(1);
-            let (begin, end) = (hour.to_be_bytes(), next.to_be_bytes());
+        let with_size = |hour: u32| {
+            let (begin, end) = (hour.to_be_bytes(), hour.saturating_add(1).to_be_bytes());
             let range = [Range::new(&begin, &end)];
             let sizes = self.db.get_approximate_sizes_cf(family, &range);
-            hours.push((hour, sizes.first().copied().unwrap_or_default()));
-            if next == hour {
-                return Ok(hours);
-            }
-        }
+            (hour, sizes.first().copied().unwrap_or_default())
+        };
+        let hours = evidence::hours(&self.db, 0);
+        hours.map(|hour| hour.map(with_size)).collect()
     }
 }
 
-fn evidence_key(key: &[u8]) -> Result<EvidenceKey, StoreError> {
-    let key = keys::parse_evidence(key);
-    key.ok_or_else(|| corrupt("a batch's key"))
+/// Adds the writes that merge `rollups` into the stored ones to `batch`. `write_id` is unique.
+fn add_rollups(
+    db: &DB,
+    batch: &mut WriteBatch,
+    write_id: u64,
+    mut rollups: Vec<(RollupKey, Rollup)>,
+) -> Result<(), StoreError> {
+    let family = family(db, keys::ROLLUPS)?;
+    rollups.sort_by(|(a, _), (b, _)| period(a).cmp(&period(b)));
+    for group in rollups.chunk_by_mut(|(a, _), (b, _)| period(a) == period(b)) {
+        let first = &group[0].0;
+        if first.level == Level::Minute {
+            let key = rollups::increment_key(first, write_id);
+            batch.put_cf(family, key, rollups::encode_increment(group));
+            continue;
+        }
+        for (key, rollup) in group {
+            let key = rollups::key(key);
+            if let Some(stored) = db.get_pinned_cf(family, &key).map_err(db_error)? {
+                rollup.merge(&rollups::decode(&stored)?);
+            }
+            batch.put_cf(family, key, rollups::encode(rollup));
+        }
+    }
+    Ok(())
+}
+
+const fn period(key: &RollupKey) -> (Level, &MonitorId, u64) {
+    (key.level, &key.monitor, key.level.begin(key.begin))
 }
 
 /// Appends a monitor's rollups in `time` to `found`. The range must be within one time partition.
@@ -149,6 +163,7 @@ fn read(
     let prefix = rollups::monitor_prefix(level, time.start, monitor);
     let begin = rollups::period_prefix(level, time.start, monitor);
     let begin = IteratorMode::From(&begin, Direction::Forward);
+    let mut merged = BTreeMap::<(u64, String), Rollup>::new();
     for row in db.iterator_cf(family(db, keys::ROLLUPS)?, begin) {
         let (key, value) = row.map_err(db_error)?;
         let Some(rest) = key.strip_prefix(&prefix[..]) else {
@@ -158,13 +173,28 @@ fn read(
         if begin >= time.end {
             break;
         }
-        let key = RollupKey {
-            level,
-            begin,
-            monitor: monitor.clone(),
-            region,
+        let regions = match region {
+            Some(region) => vec![(region, rollups::decode(&value)?)],
+            None => rollups::decode_increment(&value)?,
         };
-        found.push((key, rollups::decode(&value)?));
+        for (region, rollup) in regions {
+            let total = merged.entry((begin, region));
+            total
+                .and_modify(|total| total.merge(&rollup))
+                .or_insert(rollup);
+        }
     }
+    found.extend(merged.into_iter().map(|((begin, region), rollup)| {
+        let monitor = monitor.clone();
+        (
+            RollupKey {
+                level,
+                begin,
+                monitor,
+                region,
+            },
+            rollup,
+        )
+    }));
     Ok(())
 }

@@ -274,7 +274,7 @@ async fn skips_a_corrupt_batch() {
     store.flush_appends().await.unwrap();
     let all = store.evidence(0, None, 10).await.unwrap();
     let evidence = family(&store.db, keys::EVIDENCE).unwrap();
-    let corrupt_key = keys::evidence(all[1].key);
+    let corrupt_key = keys::evidence(Some(all[0].key.position - 1), all[1].key);
     store.db.put_cf(evidence, corrupt_key, b"rubbish").unwrap();
     let remaining = [all[0].clone(), all[2].clone()];
     assert_eq!(store.evidence(0, None, 10).await.unwrap(), remaining);

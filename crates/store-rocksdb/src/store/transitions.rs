@@ -1,43 +1,58 @@
 //! Verdict transitions. They hold no secrets and are not encrypted.
 
+use std::collections::BTreeMap;
+
 use model::MonitorId;
 use rocksdb::{DB, Direction, IteratorMode, WriteBatch};
-use store::{MAX_TRANSITIONS, StoreError};
+use store::{MAX_TRANSITIONS, NewTransition, StoreError};
 
 use super::RocksStore;
 use crate::control::{Control, family};
 use crate::error::{corrupt, db_error};
 use crate::keys;
 
-/// Implements [`store::Store::transition`].
+/// Implements [`store::Store::append_transitions`].
 pub(super) async fn record(
     store: &RocksStore,
-    fence: u64,
-    monitor: &MonitorId,
-    expected: u64,
-    row: Vec<u8>,
-) -> Result<bool, StoreError> {
+    rows: Vec<NewTransition>,
+) -> Result<Vec<bool>, StoreError> {
     // The lock prevents a shard takeover or a deletion between the checks and the write. It also
     // makes feed entries visible in the order of their positions.
     let guard = store.lock_writes().await;
-    let (exists, mut feed) = {
-        let control = store.control();
-        control.check_fence(monitor.lane(), fence)?;
-        (control.monitors.contains_key(monitor), control.feed.clone())
-    };
-    if !exists || last(&store.db, monitor)? != expected {
-        return Ok(false);
+    let mut feed = store.control().feed.clone();
+    let (db, mut batch) = (&store.db, WriteBatch::default());
+    let mut written = BTreeMap::new();
+    let mut accepted = Vec::with_capacity(rows.len());
+    for new in rows {
+        let monitor = &new.monitor;
+        store.control().check_fence(monitor.lane(), new.fence)?;
+        let exists = store.control().monitors.contains_key(monitor);
+        let latest = written.get(monitor).copied();
+        let is_next = exists && latest.map_or_else(|| last(db, monitor), Ok)? == new.expected;
+        accepted.push(is_next);
+        if is_next {
+            let number = new.expected + 1;
+            append(db, &mut batch, monitor, number, &new.row)?;
+            feed.append(
+                db,
+                &mut batch,
+                monitor,
+                number,
+                new.row,
+                store.feed_capacity,
+            )?;
+            written.insert(new.monitor, number);
+        }
     }
-    let (db, number) = (&store.db, expected + 1);
-    let mut batch = WriteBatch::default();
-    append(db, &mut batch, monitor, number, &row)?;
-    feed.append(db, &mut batch, monitor, number, row, store.feed_capacity)?;
+    if written.is_empty() {
+        return Ok(accepted);
+    }
     let update_cache = move |control: &mut Control| {
         control.feed_head.send_replace(feed.head);
         control.feed = feed;
     };
     store.write(guard, batch, update_cache).await?;
-    Ok(true)
+    Ok(accepted)
 }
 
 /// Returns up to `limit` transitions of a monitor, newest first.

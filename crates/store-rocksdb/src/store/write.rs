@@ -14,7 +14,7 @@ use crate::open::Durability;
 pub(super) type WriteGuard = OwnedMutexGuard<()>;
 
 impl RocksStore {
-    /// Waits for the write lock. Evidence and spool marks are written without it.
+    /// Waits for the write lock. Evidence, rollups and spool marks are written without it.
     pub(super) async fn lock_writes(&self) -> WriteGuard {
         Arc::clone(&self.write_lock).lock_owned().await
     }

@@ -76,3 +76,47 @@ async fn check_pages<S: Store>(store: &S, collection: Collection) {
     assert_eq!(value, Ok(Some(b"a b".to_vec())));
     assert_eq!(store.read_entry(collection, "c").await, Ok(None));
 }
+
+/// A lane is read from a time on, across hours, even if arrival times are slightly out of order.
+pub(super) async fn lane_since<S: Store>(store: &S) {
+    let since = crate::PIECE_MS + 600_000;
+    let old = (0..20).map(|n| n * 200_000);
+    let recent = [
+        since,
+        since - 1,
+        since + 1,
+        since + 60_000,
+        4 * crate::PIECE_MS,
+    ];
+    let mut last = 0;
+    let fence = store.take_shard(3).await.expect("take");
+    let other_fence = store.take_shard(4).await.expect("take");
+    for (seq, at) in (0..).zip(old.chain(recent)) {
+        for (lane, fence) in [(3, fence), (4, other_fence)] {
+            let batch = crate::Batch {
+                provenance: super::provenance("a", 1, at),
+                lane,
+                applied: delivery::Applied::default(),
+                records: vec![(seq, vec![1])],
+            };
+            last = store.append(fence, batch).await.expect("append");
+        }
+    }
+    let mut durable = store.durable();
+    durable.wait_for(|at| *at >= last).await.expect("durable");
+    let (mut after, mut found) = (None, Vec::new());
+    loop {
+        let page = store
+            .lane_evidence_since(3, since, after, 3)
+            .await
+            .expect("read");
+        let Some(last) = page.last() else { break };
+        assert!(page.len() <= 3 && page.iter().all(|batch| batch.key.lane == 3));
+        after = Some(last.key);
+        found.extend(page.iter().map(|batch| batch.provenance.received_at_ms));
+    }
+    assert_eq!(
+        found,
+        [since, since + 1, since + 60_000, 4 * crate::PIECE_MS]
+    );
+}

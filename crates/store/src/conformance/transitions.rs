@@ -3,7 +3,7 @@
 use model::MonitorId;
 
 use super::{id, spec};
-use crate::{MAX_TRANSITIONS, Store, StoreError};
+use crate::{MAX_TRANSITIONS, NewTransition, Store, StoreError};
 
 /// Creates a monitor, takes its shard and returns the fencing token.
 pub(super) async fn create_monitor<S: Store>(store: &S, monitor: &MonitorId) -> u64 {
@@ -107,4 +107,39 @@ pub(super) async fn are_deleted_with_their_monitor<S: Store>(store: &S) {
     assert!(append(store, fence, &docs, 0).await);
     assert_eq!(numbers(store, &docs, 9).await, [1]);
     assert_eq!(numbers(store, &docs_2, 9).await, [1]);
+}
+
+/// Each row of a bulk write is accepted or rejected by itself, but a stale fence fails the call.
+pub(super) async fn are_written_and_read_in_bulk<S: Store>(store: &S) {
+    let monitors = [id("shop"), id("nobody"), id("docs")];
+    let [shop, nobody, docs] = &monitors;
+    let new = |fence, monitor: &MonitorId, expected: u64| NewTransition {
+        fence,
+        monitor: monitor.clone(),
+        expected,
+        row: expected.to_be_bytes().to_vec(),
+    };
+    let shop_fence = create_monitor(store, shop).await;
+    let docs_fence = create_monitor(store, docs).await;
+    let nobody_fence = store.take_shard(nobody.lane()).await.expect("take");
+    for (expected, accepted) in [(0, [true, false, true]), (1, [false, false, true])] {
+        let rows = vec![
+            new(shop_fence, shop, 0),
+            new(nobody_fence, nobody, 0),
+            new(docs_fence, docs, expected),
+        ];
+        assert_eq!(
+            store.append_transitions(rows).await.expect("append"),
+            accepted
+        );
+    }
+    assert_eq!(numbers(store, docs, 9).await, [2, 1]);
+    let row = |number: u64| vec![(number, (number - 1).to_be_bytes().to_vec())];
+    let latest = store.latest_transitions(&monitors, 1).await.expect("read");
+    assert_eq!(latest, [row(1), Vec::new(), row(2)]);
+    let (shard, fence) = (docs.lane(), create_monitor(store, docs).await);
+    let stale = store
+        .append_transitions(vec![new(docs_fence, docs, 2)])
+        .await;
+    assert_eq!(stale, Err(StoreError::Fenced { shard, fence }));
 }
