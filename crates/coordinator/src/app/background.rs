@@ -163,6 +163,8 @@ fn spawn_storage_tasks(state: &AppState, tasks: &mut TaskGroup) {
         store: state.store.clone(),
         rollups: state.evidence.rollups.clone(),
         budgets: state.scheduling.budgets.clone(),
+        ledger: state.evidence.ledger.clone(),
+        admission: state.evidence.admission.clone(),
     });
     tasks.spawn("history-cleanup", cleanup.run());
     let (ledger, durable) = (state.evidence.ledger.clone(), state.store.durable());

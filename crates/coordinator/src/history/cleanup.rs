@@ -5,13 +5,16 @@ mod disk_limit;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::monitor::LANES;
 use store::{DynStore, History as _, Store as _};
 use tokio::time::Instant;
 use window::Level;
 
 use crate::base::clock::unix_ms;
-use crate::history::rollups::Rollups;
+use crate::history::rollups::{Rollups, Sources};
 use crate::identity::roster;
+use crate::ingest::admission::Admission;
+use crate::ingest::ledger::Ledger;
 use crate::scheduling::request_budget::RequestBudgets;
 
 /// How often expired data is deleted.
@@ -25,6 +28,8 @@ pub(crate) struct Cleanup {
     pub(crate) store: DynStore,
     pub(crate) rollups: Arc<Rollups>,
     pub(crate) budgets: Arc<RequestBudgets>,
+    pub(crate) ledger: Arc<Ledger>,
+    pub(crate) admission: Arc<Admission>,
 }
 
 impl Cleanup {
@@ -32,20 +37,52 @@ impl Cleanup {
     pub(crate) async fn run(self: Arc<Self>) {
         let mut next_delete = Instant::now();
         loop {
-            let now = unix_ms(telemetry::clock::wall());
-            // The next pass picks up any evidence that this one does not reach.
-            if let Err(error) = self.rollups.pass(&self.store, &self.budgets, now).await {
-                tracing::error!(%error, "failed to roll up evidence");
-            }
+            self.roll_up().await;
             if Instant::now() >= next_delete {
-                if let Err(error) = roster::delete_expired_tokens(&self.store, now).await {
-                    tracing::error!(%error, "failed to delete expired enrolment tokens");
-                }
-                delete_expired(&self.store, &self.rollups, now).await;
+                self.delete().await;
                 next_delete = Instant::now() + DELETE_INTERVAL;
             }
             tokio::time::sleep(ROLLUP_INTERVAL).await;
         }
+    }
+
+    /// Rolls up the evidence of the lanes that a replica owns. Runs until it is aborted.
+    pub(crate) async fn run_rollups(self: Arc<Self>) {
+        loop {
+            self.roll_up().await;
+            tokio::time::sleep(ROLLUP_INTERVAL).await;
+        }
+    }
+
+    /// Deletes the expired data of a cluster, until it is aborted. Only the leader runs this, beside
+    /// [`Self::run_rollups`]. It waits first, so that all replicas can catch up on their rollups.
+    pub(crate) async fn run_retention(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(DELETE_INTERVAL).await;
+            self.delete().await;
+        }
+    }
+
+    async fn roll_up(&self) {
+        let sources = Sources {
+            store: &self.store,
+            budgets: &self.budgets,
+            admission: &self.admission,
+        };
+        let lanes = (0..LANES).filter(|lane| self.ledger.owns(*lane)).collect();
+        let now = unix_ms(telemetry::clock::wall());
+        // The next pass picks up any evidence that this one does not reach.
+        if let Err(error) = self.rollups.pass_over(sources, lanes, now).await {
+            tracing::error!(%error, "failed to roll up evidence");
+        }
+    }
+
+    async fn delete(&self) {
+        let now = unix_ms(telemetry::clock::wall());
+        if let Err(error) = roster::delete_expired_tokens(&self.store, now).await {
+            tracing::error!(%error, "failed to delete expired enrolment tokens");
+        }
+        delete_expired(&self.store, &self.rollups, now).await;
     }
 }
 

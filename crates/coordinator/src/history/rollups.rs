@@ -6,15 +6,16 @@
 mod aggregation;
 mod timestamps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-use model::monitor::LANES;
-use store::{DynStore, EvidenceKey, History as _, StoreError};
+use parking_lot::Mutex;
+use store::{DynStore, EvidenceKey, History as _, Position, StoreError};
 use window::Level;
 
 use crate::history::aging;
 use crate::history::retention::Retention;
+use crate::ingest::admission::Admission;
 use crate::scheduling::request_budget::RequestBudgets;
 use aggregation::Aggregator;
 pub(crate) use aggregation::missed_reason;
@@ -27,6 +28,15 @@ const HOUR_S: u64 = store::PIECE_MS / 1000;
 /// written, and the wall clock can be set back.
 const RESCAN_HOURS: u32 = 2;
 
+/// What a pass reads.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sources<'a> {
+    pub(crate) store: &'a DynStore,
+    pub(crate) budgets: &'a RequestBudgets,
+    /// Knows nearly all existing monitors, which saves a store call for each.
+    pub(crate) admission: &'a Admission,
+}
+
 /// The progress of rolling up evidence, and statistics on its disk usage.
 #[derive(Debug)]
 pub(crate) struct Rollups {
@@ -36,6 +46,8 @@ pub(crate) struct Rollups {
     complete_until: AtomicU64,
     /// The first hour that may contain evidence that is not rolled up yet.
     first_pending_hour: AtomicU32,
+    /// The lanes of the last complete pass. Other lanes may also be pending in earlier hours.
+    scanned_lanes: Mutex<BTreeSet<u16>>,
     /// The reference time for retention, in milliseconds since the Unix epoch. See [`aging`].
     reference_ms: AtomicU64,
     /// When minute rollups were last updated, in milliseconds since the Unix epoch, or 0 if never.
@@ -54,6 +66,7 @@ impl Rollups {
             retention,
             complete_until: AtomicU64::new(complete_until(now_ms)),
             first_pending_hour: AtomicU32::default(),
+            scanned_lanes: Mutex::default(),
             reference_ms: AtomicU64::default(),
             as_of_ms: AtomicU64::default(),
             evidence_bytes: AtomicU64::default(),
@@ -116,36 +129,160 @@ impl Rollups {
         self.retention.oldest(level, reference)
     }
 
-    /// Rolls up the evidence received since the last pass. The first pass scans all evidence,
-    /// because a crash or a long downtime can leave some unprocessed.
+    /// Runs [`Self::pass_over`] for all lanes.
+    #[cfg(test)]
     pub(crate) async fn pass(
         &self,
         store: &DynStore,
         budgets: &RequestBudgets,
         now_ms: u64,
     ) -> Result<(), StoreError> {
+        let admission = &Admission::default();
+        let lanes = (0..model::monitor::LANES).collect();
+        self.pass_over(
+            Sources {
+                store,
+                budgets,
+                admission,
+            },
+            lanes,
+            now_ms,
+        )
+        .await
+    }
+
+    /// Rolls up the evidence that `lanes` received since the last pass. The first pass over a lane
+    /// scans all of its evidence, because a crash or a long downtime can leave some unprocessed.
+    pub(crate) async fn pass_over(
+        &self,
+        sources: Sources<'_>,
+        lanes: BTreeSet<u16>,
+        now_ms: u64,
+    ) -> Result<(), StoreError> {
         let current = EvidenceKey::hour_of(now_ms);
-        let hours = store.evidence_bytes().await?.into_iter();
+        let hours = sources.store.evidence_bytes().await?.into_iter();
         let hours: Vec<u32> = hours.map(|(hour, _)| hour).collect();
         let reference = aging::reference_time(&hours, now_ms);
         self.reference_ms.store(reference, Ordering::Relaxed);
         let since = self.first_pending_hour.load(Ordering::Relaxed).min(current);
-        let due = since.saturating_sub(RESCAN_HOURS)..=current;
-        for hour in hours.into_iter().filter(|hour| due.contains(hour)) {
-            self.first_pending_hour.store(hour, Ordering::Relaxed);
-            for level in Level::ALL {
-                // Little more evidence arrives for a completed hour, so waiting for it means that
-                // each hourly or daily row is written only once or twice.
-                if level == Level::Minute || hour < current {
-                    roll_up(store, budgets, level, hour, self.oldest(level)).await?;
-                }
+        let first_due = since.saturating_sub(RESCAN_HOURS);
+        let new_lanes = &lanes - &*self.scanned_lanes.lock();
+        for hour in hours.into_iter().filter(|hour| *hour <= current) {
+            let due = if hour >= first_due {
+                &lanes
+            } else {
+                &new_lanes
+            };
+            if due.is_empty() {
+                continue;
             }
+            // An interrupted pass resumes at this hour.
+            self.first_pending_hour.store(hour, Ordering::Relaxed);
+            // Little more evidence arrives for a completed hour, so waiting for it means that each
+            // hourly or daily row is written only once or twice.
+            self.roll_up_hour(sources, hour, due, hour < current)
+                .await?;
         }
+        *self.scanned_lanes.lock() = lanes;
         self.first_pending_hour.store(current, Ordering::Relaxed);
         self.complete_until
             .store(complete_until(now_ms), Ordering::Relaxed);
         self.as_of_ms.store(now_ms, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Rolls up the evidence that `lanes` received in `hour` into minutes, and into hours and days
+    /// if the hour `is_over`.
+    async fn roll_up_hour(
+        &self,
+        sources: Sources<'_>,
+        hour: u32,
+        lanes: &BTreeSet<u16>,
+        is_over: bool,
+    ) -> Result<(), StoreError> {
+        let mut progress = BTreeMap::new();
+        for level in Level::ALL {
+            if level == Level::Minute || is_over {
+                let done = sources.store.rolled_up(level, hour).await?.into_iter();
+                progress.extend(done.map(|(lane, position)| ((level, lane), position)));
+            }
+        }
+        for &lane in lanes {
+            let start = |level| EvidenceKey {
+                hour,
+                lane,
+                position: progress.get(&(level, lane)).copied().unwrap_or_default(),
+            };
+            let end = self
+                .roll_up(sources, &[Level::Minute], start(Level::Minute))
+                .await?;
+            // Hours and days share one scan, unless a pass was interrupted between their writes.
+            let scans: &[&[Level]] = if start(Level::Hour) == start(Level::Day) {
+                &[&[Level::Hour, Level::Day]]
+            } else {
+                &[&[Level::Hour], &[Level::Day]]
+            };
+            for levels in scans {
+                let after = start(levels[0]);
+                if is_over && after.position < end {
+                    self.roll_up(sources, levels, after).await?;
+                }
+            }
+        }
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+
+    /// Rolls up the batches that follow `after` in its hour and lane. `levels` is ordered from
+    /// short to long. Returns the position of the last batch.
+    async fn roll_up(
+        &self,
+        sources: Sources<'_>,
+        levels: &[Level],
+        mut after: EvidenceKey,
+    ) -> Result<Position, StoreError> {
+        let (store, EvidenceKey { hour, lane, .. }) = (sources.store, after);
+        let oldest = levels.iter().map(|level| self.oldest(*level)).min();
+        loop {
+            let mut aggregator = Aggregator::new(sources, levels[0], oldest.unwrap_or_default());
+            let mut through = after;
+            while !aggregator.is_full() {
+                let page = store.lane_evidence(hour, lane, through.position, PAGE_SIZE);
+                let page = page.await.unwrap_or_else(|error| {
+                    // Continue with the other lanes and hours, which are unaffected.
+                    tracing::error!(
+                        %error, hour, lane,
+                        "failed to read stored evidence; it will be missing from the history"
+                    );
+                    Vec::new()
+                });
+                let Some(last) = page.last() else { break };
+                through = last.key;
+                for kept in &page {
+                    aggregator.add(kept).await?;
+                }
+                tokio::task::yield_now().await;
+            }
+            if through == after {
+                return Ok(after.position);
+            }
+            let is_last = !aggregator.is_full();
+            for &level in levels {
+                let rollups = if Some(&level) == levels.last() {
+                    aggregator.take_rollups(level, self.oldest(level))
+                } else {
+                    aggregator.copy_rollups(level, self.oldest(level))
+                };
+                // If another writer has already rolled up this range, its result is equivalent.
+                store
+                    .roll_up(level, after.position, through, rollups)
+                    .await?;
+            }
+            if is_last {
+                return Ok(through.position);
+            }
+            after = through;
+        }
     }
 }
 
@@ -154,58 +291,6 @@ impl Rollups {
 const fn complete_until(now_ms: u64) -> u64 {
     let current = now_ms / store::PIECE_MS;
     current.saturating_sub(1) * HOUR_S
-}
-
-/// Rolls up the evidence received in `hour` that is not yet in the rollups of `level`.
-async fn roll_up(
-    store: &DynStore,
-    budgets: &RequestBudgets,
-    level: Level,
-    hour: u32,
-    oldest: u64,
-) -> Result<(), StoreError> {
-    let done: BTreeMap<u16, u64> = store.rolled_up(level, hour).await?.into_iter().collect();
-    for lane in 0..LANES {
-        let mut after = done.get(&lane).copied().unwrap_or_default();
-        loop {
-            let mut aggregator = Aggregator::new(store, budgets, level, oldest);
-            let mut through = after;
-            while !aggregator.is_full() {
-                let page = match store.lane_evidence(hour, lane, through, PAGE_SIZE).await {
-                    Ok(page) => page,
-                    Err(error) => {
-                        // Continue with the other lanes and hours, which are unaffected.
-                        tracing::error!(
-                            %error, hour, lane,
-                            "failed to read stored evidence; it will be missing from the history"
-                        );
-                        break;
-                    }
-                };
-                let Some(last) = page.last() else { break };
-                through = last.key.position;
-                for kept in &page {
-                    aggregator.add(kept).await?;
-                }
-                tokio::task::yield_now().await;
-            }
-            if through == after {
-                break;
-            }
-            let key = EvidenceKey {
-                hour,
-                lane,
-                position: through,
-            };
-            // If another writer has already rolled up this range, its result is equivalent.
-            store
-                .roll_up(level, after, key, aggregator.into_rollups())
-                .await?;
-            after = through;
-        }
-    }
-    tokio::task::yield_now().await;
-    Ok(())
 }
 
 #[cfg(test)]

@@ -9,13 +9,15 @@
 //! [`MAX_BACKLOG_MS`], and each result costs half a probe interval. A backlog from an outage is
 //! therefore accepted at once, while the sustained rate is at most twice the scheduled one.
 
+mod budgets;
 mod previous_interval;
 mod slots;
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use model::MonitorId;
+use model::monitor::LANES;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use rpc::v1;
@@ -23,8 +25,8 @@ use rpc::v1::record::Kind;
 use verdict::Ms;
 
 use crate::base::clock::duration_ms;
+use budgets::{AgentBudget, AgentNames, Budgets};
 pub(crate) use previous_interval::PreviousInterval;
-use slots::Slots;
 
 /// How long an agent's records are accepted after a monitor is unassigned, and the largest budget.
 /// By default, agents buffer results for seven days and drop them up to an hour late.
@@ -57,51 +59,35 @@ impl Rejection {
 }
 
 /// Tracks which agents may report on each monitor, and their rate budgets.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Admission {
-    state: Mutex<State>,
+    lanes: Box<[Mutex<Lane>]>,
+    names: AgentNames,
+    /// Whether startup has finished. Agents that are assigned after that are new to their monitors.
+    is_started: AtomicBool,
     rejected: [AtomicU64; 4],
 }
 
-#[derive(Debug, Default)]
-struct State {
-    monitors: BTreeMap<String, MonitorAdmission>,
-    /// Whether startup has finished. Agents that are assigned after that are new to their monitors.
-    is_started: bool,
-}
+/// The monitors of one lane, by name.
+type Lane = HashMap<String, MonitorAdmission, foldhash::fast::RandomState>;
 
 #[derive(Debug)]
 struct MonitorAdmission {
-    lane: u16,
     interval: Ms,
     /// The monitor's earlier interval, if it was shorter.
     previous: Option<PreviousInterval>,
     /// Whether `previous` has not been stored yet.
     needs_persisting: bool,
-    agents: BTreeMap<String, AgentBudget>,
+    agents: Budgets,
 }
 
-/// The rate budget of one agent for one monitor.
-#[derive(Debug)]
-struct AgentBudget {
-    /// When the monitor was unassigned from the agent.
-    unassigned_at: Option<Ms>,
-    /// The time up to which each budget is spent: for results, for latencies of whole probes, and
-    /// for all other records.
-    results: Ms,
-    totals: Ms,
-    other: Ms,
-    slots: Slots,
-}
-
-impl AgentBudget {
-    fn since(accrued_from: Ms, unassigned_at: Option<Ms>) -> Self {
+impl Default for Admission {
+    fn default() -> Self {
         Self {
-            unassigned_at,
-            results: accrued_from,
-            totals: accrued_from,
-            other: accrued_from,
-            slots: Slots::default(),
+            lanes: (0..LANES).map(|_| Mutex::default()).collect(),
+            names: AgentNames::default(),
+            is_started: AtomicBool::default(),
+            rejected: Default::default(),
         }
     }
 }
@@ -118,56 +104,44 @@ impl Admission {
         now: Ms,
     ) -> Option<PreviousInterval> {
         let interval = duration_ms(interval).max(1);
-        let mut state = self.lock();
+        let mut lane = self.lane_of(monitor);
         // Agents that are assigned during startup may have a backlog from before the restart.
-        let initial_budget = if state.is_started {
+        let initial_budget = if self.is_started.load(Ordering::SeqCst) {
             interval
         } else {
             MAX_BACKLOG_MS
         };
-        let entry = state
-            .monitors
+        let entry = lane
             .entry(monitor.to_string())
             .or_insert_with(|| MonitorAdmission {
-                lane: monitor.lane(),
                 interval,
                 previous: None,
                 needs_persisting: false,
-                agents: BTreeMap::new(),
+                agents: Budgets::default(),
             });
         let replaced = (entry.interval < interval)
             .then(|| PreviousInterval::new(entry.previous, entry.interval, now));
         (entry.interval, entry.previous) = (interval, replaced.or(entry.previous));
         entry.needs_persisting |= replaced.is_some();
-        for (agent, budget) in &mut entry.agents {
-            if !agents.contains(agent) {
-                budget.unassigned_at.get_or_insert(now);
-            }
-        }
-        for agent in agents {
-            let accrued_from = now.saturating_sub(initial_budget);
-            let budget = entry.agents.entry(agent.clone());
-            budget
-                .or_insert_with(|| AgentBudget::since(accrued_from, None))
-                .unassigned_at = None;
-        }
-        entry.agents.retain(|_, budget| {
-            budget
-                .unassigned_at
-                .is_none_or(|at| at + MAX_BACKLOG_MS > now)
-        });
+        let new = || AgentBudget::since(now.saturating_sub(initial_budget), None);
+        entry.agents.add_missing(agents, &self.names, new);
+        entry.agents.set_assigned(agents, now);
         entry.previous.filter(|_| entry.needs_persisting)
     }
 
     /// Records that a monitor's previous interval has been stored.
     pub(crate) fn mark_persisted(&self, monitor: &MonitorId) {
-        if let Some(entry) = self.lock().monitors.get_mut(monitor.as_str()) {
+        if let Some(entry) = self.lane_of(monitor).get_mut(monitor.as_str()) {
             entry.needs_persisting = false;
         }
     }
 
     /// Restores a monitor's previous interval and the agents that it had before the restart. When
     /// they were unassigned is unknown, so `now` is assumed.
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "callers have no further use for it"
+    )]
     pub(crate) fn restore_watchers(
         &self,
         monitor: &MonitorId,
@@ -175,25 +149,34 @@ impl Admission {
         previous: Option<PreviousInterval>,
         now: Ms,
     ) {
-        if let Some(entry) = self.lock().monitors.get_mut(monitor.as_str()) {
+        if let Some(entry) = self.lane_of(monitor).get_mut(monitor.as_str()) {
             entry.previous = previous;
-            for agent in agents {
-                let budget = entry.agents.entry(agent);
-                budget.or_insert_with(|| {
-                    AgentBudget::since(now.saturating_sub(MAX_BACKLOG_MS), Some(now))
-                });
-            }
+            let new = || AgentBudget::since(now.saturating_sub(MAX_BACKLOG_MS), Some(now));
+            entry.agents.add_missing(&agents, &self.names, new);
         }
     }
 
     /// Records that all assignments from before the restart have been restored.
     pub(crate) fn finish_startup(&self) {
-        self.lock().is_started = true;
+        self.is_started.store(true, Ordering::SeqCst);
     }
 
     /// Removes the state of a deleted monitor.
     pub(crate) fn remove(&self, monitor: &MonitorId) {
-        self.lock().monitors.remove(monitor.as_str());
+        self.lane_of(monitor).remove(monitor.as_str());
+    }
+
+    /// Removes the state of all monitors of a lane that another replica takes over.
+    pub(crate) fn remove_lane(&self, lane: u16) {
+        if let Some(monitors) = self.lanes.get(usize::from(lane)) {
+            *monitors.lock() = Lane::default();
+        }
+    }
+
+    /// Returns whether `lane` has a monitor with this name.
+    pub(crate) fn has_monitor(&self, lane: u16, name: &str) -> bool {
+        let monitors = self.lanes.get(usize::from(lane));
+        monitors.is_some_and(|monitors| monitors.lock().contains_key(name))
     }
 
     /// Returns whether a record is accepted. This spends budget, so call it only once per record.
@@ -205,7 +188,7 @@ impl Admission {
         record: &v1::Record,
         now: Ms,
     ) -> bool {
-        let checked = self.lock().check(agent, spool_epoch, lane, record, now);
+        let checked = self.check(agent, spool_epoch, lane, record, now);
         let Err(rejection) = checked else {
             return true;
         };
@@ -219,8 +202,11 @@ impl Admission {
         let Some((monitor, slot)) = slot_of(record) else {
             return;
         };
-        let mut state = self.lock();
-        let entry = state.monitors.get_mut(monitor);
+        let Ok(id) = monitor.parse() else {
+            return;
+        };
+        let mut lane = self.lane_of(&id);
+        let entry = lane.get_mut(monitor);
         if let Some(budget) = entry.and_then(|entry| entry.agents.get_mut(agent)) {
             budget.slots.add(slot, spool_epoch);
         }
@@ -239,14 +225,12 @@ impl Admission {
             .collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
+    fn lane_of(&self, monitor: &MonitorId) -> MutexGuard<'_, Lane> {
+        self.lanes[usize::from(monitor.lane())].lock()
     }
-}
 
-impl State {
     fn check(
-        &mut self,
+        &self,
         agent: &str,
         spool_epoch: u64,
         lane: u16,
@@ -263,25 +247,39 @@ impl State {
             // Gaps and unknown records belong to no monitor, and are not stored.
             Some(Kind::Gap(_)) | None => return Ok(()),
         };
-        let entry = self
-            .monitors
-            .get_mut(monitor)
-            .ok_or(Rejection::Unassigned)?;
-        let budget = entry.agents.get_mut(agent);
-        let budget = budget.filter(|budget| {
-            budget
-                .unassigned_at
-                .is_none_or(|at| at + MAX_BACKLOG_MS > now)
-        });
-        let budget = budget.ok_or(Rejection::Unassigned)?;
-        if lane != entry.lane {
-            return Err(Rejection::Lane);
+        if let Some(monitors) = self.lanes.get(usize::from(lane))
+            && let Some(entry) = monitors.lock().get_mut(monitor)
+        {
+            return entry.check(agent, spool_epoch, record, now);
         }
+        let id = monitor.parse().map_err(|_| Rejection::Unassigned)?;
+        let mut monitors = self.lane_of(&id);
+        let entry = monitors.get_mut(monitor).ok_or(Rejection::Unassigned)?;
+        entry
+            .agents
+            .accepted(agent, now)
+            .ok_or(Rejection::Unassigned)?;
+        Err(Rejection::Lane)
+    }
+}
+
+impl MonitorAdmission {
+    fn check(
+        &mut self,
+        agent: &str,
+        spool_epoch: u64,
+        record: &v1::Record,
+        now: Ms,
+    ) -> Result<(), Rejection> {
+        let budget = self
+            .agents
+            .accepted(agent, now)
+            .ok_or(Rejection::Unassigned)?;
         if record.encoded_len() > rpc::limits::MAX_RECORD_BYTES {
             return Err(Rejection::Excess);
         }
         // Buffered records may date from when the interval was shorter.
-        let interval = PreviousInterval::shortest(entry.previous, entry.interval, now);
+        let interval = PreviousInterval::shortest(self.previous, self.interval, now);
         let other_cost = (interval / OTHER_RECORDS_PER_INTERVAL).max(1);
         let slot = slot_of(record).map(|(_, slot)| slot);
         // A record from an earlier agent process was read from disk, and the disk may have been

@@ -3,29 +3,33 @@
 //!
 //! While the store is stalled ([`Ledger::watch_store`]), records are evaluated but not stored or
 //! acknowledged. When agents resend them, they are not evaluated again, and rejections still stand.
+//!
+//! A replica in a cluster owns only some lanes. It neither applies nor acknowledges the others.
 
 mod decisions;
 mod dispatch;
 mod lane;
+mod opening;
+mod ownership;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use delivery::{Applied, Refused, SEQUENCES, Span};
+use delivery::{Applied, Refused, Span};
 use prost::Message as _;
 use rpc::{limits, v1};
+use smallvec::SmallVec;
 use store::{Batch, DynStore, Position, Provenance, Store as _, StoreError};
 use tokio::sync::{Mutex, watch};
 
 use crate::base::clock::unix_ms;
 use crate::fleet::connections::{Fleet, Identity};
 use crate::ingest::admission::Admission;
-use crate::ingest::spool_epochs::Spool;
 use crate::status::monitor_states::MonitorStates;
-pub(crate) use dispatch::replay;
-use lane::SpoolLane;
+pub(crate) use dispatch::{is_window, replay};
+use ownership::Shard;
 
 /// The store is reported as stalled when pending writes make no progress for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -85,6 +89,16 @@ impl Delivery<'_> {
         }
     }
 
+    fn count_lost_records(&self, states: &MonitorStates, lost: u64) {
+        if lost == 0 {
+            return;
+        }
+        states.count_lost_records(lost);
+        if let Some((fleet, _)) = self.session {
+            fleet.add_lost_records(&self.identity.agent, lost);
+        }
+    }
+
     fn is_fenced(&self) -> bool {
         let agent = &self.identity.agent;
         self.session
@@ -96,6 +110,8 @@ impl Delivery<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct LaneStates {
     pub(crate) lanes: Vec<(u16, Applied)>,
+    /// The lanes in which the stream can apply records, with their fencing tokens.
+    pub(crate) owned: Vec<(u16, u64)>,
     /// Permanently lost records: those newly reported by this stream, and the total.
     pub(crate) lost: u64,
     pub(crate) total_lost: u64,
@@ -113,13 +129,24 @@ pub(crate) struct AppliedSlice {
     pub(crate) position: Option<Position>,
 }
 
-/// The state of one lane for each agent and spool epoch.
-type Lane = BTreeMap<(String, u64), SpoolLane>;
+impl AppliedSlice {
+    fn skipped(lane: u16) -> Self {
+        Self {
+            lane,
+            applied: Applied::default(),
+            position: None,
+        }
+    }
+}
 
-/// Owns all shards. Each lane has its own lock, because its records must be applied in order.
+/// Holds the state of all shards.
 #[derive(Debug)]
 pub(crate) struct Ledger {
-    lanes: Vec<(u64, Mutex<Lane>)>,
+    lanes: Vec<Shard>,
+    /// Whether other replicas also write to the store, so that lanes come and go.
+    is_shared: bool,
+    /// Counts the calls of [`Ledger::acquire`].
+    acquisitions: watch::Sender<u64>,
     /// The epoch of each agent's fully loaded spool, or 0. Locked while a stream is opening.
     spools: parking_lot::Mutex<BTreeMap<String, Arc<Mutex<u64>>>>,
     /// The store position of the latest append.
@@ -129,25 +156,6 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Takes ownership of all shards.
-    pub(crate) async fn open(store: &DynStore) -> Result<Self, StoreError> {
-        let mut lanes = Vec::new();
-        for shard in 0..model::monitor::LANES {
-            lanes.push((store.take_shard(shard).await?, Mutex::default()));
-        }
-        Ok(Self {
-            lanes,
-            spools: parking_lot::Mutex::default(),
-            appended: AtomicU64::default(),
-            stalled: watch::Sender::new(false),
-        })
-    }
-
-    /// Returns the fencing token of a shard.
-    pub(crate) fn fence(&self, shard: u16) -> Option<u64> {
-        self.lanes.get(usize::from(shard)).map(|(fence, _)| *fence)
-    }
-
     /// Returns the store position of the latest append.
     pub(crate) fn appended(&self) -> Position {
         self.appended.load(Ordering::SeqCst)
@@ -188,73 +196,6 @@ impl Ledger {
         }
     }
 
-    /// Returns the lane states for a new stream, and counts the records that the spool has dropped.
-    /// An unknown spool has no losses, because its earlier records went to another store.
-    pub(crate) async fn lane_states(
-        &self,
-        store: &DynStore,
-        fleet: &Fleet,
-        agent: &str,
-        session: u64,
-        spool: &Spool,
-        starts: &[v1::LaneStart],
-    ) -> Result<LaneStates, LedgerError> {
-        let spool_epoch = spool.epoch;
-        let last = self.spool_of(agent);
-        let mut last = last.lock().await;
-        let mut stored: BTreeMap<u16, Applied> = if *last == spool_epoch {
-            BTreeMap::new()
-        } else {
-            let stored = store.applied(agent, spool_epoch).await?;
-            stored.into_iter().collect()
-        };
-        let durable = *store.durable().borrow();
-        let starts = &starts[..starts.len().min(self.lanes.len())];
-        let mut states = LaneStates::default();
-        // If this call is cancelled or fails, the spool is only partly loaded.
-        *last = 0;
-        for (lane, (fence, owner)) in (0_u16..).zip(&self.lanes) {
-            let start = starts.iter().find(|start| start.lane == u32::from(lane));
-            let stored = stored.remove(&lane);
-            let mut owner = owner.lock().await;
-            // A newer stream may already have loaded a different spool, which must not be evicted.
-            if !fleet.is_current(agent, session) {
-                return Err(LedgerError::Fenced);
-            }
-            lane::evict_other_spools(&mut owner, agent, spool_epoch, durable);
-            let key = (agent.to_owned(), spool_epoch);
-            if stored.is_none() && start.is_none() && !owner.contains_key(&key) {
-                continue;
-            }
-            // An older stream of this agent may have applied more since the store was read.
-            let state = owner.entry(key);
-            let state = state.or_insert_with(|| SpoolLane::from_stored(stored.unwrap_or_default()));
-            let end = start.and_then(|start| start.end_seq).unwrap_or_default();
-            // Agents that use spool tokens report every lane that they have ever used.
-            states.is_behind |= spool.token != 0 && state.applied().end() > end;
-            let below = Span {
-                first: 0,
-                end: start.map_or(0, |start| start.oldest_seq.min(SEQUENCES)),
-            };
-            let lost = state.begin_at(below, spool.is_known);
-            if !spool.is_known && !below.is_empty() {
-                // Store this now, or after a restart the earlier records would count as lost.
-                let batch = state.empty_batch(agent, spool_epoch, lane);
-                self.append(store, *fence, batch).await?;
-            }
-            states.lost = states.lost.saturating_add(lost);
-            states.total_lost = states.total_lost.saturating_add(state.applied().lost());
-            states.lanes.push((lane, state.durable(durable).clone()));
-        }
-        *last = spool_epoch;
-        Ok(states)
-    }
-
-    fn spool_of(&self, agent: &str) -> Arc<Mutex<u64>> {
-        let mut spools = self.spools.lock();
-        Arc::clone(spools.entry(agent.to_owned()).or_default())
-    }
-
     /// Applies a slice: stores and evaluates the records that are new and pass admission.
     pub(crate) async fn apply(
         &self,
@@ -266,44 +207,43 @@ impl Ledger {
     ) -> Result<AppliedSlice, LedgerError> {
         let no_lane = LedgerError::NoLane { lane: slice.lane };
         let lane = u16::try_from(slice.lane).map_err(|_| no_lane.clone())?;
-        let (fence, owner) = self.lanes.get(usize::from(lane)).ok_or(no_lane.clone())?;
+        let shard = self.lanes.get(usize::from(lane)).ok_or(no_lane.clone())?;
         let span = Span::of(slice.first_seq, slice.records.len()).ok_or(no_lane)?;
-        let agent = &delivery.identity.agent;
-        let mut owner = owner.lock().await;
+        let (agent, epoch) = (&delivery.identity.agent, delivery.spool_epoch);
+        let mut spools = shard.spools.lock().await;
         // Check under the lane's lock, so that a replaced stream cannot apply anything.
         if delivery.is_fenced() {
             return Err(LedgerError::Fenced);
         }
-        let state = owner
-            .entry((agent.clone(), delivery.spool_epoch))
-            .or_default();
+        // After a takeover, the lane's state is unknown until `lane_states` has read it.
+        let is_loaded = !self.is_shared || spools.contains(agent, epoch);
+        let Some(fence) = shard.current_fence().filter(|_| is_loaded) else {
+            return Ok(AppliedSlice::skipped(lane));
+        };
+        let state = spools.get_or_load(agent, epoch, None);
         if !state.can_defer() && *self.stalled.borrow() {
-            return Ok(AppliedSlice {
-                lane,
-                applied: state.applied().clone(),
-                position: None,
-            });
+            return Ok(AppliedSlice::skipped(lane));
         }
         let refused = |refused| LedgerError::Refused {
             lane: slice.lane,
             refused,
         };
-        let delta = state.preview(span, slice.records).map_err(refused)?;
+        let delta = state.preview(span, &slice.records).map_err(refused)?;
         let now = states.clock.ms(delivery.received);
         // Admission need not be undone if the append fails, because a failed store is closed.
-        let (mut to_store, mut to_show, mut decided) = (Vec::new(), Vec::new(), Vec::new());
-        for (seq, record) in delta.records {
-            let before = state.decision(seq, &record);
-            let is_admitted = before.unwrap_or_else(|| {
-                admission.admits(agent, delivery.spool_epoch, lane, &record, now)
+        let mut to_store = Vec::with_capacity(slice.records.len());
+        // The records that were not evaluated before, and whether each one is admitted.
+        let mut decided = SmallVec::<[(u64, bool); 16]>::new();
+        let numbered = (span.first..).zip(&slice.records);
+        for (seq, record) in numbered.filter(|(seq, _)| delta.is_new(*seq)) {
+            let is_admitted = state.decision(seq, record).unwrap_or_else(|| {
+                let is_admitted = admission.admits(agent, epoch, lane, record, now);
+                decided.push((seq, is_admitted));
+                is_admitted
             });
             // Gaps are already in the lane state, and are not rate-limited, so do not store them.
             if is_admitted && !matches!(record.kind, Some(v1::record::Kind::Gap(_)) | None) {
                 to_store.push((seq, record.encode_to_vec()));
-            }
-            if before.is_none() {
-                decided.push((seq, is_admitted));
-                to_show.extend(is_admitted.then_some((seq, record)));
             }
         }
         let batch = Batch {
@@ -315,7 +255,7 @@ impl Ledger {
         let position = if delta.applied == *state.applied() {
             Some(state.position())
         } else {
-            self.append(store, *fence, batch).await?
+            self.append(store, fence, batch).await?
         };
         let result = AppliedSlice {
             lane,
@@ -324,15 +264,15 @@ impl Ledger {
         };
         if let Some(position) = position {
             state.commit(delta.applied, position, *store.durable().borrow());
-            states.count_lost_records(delta.lost);
-            if let Some((fleet, _)) = delivery.session {
-                fleet.add_lost_records(agent, delta.lost);
-            }
+            delivery.count_lost_records(states, delta.lost);
         } else {
-            state.defer(decided);
+            state.defer(&decided);
         }
-        for (seq, record) in to_show {
-            dispatch::dispatch_record(states, delivery, seq, record);
+        let mut decided = decided.iter().peekable();
+        for (seq, record) in (span.first..).zip(slice.records) {
+            if let Some((_, true)) = decided.next_if(|(next, _)| *next == seq) {
+                dispatch::dispatch_record(states, delivery, seq, record);
+            }
         }
         Ok(result)
     }

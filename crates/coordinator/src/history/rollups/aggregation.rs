@@ -1,84 +1,139 @@
 //! Aggregates the evidence of one lane (a partition of the monitors) into rollups of one level.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 
-use model::Monitor;
+use foldhash::fast::RandomState;
+use model::MonitorId;
 use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
-use store::{DynStore, Kept, RollupKey, Store as _, StoreError};
+use store::{Kept, RollupKey, Store as _, StoreError};
 use window::{Counted, Level, MissedReason, Rollup};
 
-use super::timestamps::TimestampResolver;
+use super::Sources;
+use super::timestamps::{TimestampResolver, by_age};
 use crate::base::{gate_slots, latencies};
-use crate::scheduling::request_budget::RequestBudgets;
+use crate::ingest::ledger::is_window;
 
 /// Maximum number of rollups buffered before they are written.
 const MAX_BUFFERED_ROLLUPS: usize = 10_000;
 /// Maximum number of outcome timestamps buffered for dating latency windows.
-const MAX_BUFFERED_TIMES: usize = 200_000;
+const MAX_BUFFERED_TIMES: usize = 300_000;
 /// Maximum duration of a probe, in microseconds. The monitor state also rejects longer ones.
 const MAX_PROBE_US: u64 = 600_000_000;
+
+/// Identifies a buffered rollup by the indices of its monitor and region, and by its start.
+type Key = (usize, usize, u64);
+
+/// A batch, with the indices of its region and of its spool.
+#[derive(Clone, Copy)]
+struct Origin<'a> {
+    batch: &'a Kept,
+    region: usize,
+    spool: usize,
+}
 
 /// Accumulates rollups in memory until they are written.
 #[derive(Debug)]
 pub(super) struct Aggregator<'a> {
-    store: &'a DynStore,
+    sources: Sources<'a>,
     level: Level,
     /// Rollups that start before this time have expired. In seconds since the Unix epoch.
     oldest: u64,
     timestamps: TimestampResolver<'a>,
-    /// Cache of monitor lookups. `None` means that the monitor does not exist.
-    monitors: BTreeMap<String, Option<Arc<Monitor>>>,
-    /// The time of each outcome in seconds since the Unix epoch, by agent and spool epoch, then by
-    /// sequence number.
-    outcome_times: BTreeMap<(String, u64), BTreeMap<u64, u64>>,
-    outcome_time_count: usize,
-    rollups: BTreeMap<RollupKey, Rollup>,
+    /// The index in `monitors` of each name. `None` means that the monitor does not exist.
+    names: HashMap<String, Option<usize>, RandomState>,
+    monitors: Vec<MonitorId>,
+    /// The definitions of monitors by index. Only records that are dated by their slot need one.
+    definitions: BTreeMap<usize, Option<model::Monitor>>,
+    regions: Vec<String>,
+    /// The index of each agent and spool epoch.
+    spools: HashMap<(String, u64), usize, RandomState>,
+    /// The time of each outcome in seconds since the Unix epoch, by spool and sequence number.
+    outcome_times: BTreeMap<(usize, u64), u64>,
+    rollups: HashMap<Key, Rollup, RandomState>,
 }
 
 impl<'a> Aggregator<'a> {
-    pub(super) const fn new(
-        store: &'a DynStore,
-        budgets: &'a RequestBudgets,
-        level: Level,
-        oldest: u64,
-    ) -> Self {
+    pub(super) fn new(sources: Sources<'a>, level: Level, oldest: u64) -> Self {
         Self {
-            store,
+            sources,
             level,
             oldest,
-            timestamps: TimestampResolver::new(store, budgets),
-            monitors: BTreeMap::new(),
+            timestamps: TimestampResolver::new(sources.store, sources.budgets),
+            names: HashMap::default(),
+            monitors: Vec::new(),
+            definitions: BTreeMap::new(),
+            regions: Vec::new(),
+            spools: HashMap::default(),
             outcome_times: BTreeMap::new(),
-            outcome_time_count: 0,
-            rollups: BTreeMap::new(),
+            rollups: HashMap::default(),
         }
     }
 
     /// Returns whether the buffered rollups should be written now.
     pub(super) fn is_full(&self) -> bool {
-        self.rollups.len() >= MAX_BUFFERED_ROLLUPS || self.outcome_time_count >= MAX_BUFFERED_TIMES
+        self.rollups.len() >= MAX_BUFFERED_ROLLUPS || self.outcome_times.len() >= MAX_BUFFERED_TIMES
     }
 
-    /// Returns the accumulated rollups.
-    pub(super) fn into_rollups(self) -> Vec<(RollupKey, Rollup)> {
-        self.rollups.into_iter().collect()
+    /// Removes the accumulated rollups, and returns those of `level` that start at or after
+    /// `oldest`. `level` may be longer than the aggregator's own.
+    pub(super) fn take_rollups(&mut self, level: Level, oldest: u64) -> Vec<(RollupKey, Rollup)> {
+        let rollups = std::mem::take(&mut self.rollups);
+        self.at_level(rollups, level, oldest)
+    }
+
+    /// Like [`Self::take_rollups`], but does not remove the rollups.
+    pub(super) fn copy_rollups(&self, level: Level, oldest: u64) -> Vec<(RollupKey, Rollup)> {
+        self.at_level(self.rollups.clone(), level, oldest)
+    }
+
+    fn at_level(
+        &self,
+        mut rollups: HashMap<Key, Rollup, RandomState>,
+        level: Level,
+        oldest: u64,
+    ) -> Vec<(RollupKey, Rollup)> {
+        if level != self.level {
+            for ((monitor, region, begin), rollup) in std::mem::take(&mut rollups) {
+                let total = rollups.entry((monitor, region, level.begin(begin)));
+                total
+                    .and_modify(|total| total.merge(&rollup))
+                    .or_insert(rollup);
+            }
+        }
+        let retained = rollups
+            .into_iter()
+            .filter(|((.., begin), _)| *begin >= oldest);
+        let named = retained.map(|((monitor, region, begin), rollup)| {
+            let key = RollupKey {
+                level,
+                begin,
+                monitor: self.monitors[monitor].clone(),
+                region: self.regions[region].clone(),
+            };
+            (key, rollup)
+        });
+        named.collect()
     }
 
     /// Adds a batch. Invalid records are skipped, because they were already counted on arrival.
     pub(super) async fn add(&mut self, batch: &Kept) -> Result<(), StoreError> {
+        let origin = self.origin(batch);
         for (seq, bytes) in &batch.records {
+            if self.level == Level::Minute && is_window(bytes) {
+                continue;
+            }
             let Ok(record) = v1::Record::decode(&bytes[..]) else {
                 tracing::warn!("a stored record is corrupt and is left out of the rollups");
                 continue;
             };
             let boot = &record.other_boot_id;
             match record.kind {
-                Some(Kind::Outcome(outcome)) => self.outcome(batch, *seq, boot, &outcome).await?,
-                Some(Kind::Missed(missed)) => self.missed(batch, boot, &missed).await?,
-                Some(Kind::Window(window)) => self.window(batch, window).await?,
+                Some(Kind::Outcome(outcome)) => self.outcome(origin, *seq, boot, &outcome).await?,
+                Some(Kind::Missed(missed)) => self.missed(origin, boot, &missed).await?,
+                Some(Kind::Window(window)) => self.window(origin, window).await?,
                 Some(
                     Kind::Attestation(_)
                     | Kind::Gap(_)
@@ -91,26 +146,48 @@ impl<'a> Aggregator<'a> {
         Ok(())
     }
 
+    fn origin<'b>(&mut self, batch: &'b Kept) -> Origin<'b> {
+        let from = &batch.provenance;
+        let region = self.regions.iter().position(|known| *known == from.region);
+        let region = region.unwrap_or_else(|| {
+            self.regions.push(from.region.clone());
+            self.regions.len() - 1
+        });
+        let next = self.spools.len();
+        let spool = self.spools.entry((from.agent.clone(), from.spool_epoch));
+        let spool = *spool.or_insert(next);
+        Origin {
+            batch,
+            region,
+            spool,
+        }
+    }
+
     async fn outcome(
         &mut self,
-        batch: &Kept,
+        origin: Origin<'_>,
         seq: u64,
         boot: &str,
         outcome: &v1::ProbeOutcome,
     ) -> Result<(), StoreError> {
-        let Some(monitor) = self.monitor(&outcome.monitor_id).await? else {
+        let Some(monitor) = self.monitor(origin, &outcome.monitor_id).await? else {
             return Ok(());
         };
-        let from = &batch.provenance;
-        let at = self
-            .timestamps
-            .outcome(from, boot, &monitor, outcome)
-            .await?
-            / 1000;
+        let from = &origin.batch.provenance;
+        let at_ms = if let Some(at_ms) = by_age(from, boot, outcome.started_at_us) {
+            at_ms
+        } else {
+            self.load_definition(monitor).await?;
+            let Some(Some(definition)) = self.definitions.get(&monitor) else {
+                return Ok(());
+            };
+            self.timestamps
+                .outcome(from, boot, definition, outcome)
+                .await?
+        };
+        let at = at_ms / 1000;
         if self.level != Level::Minute {
-            let spool = (from.agent.clone(), from.spool_epoch);
-            self.outcome_times.entry(spool).or_default().insert(seq, at);
-            self.outcome_time_count += 1;
+            self.outcome_times.insert((origin.spool, seq), at);
         }
         // Skip confirmation probes. They run because of a failure, so they would inflate the
         // failure rate. The extra probes of a gate would give its minutes too much weight.
@@ -119,7 +196,7 @@ impl<'a> Aggregator<'a> {
         if let Ok(found) = convert::outcome_from(outcome)
             && is_scheduled
             && outcome.total_us <= MAX_PROBE_US
-            && let Some(rollup) = self.rollup(&monitor, &from.region, at)
+            && let Some(rollup) = self.rollup(monitor, origin, at)
         {
             rollup.add_outcome(&found, outcome.total_us);
         }
@@ -128,7 +205,7 @@ impl<'a> Aggregator<'a> {
 
     async fn missed(
         &mut self,
-        batch: &Kept,
+        origin: Origin<'_>,
         boot: &str,
         missed: &v1::Missed,
     ) -> Result<(), StoreError> {
@@ -136,12 +213,20 @@ impl<'a> Aggregator<'a> {
         else {
             return Ok(());
         };
-        let Some(monitor) = self.monitor(&missed.monitor_id).await? else {
+        let Some(monitor) = self.monitor(origin, &missed.monitor_id).await? else {
             return Ok(());
         };
-        let from = &batch.provenance;
-        let at = self.timestamps.missed(from, boot, &monitor, missed).await? / 1000;
-        if let Some(rollup) = self.rollup(&monitor, &from.region, at) {
+        let from = &origin.batch.provenance;
+        self.load_definition(monitor).await?;
+        let Some(Some(definition)) = self.definitions.get(&monitor) else {
+            return Ok(());
+        };
+        let at = self
+            .timestamps
+            .missed(from, boot, definition, missed)
+            .await?
+            / 1000;
+        if let Some(rollup) = self.rollup(monitor, origin, at) {
             rollup.count(Counted::Missed(reason));
         }
         Ok(())
@@ -150,23 +235,25 @@ impl<'a> Aggregator<'a> {
     /// Adds the phase latencies of a window. A window covers up to five minutes and has no
     /// timestamp, so it is dated by the last outcome that it covers. Total durations come from
     /// outcomes instead.
-    async fn window(&mut self, batch: &Kept, window: v1::LatencyWindow) -> Result<(), StoreError> {
+    async fn window(
+        &mut self,
+        origin: Origin<'_>,
+        window: v1::LatencyWindow,
+    ) -> Result<(), StoreError> {
         if self.level == Level::Minute {
             return Ok(());
         }
-        let Some(monitor) = self.monitor(&window.monitor_id).await? else {
+        let Some(monitor) = self.monitor(origin, &window.monitor_id).await? else {
             return Ok(());
         };
-        let from = &batch.provenance;
-        let outcomes = self
-            .outcome_times
-            .get(&(from.agent.clone(), from.spool_epoch));
-        let covered = window.first_seq..window.end_seq.max(window.first_seq);
-        let last = outcomes.and_then(|outcomes| outcomes.range(covered).next_back());
+        let from = &origin.batch.provenance;
+        let end_seq = window.end_seq.max(window.first_seq);
+        let covered = (origin.spool, window.first_seq)..(origin.spool, end_seq);
+        let last = self.outcome_times.range(covered).next_back();
         let at = last.map_or(from.received_at_ms / 1000, |(_, at)| *at);
         if let Ok(read) = latencies::parse_window(window)
             && let Some(series) = read.series
-            && let Some(rollup) = self.rollup(&monitor, &from.region, at)
+            && let Some(rollup) = self.rollup(monitor, origin, at)
         {
             let phase = rollup.phases.entry(series).or_default();
             phase.add_all(read.samples.values(), read.sum_us);
@@ -174,30 +261,40 @@ impl<'a> Aggregator<'a> {
         Ok(())
     }
 
-    /// Looks up a monitor by the name in an agent's record.
-    async fn monitor(&mut self, name: &str) -> Result<Option<Arc<Monitor>>, StoreError> {
-        if let Some(known) = self.monitors.get(name) {
-            return Ok(known.clone());
+    /// Returns the index of the monitor that a record names, or `None` if it does not exist.
+    async fn monitor(
+        &mut self,
+        origin: Origin<'_>,
+        name: &str,
+    ) -> Result<Option<usize>, StoreError> {
+        if let Some(known) = self.names.get(name) {
+            return Ok(*known);
         }
         let Ok(id) = name.parse() else {
             return Ok(None);
         };
-        let monitor = self.store.monitor(&id).await?.map(Arc::new);
-        self.monitors.insert(name.to_owned(), monitor.clone());
-        Ok(monitor)
+        let exists = self
+            .sources
+            .admission
+            .has_monitor(origin.batch.key.lane, name)
+            || self.sources.store.monitor(&id).await?.is_some();
+        let index = exists.then_some(self.monitors.len());
+        self.monitors.extend(exists.then_some(id));
+        self.names.insert(name.to_owned(), index);
+        Ok(index)
+    }
+
+    async fn load_definition(&mut self, monitor: usize) -> Result<(), StoreError> {
+        if let Entry::Vacant(entry) = self.definitions.entry(monitor) {
+            entry.insert(self.sources.store.monitor(&self.monitors[monitor]).await?);
+        }
+        Ok(())
     }
 
     /// Returns the rollup that contains the time `at`, or `None` if that rollup has expired.
-    fn rollup(&mut self, monitor: &Monitor, region: &str, at: u64) -> Option<&mut Rollup> {
-        let key = RollupKey {
-            level: self.level,
-            begin: self.level.begin(at),
-            monitor: monitor.id.clone(),
-            region: region.to_owned(),
-        };
-        if key.begin < self.oldest {
-            return None;
-        }
+    fn rollup(&mut self, monitor: usize, origin: Origin<'_>, at: u64) -> Option<&mut Rollup> {
+        let begin = self.level.begin(at);
+        let key = (begin >= self.oldest).then_some((monitor, origin.region, begin))?;
         Some(self.rollups.entry(key).or_default())
     }
 }

@@ -315,3 +315,25 @@ async fn only_scheduled_probes_of_monitors_that_exist_count() {
     let ancient = ancient.await.unwrap();
     assert!(ancient.is_empty());
 }
+
+/// A replica that takes a lane over also rolls up the hours that its previous owner left behind.
+#[tokio::test]
+async fn rolls_up_a_lane_only_once_it_is_owned() {
+    let store = store().await;
+    let (budgets, rollups) = (RequestBudgets::new(600), rollups());
+    let ok = record_from_boot(Kind::Outcome(outcome(&Outcome::Ok, 0, 9)), "");
+    store_batch(&store, DAY_START, 0, vec![ok]).await;
+    let sources = Sources {
+        store: &store,
+        budgets: &budgets,
+        admission: &Admission::default(),
+    };
+    let lane = docs().lane();
+    for (lanes, rows) in [([lane ^ 1].into(), 0), ([lane ^ 1, lane].into(), 1)] {
+        let now = DAY_START + 9 * HOUR;
+        rollups.pass_over(sources, lanes, now).await.unwrap();
+        for level in Level::ALL {
+            assert_eq!(stored_rollups(&store, level).await.len(), rows);
+        }
+    }
+}

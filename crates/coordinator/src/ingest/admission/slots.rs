@@ -2,6 +2,7 @@
 //! result counts once even if two copies of a spool upload it.
 
 use delivery::Span;
+use smallvec::SmallVec;
 
 /// Maximum number of runs of consecutive slots, for the current spool and for the earlier ones. At
 /// the limit, the least recently extended run is dropped. Each probe interval of a monitor has its
@@ -42,7 +43,7 @@ impl Slots {
 
 /// Non-adjacent runs of slots. The most recently extended run is last.
 #[derive(Debug, Default)]
-struct Runs(Vec<Span>);
+struct Runs(SmallVec<[Span; 1]>);
 
 impl Runs {
     fn contains(&self, slot: u64) -> bool {
@@ -81,11 +82,11 @@ mod tests {
             assert!(slots.contains(slot, 2) && !slots.contains(slot, 1));
         }
         let span = |first, end| Span { first, end };
-        assert_eq!(slots.current.0, [span(3, 4), span(5, 10)]);
+        assert_eq!(slots.current.0[..], [span(3, 4), span(5, 10)]);
         slots.add(4, 2);
         assert!(slots.contains(4, 1) && slots.contains(3, 2) && !slots.contains(4, 2));
         slots.add(10, 1);
-        assert_eq!(slots.earlier.0, [span(3, 10)]);
+        assert_eq!(slots.earlier.0[..], [span(3, 10)]);
     }
 
     /// A new slot is never mistaken for a counted one, even after gaps or a change of interval.

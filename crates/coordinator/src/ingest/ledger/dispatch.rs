@@ -45,7 +45,6 @@ pub(super) fn dispatch_record(
         Some(v1::record::Kind::Attestation(attestation)) => {
             states.apply_attestation(&context(delivery.sent_at_us), &attestation)
         }
-        // Windows only feed counters, and were already counted before the restart.
         Some(v1::record::Kind::Window(_)) if delivery.is_replayed => Ok(()),
         Some(v1::record::Kind::Window(window)) => {
             states.apply_window(&delivery.identity.region, window, delivery.received)
@@ -93,6 +92,10 @@ pub(crate) fn replay(states: &MonitorStates, admission: &Admission, stored: Kept
         is_replayed: true,
     };
     for (seq, bytes) in stored.records {
+        // Windows only feed counters, and were already counted before the restart.
+        if is_window(&bytes) {
+            continue;
+        }
         match v1::Record::decode(&bytes[..]) {
             Ok(record) => {
                 admission.replay(&identity.agent, delivery.spool_epoch, &record);
@@ -101,6 +104,14 @@ pub(crate) fn replay(states: &MonitorStates, admission: &Admission, stored: Kept
             Err(error) => tracing::warn!(%error, "skipping a corrupt stored record"),
         }
     }
+}
+
+/// Returns whether a stored record is a latency window, without decoding it. The ledger encodes the
+/// record's kind as its first field.
+pub(crate) fn is_window(stored: &[u8]) -> bool {
+    /// Field 3 of `Record`, with the wire type of a message.
+    const WINDOW_KEY: u8 = (3 << 3) | 2;
+    stored.first() == Some(&WINDOW_KEY)
 }
 
 /// Returns when a probe started, on the coordinator's monotonic clock.

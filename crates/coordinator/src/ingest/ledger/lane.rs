@@ -1,6 +1,6 @@
 //! Tracks which records in one lane of a spool have been applied, and which of those are durable.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use delivery::{Applied, Refused, Span};
 use rpc::v1;
@@ -27,15 +27,23 @@ pub(super) struct SpoolLane {
 pub(super) struct SliceDelta {
     /// The state of the lane after the slice.
     pub(super) applied: Applied,
-    /// The records that were not applied before, with their sequence numbers.
-    pub(super) records: Vec<(u64, v1::Record)>,
+    /// The sequence numbers in the slice that were not applied before.
+    new: Vec<Span>,
     /// The number of records that the slice newly reports as lost.
     pub(super) lost: u64,
 }
 
+impl SliceDelta {
+    /// Returns whether the slice's record with this number was not applied before.
+    pub(super) fn is_new(&self, seq: u64) -> bool {
+        let contains = |span: &Span| (span.first..span.end).contains(&seq);
+        self.new.iter().any(contains)
+    }
+}
+
 impl SpoolLane {
     /// Creates the state from what was read from the store.
-    pub(super) fn from_stored(stored: Applied) -> Self {
+    fn from_stored(stored: Applied) -> Self {
         Self {
             last_durable: stored.clone(),
             applied: stored,
@@ -98,7 +106,7 @@ impl SpoolLane {
     pub(super) fn preview(
         &self,
         span: Span,
-        records: Vec<v1::Record>,
+        records: &[v1::Record],
     ) -> Result<SliceDelta, Refused> {
         let mut applied = self.applied.clone();
         let mut lost = 0;
@@ -116,22 +124,16 @@ impl SpoolLane {
             }
             Some(_) | None => false,
         };
-        let new = applied.apply(span)?;
-        let is_new = |seq: u64| {
-            (is_gap && seq == span.first)
-                || new.iter().any(|span| (span.first..span.end).contains(&seq))
-        };
+        let mut new = applied.apply(span)?;
+        new.extend(Span::of(span.first, 1).filter(|_| is_gap));
+        let mut delta = SliceDelta { applied, new, lost };
         // The span was checked, so no sequence overflows.
-        let numbered = (span.first..).zip(records);
-        let records: Vec<(u64, v1::Record)> = numbered.filter(|(seq, _)| is_new(*seq)).collect();
-        for (seq, record) in &records {
-            lost += apply_legacy_gap(&mut applied, *seq, record);
+        for (seq, record) in (span.first..).zip(records) {
+            if delta.is_new(seq) {
+                delta.lost += apply_legacy_gap(&mut delta.applied, seq, record);
+            }
         }
-        Ok(SliceDelta {
-            applied,
-            records,
-            lost,
-        })
+        Ok(delta)
     }
 
     /// Returns whether more records may be evaluated while the store is stalled.
@@ -158,8 +160,8 @@ impl SpoolLane {
     }
 
     /// Remembers the admission decisions for records that could not be stored.
-    pub(super) fn defer(&mut self, records: Vec<(u64, bool)>) {
-        for (seq, is_admitted) in records {
+    pub(super) fn defer(&mut self, records: &[(u64, bool)]) {
+        for &(seq, is_admitted) in records {
             self.decisions.add(seq, is_admitted);
         }
     }
@@ -182,20 +184,46 @@ fn apply_legacy_gap(applied: &mut Applied, seq: u64, record: &v1::Record) -> u64
     applied.lose(span).unwrap_or_default()
 }
 
-/// Evicts an agent's other spools from memory if their state is durable. They are reloaded from the
-/// store if they are used again.
-pub(super) fn evict_other_spools(
-    lane: &mut BTreeMap<(String, u64), SpoolLane>,
-    agent: &str,
-    spool_epoch: u64,
-    durable: Position,
-) {
-    let all = (agent.to_owned(), 0)..=(agent.to_owned(), u64::MAX);
-    let others = lane.range(all).filter(|((_, epoch), state)| {
-        *epoch != spool_epoch && state.position <= durable && state.decisions.is_empty()
-    });
-    let others: Vec<(String, u64)> = others.map(|(key, _)| key.clone()).collect();
-    for other in others {
-        lane.remove(&other);
+/// The state of one lane for each agent, and for each of the agent's spool epochs.
+#[derive(Debug, Default)]
+pub(super) struct Spools(HashMap<String, Vec<(u64, SpoolLane)>, foldhash::fast::RandomState>);
+
+impl Spools {
+    pub(super) fn contains(&self, agent: &str, epoch: u64) -> bool {
+        let mut spools = self.0.get(agent).into_iter().flatten();
+        spools.any(|(known, _)| *known == epoch)
+    }
+
+    /// Returns the state of a spool. A spool that is not in memory starts from `stored`.
+    pub(super) fn get_or_load(
+        &mut self,
+        agent: &str,
+        epoch: u64,
+        stored: Option<Applied>,
+    ) -> &mut SpoolLane {
+        let spools = self.0.entry(agent.to_owned()).or_default();
+        let index = spools.iter().position(|(known, _)| *known == epoch);
+        let index = index.unwrap_or_else(|| {
+            spools.reserve_exact(1);
+            spools.push((epoch, SpoolLane::from_stored(stored.unwrap_or_default())));
+            spools.len() - 1
+        });
+        &mut spools[index].1
+    }
+
+    /// Evicts an agent's other spools from memory if their state is durable. They are reloaded from
+    /// the store if they are used again.
+    pub(super) fn evict_others(&mut self, agent: &str, epoch: u64, durable: Position) {
+        if let Some(spools) = self.0.get_mut(agent) {
+            spools.retain(|(known, state)| {
+                *known == epoch || state.position > durable || !state.decisions.is_empty()
+            });
+        }
+    }
+
+    /// Returns the number of spools in memory.
+    #[cfg(test)]
+    pub(super) fn count(&self) -> usize {
+        self.0.values().map(Vec::len).sum()
     }
 }

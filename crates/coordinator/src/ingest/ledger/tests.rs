@@ -1,9 +1,11 @@
+use delivery::SEQUENCES;
 use model::{MonitorId, MonitorSpec};
 use store::MemoryStore;
 use verdict::Witness;
 
 use super::*;
 use crate::base::clock::MonotonicClock;
+use crate::ingest::spool_epochs::Spool;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -437,7 +439,54 @@ async fn only_an_agents_latest_spool_stays_in_memory() {
         let states = fixture.opened(&spool(epoch, false), &starts).await;
         assert_eq!(states.unwrap().lanes.len(), 256);
     }
-    for (_, lane) in &fixture.ledger.lanes {
-        assert_eq!(lane.lock().await.len(), 1);
+    for lane in &fixture.ledger.lanes {
+        assert_eq!(lane.spools.lock().await.count(), 1);
     }
+}
+
+/// A replica applies a lane only while it owns it, and only after it has read the lane's state.
+#[tokio::test]
+async fn new_owner_continues_from_the_stored_state() {
+    let first = fixture().await;
+    let (lane, records) = (docs().lane(), || (0..5).map(outcome).collect::<Vec<_>>());
+    let session = first.fleet.new_session("a");
+    first.upload(session, 0, vec![outcome(0)]).await.unwrap();
+    let ledger = Ledger::unowned();
+    let second = Fixture { ledger, ..first };
+    let skipped = Ok(AppliedSlice::skipped(lane));
+    assert_eq!(second.upload(session, 0, records()).await, skipped);
+    let fence = second.store.take_shard(lane).await.unwrap();
+    second.ledger.acquire(&[(lane, fence)]).await;
+    assert_eq!(second.upload(session, 0, records()).await, skipped);
+    assert_eq!(second.states(true, 0, 5).await.owned, [(lane, fence)]);
+    let session = second.fleet.new_session("a");
+    second.upload(session, 0, records()).await.unwrap();
+    second.ledger.release(&second.store, &[lane]).await.unwrap();
+    assert_eq!(second.upload(session, 5, vec![outcome(5)]).await, skipped);
+    assert_eq!(second.stored().await, [0, 1, 2, 3, 4]);
+    assert_eq!(second.counted(), 5);
+}
+
+#[tokio::test]
+async fn release_waits_until_appends_are_durable() {
+    let fixture = fixture().await;
+    let session = fixture.fleet.new_session("a");
+    fixture.memory.set_full(true);
+    fixture.upload(session, 0, vec![outcome(0)]).await.unwrap();
+    let lanes = [docs().lane()];
+    let mut release = std::pin::pin!(fixture.ledger.release(&fixture.store, &lanes));
+    assert!(futures_util::FutureExt::now_or_never(&mut release).is_none());
+    assert!(!fixture.ledger.owns(lanes[0]));
+    fixture.memory.set_full(false);
+    release.await.unwrap();
+}
+
+#[test]
+fn recognises_an_encoded_window() {
+    let window = v1::Record {
+        kind: Some(v1::record::Kind::Window(v1::LatencyWindow::default())),
+        other_boot_id: "before".to_owned(),
+    };
+    assert!(is_window(&window.encode_to_vec()));
+    assert!(!is_window(&outcome(0).encode_to_vec()));
 }
