@@ -1,1 +1,45 @@
 //! The PostgreSQL store, which several coordinators can share.
+//!
+//! [`PostgresStore`] implements [`store::Store`], and adds the leases with which the coordinators
+//! (*replicas*) divide the shards and elect a leader. `docs/design/postgresql-store.md` describes
+//! the schema.
+//!
+//! Each SQL module owns some of the tables, and builds its writes as `Statement` values, so
+//! that several of them can share one transaction.
+
+mod applied;
+mod chunks;
+mod codec;
+mod database;
+mod database_url;
+mod entries;
+mod error;
+mod evidence;
+mod feed;
+mod leases;
+mod monitors;
+mod ordinals;
+mod partitions;
+mod postgres_store;
+mod queue;
+mod rollup_blocks;
+mod rollups;
+mod schema;
+mod spools;
+mod sql;
+#[doc(hidden)]
+pub mod testing;
+mod tls;
+mod traits;
+mod transitions;
+mod watcher;
+mod writer;
+
+pub use database_url::DatabaseUrl;
+pub use error::OpenError;
+pub use leases::{ClusterView, Incarnation, LEADER_LEASE, Lease, Renewal, Replica};
+pub use postgres_store::{Options, PostgresStore};
+pub use schema::{Migration, migrate};
+
+#[cfg(test)]
+mod tests;

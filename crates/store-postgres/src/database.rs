@@ -1,0 +1,311 @@
+//! Connection pools, failover between hosts, time limits and pipelined transactions.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use deadpool_postgres::{
+    Connect, Manager, ManagerConfig, Object, Pool, PoolError, QueueMode, Runtime, TimeoutType,
+};
+use futures_util::future::{join_all, join3};
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+use tokio_postgres::{AsyncMessage, Client, Config, Row};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use crate::error::SqlError;
+use crate::sql::{Statement, sql};
+use crate::{DatabaseUrl, OpenError};
+
+/// The client's time limit for a round trip. It is above the server's limit, whose error is more
+/// precise.
+pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long a call waits for a connection while all are in use.
+const POOL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Limits the reads, which run outside of transactions.
+const SESSION_SETUP: &str = "SET statement_timeout = '5s'";
+/// Starts a transaction. The settings are repeated, because a connection pooler can pick another
+/// session each time. The time limits release the locks of a replica that has frozen.
+const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; \
+    SET LOCAL statement_timeout = '5s'; SET LOCAL idle_in_transaction_session_timeout = '5s'; \
+    SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
+
+/// A lease and the fencing token that must be current for it.
+pub(crate) type Fence = (u16, u64);
+
+/// Connections to the host that accepts writes.
+pub(crate) struct Database {
+    /// The name and the pool of each host.
+    hosts: Vec<(String, Pool)>,
+    /// The index of the host that last accepted a connection.
+    primary: AtomicUsize,
+    timeout: Duration,
+    /// Notified when one of the connections receives a `NOTIFY`.
+    pub(crate) notifications: Arc<Notify>,
+}
+
+impl Database {
+    /// Creates pools of up to `size` connections, which are opened on demand. `timeout` limits each
+    /// round trip.
+    pub(crate) fn new(
+        url: &DatabaseUrl,
+        size: usize,
+        timeout: Duration,
+    ) -> Result<Self, OpenError> {
+        let connector = Connector {
+            tls: url.tls.connector()?,
+            notifications: Arc::default(),
+        };
+        let mut hosts = Vec::new();
+        for (name, config) in url.hosts() {
+            let manager =
+                Manager::from_connect(config, connector.clone(), ManagerConfig::default());
+            let pool = Pool::builder(manager)
+                .max_size(size.max(1))
+                // The most recently used backend has the warmest caches.
+                .queue_mode(QueueMode::Lifo)
+                .runtime(Runtime::Tokio1)
+                .wait_timeout(Some(POOL_TIMEOUT))
+                .create_timeout(Some(url.connect_timeout));
+            hosts.push((name, pool.build().map_err(SqlError::network)?));
+        }
+        Ok(Self {
+            hosts,
+            primary: AtomicUsize::new(0),
+            timeout,
+            notifications: connector.notifications,
+        })
+    }
+
+    /// Takes a connection from the pool, trying the hosts in turn.
+    pub(crate) async fn connection(&self) -> Result<Connection, SqlError> {
+        let first = self.primary.load(Ordering::Relaxed);
+        let mut failures = Vec::new();
+        let mut worst = SqlError::network("");
+        for index in (first..self.hosts.len()).chain(0..first) {
+            let (name, pool) = &self.hosts[index];
+            let error = match pool.get().await {
+                Ok(client) => {
+                    self.primary.store(index, Ordering::Relaxed);
+                    return Ok(Connection {
+                        client: Some(client),
+                        pool: pool.clone(),
+                        timeout: self.timeout,
+                        is_reusable: true,
+                    });
+                }
+                Err(PoolError::Timeout(TimeoutType::Wait)) => {
+                    return Err(SqlError::network(format_args!(
+                        "all connections to {name} are busy"
+                    )));
+                }
+                Err(PoolError::Timeout(_)) => {
+                    SqlError::network("the server did not respond in time")
+                }
+                Err(PoolError::Backend(error)) => error.into(),
+                Err(error) => SqlError::network(error),
+            };
+            failures.push(format!("{name}: {}", error.message));
+            if worst.is_transient() {
+                worst = error;
+            }
+        }
+        worst.message = format!("cannot connect to {}", failures.join(", or to "));
+        Err(worst)
+    }
+
+    /// Runs a statement that changes nothing.
+    pub(crate) async fn read(&self, statement: Statement<'_>) -> Result<Vec<Row>, SqlError> {
+        self.connection().await?.read(statement).await
+    }
+
+    /// Checks the fences and runs the statements, in one transaction and one round trip. Returns
+    /// the rows of the last statement.
+    pub(crate) async fn write(
+        &self,
+        fences: Vec<Fence>,
+        statements: Vec<Statement<'_>>,
+    ) -> Result<Vec<Row>, SqlError> {
+        self.begin(fences).await?.commit(statements).await
+    }
+
+    /// Prepares a transaction, which starts with its first statements by checking the fences.
+    pub(crate) async fn begin(&self, fences: Vec<Fence>) -> Result<Transaction, SqlError> {
+        Ok(Transaction {
+            connection: self.connection().await?,
+            unchecked: Some(fences),
+        })
+    }
+}
+
+/// A pooled connection. If it is dropped during a call, in a transaction or after an error, it is
+/// closed instead of being reused, and the server rolls the transaction back.
+pub(crate) struct Connection {
+    client: Option<Object>,
+    pool: Pool,
+    timeout: Duration,
+    is_reusable: bool,
+}
+
+impl Connection {
+    /// Runs a statement outside of a transaction.
+    pub(crate) async fn read(&mut self, statement: Statement<'_>) -> Result<Vec<Row>, SqlError> {
+        let rows = self.exchange(None, &[statement], None).await?;
+        self.is_reusable = true;
+        Ok(rows)
+    }
+
+    /// Sends a script, some statements and another script without waiting in between. Returns the
+    /// first error, or the rows of the last statement.
+    async fn exchange(
+        &mut self,
+        before: Option<&str>,
+        statements: &[Statement<'_>],
+        after: Option<&str>,
+    ) -> Result<Vec<Row>, SqlError> {
+        self.is_reusable = false;
+        let client: &Client = self
+            .client
+            .as_ref()
+            .ok_or_else(|| SqlError::network("the connection is closed"))?;
+        // The futures are first polled, and therefore sent, in this order.
+        let queries: Vec<_> = statements
+            .iter()
+            .map(|statement| statement.query(client))
+            .collect();
+        let pipeline = join3(
+            script(client, before),
+            join_all(queries),
+            script(client, after),
+        );
+        let result = match tokio::time::timeout(self.timeout, pipeline).await {
+            Ok((before, results, after)) => {
+                let rows =
+                    before.and_then(|()| results.into_iter().try_fold(Vec::new(), |_, rows| rows));
+                rows.and_then(|rows| after.map(|()| rows))
+                    .map_err(SqlError::from)
+            }
+            Err(_) => Err(SqlError::network(format_args!(
+                "no response within {:?}",
+                self.timeout
+            ))),
+        };
+        if result.as_ref().is_err_and(SqlError::is_server_lost) {
+            // Otherwise each idle connection would cost another call its timeout.
+            drop(self.pool.retain(|_, _| false));
+        }
+        result
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        if let Some(client) = self.client.take().filter(|_| !self.is_reusable) {
+            drop(Object::take(client));
+        }
+    }
+}
+
+async fn script(client: &Client, text: Option<&str>) -> Result<(), tokio_postgres::Error> {
+    match text {
+        Some(text) => client.batch_execute(text).await,
+        None => Ok(()),
+    }
+}
+
+/// A transaction. Each call is one round trip, and returns the rows of its last statement.
+pub(crate) struct Transaction {
+    connection: Connection,
+    /// The fences to check. `None` once the transaction has started.
+    unchecked: Option<Vec<Fence>>,
+}
+
+impl Transaction {
+    /// Runs statements and leaves the transaction open.
+    pub(crate) async fn run(
+        &mut self,
+        statements: Vec<Statement<'_>>,
+    ) -> Result<Vec<Row>, SqlError> {
+        self.send(statements, None).await
+    }
+
+    /// Runs a script of several commands, with another time limit than the pool's.
+    pub(crate) async fn run_script(
+        &mut self,
+        text: &str,
+        timeout: Duration,
+    ) -> Result<(), SqlError> {
+        let usual = std::mem::replace(&mut self.connection.timeout, timeout);
+        let result = self.send(Vec::new(), Some(text)).await;
+        self.connection.timeout = usual;
+        result.map(drop)
+    }
+
+    /// Runs the last statements and commits.
+    pub(crate) async fn commit(
+        mut self,
+        statements: Vec<Statement<'_>>,
+    ) -> Result<Vec<Row>, SqlError> {
+        let rows = self.send(statements, Some("COMMIT")).await?;
+        self.connection.is_reusable = true;
+        Ok(rows)
+    }
+
+    /// Rolls back. If that fails, closing the connection has the same effect.
+    pub(crate) async fn rollback(mut self) {
+        self.connection.is_reusable = self.send(Vec::new(), Some("ROLLBACK")).await.is_ok();
+    }
+
+    async fn send(
+        &mut self,
+        mut statements: Vec<Statement<'_>>,
+        end: Option<&str>,
+    ) -> Result<Vec<Row>, SqlError> {
+        let fences = self.unchecked.take();
+        let begin = fences.is_some().then_some(BEGIN);
+        if let Some(fences) = fences.filter(|fences| !fences.is_empty()) {
+            let (leases, tokens): (Vec<u16>, Vec<u64>) = fences.into_iter().unzip();
+            let check = sql("SELECT parallax.check_fences($1, $2)");
+            statements.insert(0, check.bind_all(leases).bind_all(tokens));
+        }
+        self.connection.exchange(begin, &statements, end).await
+    }
+}
+
+/// Opens connections for a pool.
+#[derive(Clone)]
+struct Connector {
+    tls: MakeRustlsConnect,
+    notifications: Arc<Notify>,
+}
+
+type Connected = Result<(Client, JoinHandle<()>), tokio_postgres::Error>;
+
+impl Connect for Connector {
+    fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = Connected> + Send + '_>> {
+        let config = config.clone();
+        Box::pin(async move {
+            let (client, mut connection) = config.connect(self.tls.clone()).await?;
+            let notifications = Arc::clone(&self.notifications);
+            let driver = async move {
+                // After an error, the calls that use the connection fail and report it.
+                while let Some(Ok(message)) =
+                    std::future::poll_fn(|cx| connection.poll_message(cx)).await
+                {
+                    if matches!(message, AsyncMessage::Notification(_)) {
+                        notifications.notify_one();
+                    }
+                }
+            };
+            // The driver is spawned last, so that a timeout drops it together with the socket.
+            let mut driver = Box::pin(driver);
+            tokio::select! {
+                result = client.batch_execute(SESSION_SETUP) => result?,
+                () = &mut driver => return Ok((client, tokio::spawn(async {}))),
+            }
+            Ok((client, tokio::spawn(driver)))
+        })
+    }
+}

@@ -1,0 +1,188 @@
+//! Schema versions and migrations.
+//!
+//! A migration that only adds to the schema (*expand*) leaves `oldest_program` unchanged, so that
+//! the previous release keeps running during a rolling upgrade. A later release removes what is no
+//! longer used (*contract*) and raises it.
+
+use std::time::Duration;
+
+use tokio_postgres::Row;
+use vault::KeyId;
+
+use crate::database::{Database, QUERY_TIMEOUT};
+use crate::sql::{Columns as _, Statement, sql};
+use crate::{DatabaseUrl, OpenError};
+
+/// One change to the schema.
+pub(crate) struct Step {
+    pub(crate) script: &'static str,
+    /// The lowest schema version that a program may be built for and still run after this step.
+    pub(crate) oldest_program: u32,
+}
+
+/// The step at index `n` leads to version `n + 1`.
+pub(crate) const STEPS: &[Step] = &[Step {
+    script: include_str!("../migrations/1.sql"),
+    oldest_program: 1,
+}];
+
+/// The time limit for one step, and for waiting for another replica's migration.
+const MIGRATION_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Waits for other migrations, and creates the schema. `CREATE SCHEMA IF NOT EXISTS` would need the
+/// privilege to create one even if it exists.
+const PREPARE: &str = "SET LOCAL statement_timeout = '590s';
+    SELECT pg_advisory_xact_lock(1886547058, -1);
+    DO $$ BEGIN
+        IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'parallax') THEN
+            CREATE SCHEMA parallax;
+        END IF;
+    END $$";
+
+/// The schema versions before and after [`migrate`]. An empty database has version 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Migration {
+    /// The version that the database had.
+    pub from: u32,
+    /// The version that it has now.
+    pub to: u32,
+}
+
+/// Brings the schema up to this release's version, in one transaction. Several processes can call
+/// this at the same time. A newer schema that this release can use is left unchanged.
+///
+/// # Errors
+/// Fails if the database is unreachable, the role lacks privileges, or the schema is too new.
+pub async fn migrate(url: &DatabaseUrl) -> Result<Migration, OpenError> {
+    upgrade(&Database::new(url, 1, QUERY_TIMEOUT)?, STEPS).await
+}
+
+/// Checks the schema and the key, and migrates if necessary and allowed. The first key that is used
+/// with a database becomes its key.
+pub(crate) async fn prepare(
+    database: &Database,
+    key: KeyId,
+    may_migrate: bool,
+) -> Result<(), OpenError> {
+    let info = inspect(database, STEPS).await?;
+    let given = key.to_string();
+    let check_key = |stored: Option<String>| match stored {
+        Some(needed) if needed != given => Err(OpenError::OtherKey {
+            given: given.clone(),
+            needed,
+        }),
+        Some(_) | None => Ok(()),
+    };
+    check_key(info.key_id.clone())?;
+    let (found, needed) = (info.version, version_of(STEPS));
+    if found < needed {
+        if !may_migrate {
+            return Err(OpenError::SchemaTooOld { found, needed });
+        }
+        let Migration { from, to } = upgrade(database, STEPS).await?;
+        if from < to {
+            tracing::info!(from, to, "migrated the database schema");
+        }
+    }
+    if info.key_id.is_some() {
+        return Ok(());
+    }
+    let adopt =
+        sql("UPDATE parallax.schema_info SET key_id = coalesce(key_id, $1) RETURNING key_id");
+    let stored = database
+        .write(Vec::new(), vec![adopt.bind(given.as_str())])
+        .await?;
+    check_key(stored.column(0)?)
+}
+
+/// Applies the steps that the database lacks.
+pub(crate) async fn upgrade(database: &Database, steps: &[Step]) -> Result<Migration, OpenError> {
+    let latest = version_of(steps);
+    let from = inspect(database, steps).await?.version;
+    if from >= latest {
+        return Ok(Migration { from, to: from });
+    }
+    let mut transaction = database.begin(Vec::new()).await?;
+    transaction.run_script(PREPARE, MIGRATION_TIMEOUT).await?;
+    // Another process may have migrated while this one waited for the lock.
+    let mut from = 0;
+    if is_installed(&transaction.run(vec![find_schema()]).await?)? {
+        from = Info::parse(transaction.run(vec![read_info()]).await?, steps)?.version;
+    }
+    for (version, step) in (1_u32..).zip(steps).filter(|(version, _)| *version > from) {
+        transaction
+            .run_script(step.script, MIGRATION_TIMEOUT)
+            .await?;
+        let record = sql("UPDATE parallax.schema_info SET version = $1, oldest_program = $2");
+        transaction
+            .run(vec![record.bind(version).bind(step.oldest_program)])
+            .await?;
+    }
+    transaction.commit(Vec::new()).await?;
+    Ok(Migration {
+        from,
+        to: from.max(latest),
+    })
+}
+
+fn version_of(steps: &[Step]) -> u32 {
+    u32::try_from(steps.len()).unwrap_or(u32::MAX)
+}
+
+/// The row of `parallax.schema_info`.
+#[derive(Default)]
+struct Info {
+    version: u32,
+    key_id: Option<String>,
+}
+
+impl Info {
+    /// Fails if a program that knows `steps` must not use the schema.
+    fn parse(rows: Vec<Row>, steps: &[Step]) -> Result<Self, OpenError> {
+        let (found, needed, supported) = (rows.number(0)?, rows.number(1)?, version_of(steps));
+        if needed > supported {
+            return Err(OpenError::SchemaTooNew {
+                found,
+                needed,
+                supported,
+            });
+        }
+        Ok(Self {
+            version: found,
+            key_id: rows.column(2)?,
+        })
+    }
+}
+
+async fn inspect(database: &Database, steps: &[Step]) -> Result<Info, OpenError> {
+    if !is_installed(&database.read(find_schema()).await?)? {
+        return Ok(Info::default());
+    }
+    Info::parse(database.read(read_info()).await?, steps)
+}
+
+fn find_schema() -> Statement<'static> {
+    sql(
+        "SELECT pg_has_role(relowner, 'USAGE'), relowner::regrole::text, quote_ident(current_user)
+         FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+         WHERE nspname = 'parallax' AND relname = 'schema_info'",
+    )
+}
+
+fn read_info() -> Statement<'static> {
+    sql("SELECT version::bigint, oldest_program::bigint, key_id FROM parallax.schema_info")
+}
+
+/// Interprets the result of [`find_schema`]. Only the owner of a table can add and drop partitions.
+fn is_installed(rows: &[Row]) -> Result<bool, OpenError> {
+    let Some(row) = rows.first() else {
+        return Ok(false);
+    };
+    if row.column::<bool>(0)? {
+        return Ok(true);
+    }
+    Err(OpenError::NotOwner {
+        owner: row.column(1)?,
+        role: row.column(2)?,
+    })
+}
