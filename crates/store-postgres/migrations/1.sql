@@ -222,11 +222,14 @@ END $$;
 
 -- Returns a row for each transition: the current fence of its shard, and its feed position, which
 -- is null if the transition was rejected.
+--
+-- Plans are cached, and one that was made for empty tables would scan them when they have grown.
+-- The penalty for the remaining scans would trigger JIT compilation, which takes longer than they do.
 CREATE FUNCTION parallax.add_transitions(
     ids text[], shards int[], fences bigint[], expected bigint[], bodies bytea[],
     retained bigint, capacity bigint
 ) RETURNS TABLE (current_fence bigint, feed_position bigint)
-LANGUAGE plpgsql SET enable_seqscan = off AS $$
+LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 DECLARE
     item record;
     newest bigint;

@@ -24,8 +24,9 @@ pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a call waits for a connection while all are in use.
 const POOL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Limits the reads, which run outside of transactions.
-const SESSION_SETUP: &str = "SET statement_timeout = '5s'";
+/// Limits the reads, which run outside of transactions. JIT compilation would take longer than any
+/// of the statements.
+const SESSION_SETUP: &str = "SET statement_timeout = '5s'; SET jit = off";
 /// Starts a transaction. The settings are repeated, because a connection pooler can pick another
 /// session each time. The time limits release the locks of a replica that has frozen.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; \
