@@ -155,6 +155,8 @@ pub struct Evaluator {
     healthy_until: Ms,
     /// Whether stored results are being replayed. The verdict does not change during a replay.
     is_replaying: bool,
+    /// Number of evaluations so far.
+    evaluations: u64,
 }
 
 impl Evaluator {
@@ -203,6 +205,7 @@ impl Evaluator {
             next_evaluation: now,
             healthy_until: 0,
             is_replaying: false,
+            evaluations: 0,
         }
     }
 

@@ -2,12 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::{Native, Samples};
-
-/// The low bits of an entry hold a count. The other 10 bits hold the index into [`CELLS`].
-const COUNT_BITS: u32 = 22;
-/// The largest count that fits in one entry.
-const MAX_ENTRY_COUNT: u32 = (1 << COUNT_BITS) - 1;
+use crate::{Native, Samples, packed};
 
 /// A range of latencies that falls within one bucket of each kind of histogram.
 struct Cell {
@@ -41,13 +36,12 @@ static CELLS: LazyLock<Vec<Cell>> = LazyLock::new(|| {
 
 /// Counts all latencies of a series for a classic and a native Prometheus histogram.
 ///
-/// Each non-empty cell takes only four bytes, because the coordinator holds one `Buckets` for every
-/// combination of monitor, region, step and phase.
+/// A non-empty cell usually takes one or two bytes, because the coordinator holds one `Buckets` for
+/// every combination of monitor, region, step and phase.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Buckets {
-    /// Packed cell indices and counts, sorted by cell. A count above [`MAX_ENTRY_COUNT`] continues
-    /// in another entry for the same cell.
-    entries: Vec<u32>,
+    /// The counts by index into [`CELLS`], in the encoding of [`packed`].
+    counts: Box<[u8]>,
     sum_us: u64,
 }
 
@@ -77,42 +71,33 @@ impl Buckets {
 
     /// Adds the samples of a window. `sum_us` is their exact sum, which the agent sends with them.
     pub fn add(&mut self, samples: &Samples, sum_us: u64) {
-        for (value, count) in samples.values() {
-            let last = CELLS.len() - 1;
-            let cell = CELLS
-                .partition_point(|cell| cell.upper_bound_us < value)
-                .min(last);
-            self.add_to(u32::try_from(cell).unwrap_or_default(), count);
+        let cells = &CELLS[..];
+        let cell_of = |us: u64| {
+            let cell = cells.partition_point(|cell| cell.upper_bound_us < us);
+            cell.min(cells.len() - 1) as u64
+        };
+        let mut added = [(0, 0); crate::MAX_SAMPLES];
+        let mut len = 0;
+        for (slot, (us, count)) in added.iter_mut().zip(samples.values()) {
+            *slot = (cell_of(us), count);
+            len += 1;
         }
+        added[..len].sort_unstable();
+        packed::add(&mut self.counts, &added[..len]);
         self.sum_us = self.sum_us.saturating_add(sum_us);
-    }
-
-    fn add_to(&mut self, cell: u32, mut count: u64) {
-        let mut position = self
-            .entries
-            .partition_point(|entry| entry >> COUNT_BITS <= cell);
-        let previous = position.checked_sub(1).map(|last| &mut self.entries[last]);
-        if let Some(entry) = previous.filter(|entry| **entry >> COUNT_BITS == cell) {
-            let added = capped(count, MAX_ENTRY_COUNT - (*entry & MAX_ENTRY_COUNT));
-            *entry += added;
-            count -= u64::from(added);
-        }
-        while count > 0 {
-            let added = capped(count, MAX_ENTRY_COUNT);
-            // Avoid spare capacity, because most series soon stop gaining cells.
-            self.entries.reserve_exact(1);
-            self.entries.insert(position, cell << COUNT_BITS | added);
-            count -= u64::from(added);
-            position += 1;
-        }
     }
 
     /// Iterates over the non-empty cells and their counts in ascending order.
     fn cells(&self) -> impl Iterator<Item = (&Cell, u64)> {
-        let cell = |entry: &u32| CELLS.get((entry >> COUNT_BITS) as usize);
-        self.entries
-            .iter()
-            .filter_map(move |entry| Some((cell(entry)?, u64::from(entry & MAX_ENTRY_COUNT))))
+        let cells = &CELLS[..];
+        packed::read(&self.counts)
+            .filter_map(|(cell, count)| Some((cells.get(usize::try_from(cell).ok()?)?, count)))
+    }
+
+    /// Returns the number of bytes that the counts take on the heap.
+    #[must_use]
+    pub const fn heap_bytes(&self) -> usize {
+        self.counts.len()
     }
 
     /// Returns the number of samples.
@@ -153,11 +138,6 @@ impl Buckets {
     }
 }
 
-/// Returns `count`, capped at `limit`.
-fn capped(count: u64, limit: u32) -> u32 {
-    u32::try_from(count).unwrap_or(u32::MAX).min(limit)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -187,29 +167,20 @@ mod tests {
     }
 
     #[test]
-    fn cells_fit_into_an_entry_and_take_four_bytes_each() {
-        assert!(
-            CELLS.len() < 1 << (u32::BITS - COUNT_BITS),
-            "{}",
-            CELLS.len()
-        );
-        let buckets = buckets_of(&[20_000; 1000]);
-        assert_eq!((buckets.entries.len(), buckets.entries.capacity()), (1, 1));
+    fn neighbouring_cells_take_one_byte_each() {
+        let values: Vec<u64> = (0..40).map(|n| 20_000 + n * 1000).collect();
+        let buckets = buckets_of(&values);
+        // The distance of the first cell from zero takes two more bytes.
+        assert_eq!(buckets.heap_bytes(), buckets.cells().count() + 2);
     }
 
-    /// One probe per second for a year overflows a single entry.
+    /// One probe per second for a year.
     #[test]
-    fn counts_overflow_into_another_entry() {
+    fn large_counts_are_exact() {
         let year = 31_536_000;
         let mut buckets = buckets_of(&[20_000, 30_000]);
-        let cell = buckets.entries[0] >> COUNT_BITS;
-        buckets.add_to(cell, year);
-        buckets.add_to(cell, 1);
-        assert!(
-            buckets
-                .entries
-                .is_sorted_by_key(|entry| entry >> COUNT_BITS)
-        );
+        let (cell, _) = packed::read(&buckets.counts).next().unwrap();
+        packed::add(&mut buckets.counts, &[(cell, year), (cell, 1)]);
         assert_eq!(buckets.count(), year + 3);
         assert_eq!(buckets.rows()[2], (0.02, year + 2));
         assert_eq!(buckets.native().buckets().len(), 2);

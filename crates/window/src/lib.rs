@@ -18,6 +18,7 @@ mod distribution;
 mod fold;
 mod level;
 mod native;
+mod packed;
 mod record;
 mod rollup;
 

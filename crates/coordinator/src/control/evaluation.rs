@@ -24,6 +24,9 @@ use crate::status::monitor_states::MonitorStates;
 
 /// How often the service manager's watchdog is notified. The loop never sleeps longer than this.
 const WATCHDOG_INTERVAL: Duration = Duration::from_secs(15);
+/// Minimum time between two passes that only a deadline causes. Among many monitors, one is due
+/// every millisecond. Output of an evaluator is never delayed.
+const MIN_TIMER_INTERVAL: Duration = Duration::from_millis(10);
 /// Upper limit of the quiet period after a pause, during which no new pause is requested.
 const MAX_QUIET_PERIOD: Duration = Duration::from_secs(3600);
 
@@ -52,15 +55,7 @@ impl EvaluationLoop {
                 let (monitors, agents) = (self.states.len(), self.fleet.connected());
                 service::alive(format!("{monitors} monitors, {agents} agents connected"));
             }
-            let due = self
-                .states
-                .poll_timeout()
-                .map_or(next_alive, Instant::from_std);
-            tokio::select! {
-                () = self.states.changed() => {}
-                () = tokio::time::sleep_until(due.min(next_alive)) => {}
-            }
-            self.states.handle_timeout(Instant::now().into_std());
+            let has_more = self.states.evaluate_batch(now.into_std());
             self.liveness.record_pass();
             while let Some((monitor, generation, ask)) = self.states.poll_confirmation() {
                 let request = confirmation_request(monitor, generation, &ask);
@@ -74,6 +69,19 @@ impl EvaluationLoop {
                 tracing::info!(agent = %change.agent, fault, "agent");
             }
             self.announce_transitions();
+            if has_more {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            let due = self
+                .states
+                .poll_timeout()
+                .map_or(next_alive, Instant::from_std);
+            let due = due.max(now + MIN_TIMER_INTERVAL).min(next_alive);
+            tokio::select! {
+                () = self.states.changed() => {}
+                () = tokio::time::sleep_until(due) => {}
+            }
         }
     }
 

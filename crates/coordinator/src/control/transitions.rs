@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use model::MonitorId;
+use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use store::{DynStore, Store as _, StoreError};
+use store::{DynStore, NewTransition, Store as _, StoreError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use verdict::Transition;
+use verdict::{Ms, Transition};
 
 use crate::ingest::ledger::Ledger;
 use crate::status::monitor_states::{MAX_BACKLOG, MonitorStates, UnstoredTransition};
@@ -21,6 +22,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of stored transitions from which an evaluator resumes. They give it the current verdict
 /// and the time of the last outage.
 const HISTORY_LEN: usize = 50;
+/// Maximum number of transitions that are stored with one write.
+const MAX_GROUP: usize = 256;
 
 /// The stored form of a transition.
 #[derive(Debug, Serialize, Deserialize)]
@@ -70,7 +73,39 @@ pub(super) async fn history(
     Ok(numbered.map(|(_, transition)| transition).collect())
 }
 
-/// Moves transitions from the backlog in [`MonitorStates`] to the store, in order.
+/// Returns the [`history`] of each monitor, and omits what had no effect after `since`.
+///
+/// Most monitors have had one verdict for a long time, so this reads more transitions only for the
+/// monitors that need them.
+pub(super) async fn histories(
+    store: &DynStore,
+    monitors: &[MonitorId],
+    since: Ms,
+) -> Result<Vec<Vec<Transition>>, StoreError> {
+    let mut histories = vec![Vec::new(); monitors.len()];
+    let mut incomplete: Vec<usize> = (0..monitors.len()).collect();
+    for limit in [1, 8, HISTORY_LEN] {
+        if incomplete.is_empty() {
+            break;
+        }
+        let ids: Vec<MonitorId> = incomplete.iter().map(|at| monitors[*at].clone()).collect();
+        let found = store.latest_transitions(&ids, limit).await?;
+        for (at, rows) in std::mem::take(&mut incomplete).into_iter().zip(found) {
+            let decoded = rows.iter();
+            let decoded = decoded.filter_map(|(seq, bytes)| decode(&monitors[at], *seq, bytes));
+            histories[at] = decoded.collect();
+            let has_more = rows.len() == limit && rows.last().is_some_and(|(seq, _)| *seq > 1);
+            // Whether an outage has paged matters for as long as it lasts.
+            let is_settled = |it: &Transition| it.at < since && it.verdict != Verdict::Outage;
+            if has_more && !histories[at].iter().any(is_settled) {
+                incomplete.push(at);
+            }
+        }
+    }
+    Ok(histories)
+}
+
+/// Moves transitions from the backlog in [`MonitorStates`] to the store, in order and in groups.
 #[derive(Debug)]
 pub(crate) struct TransitionWriter {
     pub(crate) store: DynStore,
@@ -86,8 +121,8 @@ impl TransitionWriter {
     pub(crate) async fn run(self, stop: CancellationToken) -> anyhow::Result<()> {
         let keep_writing = async {
             loop {
-                if let Some(oldest) = self.states.oldest_unstored() {
-                    self.write_with_retries(&oldest).await?;
+                if self.states.backlog_len() > 0 {
+                    self.write_with_retries().await?;
                 } else {
                     self.states.backlog_changed().await;
                 }
@@ -102,8 +137,8 @@ impl TransitionWriter {
 
     /// Stores the backlog for as long as the store makes progress.
     async fn drain(&self) -> anyhow::Result<()> {
-        while let Some(oldest) = self.states.oldest_unstored() {
-            let write = self.write_with_retries(&oldest);
+        while self.states.backlog_len() > 0 {
+            let write = self.write_with_retries();
             let Ok(written) = tokio::time::timeout(DRAIN_TIMEOUT, write).await else {
                 tracing::error!(
                     transitions = self.states.backlog_len(),
@@ -117,10 +152,14 @@ impl TransitionWriter {
         Ok(())
     }
 
-    async fn write_with_retries(&self, unstored: &Arc<UnstoredTransition>) -> anyhow::Result<()> {
-        let monitor = &unstored.monitor;
+    /// Stores the oldest group of transitions.
+    async fn write_with_retries(&self) -> anyhow::Result<()> {
         loop {
-            match self.write(unstored, Instant::now().into_std()).await {
+            let group = self.states.oldest_unstored_group(MAX_GROUP);
+            let Some(monitor) = group.first().map(|oldest| &oldest.monitor) else {
+                break;
+            };
+            match self.write_group(&group, Instant::now().into_std()).await {
                 Ok(()) => break,
                 Err(error) if error.is_retryable() => {
                     let waiting = self.states.backlog_len();
@@ -143,35 +182,49 @@ impl TransitionWriter {
         Ok(())
     }
 
-    /// Makes one attempt to store the oldest transition and remove it from the backlog. It is safe
-    /// to call again after an error or a cancellation, even if the write was applied.
+    /// Calls [`Self::write_group`] for the oldest transition alone.
+    #[cfg(any(test, feature = "simulation"))]
     pub(crate) async fn write(
         &self,
         unstored: &Arc<UnstoredTransition>,
         now: std::time::Instant,
     ) -> Result<(), StoreError> {
-        let monitor: MonitorId = unstored.monitor.parse().map_err(StoreError::permanent)?;
-        let previous = match unstored.previous_number.get() {
-            Some(number) => *number,
-            None => {
-                let newest = self.store.transitions(&monitor, 1).await?;
-                let number = newest.first().map_or(0, |(number, _)| *number);
-                *unstored.previous_number.get_or_init(|| number)
-            }
-        };
-        let fence = self.ledger.fence(monitor.lane()).unwrap_or_default();
-        let row = encode(&unstored.transition)?;
+        self.write_group(std::slice::from_ref(unstored), now).await
+    }
+
+    /// Makes one attempt to store the oldest transitions, which are of different monitors, and to
+    /// remove them from the backlog. It is safe to call again after an error or a cancellation,
+    /// even if the write was applied.
+    async fn write_group(
+        &self,
+        group: &[Arc<UnstoredTransition>],
+        now: std::time::Instant,
+    ) -> Result<(), StoreError> {
+        let ids = group.iter().map(|unstored| unstored.monitor.parse());
+        let ids: Result<Vec<MonitorId>, _> = ids.collect();
+        let ids = ids.map_err(StoreError::permanent)?;
+        let newest = self.store.latest_transitions(&ids, 1).await?;
+        let mut rows = Vec::with_capacity(group.len());
+        for ((unstored, monitor), newest) in group.iter().zip(&ids).zip(newest) {
+            let number = newest.first().map_or(0, |(number, _)| *number);
+            rows.push(NewTransition {
+                fence: self.ledger.fence(monitor.lane()).unwrap_or_default(),
+                monitor: monitor.clone(),
+                expected: *unstored.previous_number.get_or_init(|| number),
+                row: encode(&unstored.transition)?,
+            });
+        }
         // Only the shard's owner appends. A result of `false` therefore means that an earlier
         // attempt was applied or that the monitor was deleted, and nothing is left to do.
-        self.store
-            .transition(fence, &monitor, previous, row)
-            .await?;
-        let history = if self.states.is_about_to_unfreeze(&unstored.monitor) {
-            Some(history(&self.store, &monitor).await?)
-        } else {
-            None
-        };
-        self.states.mark_stored(unstored, history.as_deref(), now);
+        self.store.append_transitions(rows).await?;
+        for (unstored, monitor) in group.iter().zip(&ids) {
+            let history = if self.states.is_about_to_unfreeze(&unstored.monitor) {
+                Some(history(&self.store, monitor).await?)
+            } else {
+                None
+            };
+            self.states.mark_stored(unstored, history.as_deref(), now);
+        }
         Ok(())
     }
 }

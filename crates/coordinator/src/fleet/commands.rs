@@ -10,8 +10,9 @@ use rpc::v1::watch_response::Message;
 use tokio::sync::mpsc;
 
 /// Maximum number of commands queued for a slow agent. Further commands are dropped. Dropped
-/// confirmation requests are counted.
-const QUEUE_CAPACITY: usize = 256;
+/// confirmation requests are counted. The limit allows for thousands of monitors that fail at once,
+/// and a queue only allocates memory for the commands that it holds.
+const QUEUE_CAPACITY: usize = 16_384;
 
 /// An open watch stream.
 #[derive(Debug)]

@@ -144,7 +144,7 @@ impl Findings {
         // Without a current result, the certificate may have been renewed unseen.
         let rows = sources.states.regions(sources.states.clock.instant(now));
         for row in rows.filter(|row| row.state != RegionState::Unknown) {
-            if row.counters.last_probes().next().is_some() {
+            if row.counters.has_probes() {
                 probed.insert(row.monitor.clone());
             }
             if let Some(at) = row.counters.certificate_expires_at() {

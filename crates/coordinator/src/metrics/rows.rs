@@ -10,7 +10,7 @@ use window::Buckets;
 use super::Histograms;
 use super::series_limits::{Budget, MonitorSeries, SeriesLimits};
 use crate::status::monitor_states::{
-    Exemplars, MonitorStates, ProbeCounter, RegionRow, STATES, ServerProtocol,
+    Exemplars, MonitorStates, ProbeCounter, RegionRow, STATES, ServerProtocol, SmallMap,
 };
 
 /// Series in a classic histogram: one for each bound, plus `+Inf`, the sum and the count.
@@ -45,7 +45,7 @@ pub(super) struct Row {
 impl Row {
     pub(super) fn of(row: &RegionRow, has_phases: bool) -> Self {
         let region = &row.counters;
-        let results = |results: &BTreeMap<(&'static str, &'static str), ProbeCounter>| {
+        let results = |results: &SmallMap<(&'static str, &'static str), ProbeCounter>| {
             results.iter().map(|((o, r), n)| (*o, *r, *n)).collect()
         };
         let phases = region.phases().iter().filter(|_| has_phases);

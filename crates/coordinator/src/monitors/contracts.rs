@@ -24,10 +24,13 @@ use crate::base::sync::WriteLock;
 use crate::fleet::commands::Commands;
 use crate::status::monitor_states::{MonitorStates, ReceivedToolList, ToolListSource};
 pub(crate) use cache::ComparisonCache;
-pub(crate) use storage::{delete, load_tool_list, restore};
+use storage::NewToolList;
+pub(crate) use storage::{delete, load_tool_list, restore, restore_lanes};
 
 /// How often contracts with missing tool lists are rechecked when nothing else changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum number of contracts, or of tool lists, that are stored with one write.
+const MAX_GROUP: usize = 32;
 /// Delay after a store error.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -95,29 +98,42 @@ impl Contracts {
                 }
             }
             loop {
-                while let Some(received) = self.states.poll_tool_list() {
-                    let monitor = received.source.monitor.clone();
-                    if let Err(error) = self.receive(received).await {
-                        // The tool list will be requested again.
-                        tracing::error!(%monitor, %error, "failed to store a tool list");
-                        tokio::time::sleep(RETRY_DELAY).await;
-                    }
-                    self.states.mark_contract(&monitor);
-                }
-                let Some(monitor) = self.states.poll_contract() else {
+                self.receive_tool_lists().await;
+                let changed = std::iter::from_fn(|| self.states.poll_contract());
+                let changed: Vec<String> = changed.take(MAX_GROUP).collect();
+                if changed.is_empty() {
                     break;
-                };
-                if let Err(error) = self.update(&monitor).await {
-                    tracing::error!(%monitor, %error, "failed to update a contract; retrying");
-                    tokio::time::sleep(RETRY_DELAY).await;
-                    self.states.mark_contract(&monitor);
                 }
+                self.update_group(&changed).await;
+                tokio::task::yield_now().await;
             }
         }
     }
 
-    /// Stores a tool list from an agent, if it is valid and matches its fingerprint.
-    async fn receive(&self, received: ReceivedToolList) -> Result<(), StoreError> {
+    /// Validates and stores the tool lists that agents have uploaded.
+    async fn receive_tool_lists(&self) {
+        let received = std::iter::from_fn(|| self.states.poll_tool_list());
+        let received: Vec<ReceivedToolList> = received.take(MAX_GROUP).collect();
+        let sources = received.iter();
+        let monitors: Vec<String> = sources.map(|it| it.source.monitor.clone()).collect();
+        let mut lists = Vec::new();
+        for received in received {
+            lists.extend(self.validate(received).await);
+        }
+        if let Err(error) = self.store_tool_lists(lists).await {
+            // The tool lists will be requested again.
+            let monitor = monitors.first().map_or("", String::as_str);
+            tracing::error!(%monitor, %error, "failed to store a tool list");
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        for monitor in &monitors {
+            self.states.mark_contract(monitor);
+        }
+    }
+
+    /// Returns a tool list from an agent if it is valid, matches its fingerprint and is still
+    /// needed.
+    async fn validate(&self, received: ReceivedToolList) -> Option<NewToolList> {
         let ReceivedToolList { source, compressed } = received;
         let ToolListSource {
             monitor,
@@ -137,48 +153,84 @@ impl Contracts {
         if let Some(what) = what {
             self.states.count_rejected_record();
             tracing::warn!(%monitor, %agent, what, "rejected an invalid tool list from an agent");
-            return Ok(());
+            return None;
         }
         self.states.tool_list_received(&monitor);
-        self.store_tool_list(&monitor, &fingerprint, compressed)
-            .await
+        let known = self.states.contract(&monitor)?.entry(&fingerprint)?.clone();
+        Some(NewToolList {
+            monitor,
+            known,
+            compressed,
+        })
     }
 
-    /// Brings a contract up to date: compares the available tool lists with the pin, stores the
-    /// contract's state and requests a missing list.
-    async fn update(&self, monitor: &str) -> Result<(), StoreError> {
+    /// Brings contracts up to date: compares their tool lists with the pin, stores their state and
+    /// requests missing lists. A contract that fails is queued again.
+    async fn update_group(&self, monitors: &[String]) {
+        let (mut watched, mut failed) = (Vec::new(), Vec::new());
+        for monitor in monitors.iter().map(String::as_str) {
+            match self.reconcile(monitor).await {
+                Ok(true) => watched.push(monitor),
+                Ok(false) => {}
+                Err(error) => {
+                    tracing::error!(%monitor, %error, "failed to update a contract; retrying");
+                    failed.push(monitor);
+                }
+            }
+        }
+        let now = Instant::now().into_std();
+        let mut unstored = watched.clone();
+        unstored.retain(|monitor| self.states.should_persist_contract(monitor, now));
+        if let Err(error) = self.write(&unstored).await {
+            let monitor = unstored.first().copied().unwrap_or_default();
+            tracing::error!(%monitor, %error, "failed to update a contract; retrying");
+            failed.append(&mut watched);
+        }
+        for monitor in watched {
+            if let Some((fingerprint, agent)) = self.states.next_tool_list_request(monitor, now) {
+                let request = v1::SurfaceRequest {
+                    monitor_id: monitor.to_owned(),
+                    // The fingerprint was encoded from a digest, so decoding cannot fail.
+                    fingerprint: contract::digest_of(&fingerprint).unwrap_or_default(),
+                };
+                self.commands.request_tool_list(&agent, request);
+            }
+        }
+        if !failed.is_empty() {
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        for monitor in failed {
+            self.states.mark_contract(monitor);
+        }
+    }
+
+    /// Compares a contract's available tool lists with the pin. Deletes the stored contract and
+    /// returns `false` if the monitor does not watch it.
+    async fn reconcile(&self, monitor: &str) -> Result<bool, StoreError> {
         let Ok(id) = monitor.parse::<MonitorId>() else {
-            return Ok(());
+            return Ok(false);
         };
         let Some(contract_state) = self.states.contract(monitor) else {
             let _writing = self.writes.lock().await;
             // Check again, because the contract may have been recreated while waiting for the lock.
-            return match self.states.contract(monitor) {
-                None => delete(&self.store, &id).await,
-                Some(_) => Ok(()),
-            };
+            // A monitor that is gone may now belong to another replica. Deleting a monitor deletes
+            // its contract too.
+            if self.states.has(monitor) && self.states.contract(monitor).is_none() {
+                delete(&self.store, &id).await?;
+            }
+            return Ok(false);
         };
+        // Only a pin from the spec can be a lock file.
         if contract_state.pin().is_some_and(|pin| {
-            contract_state
-                .entry(&pin.fingerprint)
-                .is_none_or(|known| known.held_bytes == 0)
+            self.states.has_lock_file(monitor)
+                && contract_state
+                    .entry(&pin.fingerprint)
+                    .is_none_or(|known| known.held_bytes == 0)
         }) {
             self.store_pinned_tool_list(&id).await?;
         }
         self.compare_with_pin(monitor).await?;
-        let now = Instant::now().into_std();
-        if self.states.should_persist_contract(monitor, now) {
-            self.write(&id).await?;
-        }
-        if let Some((fingerprint, agent)) = self.states.next_tool_list_request(monitor, now) {
-            let request = v1::SurfaceRequest {
-                monitor_id: monitor.to_owned(),
-                // The fingerprint was encoded from a digest, so decoding cannot fail.
-                fingerprint: contract::digest_of(&fingerprint).unwrap_or_default(),
-            };
-            self.commands.request_tool_list(&agent, request);
-        }
-        Ok(())
+        Ok(true)
     }
 
     /// Stores the pinned tool list if the monitor's spec contains it in full, as a lock file.
@@ -192,8 +244,12 @@ impl Contracts {
         };
         let now = unix_ms(telemetry::clock::wall());
         let (known, compressed) = storage::from_lock(&lock, now);
-        self.store_tool_list_as(id.as_str(), known, compressed)
-            .await
+        let list = NewToolList {
+            monitor: id.to_string(),
+            known,
+            compressed,
+        };
+        self.store_tool_lists(vec![list]).await
     }
 
     /// Compares the pinned tool list with each list that has not been compared yet.
@@ -270,7 +326,7 @@ impl Contracts {
         tracing::info!(monitor = %id, %fingerprint, %actor, "tool list approved");
         // Comparisons with the new pin run in the background.
         self.states.mark_contract(id.as_str());
-        self.write(id).await?;
+        self.write(&[id.as_str()]).await?;
         self.states.notify_contracts();
         Ok(())
     }

@@ -5,26 +5,34 @@ mod backlog;
 mod backoff;
 mod contract;
 mod counters;
+mod deadlines;
 mod disagreement;
 mod eligibility;
 mod evaluation;
 mod ingest_lag;
+mod interner;
+mod lanes;
 mod losses;
+mod monitors;
+mod outcomes;
 mod pause;
 mod policy;
+mod probes;
 mod protocols;
+mod recent;
 mod region;
 mod responder;
 mod scan;
 mod slow_probes;
+mod small_map;
 mod summary;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use model::{Monitor, MonitorId, Outcome, RegionState};
+use model::{Monitor, Outcome, RegionState};
 use parking_lot::{Mutex, MutexGuard};
 use rpc::convert::{self, ConvertError};
 use rpc::v1;
@@ -36,21 +44,22 @@ pub(crate) use contract::{ReceivedToolList, ToolListSource, ToolsSummary};
 pub(crate) use counters::{Exemplars, ProbeCounter};
 use disagreement::Disagreements;
 pub(crate) use eligibility::{CurrentVerdict, lead_in};
+pub(crate) use lanes::ReplayedMonitor;
+use monitors::{MonitorEntry, Monitors};
 pub(crate) use pause::PAUSED_EXPLANATION;
+pub(crate) use probes::LastProbe;
 pub(crate) use protocols::ServerProtocol;
-pub(crate) use region::{LastProbe, Percentiles, Region, RegionView};
-use responder::Responder;
+pub(crate) use recent::Percentiles;
+pub(crate) use region::{Region, RegionView};
 pub(crate) use scan::RegionRow;
+pub(crate) use small_map::SmallMap;
 pub(crate) use summary::VerdictSummary;
 
-use crate::base::clock::{MonotonicClock, unix_ms};
+use crate::base::clock::MonotonicClock;
 use crate::base::{gate_slots, latencies};
 use crate::fleet::connections::Identity;
 use crate::fleet::regions::RegionFilter;
 use crate::status::operations::Operations;
-
-/// Maximum number of regions that are tracked for one monitor.
-const MAX_REGIONS: usize = 256;
 
 /// The origin and timing of a record that is being applied.
 #[derive(Debug)]
@@ -91,12 +100,10 @@ pub(crate) struct MonitorStates {
 
 #[derive(Debug, Default)]
 struct State {
-    monitors: BTreeMap<String, MonitorEntry>,
+    monitors: Monitors,
+    shared: probes::Shared,
     mesh: Mesh,
-    /// The monitors that are assigned to each agent.
-    monitors_by_agent: BTreeMap<String, BTreeSet<String>>,
-    /// The next deadline of each monitor's evaluator, earliest first.
-    due: BTreeSet<(Ms, String)>,
+    deadlines: deadlines::Deadlines,
     /// This queue and the next two hold evaluator output until the evaluation loop takes it.
     confirmation_requests: VecDeque<(String, u64, Ask)>,
     pauses: VecDeque<(String, Ms)>,
@@ -109,25 +116,6 @@ struct State {
     contracts: contract::Contracts,
     disagreements: Disagreements,
     ingest: ingest_lag::IngestLag,
-}
-
-#[derive(Debug)]
-struct MonitorEntry {
-    generation: u64,
-    is_paused: bool,
-    /// The effective probe interval, once the scheduler has set it.
-    interval: Option<Duration>,
-    labels: BTreeMap<String, String>,
-    allowed_regions: RegionFilter,
-    regions: BTreeMap<String, Region>,
-    evaluator: Evaluator,
-    /// The twin: a monitor that probes the same server from inside its network.
-    twin: Option<MonitorId>,
-    /// Start time of the suspicion for which the twin was last asked to probe.
-    twin_asked_for: Option<Ms>,
-    due: Ms,
-    contract: contract::Contract,
-    backlog: backlog::MonitorBacklog,
 }
 
 impl MonitorStates {
@@ -151,29 +139,20 @@ impl MonitorStates {
         self.operations.set(monitor);
         let spec = &monitor.spec;
         let at = self.clock.ms(now);
-        let mut state = self.lock();
-        let id = monitor.id.to_string();
-        let known = state.monitors.get(&id);
+        let id = monitor.id.as_str();
+        let mut guard = self.lock();
+        let state = &mut *guard;
+        let known = state.monitors.get(id);
         let is_new = known.is_none();
         let interval = known.and_then(|entry| entry.interval);
         let policy = evaluation::policy(spec, interval.unwrap_or(spec.interval.duration()));
-        let entry = state
-            .monitors
-            .entry(id.clone())
-            .or_insert_with(|| MonitorEntry {
-                generation: monitor.generation,
-                is_paused: false,
-                interval: None,
-                labels: BTreeMap::new(),
-                allowed_regions: RegionFilter::default(),
-                regions: BTreeMap::new(),
-                evaluator: Evaluator::new(policy.clone(), at),
-                twin: None,
-                twin_asked_for: None,
-                due: at,
-                contract: contract::Contract::default(),
-                backlog: backlog::MonitorBacklog::default(),
-            });
+        if is_new {
+            let evaluator = Evaluator::new(policy.clone(), at);
+            state.monitors.insert(MonitorEntry::new(monitor, evaluator));
+        }
+        let Some(entry) = state.monitors.get_mut(id) else {
+            return;
+        };
         if entry.generation != monitor.generation {
             // Results for an earlier generation of the monitor do not apply to this one.
             entry
@@ -185,23 +164,18 @@ impl MonitorStates {
         entry.evaluator.set_strict(spec.policy.is_strict());
         entry.generation = monitor.generation;
         entry.is_paused = spec.is_paused();
-        entry.allowed_regions = RegionFilter::new(&spec.regions);
-        entry.labels.clone_from(&spec.labels);
+        entry.labels = SmallMap::from(&spec.labels);
         entry.twin.clone_from(&spec.twin);
-        let allowed = &entry.allowed_regions;
-        entry.regions.retain(|region, _| allowed.allows(region));
-        for region in allowed.named() {
-            let region = entry.regions.entry(region.clone());
-            region.or_insert_with(|| Region::new(at));
-        }
-        if entry.contract.set(&spec.contract, at) {
-            state.mark_contract(&id);
+        let allowed = RegionFilter::new(&spec.regions);
+        entry.allow_regions(allowed, &mut state.shared.names, at);
+        // A new monitor that does not watch its contract has none to delete.
+        if entry.contract.set(&spec.contract, at) && (spec.contract.watch || !is_new) {
+            state.mark_contract(id);
             self.contract_signal.notify_one();
         }
-        state.apply_pause(&id, !is_new, at);
-        state.collect_output(&id);
-        drop(state);
-        self.evaluation_signal.notify_one();
+        state.apply_pause(id, !is_new, at);
+        state.collect_output(id);
+        self.unlock_and_wake(guard);
     }
 
     /// Deletes a monitor and all of its state, including transitions that are not stored yet.
@@ -211,14 +185,13 @@ impl MonitorStates {
         if let Some(mut entry) = state.monitors.remove(monitor) {
             let before = entry.evaluator.panel().witnesses().to_vec();
             state.index_assignment(monitor, &before, &[]);
-            state.due.remove(&(entry.due, monitor.to_owned()));
+            state.deadlines.set(&mut entry, Ms::MAX);
             entry.evaluator.leave(monitor, &mut state.mesh);
+            if !entry.backlog.is_empty() {
+                state.transitions.retain(|(name, _)| name != monitor);
+                state.unstored.retain(|queued| queued.monitor != monitor);
+            }
         }
-        state
-            .confirmation_requests
-            .retain(|(name, ..)| name != monitor);
-        state.transitions.retain(|(name, _)| name != monitor);
-        state.unstored.retain(|queued| queued.monitor != monitor);
         state.contracts.remove(monitor);
     }
 
@@ -227,91 +200,15 @@ impl MonitorStates {
         self.lock().monitors.len()
     }
 
-    /// Counts a probe outcome and, if it is the agent's latest, passes it to the evaluator.
-    pub(crate) fn apply_outcome(
-        &self,
-        context: &RecordContext<'_>,
-        record: &v1::ProbeOutcome,
-    ) -> Result<(), ConvertError> {
-        let monitor = convert::id_from("monitor_id", &record.monitor_id)?;
-        let outcome = convert::outcome_from(record)?;
-        if record.total_us > 600_000_000 {
-            return Err(ConvertError::new("total_us", "exceeds 10 minutes"));
-        }
-        if record.confirmation_id.len() > 64 {
-            return Err(ConvertError::new("confirmation_id", "is too long"));
-        }
-        let received = self.clock.ms(context.received);
-        self.last_evidence.fetch_max(received, Ordering::Relaxed);
-        let is_confirmation = !record.confirmation_id.is_empty();
-        let mut state = self.lock();
-        if context.is_live && !is_confirmation {
-            state.track_disagreement(&monitor, context, &outcome, received);
-        }
-        let Some((generation, region)) = state.region(&monitor, &context.identity.region, received)
-        else {
-            return Ok(());
-        };
-        let began = unix_ms(context.started_at);
-        // The extra probes of a gate affect the verdict, but would skew the statistics.
-        let is_extra = !is_confirmation && gate_slots::is_extra(record.slot);
-        if !context.is_replayed && !is_extra {
-            region.count(
-                &outcome,
-                is_confirmation,
-                received,
-                context.is_live.then_some(began),
-            );
-        }
-        if context.is_live && !is_confirmation && !is_extra {
-            region.sample(&outcome, record.total_us, context.observed, began);
-        }
-        // Evidence from an earlier monitor generation or agent process is counted, but does not
-        // affect the current state.
-        if record.generation != generation || !context.is_live {
-            return Ok(());
-        }
-        let detail = record.detail.as_ref().map(|detail| detail.text.as_str());
-        let detail = detail.filter(|text| !text.is_empty());
-        let era = model::text::line(&record.era, 16);
-        let protocol_version = model::text::line(&record.protocol_version, 16);
-        let has_negotiated = !protocol_version.is_empty();
-        let probe = LastProbe {
-            outcome: outcome.clone(),
-            started_at: context.started_at,
-            observed: context.observed,
-            negotiated: has_negotiated.then(|| (era.clone(), protocol_version.clone())),
-            previous_protocol: None,
-            era,
-            protocol_version,
-            detail: detail.map(|text| model::text::line(text, 200)),
-            responder: record.answerer.as_ref().map(Responder::of),
-            responder_at_us: record.answerer.as_ref().map(|_| record.started_at_us),
-            boot_id: context.boot_id.to_owned(),
-            started_at_us: record.started_at_us,
-        };
-        if region.record_probe(&context.identity.agent, probe) {
-            let agent = &context.identity.agent;
-            let edge_and_instance = region.edge_and_instance(agent, &outcome);
-            let outcome = state.degrade_on_drift(&monitor, agent, outcome);
-            let mut seen = evaluation::seen(record, outcome, context, &self.clock);
-            (seen.edge, seen.instance) = edge_and_instance;
-            state.evaluate_outcome(&monitor, context, &seen, &self.clock);
-            state.record_lag(context, record.total_us, &self.clock);
-            drop(state);
-            self.evaluation_signal.notify_one();
-        }
-        Ok(())
-    }
-
     /// Adds a latency window to the region's histograms.
     pub(crate) fn apply_window(
         &self,
         region: &str,
-        record: v1::LatencyWindow,
+        mut record: v1::LatencyWindow,
         received: Instant,
     ) -> Result<(), ConvertError> {
-        let monitor = convert::id_from("monitor_id", &record.monitor_id)?;
+        let monitor = std::mem::take(&mut record.monitor_id);
+        monitor_name(&monitor)?;
         let window = latencies::parse_window(record)?;
         let received = self.clock.ms(received);
         if let Some((_, region)) = self.lock().region(&monitor, region, received) {
@@ -349,8 +246,7 @@ impl MonitorStates {
         let is_held = record.reason() == v1::MissedReason::Held && record.missed_at_us > 0;
         if is_held && context.is_live {
             state.apply_held_slot(&monitor, context, record.limited, &self.clock);
-            drop(state);
-            self.evaluation_signal.notify_one();
+            self.unlock_and_wake(state);
         }
         Ok(())
     }
@@ -367,22 +263,21 @@ impl MonitorStates {
 }
 
 impl State {
-    /// Returns the monitor's generation and the state of one region, which is created if necessary.
-    /// Returns `None` if the monitor does not exist, excludes the region or has too many regions.
-    /// Evidence for such a region is still acknowledged, but is not shown.
+    /// Returns the monitor's generation and the result of [`MonitorEntry::region`].
     fn region(&mut self, monitor: &str, region: &str, now: Ms) -> Option<(u64, &mut Region)> {
         let entry = self.monitors.get_mut(monitor)?;
-        let is_wanted = entry.allowed_regions.allows(region);
-        let has_capacity = entry.regions.contains_key(region) || entry.regions.len() < MAX_REGIONS;
-        let region = (is_wanted && has_capacity).then(|| region.to_owned())?;
-        Some((
-            entry.generation,
-            entry
-                .regions
-                .entry(region)
-                .or_insert_with(|| Region::new(now)),
-        ))
+        let generation = entry.generation;
+        let region = entry.region(region, &mut self.shared.names, now)?;
+        Some((generation, region))
     }
+}
+
+/// Validates the `monitor_id` of a record without copying it.
+fn monitor_name(id: &str) -> Result<&str, ConvertError> {
+    if !model::monitor::is_id(id) {
+        convert::id_from("monitor_id", id)?;
+    }
+    Ok(id)
 }
 
 /// Returns the value of the `reason` metric label, which is empty if the outcome has no reason.

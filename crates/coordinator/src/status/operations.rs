@@ -3,8 +3,9 @@
 
 mod traces;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use foldhash::fast::RandomState;
 use model::{Monitor, Outcome, Phase, Revision, Step};
 use parking_lot::{Mutex, MutexGuard};
 use push::Operation;
@@ -29,9 +30,9 @@ struct State {
     /// Whether any push target receives these metrics.
     is_enabled: bool,
     /// Host and port of each monitor's target.
-    servers: BTreeMap<String, (String, u16)>,
+    servers: HashMap<String, (String, u16), RandomState>,
     /// The protocol revision that was last negotiated, by agent and then by monitor.
-    revisions: BTreeMap<String, BTreeMap<String, Revision>>,
+    revisions: BTreeMap<String, HashMap<String, Revision, RandomState>>,
     /// Updates that have not been applied to the totals yet, oldest first.
     pending: Vec<Update>,
     traces: traces::Traces,

@@ -65,6 +65,7 @@ impl Finding {
 impl Evaluator {
     /// Evaluates the votes and emits a transition if the verdict changes.
     pub(super) fn decide(&mut self, mesh: &Mesh, now: Ms) {
+        self.evaluations += 1;
         let voters = self.panel.all() & !self.faulty(mesh);
         let min_remaining = self
             .policy

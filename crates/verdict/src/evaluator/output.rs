@@ -64,6 +64,18 @@ impl Output {
 }
 
 impl Evaluator {
+    /// Returns the number of evaluations so far. One more success of a healthy target causes none.
+    #[must_use]
+    pub const fn evaluations(&self) -> u64 {
+        self.evaluations
+    }
+
+    /// Returns whether any output is waiting to be polled.
+    #[must_use]
+    pub const fn has_output(&self) -> bool {
+        self.output.0.is_some()
+    }
+
     /// Returns the next confirmation probe to request.
     pub fn poll_ask(&mut self) -> Option<Ask> {
         self.output.pop(|queues| &mut queues.asks)

@@ -1,7 +1,7 @@
 //! Detects an agent that passes its self-tests but disagrees with all other agents on many targets.
 //! The problem is then probably the agent's.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Ms;
 
@@ -38,6 +38,9 @@ pub(super) struct Stances {
     targets: usize,
     /// The hosting provider and stance for each target on which the agent is alone.
     alone: BTreeMap<String, (String, Stance)>,
+    /// Number of targets that fail for this agent alone, in total and by hosting provider.
+    failing: usize,
+    failing_by_hosting: BTreeMap<String, usize>,
     /// Outages in which only this agent succeeded, as (time, target, hosting provider).
     missed_outages: Vec<(Ms, String, String)>,
 }
@@ -47,13 +50,25 @@ impl Stances {
         Self {
             targets: 0,
             alone: BTreeMap::new(),
+            failing: 0,
+            failing_by_hosting: BTreeMap::new(),
             missed_outages: Vec::new(),
         }
     }
 
     pub(super) fn record(&mut self, target: &str, hosting: &str, stance: Stance, now: Ms) {
         self.expire(now);
-        let was_alone = self.alone.remove(target).is_some();
+        let before = self.alone.remove(target);
+        let was_alone = before.is_some();
+        if let Some((hosting, Stance::AloneFailing)) = before
+            && let Some(count) = self.failing_by_hosting.get_mut(&hosting)
+        {
+            self.failing -= 1;
+            *count -= 1;
+            if *count == 0 {
+                self.failing_by_hosting.remove(&hosting);
+            }
+        }
         match stance {
             Stance::Silent => self.targets = self.targets.saturating_sub(1),
             Stance::Agrees => self.targets += usize::from(!was_alone),
@@ -70,6 +85,11 @@ impl Stances {
             self.missed_outages
                 .push((now, target.to_owned(), hosting.to_owned()));
         } else if stance == Stance::AloneFailing {
+            self.failing += 1;
+            *self
+                .failing_by_hosting
+                .entry(hosting.to_owned())
+                .or_default() += 1;
             // The agent is evidently able to detect failures.
             self.missed_outages.clear();
         }
@@ -82,27 +102,12 @@ impl Stances {
     }
 
     pub(super) fn is_minority(&self) -> bool {
-        let is_alone = |entry: &&(String, Stance)| entry.1 == Stance::AloneFailing;
-        let alone = self.alone.values().filter(is_alone);
-        let hostings = |names: &mut dyn Iterator<Item = &String>| {
-            let mut names: Vec<&String> = names.collect();
-            names.sort_unstable();
-            names.dedup();
-            names.len()
-        };
-        // This runs for every result, so iterate only if there are enough entries to matter.
-        let could_qualify = self.alone.len() * 100 >= MIN_PERCENT * self.targets;
-        let count = if could_qualify {
-            alone.clone().count()
-        } else {
-            0
-        };
-        let is_failing = count >= MIN_TARGETS
-            && count * 100 >= MIN_PERCENT * self.targets
-            && hostings(&mut alone.map(|(hosting, _)| hosting)) >= MIN_HOSTINGS;
+        let is_failing = self.failing >= MIN_TARGETS
+            && self.failing * 100 >= MIN_PERCENT * self.targets
+            && self.failing_by_hosting.len() >= MIN_HOSTINGS;
+        let hostings = self.missed_outages.iter().map(|(_, _, hosting)| hosting);
         let misses_outages = self.missed_outages.len() >= MIN_MISSED_OUTAGES
-            && hostings(&mut self.missed_outages.iter().map(|(_, _, hosting)| hosting))
-                >= MIN_HOSTINGS;
+            && hostings.collect::<BTreeSet<_>>().len() >= MIN_HOSTINGS;
         is_failing || misses_outages
     }
 }

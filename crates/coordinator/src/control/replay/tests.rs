@@ -2,7 +2,7 @@ use model::{Failure, MonitorSpec, Outcome, Phase, Reason, RegionState, Step};
 use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
-use store::{Batch, MemoryStore, Provenance};
+use store::{Batch, MemoryStore, Provenance, Store as _};
 use verdict::Witness;
 
 use super::*;
@@ -51,7 +51,7 @@ fn held(is_limited: bool) -> Records {
 
 /// Stores records as an earlier coordinator would have, with its clock `ahead_ms` ahead.
 async fn store_records(store: &DynStore, agent: &str, records: &Records, ahead_ms: u64) {
-    let id: model::MonitorId = "docs".parse().unwrap();
+    let id: MonitorId = "docs".parse().unwrap();
     let fence = store.take_shard(id.lane()).await.unwrap();
     let now = unix_ms(telemetry::clock::wall()) + ahead_ms;
     for (seq, (minute, kind)) in (0..).zip(records) {
@@ -205,7 +205,7 @@ async fn store_failures(store: &DynStore, fence: u64, agent: &str) {
                 sent_at_us: started_at_us + 1,
                 received_at_ms: now - (5 - minute) * 60_000,
             },
-            lane: "docs".parse::<model::MonitorId>().unwrap().lane(),
+            lane: "docs".parse::<MonitorId>().unwrap().lane(),
             applied: delivery::Applied::default(),
             records: (seq..).zip(records.map(|it| it.encode_to_vec())).collect(),
         };
@@ -219,7 +219,7 @@ async fn unstored_transition_is_derived_again_after_a_restart() {
     let store = DynStore::new(MemoryStore::new(0));
     let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
     spec.accept_weak = true;
-    let id: model::MonitorId = "docs".parse().unwrap();
+    let id: MonitorId = "docs".parse().unwrap();
     let monitor = store.put_monitor(&id, spec).await.unwrap().monitor;
     let fence = store.take_shard(id.lane()).await.unwrap();
     for agent in AGENTS {
@@ -256,4 +256,34 @@ async fn unstored_transition_is_derived_again_after_a_restart() {
     let row = transitions::encode(&derived[0]).unwrap();
     assert!(store.transition(fence, &id, 0, row).await.unwrap());
     assert_eq!(restart().await, [], "a stored transition is not repeated");
+}
+
+#[test]
+fn window_shrinks_only_for_large_installations() {
+    let minutes = |monitors: u64| window(monitors * 10 * 1440) / 60_000;
+    assert_eq!([0, 1000, 10_000].map(minutes), [120, 120, 15]);
+    assert_eq!(window(1_000_000 * 10 * 1440), MIN_WINDOW);
+}
+
+#[tokio::test]
+async fn replays_and_removes_only_the_given_lanes() {
+    let store = DynStore::new(MemoryStore::new(0));
+    let now = Instant::now().into_std();
+    let states = MonitorStates::new(MonotonicClock::new(now, telemetry::clock::wall()));
+    let [docs, mail]: [MonitorId; 2] = ["docs", "mail"].map(|name| name.parse().unwrap());
+    assert_ne!(docs.lane(), mail.lane());
+    for id in [&docs, &mail] {
+        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        states.set(&store.put_monitor(id, spec).await.unwrap().monitor, now);
+    }
+    store_records(&store, "a", &outcome(&Outcome::Ok), 0).await;
+    let admission = Admission::default();
+    for (lane, regions) in [(mail.lane(), 0), (docs.lane(), 1)] {
+        replay_lanes(&store, &states, &admission, &[lane])
+            .await
+            .unwrap();
+        assert_eq!(states.view("docs", now).unwrap().regions.len(), regions);
+    }
+    states.remove_lanes(&[docs.lane()]).await;
+    assert_eq!((states.has("docs"), states.has("mail")), (false, true));
 }

@@ -234,3 +234,39 @@ async fn deleting_a_monitor_discards_only_its_own_backlog() {
     fixture.drain().await.unwrap();
     assert_eq!(fixture.feed().await, expected);
 }
+
+#[tokio::test]
+async fn transitions_of_many_monitors_are_stored_in_groups_and_in_order() {
+    let fixture = Fixture::new().await;
+    let names: Vec<String> = (0..300).map(|number| format!("m{number}")).collect();
+    for name in &names {
+        fixture.add_monitor(name).await;
+        fixture
+            .states
+            .set_maintenance(name, true, fixture.now.get());
+    }
+    let mut expected = fixture.evaluate();
+    assert_eq!(expected.len(), names.len());
+    assert_eq!(
+        fixture.states.oldest_unstored_group(MAX_GROUP).len(),
+        MAX_GROUP
+    );
+    expected.extend(fixture.toggle_maintenance("docs", 3));
+    // The first group ends before the second transition of `docs`.
+    assert_eq!(fixture.states.oldest_unstored_group(1000).len(), 301);
+    fixture.drain().await.unwrap();
+    assert!(fixture.feed().await == expected, "the feed differs");
+}
+
+#[tokio::test]
+async fn histories_reach_back_to_the_first_settled_transition() {
+    let fixture = Fixture::new().await;
+    let mut stored = fixture.toggle_maintenance("docs", 20);
+    fixture.drain().await.unwrap();
+    stored.reverse();
+    let ids = ["docs", "none"].map(|name| name.parse().unwrap());
+    for (since, len) in [(Ms::MAX, 1), (stored[3].at, 8), (0, stored.len())] {
+        let found = histories(&fixture.store, &ids, since).await.unwrap();
+        assert!(found == [&stored[..len], &[]], "since {since}");
+    }
+}

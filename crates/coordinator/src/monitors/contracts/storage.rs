@@ -3,10 +3,13 @@
 use contract::{Known, Lock, Standing, Surface};
 use model::MonitorId;
 use serde::{Deserialize, Serialize};
-use store::{DynStore, Kind, Store as _, StoreError};
+use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use super::Contracts;
 use crate::status::monitor_states::MonitorStates;
+
+/// Number of contracts that are read at once.
+const PAGE_SIZE: usize = 128;
 
 /// The stored form of a contract's state.
 #[derive(Debug, Serialize, Deserialize)]
@@ -22,92 +25,123 @@ fn tool_list_key(monitor: &str, fingerprint: &str) -> String {
 
 /// Loads the stored contracts into `states` at startup, and deletes those of deleted monitors.
 pub(crate) async fn restore(store: &DynStore, states: &MonitorStates) -> Result<(), StoreError> {
+    restore_lanes(store, states, &Vec::from_iter(0..model::monitor::LANES)).await
+}
+
+/// Like [`restore`], for the monitors of `lanes` only. `states` must hold all of those monitors.
+pub(crate) async fn restore_lanes(
+    store: &DynStore,
+    states: &MonitorStates,
+    lanes: &[u16],
+) -> Result<(), StoreError> {
     let now = tokio::time::Instant::now().into_std();
-    for (monitor, bytes) in store.entries(Kind::Contract).await? {
-        if !states.has(&monitor) {
-            // The coordinator stopped after deleting the monitor but before deleting its contract.
-            if let Ok(id) = monitor.parse() {
+    let mut after: Option<String> = None;
+    loop {
+        let page = store.entries_page(Kind::Contract.into(), "", after.as_deref(), PAGE_SIZE);
+        let page = page.await?;
+        for (monitor, bytes) in &page {
+            let id = monitor.parse::<MonitorId>().ok();
+            let Some(id) = id.filter(|id| lanes.contains(&id.lane())) else {
+                continue;
+            };
+            if !states.has(monitor) {
+                // The coordinator stopped after deleting the monitor but before its contract.
                 delete(store, &id).await?;
+                continue;
             }
-            continue;
+            match serde_json::from_slice::<Row>(bytes) {
+                Ok(row) => states.restore_contract(monitor, row.standing, now),
+                // Agents report their tool lists again, so only the pin and its history are lost.
+                Err(error) => {
+                    tracing::error!(%monitor, %error, "failed to parse a stored contract")
+                }
+            }
         }
-        match serde_json::from_slice::<Row>(&bytes) {
-            Ok(row) => states.restore_contract(&monitor, row.standing, now),
-            // Agents report their tool lists again, so only the pin and its history are lost.
-            Err(error) => tracing::error!(%monitor, %error, "failed to parse a stored contract"),
+        if page.len() < PAGE_SIZE {
+            return Ok(());
         }
+        after = page.last().map(|(monitor, _)| monitor.clone());
+        tokio::task::yield_now().await;
     }
-    Ok(())
+}
+
+/// A tool list that is about to be stored.
+#[derive(Debug)]
+pub(super) struct NewToolList {
+    pub(super) monitor: String,
+    pub(super) known: Known,
+    pub(super) compressed: Vec<u8>,
 }
 
 impl Contracts {
-    /// Stores a contract's state, and deletes the tool lists that it no longer refers to.
-    pub(super) async fn write(&self, id: &MonitorId) -> Result<(), StoreError> {
-        let _writing = self.writes.lock().await;
-        let dropped = self.states.change_contract(id.as_str(), |standing| {
-            let mut dropped = Vec::new();
-            while let Some(fingerprint) = standing.poll_dropped() {
-                dropped.push(fingerprint);
-            }
-            dropped
-        });
-        for fingerprint in dropped.unwrap_or_default() {
-            set(
-                &self.store,
-                Kind::Surface,
-                &tool_list_key(id.as_str(), &fingerprint),
-                None,
-            )
-            .await?;
-        }
-        // Store nothing if the contract was removed in the meantime.
-        let Some(standing) = self.states.contract(id.as_str()) else {
+    /// Stores the state of contracts with one write, and deletes the tool lists that they no longer
+    /// refer to.
+    pub(super) async fn write(&self, monitors: &[&str]) -> Result<(), StoreError> {
+        if monitors.is_empty() {
             return Ok(());
-        };
-        let revision = standing.revision();
-        let row = Row {
-            version: 1,
-            standing,
-        };
-        let row = serde_json::to_vec(&row).map_err(|error| StoreError::Io(error.to_string()))?;
-        set(&self.store, Kind::Contract, id.as_str(), Some(row)).await?;
+        }
+        let _writing = self.writes.lock().await;
+        let mut transaction = Transaction::new();
+        let mut revisions = Vec::new();
+        for monitor in monitors {
+            let taken = self.states.change_contract(monitor, |standing| {
+                let dropped: Vec<String> = std::iter::from_fn(|| standing.poll_dropped()).collect();
+                (dropped, standing.clone())
+            });
+            // Store nothing if the contract was removed in the meantime.
+            let Some((dropped, standing)) = taken else {
+                continue;
+            };
+            for fingerprint in dropped {
+                transaction =
+                    transaction.delete(Kind::Surface, tool_list_key(monitor, &fingerprint));
+            }
+            revisions.push((*monitor, standing.revision()));
+            let row = Row {
+                version: 1,
+                standing,
+            };
+            let row =
+                serde_json::to_vec(&row).map_err(|error| StoreError::Io(error.to_string()))?;
+            transaction = transaction.put(Kind::Contract, *monitor, row);
+        }
+        self.commit(transaction).await?;
         let now = tokio::time::Instant::now().into_std();
-        self.states.contract_persisted(id.as_str(), revision, now);
+        for (monitor, revision) in revisions {
+            self.states.contract_persisted(monitor, revision, now);
+        }
         Ok(())
     }
 
-    /// Stores a tool list that an agent uploaded.
-    pub(super) async fn store_tool_list(
-        &self,
-        monitor: &str,
-        fingerprint: &str,
-        compressed: Vec<u8>,
-    ) -> Result<(), StoreError> {
-        let standing = self.states.contract(monitor);
-        let known = standing.and_then(|standing| standing.entry(fingerprint).cloned());
-        match known {
-            Some(known) => self.store_tool_list_as(monitor, known, compressed).await,
-            None => Ok(()), // the contract no longer refers to this list
-        }
-    }
-
-    /// Stores a tool list and records it in the contract with the metadata `known`.
-    pub(super) async fn store_tool_list_as(
-        &self,
-        monitor: &str,
-        known: Known,
-        compressed: Vec<u8>,
-    ) -> Result<(), StoreError> {
-        let _writing = self.writes.lock().await;
-        if self.states.contract(monitor).is_none() {
+    /// Stores tool lists with one write, and records them in their contracts.
+    pub(super) async fn store_tool_lists(&self, lists: Vec<NewToolList>) -> Result<(), StoreError> {
+        if lists.is_empty() {
             return Ok(());
         }
-        let bytes = compressed.len();
-        let key = tool_list_key(monitor, &known.fingerprint);
-        // Write the list first, so that the contract never marks a missing list as stored.
-        set(&self.store, Kind::Surface, &key, Some(compressed)).await?;
-        self.states
-            .change_contract(monitor, |standing| standing.handle_held(known, bytes));
+        let _writing = self.writes.lock().await;
+        let mut transaction = Transaction::new();
+        let mut held = Vec::new();
+        for list in lists {
+            if self.states.contract(&list.monitor).is_some() {
+                let key = tool_list_key(&list.monitor, &list.known.fingerprint);
+                held.push((list.monitor, list.known, list.compressed.len()));
+                transaction = transaction.put(Kind::Surface, key, list.compressed);
+            }
+        }
+        // Write the lists first, so that a contract never marks a missing list as stored.
+        self.commit(transaction).await?;
+        for (monitor, known, bytes) in held {
+            self.states
+                .change_contract(&monitor, |standing| standing.handle_held(known, bytes));
+        }
+        Ok(())
+    }
+
+    /// Commits writes that have no preconditions, and therefore cannot conflict.
+    async fn commit(&self, transaction: Transaction) -> Result<(), StoreError> {
+        if !transaction.writes.is_empty() {
+            let _ = self.store.commit(transaction).await?;
+        }
         Ok(())
     }
 }

@@ -7,6 +7,7 @@
 //! The backlog therefore holds about [`MAX_BACKLOG`] transitions plus [`RESERVED_PER_MONITOR`] for
 //! each monitor.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -37,6 +38,12 @@ pub(super) struct MonitorBacklog {
     len: usize,
     /// Whether its verdict is frozen until `len` returns to 0.
     pub(super) is_frozen: bool,
+}
+
+impl MonitorBacklog {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.len == 0
+    }
 }
 
 impl State {
@@ -97,6 +104,16 @@ impl MonitorStates {
         self.lock().unstored.front().cloned()
     }
 
+    /// Returns up to `limit` of the oldest transitions in the backlog. The group ends before the
+    /// second transition of any monitor, so that it can be stored with one write.
+    pub(crate) fn oldest_unstored_group(&self, limit: usize) -> Vec<Arc<UnstoredTransition>> {
+        let state = self.lock();
+        let mut monitors = BTreeSet::new();
+        let oldest = state.unstored.iter().take(limit);
+        let group = oldest.take_while(|queued| monitors.insert(queued.monitor.as_str()));
+        group.cloned().collect()
+    }
+
     /// Returns `true` if the monitor is frozen and only one of its transitions is still waiting.
     pub(crate) fn is_about_to_unfreeze(&self, monitor: &str) -> bool {
         let state = self.lock();
@@ -104,7 +121,7 @@ impl MonitorStates {
         backlog.is_some_and(|backlog| backlog.is_frozen && backlog.len == 1)
     }
 
-    /// Removes a stored transition from the backlog.
+    /// Removes the oldest transition from the backlog after it has been stored.
     ///
     /// If [`Self::is_about_to_unfreeze`] returned `true`, `history` must hold the monitor's stored
     /// transitions, newest first. Its evaluation then resumes from them, as it does after a
@@ -128,8 +145,7 @@ impl MonitorStates {
             entry.backlog.is_frozen = false;
             entry.evaluator.end_reading(history, self.clock.ms(now));
             state.collect_output(&stored.monitor);
-            drop(state);
-            self.evaluation_signal.notify_one();
+            self.unlock_and_wake(state);
         }
     }
 }

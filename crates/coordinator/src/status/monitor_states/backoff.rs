@@ -36,8 +36,7 @@ impl MonitorStates {
             entry.interval = Some(interval);
             entry.evaluator.handle_interval(duration_ms(interval), at);
             state.collect_output(monitor);
-            drop(state);
-            self.evaluation_signal.notify_one();
+            self.unlock_and_wake(state);
         }
     }
 

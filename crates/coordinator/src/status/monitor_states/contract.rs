@@ -4,16 +4,18 @@
 mod uploads;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Instant;
 
 use contract::{Known, Seen, Sighting, Standing, ToolListError};
-use model::monitor::ContractSpec;
+use model::monitor::{ContractPin, ContractSpec};
 use model::report::ServerInfo;
 use model::{CheckId, Outcome};
 use rpc::convert::{self, ConvertError};
 use rpc::v1;
 use verdict::Ms;
 
+use super::monitors::names_after;
 use super::{MonitorStates, RecordContext, State};
 pub(super) use uploads::Contracts;
 pub(crate) use uploads::{ReceivedToolList, ToolListSource};
@@ -28,6 +30,8 @@ const MAX_TEXT_CHARS: usize = 128;
 #[derive(Debug, Default)]
 pub(super) struct Contract {
     spec: ContractSpec,
+    /// Whether the spec pins a lock file, which contains the tool list.
+    has_lock_file: bool,
     standing: Standing,
     /// The times of the tool list requests in the last hour.
     requests: VecDeque<Ms>,
@@ -57,6 +61,7 @@ impl Contract {
             pin: None,
             ..spec.clone()
         };
+        self.has_lock_file = matches!(spec.pin, Some(ContractPin::Lock(_)));
         if !spec.watch {
             self.standing = Standing::default();
             (self.awaited, self.last_write) = (None, None);
@@ -71,23 +76,65 @@ impl Contract {
         let agents = agents.map(str::to_owned).collect();
         self.standing.assign(agents, now);
     }
-}
 
-impl State {
+    /// Returns a summary for metrics, or `None` if the contract is not watched.
+    pub(super) fn tools_summary(&self, monitor: &str) -> Option<ToolsSummary> {
+        if !self.spec.watch {
+            return None;
+        }
+        let standing = &self.standing;
+        let mut tools = BTreeMap::new();
+        let groups = standing.groups();
+        let agents = groups.iter().flat_map(|group| &group.agents);
+        let mut sightings: Vec<_> = agents.collect();
+        sightings.sort_by_key(|(_, sighting)| sighting.at_ms);
+        for (_, sighting) in sightings {
+            let entry = sighting
+                .fingerprint
+                .as_ref()
+                .and_then(|f| standing.entry(f));
+            if let Some(entry) = entry {
+                tools.insert(sighting.region.clone(), entry.tools);
+            }
+        }
+        Some(ToolsSummary {
+            monitor: monitor.to_owned(),
+            tools,
+            changes: standing.changes(),
+            drift: standing.is_drifting().then(|| standing.worst()),
+        })
+    }
+
+    /// Returns `true` if a tool list is missing that an agent may be able to upload.
+    fn has_missing_list(&self) -> bool {
+        let mut known = self.standing.known().iter();
+        known.any(|known| known.held_bytes == 0 && known.is_sendable)
+    }
+
     /// Turns an `ok` outcome into `degraded` if the agent sees a tool change whose class is listed
     /// in the monitor's `degrade_on`.
-    pub(super) fn degrade_on_drift(&self, monitor: &str, agent: &str, outcome: Outcome) -> Outcome {
-        let contract = self.monitors.get(monitor).map(|entry| &entry.contract);
-        let is_changed = contract.is_some_and(|contract| {
-            let classes = &contract.spec.degrade_on;
-            contract.standing.is_changed(agent, classes)
-        });
+    pub(super) fn degrade_on_drift(&self, agent: &str, outcome: Outcome) -> Outcome {
+        let is_changed = self.standing.is_changed(agent, &self.spec.degrade_on);
         if is_changed && outcome == Outcome::Ok {
             return Outcome::Degraded {
                 checks: vec![CheckId::ContractBaseline],
             };
         }
         outcome
+    }
+}
+
+impl State {
+    /// Updates the index of incomplete contracts. Call this after every change to a contract.
+    fn index_contract(&mut self, monitor: &str) {
+        let Some(entry) = self.monitors.get_mut(monitor) else {
+            return;
+        };
+        if entry.contract.is_unstored || entry.contract.has_missing_list() {
+            self.contracts.incomplete.insert(Arc::clone(&entry.name));
+        } else {
+            self.contracts.incomplete.remove(monitor);
+        }
     }
 
     pub(super) fn mark_contract(&mut self, monitor: &str) {
@@ -182,7 +229,9 @@ impl MonitorStates {
         let standing = &mut entry.contract.standing;
         let is_new = standing.handle_sighting(agent, sighting, metadata, now);
         // If a list is still missing, an earlier request for it may have gone unanswered.
-        if is_new || !standing.wanted().is_empty() {
+        let is_due = is_new || !standing.wanted().is_empty();
+        state.index_contract(&monitor);
+        if is_due {
             state.mark_contract(&monitor);
             drop(state);
             self.contract_signal.notify_one();
@@ -202,15 +251,22 @@ impl MonitorStates {
 
     /// Queues every contract that has a missing tool list or unstored changes.
     pub(crate) fn mark_incomplete_contracts(&self) {
-        let incomplete = self.scan(|monitor, entry, _| {
-            let standing = &entry.contract.standing;
-            let mut known = standing.known().iter();
-            let is_missing = known.any(|known| known.held_bytes == 0 && known.is_sendable);
-            let is_due = entry.contract.is_unstored || is_missing && !standing.wanted().is_empty();
-            is_due.then(|| monitor.clone())
-        });
-        for monitor in incomplete.flatten() {
-            self.mark_contract(&monitor);
+        let mut last: Option<Arc<str>> = None;
+        loop {
+            let state = &mut *self.lock();
+            let mut remaining = names_after(&state.contracts.incomplete, last.as_deref());
+            let Some(monitor) = remaining.next().cloned() else {
+                return;
+            };
+            let is_due = state.monitors.get(&monitor).is_some_and(|entry| {
+                let contract = &entry.contract;
+                let is_missing = contract.has_missing_list();
+                contract.is_unstored || is_missing && !contract.standing.wanted().is_empty()
+            });
+            if is_due {
+                state.mark_contract(&monitor);
+            }
+            last = Some(monitor);
         }
     }
 
@@ -240,7 +296,9 @@ impl MonitorStates {
     ) -> Option<T> {
         let mut state = self.lock();
         let contract = &mut state.monitors.get_mut(monitor)?.contract;
-        contract.spec.watch.then(|| change(&mut contract.standing))
+        let result = contract.spec.watch.then(|| change(&mut contract.standing));
+        state.index_contract(monitor);
+        result
     }
 
     /// Marks the contract as unstored, and returns `true` if it should be written now. Returns
@@ -257,16 +315,26 @@ impl MonitorStates {
             .last_write
             .is_none_or(|(last, stored)| stored != revision || last + WRITE_INTERVAL_MS <= at);
         contract.is_unstored = true;
+        state.index_contract(monitor);
         is_time
     }
 
     /// Records that `revision` of the contract has been stored.
     pub(crate) fn contract_persisted(&self, monitor: &str, revision: u64, now: Instant) {
         let at = self.clock.ms(now);
-        if let Some(entry) = self.lock().monitors.get_mut(monitor) {
+        let mut state = self.lock();
+        if let Some(entry) = state.monitors.get_mut(monitor) {
             entry.contract.last_write = Some((at, revision));
             entry.contract.is_unstored = false;
+            state.index_contract(monitor);
         }
+    }
+
+    /// Returns `true` if the monitor's spec pins a lock file.
+    pub(crate) fn has_lock_file(&self, monitor: &str) -> bool {
+        let state = self.lock();
+        let entry = state.monitors.get(monitor);
+        entry.is_some_and(|entry| entry.contract.has_lock_file)
     }
 
     /// Returns `true` if the monitor exists.
@@ -277,43 +345,23 @@ impl MonitorStates {
     /// Restores a contract that was stored before a restart.
     pub(crate) fn restore_contract(&self, monitor: &str, mut standing: Standing, now: Instant) {
         let at = self.clock.ms(now);
-        self.change_contract(monitor, |known| {
+        let restored = self.change_contract(monitor, |known| {
             // Keep the pin from the monitor's spec, which was loaded first.
             let declared = known.pin().map(|pin| pin.fingerprint.clone());
             standing.handle_restored(at);
             standing.declare(declared.as_deref(), at);
             *known = standing;
         });
+        if restored.is_none() {
+            // The coordinator stopped before it deleted a contract that is no longer watched.
+            self.mark_contract(monitor);
+            self.notify_contracts();
+        }
     }
 
     /// Returns a summary for each monitor that watches its contract.
     pub(crate) fn tools_summaries(&self) -> Vec<ToolsSummary> {
-        let summaries = self.scan(|monitor, entry, _| {
-            if !entry.contract.spec.watch {
-                return None;
-            }
-            let standing = &entry.contract.standing;
-            let mut tools = BTreeMap::new();
-            let groups = standing.groups();
-            let agents = groups.iter().flat_map(|group| &group.agents);
-            let mut sightings: Vec<_> = agents.collect();
-            sightings.sort_by_key(|(_, sighting)| sighting.at_ms);
-            for (_, sighting) in sightings {
-                let entry = sighting
-                    .fingerprint
-                    .as_ref()
-                    .and_then(|f| standing.entry(f));
-                if let Some(entry) = entry {
-                    tools.insert(sighting.region.clone(), entry.tools);
-                }
-            }
-            Some(ToolsSummary {
-                monitor: monitor.clone(),
-                tools,
-                changes: standing.changes(),
-                drift: standing.is_drifting().then(|| standing.worst()),
-            })
-        });
+        let summaries = self.scan(|monitor, entry, _| entry.contract.tools_summary(monitor));
         summaries.flatten().collect()
     }
 }

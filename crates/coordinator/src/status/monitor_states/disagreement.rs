@@ -9,11 +9,11 @@ use std::time::Instant;
 
 use api_types::agents::Disagreement;
 use model::Outcome;
+use smallvec::SmallVec;
 use verdict::Ms;
 use window::Counted;
 
-use super::region::Region;
-use super::{MonitorStates, RecordContext, State};
+use super::{MonitorEntry, MonitorStates, RecordContext};
 
 /// Minimum number of other agents that must have probed in between.
 const MIN_OTHER_AGENTS: usize = 3;
@@ -28,7 +28,10 @@ pub(super) struct Disagreements(BTreeMap<String, VecDeque<(u64, u64, u64)>>);
 impl Disagreements {
     fn add(&mut self, agent: &str, at: Ms, is_contradicted: bool) {
         let hour = at / HOUR_MS;
-        let hours = self.0.entry(agent.to_owned()).or_default();
+        let hours = match self.0.get_mut(agent) {
+            Some(hours) => hours,
+            None => self.0.entry(agent.to_owned()).or_default(),
+        };
         let is_new = hours.back().is_none_or(|(last, ..)| *last < hour);
         if is_new {
             hours.push_back((hour, 0, 0));
@@ -66,22 +69,24 @@ fn is_contradicted(is_up: bool, others: &[bool]) -> Option<bool> {
     (others.len() >= MIN_OTHER_AGENTS).then(|| 2 * against > others.len())
 }
 
-impl State {
+impl Disagreements {
     /// Compares an agent's previous result with the other agents' if `outcome` repeats it.
-    pub(super) fn track_disagreement(
+    pub(super) fn track(
         &mut self,
-        monitor: &str,
+        entry: &MonitorEntry,
         context: &RecordContext<'_>,
         outcome: &Outcome,
         at: Ms,
     ) {
-        let agent = &context.identity.agent;
-        let Some(entry) = self.monitors.get(monitor) else {
-            return;
+        let agent = context.identity.agent.as_str();
+        let last_probes = || {
+            entry
+                .regions
+                .values()
+                .flat_map(|region| region.probes.iter())
         };
-        let last_probes = || entry.regions.values().flat_map(Region::last_probes);
         let counts_as_up = |outcome: &Outcome| Counted::of(outcome).is_up();
-        let Some((_, before)) = last_probes().find(|(name, _)| *name == agent) else {
+        let Some(before) = last_probes().find(|probe| *probe.agent == *agent) else {
             return;
         };
         let now = counts_as_up(outcome);
@@ -90,12 +95,11 @@ impl State {
         };
         let between = |seen: Instant| before.observed < seen && seen <= context.observed;
         let others =
-            last_probes().filter(|(name, probe)| *name != agent && between(probe.observed));
-        let others: Vec<bool> = others
-            .filter_map(|(_, probe)| counts_as_up(&probe.outcome))
-            .collect();
+            last_probes().filter(|probe| between(probe.observed) && *probe.agent != *agent);
+        let others = others.filter_map(|probe| counts_as_up(&probe.outcome));
+        let others: SmallVec<[bool; 32]> = others.collect();
         if let Some(is_contradicted) = is_contradicted(is_up, &others) {
-            self.disagreements.add(agent, at, is_contradicted);
+            self.add(agent, at, is_contradicted);
         }
     }
 }

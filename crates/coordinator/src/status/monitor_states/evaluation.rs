@@ -1,21 +1,17 @@
-//! Passes probe results and agent health to each monitor's evaluator, and queues its output.
+//! Configures each monitor's evaluator, and queues its output.
 
 mod agents;
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use model::{MonitorSpec, Outcome, RegionState};
-use rpc::v1;
+use model::{MonitorSpec, RegionState};
 use verdict::evaluator::Standing;
-use verdict::{AgentChange, Ask, Call, Ms, Policy, Seen, Suspicion, Transition, Witness};
+use verdict::{AgentChange, Ask, Call, Ms, Policy, Suspicion, Witness};
 
 use super::policy::with_user_settings;
 use super::region::RegionView;
-use super::responder::Responder;
-use super::{MonitorStates, RecordContext, State};
-use crate::base::clock::{MonotonicClock, duration_ms};
+use super::{MonitorStates, State};
+use crate::base::clock::duration_ms;
 
 /// A snapshot of one monitor, for the API.
 #[derive(Debug)]
@@ -57,57 +53,7 @@ pub(super) fn policy(spec: &MonitorSpec, interval: Duration) -> Policy {
     with_user_settings(spec, policy)
 }
 
-/// Converts an outcome record to the evaluator's input.
-pub(super) fn seen(
-    record: &v1::ProbeOutcome,
-    outcome: Outcome,
-    context: &RecordContext<'_>,
-    clock: &MonotonicClock,
-) -> Seen {
-    let retry_after = record
-        .detail
-        .as_ref()
-        .map(|detail| detail.retry_after_seconds);
-    let retry_after = retry_after.filter(|seconds| *seconds > 0);
-    Seen {
-        began: clock.ms(context.observed),
-        seq: context.seq,
-        took: record.total_us / 1000,
-        outcome,
-        tool: (!record.failed_tool.is_empty()).then(|| record.failed_tool.clone()),
-        confirms: (!record.confirmation_id.is_empty()).then_some(record.confirmed_calls),
-        retry_after: retry_after.map(|seconds| u64::from(seconds) * 1000),
-        server: record
-            .answerer
-            .as_ref()
-            .and_then(|sent| Responder::of(sent).server),
-        ..Seen::default()
-    }
-}
-
 impl State {
-    /// Passes an agent's latest outcome to the monitor's evaluator.
-    pub(super) fn evaluate_outcome(
-        &mut self,
-        monitor: &str,
-        context: &RecordContext<'_>,
-        seen: &Seen,
-        clock: &MonotonicClock,
-    ) {
-        let now = clock.ms(context.received);
-        let agent = &context.identity.agent;
-        if let Some(entry) = self.monitors.get_mut(monitor) {
-            let evaluator = &mut entry.evaluator;
-            // A replayed failure is old, and must not affect the agent's current health.
-            if !context.is_replayed && matches!(seen.outcome, Outcome::Failed(_)) {
-                let hosting = &evaluator.policy().hosting;
-                self.mesh.handle_failure(agent, hosting, now);
-            }
-            evaluator.handle_outcome(agent, seen, &self.mesh, now);
-        }
-        self.collect_output(monitor);
-    }
-
     /// Queues the output of a monitor's evaluator and updates its deadline. Call this after every
     /// change to the evaluator.
     pub(super) fn collect_output(&mut self, monitor: &str) {
@@ -123,79 +69,26 @@ impl State {
             self.pauses.push_back((monitor.to_owned(), pause));
         }
         entry.evaluator.tell(monitor, &mut self.mesh);
-        // A frozen evaluator does not advance its deadline, so it would always be due. The
-        // evaluator of a paused monitor must not run either.
-        let is_frozen = entry.backlog.is_frozen || entry.is_paused;
+        // A frozen or replaying evaluator does not advance its deadline, so it would always be due.
+        // The evaluator of a paused monitor must not run either.
+        let is_frozen = entry.backlog.is_frozen || entry.is_replaying || entry.is_paused;
         let due = if is_frozen {
             Ms::MAX
         } else {
             entry.evaluator.poll_timeout()
         };
-        let before = std::mem::replace(&mut entry.due, due);
+        self.deadlines.set(entry, due);
         // Make the twin probe as soon as a failure is suspected, so that the transition can report
         // whether the server also fails from inside.
         let suspected = entry.evaluator.suspected_since();
         let was_asked = std::mem::replace(&mut entry.twin_asked_for, suspected) == suspected;
-        let twin = entry
-            .twin
-            .clone()
-            .filter(|_| !was_asked && suspected.is_some());
-        self.due.remove(&(before, monitor.to_owned()));
-        if !is_frozen {
-            self.due.insert((due, monitor.to_owned()));
-        }
+        let is_newly_suspected = !was_asked && suspected.is_some();
+        let twin = entry.twin.as_ref().filter(|_| is_newly_suspected).cloned();
         if let Some(twin) = twin
             && let Some(inside) = self.monitors.get_mut(twin.as_str())
         {
             inside.evaluator.look_now();
             self.collect_output(twin.as_str());
-        }
-    }
-
-    /// Queues changes of agent health, and makes those agents' monitors due for evaluation.
-    fn collect_agent_changes(&mut self, now: Ms) {
-        let mut agents = BTreeSet::new();
-        while let Some(change) = self.mesh.poll_change() {
-            agents.insert(change.agent.clone());
-            self.log_health(&change);
-            self.agent_changes.push_back(change);
-        }
-        let assigned = agents
-            .iter()
-            .filter_map(|agent| self.monitors_by_agent.get(agent));
-        let affected: BTreeSet<String> = assigned.flatten().cloned().collect();
-        for monitor in affected {
-            if let Some(entry) = self.monitors.get_mut(&monitor)
-                && entry.due > now
-            {
-                self.due.remove(&(entry.due, monitor.clone()));
-                entry.due = now;
-                self.due.insert((now, monitor));
-            }
-        }
-    }
-
-    /// Updates the index of monitors by agent after a monitor's assignment has changed.
-    pub(super) fn index_assignment(
-        &mut self,
-        monitor: &str,
-        before: &[Arc<Witness>],
-        after: &[Arc<Witness>],
-    ) {
-        for witness in before {
-            if let Some(monitors_by_agent) = self.monitors_by_agent.get_mut(&witness.agent) {
-                monitors_by_agent.remove(monitor);
-                if monitors_by_agent.is_empty() {
-                    self.monitors_by_agent.remove(&witness.agent);
-                }
-            }
-        }
-        for witness in after {
-            let monitors_by_agent = self
-                .monitors_by_agent
-                .entry(witness.agent.clone())
-                .or_default();
-            monitors_by_agent.insert(monitor.to_owned());
         }
     }
 }
@@ -215,71 +108,20 @@ impl MonitorStates {
             entry.contract.assign(agents, at);
             state.index_assignment(monitor, &before, &after);
             state.collect_output(monitor);
-            drop(state);
-            self.evaluation_signal.notify_one();
+            self.unlock_and_wake(state);
         }
-    }
-
-    /// Runs the agent health checks and evaluators that are due at `now`.
-    pub(crate) fn handle_timeout(&self, now: Instant) {
-        let at = self.clock.ms(now);
-        let mut state = self.lock();
-        state.mesh.handle_timeout(at);
-        state.collect_agent_changes(at);
-        let due = state.due.iter().take_while(|(due, _)| *due <= at);
-        let due: Vec<String> = due.map(|(_, monitor)| monitor.clone()).collect();
-        for monitor in due {
-            let State { monitors, mesh, .. } = &mut *state;
-            let Some(entry) = monitors.get_mut(&monitor) else {
-                continue;
-            };
-            entry.evaluator.handle_timeout(mesh, at);
-            state.collect_output(&monitor);
-        }
-        state.collect_agent_changes(at);
-    }
-
-    /// Returns the time at which [`Self::handle_timeout`] should be called next.
-    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let state = self.lock();
-        let due = state.due.first().map(|(due, _)| *due);
-        let silent = state.mesh.poll_timeout();
-        let next = due.into_iter().chain(silent).min()?;
-        Some(self.clock.instant(next))
-    }
-
-    /// Waits until there may be new output or an earlier deadline.
-    pub(crate) async fn changed(&self) {
-        self.evaluation_signal.notified().await;
     }
 
     /// Returns the next confirmation request, with its monitor and the monitor's generation.
     pub(crate) fn poll_confirmation(&self) -> Option<(String, u64, Ask)> {
-        self.lock().confirmation_requests.pop_front()
+        let state = &mut *self.lock();
+        let mut requests = std::iter::from_fn(|| state.confirmation_requests.pop_front());
+        requests.find(|(monitor, ..)| state.monitors.contains_key(monitor))
     }
 
     /// Returns the next change of an agent's health.
     pub(crate) fn poll_agent_change(&self) -> Option<AgentChange> {
         self.lock().agent_changes.pop_front()
-    }
-
-    /// Starts replaying stored evidence. The verdict does not change until [`Self::end_replay`].
-    pub(crate) fn begin_replay(&self, monitor: &str) {
-        if let Some(entry) = self.lock().monitors.get_mut(monitor) {
-            entry.evaluator.begin_reading();
-        }
-    }
-
-    /// Ends the replay and restores the verdict from `past`, the stored transitions, newest first.
-    pub(crate) fn end_replay(&self, monitor: &str, past: &[Transition], now: Instant) {
-        let at = self.clock.ms(now);
-        let mut state = self.lock();
-        if let Some(entry) = state.monitors.get_mut(monitor) {
-            entry.evaluator.end_reading(past, at);
-            // The coordinator may have stopped before it stored the pause or the resumption.
-            state.apply_pause(monitor, true, at);
-            state.collect_output(monitor);
-        }
     }
 
     /// Returns a snapshot of a monitor, or `None` if it does not exist.
@@ -290,9 +132,9 @@ impl MonitorStates {
         let evaluator = &entry.evaluator;
         let mut views = evaluator.regions(&state.mesh, at);
         for region in entry.regions.keys() {
-            if !views.iter().any(|view| view.region == *region) {
+            if !views.iter().any(|view| *view.region == **region) {
                 views.push(verdict::RegionView {
-                    region: region.clone(),
+                    region: region.to_string(),
                     state: RegionState::Unknown,
                     reason: Some("no_agent"),
                     since: None,
@@ -302,7 +144,7 @@ impl MonitorStates {
         views.sort_by(|a, b| a.region.cmp(&b.region));
         let empty = super::Region::default();
         let view = |evaluated: verdict::RegionView| {
-            let counted = entry.regions.get(&evaluated.region);
+            let counted = entry.regions.get(evaluated.region.as_str());
             counted.unwrap_or(&empty).view(evaluated, now)
         };
         let panel = evaluator.panel();

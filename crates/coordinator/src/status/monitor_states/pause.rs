@@ -69,7 +69,7 @@ impl State {
 impl MonitorStates {
     /// Returns the names of the paused monitors.
     pub(crate) fn paused(&self) -> BTreeSet<String> {
-        let paused = self.scan(|name, entry, _| entry.is_paused.then(|| name.clone()));
+        let paused = self.scan(|name, entry, _| entry.is_paused.then(|| name.to_owned()));
         paused.flatten().collect()
     }
 }

@@ -98,8 +98,7 @@ impl MonitorStates {
         if let Some(entry) = state.monitors.get_mut(monitor) {
             entry.evaluator.handle_maintenance(is_declared, at);
             state.collect_output(monitor);
-            drop(state);
-            self.evaluation_signal.notify_one();
+            self.unlock_and_wake(state);
         }
     }
 

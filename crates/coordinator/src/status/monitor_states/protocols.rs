@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use model::{Era, Revision, Transport};
 
-use super::region::{LastProbe, Region};
+use super::probes::Probe;
+use super::region::Region;
 
 /// A probe is ignored if it is this much older than the region's newest. Its agent may have left.
 const MAX_PROBE_AGE: Duration = Duration::from_secs(3600);
@@ -20,9 +21,9 @@ pub(crate) struct ServerProtocol {
 
 impl Region {
     /// Returns the latest probe of each agent that is still probing.
-    fn active_probes(&self) -> impl Iterator<Item = &LastProbe> {
-        let newest = self.last_probes().map(|(_, probe)| probe.observed).max();
-        let all = self.last_probes().map(|(_, probe)| probe);
+    fn active_probes(&self) -> impl Iterator<Item = &Probe> {
+        let newest = self.probes.iter().map(|probe| probe.observed).max();
+        let all = self.probes.iter();
         all.filter(move |probe| {
             newest.is_some_and(|newest| newest - probe.observed < MAX_PROBE_AGE)
         })
@@ -41,8 +42,8 @@ impl Region {
     /// Returns the protocols that the server uses for this region. There can be several if its
     /// instances run different versions.
     pub(crate) fn protocols(&self) -> BTreeSet<ServerProtocol> {
-        let parse = |probe: &LastProbe| {
-            let (era, revision) = probe.negotiated.as_ref()?;
+        let parse = |probe: &Probe| {
+            let (era, revision) = probe.protocol.negotiated.as_ref()?;
             let responder = probe.responder.as_ref();
             Some(ServerProtocol {
                 era: era.parse().ok()?,

@@ -3,6 +3,7 @@
 //! used as a metric label.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use model::instance::MAX_NAME;
 use model::report::{Edge, ServerInfo};
@@ -55,9 +56,14 @@ impl Responder {
 
     /// Fills in missing values from the previous probe. For example, a probe whose connection is
     /// refused sees no certificate.
-    pub(super) fn inherit_from(&mut self, known: &Self) {
-        self.transport = self.transport.or(known.transport);
-        self.certificate_expires_at = self.certificate_expires_at.or(known.certificate_expires_at);
+    pub(super) fn inherit(mut new: Arc<Self>, known: &Self) -> Arc<Self> {
+        let transport = new.transport.or(known.transport);
+        let expires_at = new.certificate_expires_at.or(known.certificate_expires_at);
+        if (transport, expires_at) != (new.transport, new.certificate_expires_at) {
+            let new = Arc::make_mut(&mut new);
+            (new.transport, new.certificate_expires_at) = (transport, expires_at);
+        }
+        new
     }
 
     /// Identifies the edge by its point of presence, or otherwise by its address. A probe that got

@@ -5,7 +5,7 @@
 //! may be copied at slightly different times.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Instant;
 
 use model::RegionState;
@@ -29,15 +29,13 @@ impl MonitorStates {
     /// so it must be quick. The lock is not held between calls to the iterator.
     pub(super) fn scan<T>(
         &self,
-        copy: impl Fn(&String, &MonitorEntry, &Mesh) -> T,
+        copy: impl Fn(&str, &MonitorEntry, &Mesh) -> T,
     ) -> impl Iterator<Item = T> {
-        let mut start = Bound::Unbounded;
+        let mut last: Option<Arc<str>> = None;
         let next_batch = move || {
             let state = self.lock();
-            let remaining = (start.as_ref(), Bound::Unbounded);
-            let batch = state.monitors.range::<String, _>(remaining);
-            let batch = batch.take(BATCH_SIZE);
-            start = Bound::Excluded(batch.clone().last()?.0.clone());
+            let batch = state.monitors.after(last.as_deref()).take(BATCH_SIZE);
+            last = Some(Arc::clone(batch.clone().last()?.0));
             let copies = batch.map(|(name, entry)| copy(name, entry, &state.mesh));
             let copies: Vec<T> = copies.collect();
             // After a plain unlock, this thread could take the lock again before a waiting writer.
@@ -49,20 +47,26 @@ impl MonitorStates {
 
     /// Returns the name and labels of every monitor.
     pub(crate) fn labels(&self) -> Vec<(String, BTreeMap<String, String>)> {
-        self.scan(|name, entry, _| (name.clone(), entry.labels.clone()))
-            .collect()
+        self.scan(|name, entry, _| {
+            let labels = entry
+                .labels
+                .iter()
+                .map(|(key, value)| (key.clone(), value.clone()));
+            (name.to_owned(), labels.collect())
+        })
+        .collect()
     }
 
     /// Returns every region of every monitor, ordered by monitor and then by region.
     pub(crate) fn regions(&self, now: Instant) -> impl Iterator<Item = RegionRow> {
         let at = self.clock.ms(now);
-        let copy = move |monitor: &String, entry: &MonitorEntry, mesh: &Mesh| {
+        let copy = move |monitor: &str, entry: &MonitorEntry, mesh: &Mesh| {
             let views = entry.evaluator.regions(mesh, at);
             let rows = entry.regions.iter().map(|(name, region)| {
-                let view = views.iter().find(|view| view.region == *name);
+                let view = views.iter().find(|view| *view.region == **name);
                 RegionRow {
-                    monitor: monitor.clone(),
-                    region: name.clone(),
+                    monitor: monitor.to_owned(),
+                    region: name.to_string(),
                     state: view.map_or(RegionState::Unknown, |view| view.state),
                     counters: region.clone_for_metrics(),
                 }

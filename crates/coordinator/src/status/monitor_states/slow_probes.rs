@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use rpc::{convert, v1};
 
-use super::MonitorStates;
+use super::{MonitorStates, State};
 use crate::fleet::connections::Identity;
 
 impl MonitorStates {
@@ -32,14 +32,14 @@ impl MonitorStates {
         if report.generation != generation || region.has_probe_since(agent, boot_id, started_us) {
             return;
         }
-        let state = &mut *state;
-        if let Some(entry) = state.monitors.get_mut(&monitor) {
+        let State { monitors, mesh, .. } = &mut *state;
+        if let Some(entry) = monitors.get_mut(&monitor) {
             // An agent whose probes hang at several hosting providers raises no more suspicions.
             let hosting = &entry.evaluator.policy().hosting;
-            state.mesh.handle_failure(agent, hosting, at);
-            entry.evaluator.handle_slow(agent, began, &state.mesh, at);
+            mesh.handle_failure(agent, hosting, at);
+            entry.evaluator.handle_slow(agent, began, mesh, at);
         }
         state.collect_output(&monitor);
-        self.evaluation_signal.notify_one();
+        self.unlock_and_wake(state);
     }
 }

@@ -31,14 +31,14 @@ impl MonitorStates {
     pub(crate) fn verdicts(&self) -> BTreeMap<String, (Verdict, Ms)> {
         let verdicts = self.scan(|monitor, entry, _| {
             let standing = entry.evaluator.standing();
-            (monitor.clone(), (standing.verdict, standing.since))
+            (monitor.to_owned(), (standing.verdict, standing.since))
         });
         verdicts.collect()
     }
 
     /// Returns each monitor's generation.
     pub(crate) fn generations(&self) -> BTreeMap<String, u64> {
-        self.scan(|monitor, entry, _| (monitor.clone(), entry.generation))
+        self.scan(|monitor, entry, _| (monitor.to_owned(), entry.generation))
             .collect()
     }
 
@@ -50,10 +50,7 @@ impl MonitorStates {
         let mut probes: Vec<_> = regions.flat_map(Region::last_probes).collect();
         // An agent that was enrolled again in another region also has an older probe.
         probes.sort_by_key(|(_, probe)| probe.observed);
-        let probes = probes.into_iter();
-        probes
-            .map(|(agent, probe)| (agent.clone(), probe.clone()))
-            .collect()
+        probes.into_iter().collect()
     }
 
     /// Returns a summary for each monitor, in name order.
@@ -65,7 +62,7 @@ impl MonitorStates {
             let is_weak = standing.evidence.rule == RULE_WITHOUT_QUORUM
                 || standing.flags.contains(&Flag::WeaklyAttested);
             VerdictSummary {
-                monitor: monitor.clone(),
+                monitor: monitor.to_owned(),
                 verdict: standing.verdict,
                 is_tool_outage,
                 reason: standing.reason.clone(),

@@ -1,3 +1,4 @@
+mod deadlines;
 mod disagreement;
 mod group;
 

@@ -310,10 +310,9 @@ fn severe_change_degrades_outcomes_of_agents_that_see_it() {
     fixture.hold(&kind);
     fixture.hold(&mean);
     let effective = |fixture: &Fixture, agent: &str, outcome: &Outcome| {
-        fixture
-            .states
-            .lock()
-            .degrade_on_drift("docs", agent, outcome.clone())
+        let state = fixture.states.lock();
+        let contract = &state.monitors.get("docs").unwrap().contract;
+        contract.degrade_on_drift(agent, outcome.clone())
     };
     assert_eq!(
         effective(&fixture, "eu-2", &Outcome::Ok),

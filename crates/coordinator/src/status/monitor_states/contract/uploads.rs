@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Instant;
 
 use rpc::convert::{self, ConvertError};
@@ -49,6 +50,8 @@ pub(crate) struct ReceivedToolList {
 #[derive(Debug, Default)]
 pub(in crate::status::monitor_states) struct Contracts {
     pub(super) changed: BTreeSet<String>,
+    /// The monitors whose contract has a missing tool list or unstored changes.
+    pub(super) incomplete: BTreeSet<Arc<str>>,
     /// The monitor that was processed last. Processing continues after it in name order.
     last: String,
     /// At most one upload per monitor: the one that was requested last.
@@ -120,6 +123,7 @@ impl Contracts {
     /// Discards all work for a monitor.
     pub(in crate::status::monitor_states) fn remove(&mut self, monitor: &str) {
         self.changed.remove(monitor);
+        self.incomplete.remove(monitor);
         self.partial
             .retain(|partial| partial.source.monitor != monitor);
         self.complete

@@ -92,8 +92,10 @@ impl MonitorStates {
         let mut state = self.lock();
         change(&mut state, at);
         state.collect_agent_changes(at);
-        drop(state);
-        self.evaluation_signal.notify_one();
+        if state.is_silence_unawaited(at) {
+            self.evaluation_signal.notify_one();
+        }
+        self.unlock_and_wake(state);
     }
 
     /// Removes an agent that has been revoked.

@@ -47,7 +47,7 @@ fn evidence_is_applied_while_a_scrape_is_paused() {
 #[test]
 fn scan_visits_each_remaining_monitor_once_when_monitors_change() {
     let fixture = crowded_fixture();
-    let mut scan = fixture.states.scan(|name, _, _| name.clone());
+    let mut scan = fixture.states.scan(|name, _, _| name.to_owned());
     let mut names: Vec<String> = scan.by_ref().take(16).collect();
     fixture.states.remove("a15");
     fixture.states.remove("a70");

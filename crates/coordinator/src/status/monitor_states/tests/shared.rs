@@ -1,5 +1,7 @@
 //! Evaluators receive the dependencies that agents share: edges, instances, versions and labels.
 
+use std::collections::BTreeMap;
+
 use model::verdict::Verdict;
 
 use super::*;

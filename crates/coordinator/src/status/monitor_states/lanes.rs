@@ -1,0 +1,95 @@
+//! Starts and ends the state of whole lanes: at start-up, and when a replica gains or loses them.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::MutexGuard;
+use verdict::Transition;
+
+use super::{MonitorEntry, MonitorStates};
+
+/// Number of monitors that are visited each time the lock is taken.
+const BATCH_SIZE: usize = 128;
+
+/// A monitor whose replay has begun.
+#[derive(Debug)]
+pub(crate) struct ReplayedMonitor {
+    pub(crate) name: Arc<str>,
+    pub(crate) lane: u16,
+    /// Number of results that its agents report in a day.
+    pub(crate) results_per_day: u64,
+}
+
+impl MonitorStates {
+    /// Returns the result of `copy` for each monitor in `lanes`. Yields between batches.
+    async fn in_lanes<T>(&self, lanes: &[u16], copy: impl Fn(&MonitorEntry) -> T) -> Vec<T> {
+        let mut copies = Vec::new();
+        let mut last: Option<Arc<str>> = None;
+        loop {
+            {
+                let state = self.lock();
+                let batch = state.monitors.after(last.take().as_deref());
+                for (name, entry) in batch.take(BATCH_SIZE) {
+                    copies.extend(lanes.contains(&entry.lane).then(|| copy(entry)));
+                    last = Some(Arc::clone(name));
+                }
+                MutexGuard::unlock_fair(state);
+            }
+            if last.is_none() {
+                return copies;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Deletes the monitors of `lanes` as [`Self::remove`] does. The store is not changed.
+    pub(crate) async fn remove_lanes(&self, lanes: &[u16]) {
+        let names = self.in_lanes(lanes, |entry| Arc::clone(&entry.name)).await;
+        for batch in names.chunks(BATCH_SIZE / 4) {
+            for name in batch {
+                self.remove(name);
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Starts replaying stored evidence for the monitors of `lanes`, and returns them. Their
+    /// verdicts do not change until [`Self::end_replay`].
+    pub(crate) async fn begin_replay(&self, lanes: &[u16]) -> Vec<ReplayedMonitor> {
+        let describe = |entry: &MonitorEntry| {
+            let agents = entry.evaluator.panel().witnesses().len() as u64;
+            ReplayedMonitor {
+                name: Arc::clone(&entry.name),
+                lane: entry.lane,
+                results_per_day: agents * 86_400_000 / entry.evaluator.policy().interval.max(1),
+            }
+        };
+        let monitors = self.in_lanes(lanes, describe).await;
+        for batch in monitors.chunks(BATCH_SIZE) {
+            for monitor in batch {
+                let state = &mut *self.lock();
+                if let Some(entry) = state.monitors.get_mut(&monitor.name) {
+                    entry.is_replaying = true;
+                    entry.evaluator.begin_reading();
+                    state.collect_output(&monitor.name);
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+        monitors
+    }
+
+    /// Ends the replay and restores the verdict from `past`, the stored transitions, newest first.
+    pub(crate) fn end_replay(&self, monitor: &str, past: &[Transition], now: Instant) {
+        let at = self.clock.ms(now);
+        let mut state = self.lock();
+        if let Some(entry) = state.monitors.get_mut(monitor) {
+            entry.is_replaying = false;
+            entry.evaluator.end_reading(past, at);
+            // The coordinator may have stopped before it stored the pause or the resumption.
+            state.apply_pause(monitor, true, at);
+            state.collect_output(monitor);
+            self.unlock_and_wake(state);
+        }
+    }
+}

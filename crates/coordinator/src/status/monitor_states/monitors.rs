@@ -1,0 +1,160 @@
+//! The table of monitors, and the state of each.
+
+use std::collections::{BTreeSet, HashMap};
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use foldhash::fast::RandomState;
+use model::{Monitor, MonitorId};
+use verdict::{Evaluator, Ms};
+
+use super::interner::Interner;
+use super::{Region, SmallMap, backlog, contract};
+use crate::fleet::regions::RegionFilter;
+
+/// Maximum number of regions that are tracked for one monitor.
+const MAX_REGIONS: usize = 256;
+
+/// The state of one monitor.
+#[derive(Debug)]
+pub(super) struct MonitorEntry {
+    pub(super) name: Arc<str>,
+    pub(super) lane: u16,
+    pub(super) generation: u64,
+    pub(super) is_paused: bool,
+    /// Whether stored evidence is being replayed, during which the evaluator has no deadline.
+    pub(super) is_replaying: bool,
+    /// The effective probe interval, once the scheduler has set it.
+    pub(super) interval: Option<Duration>,
+    pub(super) labels: SmallMap<String, String>,
+    pub(super) allowed_regions: RegionFilter,
+    pub(super) regions: SmallMap<Arc<str>, Region>,
+    pub(super) evaluator: Evaluator,
+    /// The twin: a monitor that probes the same server from inside its network.
+    pub(super) twin: Option<MonitorId>,
+    /// Start time of the suspicion for which the twin was last asked to probe.
+    pub(super) twin_asked_for: Option<Ms>,
+    /// The monitor's entry in the deadline queue, or `Ms::MAX` if it has none.
+    pub(super) due: Ms,
+    /// Number of changes of agent health that preceded the last timed evaluation.
+    pub(super) health_changes: u64,
+    pub(super) contract: contract::Contract,
+    pub(super) backlog: backlog::MonitorBacklog,
+}
+
+impl MonitorEntry {
+    pub(super) fn new(monitor: &Monitor, evaluator: Evaluator) -> Self {
+        Self {
+            name: monitor.id.as_str().into(),
+            lane: monitor.id.lane(),
+            generation: monitor.generation,
+            is_paused: false,
+            is_replaying: false,
+            interval: None,
+            labels: SmallMap::default(),
+            allowed_regions: RegionFilter::default(),
+            regions: SmallMap::default(),
+            evaluator,
+            twin: None,
+            twin_asked_for: None,
+            due: Ms::MAX,
+            health_changes: 0,
+            contract: contract::Contract::default(),
+            backlog: backlog::MonitorBacklog::default(),
+        }
+    }
+
+    /// Returns the state of one region, which is created if necessary. Returns `None` if the
+    /// monitor excludes the region or has too many regions. Evidence for such a region is still
+    /// acknowledged, but is not shown.
+    pub(super) fn region(
+        &mut self,
+        name: &str,
+        names: &mut Interner<str>,
+        now: Ms,
+    ) -> Option<&mut Region> {
+        let position = match self.regions.position(name) {
+            Ok(position) => position,
+            Err(position) => {
+                if !self.allowed_regions.allows(name) || self.regions.len() >= MAX_REGIONS {
+                    return None;
+                }
+                self.regions
+                    .insert_at(position, names.share(name), Region::new(now));
+                position
+            }
+        };
+        Some(self.regions.at(position))
+    }
+
+    /// Deletes the regions that `allowed` excludes, and creates those that it names.
+    pub(super) fn allow_regions(
+        &mut self,
+        allowed: RegionFilter,
+        names: &mut Interner<str>,
+        now: Ms,
+    ) {
+        self.regions.retain(|region| allowed.allows(region));
+        for name in allowed.named().iter().map(String::as_str) {
+            if let Err(position) = self.regions.position(name) {
+                self.regions
+                    .insert_at(position, names.share(name), Region::new(now));
+            }
+        }
+        self.allowed_regions = allowed;
+    }
+}
+
+/// All monitors, with a hash index for results and an ordered index for passes.
+#[derive(Debug, Default)]
+pub(super) struct Monitors {
+    entries: HashMap<Arc<str>, Box<MonitorEntry>, RandomState>,
+    names: BTreeSet<Arc<str>>,
+}
+
+impl Monitors {
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) fn contains_key(&self, name: &str) -> bool {
+        self.entries.contains_key(name)
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&MonitorEntry> {
+        self.entries.get(name).map(|entry| &**entry)
+    }
+
+    pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut MonitorEntry> {
+        self.entries.get_mut(name).map(|entry| &mut **entry)
+    }
+
+    pub(super) fn insert(&mut self, entry: MonitorEntry) {
+        self.names.insert(Arc::clone(&entry.name));
+        self.entries
+            .insert(Arc::clone(&entry.name), Box::new(entry));
+    }
+
+    pub(super) fn remove(&mut self, name: &str) -> Option<Box<MonitorEntry>> {
+        self.names.remove(name);
+        self.entries.remove(name)
+    }
+
+    /// Iterates in name order over the monitors after `last`, or over all if it is `None`.
+    pub(super) fn after<'a>(
+        &'a self,
+        last: Option<&str>,
+    ) -> impl Iterator<Item = (&'a Arc<str>, &'a MonitorEntry)> + Clone + use<'a> {
+        names_after(&self.names, last).filter_map(|name| Some((name, self.get(name)?)))
+    }
+}
+
+/// Iterates over the names after `last`, or over all if it is `None`.
+pub(super) fn names_after<'a>(
+    names: &'a BTreeSet<Arc<str>>,
+    last: Option<&str>,
+) -> std::collections::btree_set::Range<'a, Arc<str>> {
+    let start = last.map_or(Bound::Unbounded, Bound::Excluded);
+    names.range::<str, _>((start, Bound::Unbounded))
+}

@@ -1,0 +1,152 @@
+//! Applies probe outcomes. This runs for every result, so it looks the monitor up once, and does no
+//! more than count and vote for one more success of a healthy target.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use model::Outcome;
+use rpc::convert::{self, ConvertError};
+use rpc::v1;
+use verdict::{Ms, Seen};
+
+use super::probes::{Report, Shared};
+use super::responder::Responder;
+use super::{MonitorEntry, MonitorStates, RecordContext, monitor_name};
+use crate::base::clock::unix_ms;
+use crate::base::gate_slots;
+
+impl MonitorStates {
+    /// Counts a probe outcome and, if it is the agent's latest, passes it to the evaluator.
+    pub(crate) fn apply_outcome(
+        &self,
+        context: &RecordContext<'_>,
+        record: &v1::ProbeOutcome,
+    ) -> Result<(), ConvertError> {
+        let monitor = monitor_name(&record.monitor_id)?;
+        let outcome = convert::outcome_from(record)?;
+        if record.total_us > 600_000_000 {
+            return Err(ConvertError::new("total_us", "exceeds 10 minutes"));
+        }
+        if record.confirmation_id.len() > 64 {
+            return Err(ConvertError::new("confirmation_id", "is too long"));
+        }
+        let now = self.clock.ms(context.received);
+        self.last_evidence.fetch_max(now, Ordering::Relaxed);
+        let responder = record.answerer.as_ref().map(Responder::of);
+        let mut seen = seen(
+            record,
+            outcome,
+            context.seq,
+            self.clock.ms(context.observed),
+        );
+        seen.server = responder.as_ref().and_then(|it| it.server.clone());
+
+        let mut guard = self.lock();
+        let state = &mut *guard;
+        let Some(entry) = state.monitors.get_mut(monitor) else {
+            return Ok(());
+        };
+        if context.is_live && record.confirmation_id.is_empty() {
+            state
+                .disagreements
+                .track(entry, context, &seen.outcome, now);
+        }
+        let report = Report {
+            record,
+            outcome: &seen.outcome,
+            responder: responder.map(|responder| entry.share_responder(responder)),
+        };
+        let Some(names) = entry.record(context, report, &mut state.shared, now) else {
+            return Ok(());
+        };
+        (seen.edge, seen.instance) = names;
+        let agent = &context.identity.agent;
+        seen.outcome = entry.contract.degrade_on_drift(agent, seen.outcome);
+        let evaluator = &mut entry.evaluator;
+        // A replayed failure is old, and must not affect the agent's current health.
+        if !context.is_replayed && matches!(seen.outcome, Outcome::Failed(_)) {
+            let hosting = &evaluator.policy().hosting;
+            state.mesh.handle_failure(agent, hosting, now);
+        }
+        let evaluations = evaluator.evaluations();
+        evaluator.handle_outcome(agent, &seen, &state.mesh, now);
+        let is_unchanged = evaluator.evaluations() == evaluations
+            && record.answerer.is_none()
+            && !evaluator.has_output()
+            && evaluator.poll_timeout() == entry.due;
+        state.record_lag(context, record.total_us, &self.clock);
+        if !is_unchanged {
+            state.collect_output(monitor);
+            self.unlock_and_wake(guard);
+        }
+        Ok(())
+    }
+}
+
+impl MonitorEntry {
+    /// Returns another agent's copy of a responder if there is one. Usually all agents reach the
+    /// same server.
+    fn share_responder(&self, responder: Responder) -> Arc<Responder> {
+        let probes = self
+            .regions
+            .values()
+            .flat_map(|region| region.probes.iter());
+        let mut known = probes.filter_map(|probe| probe.responder.as_ref());
+        let same = known.find(|known| ***known == responder).cloned();
+        same.unwrap_or_else(|| Arc::new(responder))
+    }
+
+    /// Counts a probe and stores it as the agent's latest. Returns the CDN edge and the server
+    /// instance that it reached, or `None` if the probe does not affect the verdict.
+    fn record(
+        &mut self,
+        context: &RecordContext<'_>,
+        report: Report<'_>,
+        shared: &mut Shared,
+        now: Ms,
+    ) -> Option<(Option<String>, Option<String>)> {
+        let (record, outcome, generation) = (report.record, report.outcome, self.generation);
+        let region = self.region(&context.identity.region, &mut shared.names, now)?;
+        let began = unix_ms(context.started_at);
+        let is_confirmation = !record.confirmation_id.is_empty();
+        // The extra probes of a gate affect the verdict, but would skew the statistics.
+        let is_extra = !is_confirmation && gate_slots::is_extra(record.slot);
+        if !context.is_replayed && !is_extra {
+            let began = context.is_live.then_some(began);
+            region.count(outcome, is_confirmation, now, began);
+        }
+        if context.is_live && !is_confirmation && !is_extra {
+            region.sample(outcome, record.total_us, context.observed, began);
+        }
+        // Evidence from an earlier monitor generation or agent process is counted, but does not
+        // affect the current state.
+        if record.generation != generation || !context.is_live {
+            return None;
+        }
+        let probe = region.probes.record(context, report, shared)?;
+        let responder = probe.responder.as_deref();
+        Some((
+            responder.and_then(|responder| responder.edge_name(outcome)),
+            responder.and_then(Responder::instance_name),
+        ))
+    }
+}
+
+/// Converts an outcome record to the evaluator's input, without the responder.
+fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> Seen {
+    let retry_after = record
+        .detail
+        .as_ref()
+        .map(|detail| detail.retry_after_seconds);
+    let retry_after = retry_after.filter(|seconds| *seconds > 0);
+    Seen {
+        began,
+        seq,
+        took: record.total_us / 1000,
+        outcome,
+        tool: (!record.failed_tool.is_empty()).then(|| record.failed_tool.clone()),
+        confirms: (!record.confirmation_id.is_empty()).then_some(record.confirmed_calls),
+        retry_after: retry_after.map(|seconds| u64::from(seconds) * 1000),
+        ..Seen::default()
+    }
+}
