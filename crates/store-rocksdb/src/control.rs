@@ -6,12 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use model::{Monitor, MonitorId};
+use model::MonitorId;
 use rocksdb::{ColumnFamily, DB, Direction, IteratorMode, WriteBatch, WriteOptions};
 use store::{Collection, FeedPosition, Kind, StoreError};
 use tokio::sync::watch;
 use vault::{KeyId, Keyring};
 
+use crate::cache::{MonitorCache, OrdinalCache};
 use crate::error::{corrupt, db_error};
 use crate::feed::FeedState;
 use crate::open::DOWNGRADE_HINT;
@@ -24,9 +25,9 @@ const RESTART_COUNTER_JUMP: u64 = 1 << 24;
 /// The in-memory cache of control-plane state. It is updated after each write to the database.
 #[derive(Default)]
 pub(crate) struct Control {
-    pub(crate) monitors: BTreeMap<MonitorId, Monitor>,
+    pub(crate) monitors: MonitorCache,
     pub(crate) entries: BTreeMap<(Kind, String), Vec<u8>>,
-    pub(crate) ordinals: BTreeMap<MonitorId, BTreeMap<String, u32>>,
+    pub(crate) ordinals: OrdinalCache,
     /// The fencing tokens that were issued since the store was opened.
     pub(crate) fences: BTreeMap<u16, u64>,
     pub(crate) last_generation: u64,
@@ -176,7 +177,7 @@ impl Control {
         for row in db.iterator_cf(family(db, keys::MONITORS)?, IteratorMode::Start) {
             let (id, encrypted) = row.map_err(db_error)?;
             let monitor = rows::decode_monitor(&id, &encrypted, keyring)?;
-            control.monitors.insert(monitor.id.clone(), monitor);
+            control.monitors.insert(monitor);
         }
         for row in db.iterator_cf(family(db, keys::ENTRIES)?, IteratorMode::Start) {
             let (key, encrypted) = row.map_err(db_error)?;
@@ -193,8 +194,7 @@ impl Control {
             let (key, value) = row.map_err(db_error)?;
             let (monitor, agent, ordinal) =
                 parse_ordinal(&key, &value).ok_or_else(|| corrupt("an agent's ordinal"))?;
-            let agents = control.ordinals.entry(monitor).or_default();
-            agents.insert(agent, ordinal);
+            control.ordinals.insert(monitor, agent, ordinal);
         }
         Ok(control)
     }

@@ -15,6 +15,7 @@
 //! - RocksDB's lock file ensures that only one process uses a data directory.
 
 mod backup;
+mod cache;
 mod control;
 mod error;
 mod feed;

@@ -10,7 +10,6 @@ mod spools;
 mod transitions;
 mod write;
 
-use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -164,11 +163,11 @@ impl Store for RocksStore {
     }
 
     async fn monitor(&self, id: &MonitorId) -> Result<Option<Monitor>, StoreError> {
-        Ok(self.control().monitors.get(id).cloned())
+        Ok(self.control().monitors.get(id))
     }
 
     async fn monitors(&self) -> Result<Vec<Monitor>, StoreError> {
-        Ok(self.control().monitors.values().cloned().collect())
+        Ok(self.control().monitors.page(None, usize::MAX))
     }
 
     async fn delete_monitor(&self, id: &MonitorId) -> Result<bool, StoreError> {
@@ -333,13 +332,7 @@ impl Store for RocksStore {
         after: Option<&MonitorId>,
         limit: usize,
     ) -> Result<Vec<Monitor>, StoreError> {
-        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let control = self.control();
-        let page = control
-            .monitors
-            .range((start, Bound::Unbounded))
-            .take(limit);
-        Ok(page.map(|(_, monitor)| monitor.clone()).collect())
+        Ok(self.control().monitors.page(after, limit))
     }
 
     async fn read_entry(

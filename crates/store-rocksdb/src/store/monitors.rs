@@ -14,7 +14,7 @@ impl RocksStore {
         let guard = self.lock_writes().await;
         let (existing, generation) = {
             let control = self.control();
-            let existing = control.monitors.get(id).cloned();
+            let existing = control.monitors.get(id);
             (existing, control.last_generation + 1)
         };
         let created = existing.is_none();
@@ -38,7 +38,7 @@ impl RocksStore {
         let cached = monitor.clone();
         let update_cache = move |control: &mut Control| {
             control.last_generation = generation;
-            control.monitors.insert(cached.id.clone(), cached);
+            control.monitors.insert(cached);
         };
         self.write(guard, batch, update_cache).await?;
         Ok(Put {
@@ -51,18 +51,17 @@ impl RocksStore {
     /// Deletes a monitor with its ordinals and transitions.
     pub(super) async fn delete(&self, id: &MonitorId) -> Result<bool, StoreError> {
         let guard = self.lock_writes().await;
-        let agents: Vec<String> = {
+        let agents = {
             let control = self.control();
             if !control.monitors.contains_key(id) {
                 return Ok(false);
             }
-            let ordinals = control.ordinals.get(id).into_iter();
-            ordinals.flat_map(|agents| agents.keys().cloned()).collect()
+            control.ordinals.of_monitor(id)
         };
         let mut batch = WriteBatch::default();
         batch.delete_cf(family(&self.db, keys::MONITORS)?, id.as_str());
         let ordinals = family(&self.db, keys::ORDINALS)?;
-        for agent in agents {
+        for (agent, _) in agents {
             batch.delete_cf(ordinals, keys::scoped(id.as_str(), agent.as_bytes()));
         }
         transitions::delete_all(&self.db, &mut batch, id)?;

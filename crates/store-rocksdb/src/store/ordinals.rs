@@ -17,7 +17,8 @@ pub(super) async fn get_or_assign(
     agent: &str,
 ) -> Result<u32, StoreError> {
     // The ordinal nearly always exists, and reading it does not need the write lock.
-    if let Some(ordinal) = get(store, monitor, agent) {
+    let existing = store.control().ordinals.get(monitor, agent);
+    if let Some(ordinal) = existing {
         return Ok(ordinal);
     }
     let assigned = assign(store, &[(monitor.clone(), agent.to_owned())]).await?;
@@ -26,15 +27,7 @@ pub(super) async fn get_or_assign(
 
 /// Returns the agents of a monitor with their ordinals, ordered by name.
 pub(super) fn of_monitor(store: &RocksStore, monitor: &MonitorId) -> Vec<(String, u32)> {
-    let control = store.control();
-    let agents = control.ordinals.get(monitor).into_iter().flatten();
-    agents
-        .map(|(agent, ordinal)| (agent.clone(), *ordinal))
-        .collect()
-}
-
-fn get(store: &RocksStore, monitor: &MonitorId, agent: &str) -> Option<u32> {
-    store.control().ordinals.get(monitor)?.get(agent).copied()
+    store.control().ordinals.of_monitor(monitor)
 }
 
 /// Implements [`store::Store::assign_ordinals`].
@@ -60,8 +53,7 @@ pub(super) async fn assign(
     if !new.is_empty() {
         let update_cache = move |control: &mut Control| {
             for (monitor, agent, ordinal) in new {
-                let agents = control.ordinals.entry(monitor).or_default();
-                agents.insert(agent, ordinal);
+                control.ordinals.insert(monitor, agent, ordinal);
             }
         };
         store.write(guard, batch, update_cache).await?;
