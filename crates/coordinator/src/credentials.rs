@@ -32,12 +32,11 @@ use model::credential::{CredentialState, WallState};
 use model::monitor::FieldError;
 use model::{Monitor, MonitorId, MonitorSpec};
 use parking_lot::{Mutex, MutexGuard};
+use rpc::v1::ScheduleItem;
 use store::{DynStore, Kind, Store as _, StoreError};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::base::sync::copy_in_batches;
-use crate::scheduling::assignment::Assignments;
-use crate::scheduling::planner::Plan;
 
 pub(crate) use entry::CredentialUpdate;
 
@@ -233,20 +232,18 @@ impl Credentials {
         later.map(|(_, id)| id.clone()).collect()
     }
 
-    /// Adds access tokens to an agent's plan, and marks the monitors for which this agent runs the
-    /// unauthenticated check.
-    pub(crate) fn add_to_plan(&self, plan: &mut Plan, agent: &str, assignments: &Assignments) {
+    /// Adds a monitor's access token to its schedule item. Returns `None` if the monitor has changed
+    /// since the item was built, because the token may then belong to another URL. The assigner
+    /// queues the new version for the agent in that case.
+    pub(crate) fn add_token(&self, id: &MonitorId, mut item: ScheduleItem) -> Option<ScheduleItem> {
         let state = self.lock();
-        for (id, item) in plan {
-            let Some(known) = state.known.get(id) else {
-                continue;
-            };
-            if let (Some(token), Some(probe)) = (known.token(), item.probe.as_mut()) {
-                probe.access_token = token.expose().as_bytes().to_vec();
-            }
-            item.looks_at_wall =
-                known.has_credential && assignments.auth_checker(id).as_deref() == Some(agent);
+        let Some(known) = state.known.get(id) else {
+            return Some(item);
+        };
+        if let (Some(token), Some(probe)) = (known.token(), item.probe.as_mut()) {
+            probe.access_token = token.expose().as_bytes().to_vec();
         }
+        (known.generation <= item.generation).then_some(item)
     }
 
     /// Returns the status of a monitor's credential, if it is renewable or has a known expiry.

@@ -2,5 +2,6 @@
 
 pub(crate) mod assignment;
 pub(crate) mod backoff;
+pub(crate) mod placement;
 pub(crate) mod planner;
 pub(crate) mod request_budget;

@@ -41,6 +41,7 @@ use crate::monitors::registry::Registry;
 use crate::notifications::Notifier;
 use crate::resources::Resources;
 use crate::scheduling::assignment::{Assigner, Assignments};
+use crate::scheduling::placement::Placement;
 use crate::scheduling::request_budget::RequestBudgets;
 use crate::slos::Slos;
 use crate::status::monitor_states::MonitorStates;
@@ -128,8 +129,7 @@ pub(crate) struct Scheduling {
     pub(crate) assigner: Arc<Assigner>,
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) budgets: Arc<RequestBudgets>,
-    /// Signals that monitors or assignments changed, so that agents need a schedule update.
-    pub(crate) changes: ChangeSignal,
+    pub(crate) placement: Arc<Placement>,
 }
 
 /// Ingestion and aggregation of the records that agents upload.

@@ -12,9 +12,11 @@ pub const STEP: Duration = Duration::from_secs(1);
 /// Maximum throttled interval, chosen to fit the protocol's 32-bit millisecond field. A cap that
 /// would need a longer interval is exceeded, which takes about a million monitors on one origin.
 pub const LONGEST: Duration = Duration::from_secs(45 * 86_400);
+/// The ratio between consecutive values of [`stepped_factor`].
+const FACTOR_STEP: f64 = 1.125;
 
 /// The load that a monitor would put on its origin.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Demand {
     /// The configured probe interval.
     pub interval: Duration,
@@ -33,6 +35,13 @@ impl Demand {
         f64::from(self.agents) * f64::from(self.requests) * 60.0 / interval.as_secs_f64().max(0.001)
     }
 
+    /// Returns the interval under the origin's [`factor`] and the monitor's own cap.
+    #[must_use]
+    pub fn throttled_interval(&self, factor: f64) -> Duration {
+        let wanted = self.interval.as_secs_f64();
+        round_up_to_step(self.interval, self.own_cap_interval().max(wanted * factor))
+    }
+
     /// Returns the interval in seconds if only the monitor's own cap applied.
     fn own_cap_interval(&self) -> f64 {
         let wanted = self.interval.as_secs_f64();
@@ -48,24 +57,46 @@ impl Demand {
 /// minute stay within `cap`, and each monitor stays within its own cap.
 #[must_use]
 pub fn thin(demands: &[Demand], cap: u32) -> Vec<Duration> {
-    let factor = common_factor(demands, f64::from(cap.max(1)));
-    let stretched = demands.iter().map(|demand| {
-        let wanted = demand.interval.as_secs_f64();
-        let needed = demand.own_cap_interval().max(wanted * factor);
-        round_up_to_step(demand.interval, needed)
-    });
-    stretched.collect()
+    let counted: Vec<(Demand, u32)> = demands.iter().map(|demand| (*demand, 1)).collect();
+    let factor = factor(&counted, cap);
+    let demands = demands.iter();
+    demands
+        .map(|demand| demand.throttled_interval(factor))
+        .collect()
 }
 
 /// Returns the smallest factor, at least 1, that meets `cap` when applied to every interval that
-/// the monitor's own cap does not lengthen more.
-fn common_factor(demands: &[Demand], cap: f64) -> f64 {
-    // For each monitor: the factor that its own cap requires, and its unthrottled load.
+/// the monitor's own cap does not lengthen more. Each demand comes with its number of monitors.
+#[must_use]
+pub fn factor(demands: &[(Demand, u32)], cap: u32) -> f64 {
+    common_factor(demands, f64::from(cap.max(1)))
+}
+
+/// Returns a factor that meets `cap` like [`factor`], but changes rarely.
+///
+/// The exact factor changes with every monitor, and with it the interval of every other monitor of
+/// the origin. This one grows in steps of 12.5%. It stays at `current` while that meets the cap and
+/// leaves at most two steps of the cap unused, so adding and deleting one monitor cannot toggle it.
+#[must_use]
+pub fn stepped_factor(demands: &[(Demand, u32)], cap: u32, current: f64) -> f64 {
+    let exact = factor(demands, cap);
+    let largest = common_factor(demands, f64::from(cap.max(1)) / FACTOR_STEP.powi(2));
+    if (exact..=largest).contains(&current) {
+        return current;
+    }
+    FACTOR_STEP.powf(exact.log(FACTOR_STEP).ceil()).max(exact)
+}
+
+fn common_factor(demands: &[(Demand, u32)], cap: f64) -> f64 {
+    // For each demand: the factor that its own cap requires, and its unthrottled load.
     let mut own: Vec<(f64, f64)> = demands
         .iter()
-        .map(|demand| {
+        .map(|(demand, count)| {
             let stretched = demand.own_cap_interval() / demand.interval.as_secs_f64().max(0.001);
-            (stretched, demand.per_minute(demand.interval))
+            (
+                stretched,
+                demand.per_minute(demand.interval) * f64::from(*count),
+            )
         })
         .collect();
     // Sort by both values, because floating-point sums depend on the order of their terms.
@@ -153,6 +184,24 @@ mod tests {
         }
         // Eleven monitors with 60 requests per minute each, and a cap of 600.
         assert_eq!(throttled(&[minute; 11], 600), [66; 11]);
+    }
+
+    #[test]
+    fn stepped_factor_meets_the_cap_and_changes_rarely() {
+        let (mut current, mut changes) = (1.0, 0);
+        let growing_and_shrinking = (1..=100_000).chain((1..100_000).rev());
+        for count in growing_and_shrinking {
+            let demands = [(demand(60, 10, 6, None), count)];
+            let (exact, next) = (
+                factor(&demands, 600),
+                stepped_factor(&demands, 600, current),
+            );
+            assert!(exact <= next && next <= exact * 1.27, "{count}: {next}");
+            changes += u32::from(next.total_cmp(&current).is_ne());
+            current = next;
+        }
+        assert!(changes < 160, "{changes}");
+        assert!(current.total_cmp(&1.0).is_eq());
     }
 
     fn any_demand() -> impl Strategy<Value = Demand> {

@@ -49,8 +49,7 @@ pub(super) async fn confirm(State(state): Shared, Id(agent): Id) -> Result<Statu
 }
 
 fn set_quarantined(state: &AppState, agent: &str, is_quarantined: bool) {
-    let now = tokio::time::Instant::now().into_std();
-    state.monitors.states.quarantine(agent, is_quarantined, now);
+    state.scheduling.placement.quarantine(agent, is_quarantined);
     state.agents.roster_changes.notify();
 }
 

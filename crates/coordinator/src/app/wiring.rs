@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use dial::Dialer;
-use store::{DynStore, Store as _};
+use store::DynStore;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -37,9 +37,10 @@ use crate::metrics::{Exporter, SeriesLimits};
 use crate::monitors::contracts::{self, ComparisonCache, Contracts};
 use crate::monitors::directory::{DirectorySync, MonitorDirectory};
 use crate::monitors::maintenance::{Maintenance, MaintenanceSchedule};
-use crate::monitors::registry::Registry;
+use crate::monitors::registry::{self, Registry};
 use crate::resources::Resources;
 use crate::scheduling::assignment::{Assigner, Assignments};
+use crate::scheduling::placement::Placement;
 use crate::scheduling::request_budget::RequestBudgets;
 use crate::state::{
     Agents, AppState, Clients, Diagnostics, Evidence, Features, HandlerOptions, Metrics, Monitors,
@@ -118,7 +119,6 @@ struct Wiring<'a> {
     started: Instant,
     writes: WriteLock,
     roster_changes: ChangeSignal,
-    schedule_changes: ChangeSignal,
     states: Arc<MonitorStates>,
     fleet: Arc<Fleet>,
     commands: Arc<Commands>,
@@ -138,7 +138,6 @@ impl<'a> Wiring<'a> {
             started,
             writes: WriteLock::default(),
             roster_changes: ChangeSignal::default(),
-            schedule_changes: ChangeSignal::default(),
             states: Arc::new(MonitorStates::new(clock)),
             fleet: Arc::default(),
             commands: Arc::default(),
@@ -153,23 +152,24 @@ impl<'a> Wiring<'a> {
     }
 
     fn scheduling(&self) -> Scheduling {
+        let placement = Arc::new(Placement::new(self.states.clone(), self.admission.clone()));
         let assigner = Assigner {
             store: self.store.clone(),
             assignments: self.assignments.clone(),
             budgets: self.budgets.clone(),
             states: self.states.clone(),
-            admission: self.admission.clone(),
+            placement: placement.clone(),
             fleet: self.fleet.clone(),
             writes: self.writes.clone(),
-            schedule_changes: self.schedule_changes.clone(),
             roster_changes: self.roster_changes.clone(),
             started: self.started,
+            applied: Default::default(),
         };
         Scheduling {
             assigner: Arc::new(assigner),
             assignments: self.assignments.clone(),
             budgets: self.budgets.clone(),
-            changes: self.schedule_changes.clone(),
+            placement,
         }
     }
 
@@ -181,30 +181,25 @@ impl<'a> Wiring<'a> {
     ) -> anyhow::Result<Monitors> {
         let credentials = Arc::new(Credentials::default());
         let schedule = MaintenanceSchedule::default();
-        let stored = self.store.monitors().await;
-        for monitor in stored.context("reading the monitors")? {
-            self.states.set(&monitor, self.started);
-            credentials.set(&monitor);
-            schedule.set(&monitor);
-        }
+        registry::load(&self.store, &scheduling.placement, &credentials, &schedule)
+            .await
+            .context("reading the monitors")?;
         contracts::restore(&self.store, &self.states)
             .await
             .context("reading the contracts")?;
         let maintenance = Arc::new(Maintenance {
             store: self.store.clone(),
             schedule: Arc::new(schedule),
-            states: self.states.clone(),
+            assignments: self.assignments.clone(),
+            placement: scheduling.placement.clone(),
             writes: self.writes.clone(),
         });
         let registry = Arc::new(Registry {
             store: self.store.clone(),
-            states: self.states.clone(),
             credentials: credentials.clone(),
             maintenance: maintenance.clone(),
             assigner: scheduling.assigner.clone(),
             writes: self.writes.clone(),
-            schedule_changes: self.schedule_changes.clone(),
-            roster_changes: self.roster_changes.clone(),
             has_directory: self.config.monitors_dir.is_some(),
         });
         let contracts = Arc::new(Contracts {

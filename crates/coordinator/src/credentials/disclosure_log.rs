@@ -7,15 +7,21 @@ use std::collections::BTreeMap;
 
 use rpc::v1::ScheduleItem;
 use serde::{Deserialize, Serialize};
-use store::{DynStore, Kind, Store as _, StoreError};
+use store::{Collection, DynStore, Kind, Store as _, StoreError, Transaction};
 
 use crate::base::clock::unix_ms;
 use crate::scheduling::planner::WithheldMonitors;
 
+/// The stored disclosures, by `AGENT/MONITOR`. Earlier releases stored all disclosures of an agent
+/// in one entry of [`Kind::SecretsSent`], which is still read.
+const DISCLOSURES: Collection = Collection::named("secrets-sent");
+/// Number of entries that are read or evicted at a time.
+const PAGE_SIZE: usize = 1000;
 /// Resolution of `last_ms`. It avoids a write every time an agent reconnects or gets a new token.
 const RESOLUTION_MS: u64 = 3600 * 1000;
-/// Maximum number of monitors recorded per agent. The least recently sent are evicted.
-const MAX_MONITORS: usize = 20_000;
+/// Maximum number of monitors recorded per agent, which is twice the limit of a coordinator. The
+/// least recently sent are evicted.
+const MAX_MONITORS: usize = 200_000;
 /// Maximum number of write attempts when another stream of the same agent writes concurrently.
 const MAX_WRITE_ATTEMPTS: usize = 8;
 
@@ -44,8 +50,6 @@ impl DisclosureTimes {
 pub(crate) struct DisclosureLog {
     agent: String,
     monitors: Monitors,
-    /// The stored bytes, used for compare-and-swap. Valid only if `is_read` is true.
-    stored: Option<Vec<u8>>,
     /// Whether the log has been loaded from the store.
     is_read: bool,
 }
@@ -56,7 +60,6 @@ impl DisclosureLog {
         Self {
             agent: agent.to_owned(),
             monitors: Monitors::new(),
-            stored: None,
             is_read: false,
         }
     }
@@ -72,9 +75,27 @@ impl DisclosureLog {
         let stored = store.entry(Kind::SecretsSent, &self.agent).await?;
         let monitors = stored.as_deref().map(serde_json::from_slice).transpose();
         let corrupt = |_| StoreError::Io("the log of secrets sent to the agent is corrupt".into());
-        self.monitors = monitors.map_err(corrupt)?.unwrap_or_default();
-        (self.stored, self.is_read) = (stored, true);
+        let mut monitors: Monitors = monitors.map_err(corrupt)?.unwrap_or_default();
+        let (prefix, mut after) = (self.entry_id(""), None);
+        loop {
+            let page = store.entries_page(DISCLOSURES, &prefix, after.as_deref(), PAGE_SIZE);
+            let page = page.await?;
+            for (id, bytes) in &page {
+                let monitor = id.strip_prefix(&prefix).unwrap_or(id).to_owned();
+                monitors.insert(monitor, serde_json::from_slice(bytes).map_err(corrupt)?);
+            }
+            after = page.into_iter().nth(PAGE_SIZE - 1).map(|(id, _)| id);
+            if after.is_none() {
+                break;
+            }
+            tokio::task::yield_now().await;
+        }
+        (self.monitors, self.is_read) = (monitors, true);
         Ok(())
+    }
+
+    fn entry_id(&self, monitor: &str) -> String {
+        format!("{}/{monitor}", self.agent)
     }
 
     /// Returns the monitors whose secrets were sent, with the times.
@@ -125,21 +146,31 @@ impl DisclosureLog {
             if !self.is_read {
                 self.read(store).await?;
             }
-            let is_recorded = |(monitor, generation): &(String, u64)| {
-                let times = self.monitors.get(monitor);
-                times.is_some_and(|times| times.covers(*generation, now))
-            };
-            if sent.iter().all(is_recorded) {
+            let changes = changes(&self.monitors, sent, now);
+            if changes.is_empty() {
                 return Ok(());
             }
-            let monitors = with_disclosures(self.monitors.clone(), sent, now);
-            let unserialisable =
-                |_| StoreError::Io("failed to serialise the log of secrets sent".into());
-            let new = serde_json::to_vec(&monitors).map_err(unserialisable)?;
-            let (kind, stored) = (Kind::SecretsSent, self.stored.as_deref());
-            let written = store.replace(kind, &self.agent, stored, Some(new.clone()));
-            if written.await? {
-                (self.monitors, self.stored) = (monitors, Some(new));
+            let evicted = oldest_if_full(&self.monitors, changes.len());
+            let evicted: Vec<String> = evicted
+                .filter(|one| !changes.contains_key(*one))
+                .cloned()
+                .collect();
+            let mut transaction = Transaction::new();
+            for monitor in &evicted {
+                transaction = transaction.write(DISCLOSURES, self.entry_id(monitor), None);
+            }
+            for (monitor, times) in &changes {
+                if !self.monitors.contains_key(monitor) {
+                    transaction = transaction.require(DISCLOSURES, self.entry_id(monitor), None);
+                }
+                let bytes = serde_json::to_vec(times).map_err(StoreError::permanent)?;
+                transaction = transaction.put(DISCLOSURES, self.entry_id(monitor), bytes);
+            }
+            if store.commit(transaction).await?.is_committed() {
+                for monitor in &evicted {
+                    self.monitors.remove(monitor);
+                }
+                self.monitors.extend(changes);
                 return Ok(());
             }
             // Another stream of the same agent changed the entry, so reload it.
@@ -150,27 +181,33 @@ impl DisclosureLog {
     }
 }
 
-/// Returns `monitors` updated with the disclosures in `sent`.
-fn with_disclosures(mut monitors: Monitors, sent: &[(String, u64)], now: u64) -> Monitors {
-    for (monitor, generation) in sent {
-        let new = DisclosureTimes {
-            first_ms: now,
+/// Returns the entries that must be written so that `monitors` covers the disclosures in `sent`.
+fn changes(monitors: &Monitors, sent: &[(String, u64)], now: u64) -> Monitors {
+    let changes = sent.iter().filter_map(|(monitor, generation)| {
+        let known = monitors.get(monitor);
+        let times = DisclosureTimes {
+            first_ms: known.map_or(now, |known| known.first_ms),
             last_ms: now,
             generation: *generation,
         };
-        let times = monitors.entry(monitor.clone()).or_insert(new);
-        if !times.covers(*generation, now) {
-            (times.last_ms, times.generation) = (now, *generation);
-        }
+        let is_covered = known.is_some_and(|known| known.covers(*generation, now));
+        (!is_covered).then(|| (monitor.clone(), times))
+    });
+    changes.collect()
+}
+
+/// Returns a page of the least recently sent monitors if `added` more would exceed the limit.
+fn oldest_if_full(monitors: &Monitors, added: usize) -> impl Iterator<Item = &String> {
+    let mut all = Vec::new();
+    if monitors.len() + added > MAX_MONITORS && monitors.len() > PAGE_SIZE {
+        all.extend(
+            monitors
+                .iter()
+                .map(|(monitor, times)| (times.last_ms, monitor)),
+        );
+        all.select_nth_unstable(PAGE_SIZE);
     }
-    while monitors.len() > MAX_MONITORS {
-        let oldest = monitors.iter().min_by_key(|(_, times)| times.last_ms);
-        let Some(oldest) = oldest.map(|(monitor, _)| monitor.clone()) else {
-            break;
-        };
-        monitors.remove(&oldest);
-    }
-    monitors
+    all.into_iter().take(PAGE_SIZE).map(|(_, monitor)| monitor)
 }
 
 fn has_secrets(item: &ScheduleItem) -> bool {
@@ -238,8 +275,10 @@ mod tests {
         let reloaded = DisclosureLog::open(&store, "eu-1").await.unwrap();
         let names: Vec<_> = reloaded.monitors().map(|(name, _)| &name[..]).collect();
         assert_eq!(names, ["certified", "keyed", "signed-in"]);
-        let bytes = store.entry(Kind::SecretsSent, "eu-1").await.unwrap();
-        let text = String::from_utf8(bytes.unwrap()).unwrap();
+        let entries = store.entries_page(DISCLOSURES, "", None, 9).await.unwrap();
+        assert_eq!(entries.len(), 3);
+        let bytes = entries.into_iter().flat_map(|(_, bytes)| bytes).collect();
+        let text = String::from_utf8(bytes).unwrap();
         assert!(
             !text.contains("s3cret") && !text.contains("t0ken"),
             "{text}"
@@ -254,8 +293,30 @@ mod tests {
         );
     }
 
+    #[tokio::test]
+    async fn continues_the_log_of_an_earlier_release() {
+        let store = DynStore::new(MemoryStore::new(0));
+        let times = serde_json::json!({ "first_ms": 5, "last_ms": 6, "generation": 1 });
+        let old = serde_json::json!({ "docs": times, "shop": times }).to_string();
+        let written = store.replace(Kind::SecretsSent, "eu-1", None, Some(old.into()));
+        assert!(written.await.unwrap());
+        let mut log = DisclosureLog::new("eu-1");
+        log.write(&store, &[("docs".to_owned(), 2)], 9)
+            .await
+            .unwrap();
+        let log = DisclosureLog::open(&store, "eu-1").await.unwrap();
+        let times = log
+            .monitors()
+            .map(|(name, times)| (&name[..], times.first_ms, times.last_ms));
+        assert_eq!(times.collect::<Vec<_>>(), [("docs", 5, 9), ("shop", 5, 6)]);
+    }
+
     #[test]
     fn updates_last_time_hourly_or_on_a_new_generation() {
+        let with_disclosures = |mut monitors: Monitors, sent: &[(String, u64)], now| {
+            monitors.extend(changes(&monitors, sent, now));
+            monitors
+        };
         let docs = |generation| [("docs".to_owned(), generation)];
         let times = |last_ms, generation| DisclosureTimes {
             first_ms: 1000,

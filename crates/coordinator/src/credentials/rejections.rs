@@ -40,9 +40,8 @@ pub(crate) fn read(
             return None;
         }
         let id = outcome.monitor_id.parse().ok()?;
-        let watchers = assignments.watchers(&id)?;
         let age = frame.sent_at_us.saturating_sub(outcome.started_at_us) / 1000;
-        watchers.iter().any(|one| one == agent).then(|| Rejection {
+        assignments.is_assigned(&id, agent).then(|| Rejection {
             id,
             generation: outcome.generation,
             began: at.saturating_sub(age),
@@ -81,7 +80,7 @@ mod tests {
     fn accepts_rejections_only_from_assigned_agents() {
         let assignments = Assignments::default();
         let id: MonitorId = "docs".parse().unwrap();
-        assignments.set(&id, Some(vec!["a".to_owned()]));
+        assignments.set_for_test(&id, &["a".to_owned()]);
         let rejected = frame(v1::Reason::AuthTokenRejected, "");
         let found = read(&rejected, "a", &assignments, 100_000);
         let began = 95_000;

@@ -37,6 +37,8 @@ struct Renewer {
     dialer: Result<Dialer, String>,
     managed: BTreeMap<MonitorId, ManagedCredential>,
     due: BTreeSet<(Ms, MonitorId)>,
+    /// The time under which each monitor is listed in `due`.
+    due_at: BTreeMap<MonitorId, Ms>,
     exchanges: JoinSet<FinishedRequest>,
     /// Refresh tokens whose request is in flight.
     sent: Vec<Secret>,
@@ -69,6 +71,7 @@ pub(crate) async fn run(
         dialer,
         managed: BTreeMap::new(),
         due: BTreeSet::new(),
+        due_at: BTreeMap::new(),
         exchanges: JoinSet::new(),
         sent: Vec::new(),
         last_version: 0,
@@ -140,6 +143,8 @@ impl Renewer {
                 tracing::error!(%error, monitor = %id, "failed to load the monitor's credential");
                 self.credentials.lock().changed.insert(id);
             }
+            // A store with a cache never yields, and all monitors are loaded at startup.
+            tokio::task::coop::consume_budget().await;
         }
         for (id, began) in rejected {
             // The target may now require a different issuer or scope, so repeat the discovery.
@@ -207,7 +212,7 @@ impl Renewer {
             if due > at || self.is_full() {
                 return;
             }
-            self.due.remove(&(due, id.clone()));
+            self.unschedule(&id);
             self.advance(&id).await;
         }
     }
@@ -311,14 +316,21 @@ impl Renewer {
     /// Stops managing a credential, but leaves its entry in the store.
     fn unmanage(&mut self, id: &MonitorId) {
         self.managed.remove(id);
-        self.due.retain(|(_, known)| known != id);
+        self.unschedule(id);
     }
 
     fn schedule(&mut self, id: &MonitorId) {
-        self.due.retain(|(_, known)| known != id);
+        self.unschedule(id);
         let managed = self.managed.get(id);
         if let Some(due) = managed.and_then(|managed| managed.renewal.poll_timeout()) {
             self.due.insert((due, id.clone()));
+            self.due_at.insert(id.clone(), due);
+        }
+    }
+
+    fn unschedule(&mut self, id: &MonitorId) {
+        if let Some((id, due)) = self.due_at.remove_entry(id) {
+            self.due.remove(&(due, id));
         }
     }
 

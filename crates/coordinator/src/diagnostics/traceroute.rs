@@ -235,10 +235,7 @@ impl Tracer {
         change: &Transition,
     ) -> Result<Vec<SelectedAgent>, TraceAttempt> {
         let now = Instant::now().into_std();
-        let (origin, _) = self
-            .budgets
-            .origin_of(monitor)
-            .ok_or(TraceAttempt::NoAgent)?;
+        let origin = self.budgets.origin(monitor).ok_or(TraceAttempt::NoAgent)?;
         if self.on_demand.is_paused(&origin, now) {
             return Err(TraceAttempt::Paused);
         }

@@ -73,11 +73,10 @@ impl EnrolmentService for Enrolment {
         // A new enrolment lifts the quarantine of the agent that it replaces. A repeated request
         // does not.
         if is_new {
-            let now = Instant::now().into_std();
             state
-                .monitors
-                .states
-                .quarantine(&location.agent, false, now);
+                .scheduling
+                .placement
+                .quarantine(&location.agent, false);
         }
         capped!(info, state.agents.log_caps, location.agent, "enrolled", region = %location.region, provider = %location.provider);
         state

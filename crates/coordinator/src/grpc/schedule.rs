@@ -14,7 +14,7 @@ use rpc::v1::watch_request::Message;
 use rpc::{limits, v1};
 use store::Store as _;
 use tokio::sync::mpsc;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
@@ -37,6 +37,9 @@ const QUEUE_CAPACITY: usize = 8;
 const LEASE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How often to retry sending monitors that were withheld because a store write failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+/// Minimum time between deltas, unless changes are left over. Changes that arrive faster share a
+/// message.
+const DELTA_GAP: Duration = Duration::from_millis(20);
 /// How long an agent should wait before reconnecting to a coordinator that is restarting.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
@@ -72,7 +75,7 @@ impl ScheduleService for Schedule {
                 .ca_rotation
                 .request_renewal_if_due(&certificate);
             // This must follow `commands.open`, because the peer list is sent through that queue.
-            let (now, (_, key)) = (tokio::time::Instant::now(), &certificate.agent);
+            let (now, (_, key)) = (Instant::now(), &certificate.agent);
             state.agents.peering.stream_opened(
                 &identity,
                 *key,
@@ -80,7 +83,12 @@ impl ScheduleService for Schedule {
                 hello.peer_port,
                 now.into_std(),
             );
-            let sent = SentSchedule::new(&state, &identity, hello.shows_certificates);
+            let sent = SentSchedule::new(
+                &state.scheduling.assigner,
+                &state.monitors.credentials,
+                &identity.agent,
+                hello.shows_certificates,
+            );
             let result = tokio::select! {
                 result = run_stream(&state, sent, &identity, &boot_id, inbound, commands, &sender) => result,
                 status = wait_until_unauthorized(&state, &certificate) => Err(status),
@@ -94,7 +102,7 @@ impl ScheduleService for Schedule {
                 .diagnostics
                 .traceroutes
                 .stream_closed(&identity.agent, stream);
-            let now = tokio::time::Instant::now().into_std();
+            let now = Instant::now().into_std();
             state.agents.peering.stream_closed(&identity.agent, now);
             if let Err(status) = result {
                 capped!(warn, state.agents.log_caps, identity.agent, "watch stream failed", %status);
@@ -147,7 +155,7 @@ fn record_settings(
     fleet.set_supports_client_certificates(agent, hello.shows_certificates);
     let allow = metadata.get(rpc::ALLOW_METADATA);
     let allow = allow.and_then(|value| value.to_str().ok());
-    let now = tokio::time::Instant::now().into_std();
+    let now = Instant::now().into_std();
     fleet.reports.record_watch(agent, allow, now);
 }
 
@@ -160,12 +168,11 @@ async fn run_stream(
     mut commands: mpsc::Receiver<v1::watch_response::Message>,
     sender: &EncryptingSender,
 ) -> Result<(), Status> {
-    let mut changes = state.scheduling.changes.subscribe();
     let mut renewals = state.monitors.credentials.subscribe();
     let mut renewal_revision = *renewals.borrow_and_update();
-    let mut revision = *changes.borrow_and_update();
-    let (items, _) = sent.next_delta().await;
-    send_snapshot(items, revision, sender).await?;
+    let mut revision = sent.subscription.revision();
+    let mut is_in_snapshot = start_snapshot(&mut sent, revision, sender).await?;
+    let mut next_delta_at = None;
     let mut retry = tokio::time::interval(RETRY_INTERVAL);
     retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -184,22 +191,28 @@ async fn run_stream(
                 let superseded = || Status::aborted("a newer stream of this agent has taken over");
                 sender.send(command.ok_or_else(superseded)?).await?;
             }
-            changed = changes.changed() => {
-                changed.map_err(|_| Status::unavailable("shutting down"))?;
-                let latest = *changes.borrow_and_update();
-                revision = send_update(&mut sent, revision, latest, sender).await?;
-            }
-            _ = retry.tick(), if sent.has_withheld() => {
-                revision = send_update(&mut sent, revision, revision, sender).await?;
-            }
+            _ = retry.tick(), if sent.has_withheld() => sent.retry_withheld(),
             changed = renewals.changed() => {
                 changed.map_err(|_| Status::unavailable("shutting down"))?;
                 // Read the revision first, so a concurrent renewal is sent twice instead of missed.
                 let latest = *renewals.borrow_and_update();
-                let renewed = state.monitors.credentials.renewed_since(renewal_revision);
+                for id in state.monitors.credentials.renewed_since(renewal_revision) {
+                    sent.subscription.queue(&id);
+                }
                 renewal_revision = latest;
-                let upserts = sent.refresh_credentials(renewed).await;
-                send_deltas(revision, revision, split_items(upserts), Vec::new(), sender).await?;
+            }
+            // Commands are sent between the parts of a large snapshot, but changes are not, because
+            // a delta without `more` would end the snapshot.
+            () = std::future::ready(()), if is_in_snapshot => {
+                let (items, more) = sent.next_snapshot_part().await;
+                is_in_snapshot = more;
+                send_deltas((revision, revision), split_items(items), Vec::new(), more, sender).await?;
+                tokio::task::yield_now().await;
+            }
+            () = wait_for_changes(&sent, next_delta_at), if !is_in_snapshot => {
+                revision = send_changes(&mut sent, revision, sender).await?;
+                next_delta_at = sent.subscription.is_idle().then(|| Instant::now() + DELTA_GAP);
+                tokio::task::yield_now().await;
             }
             message = inbound.next() => match message {
                 None => return Ok(()),
@@ -210,39 +223,58 @@ async fn run_stream(
     }
 }
 
-/// Sends the changes between two revisions. Returns the revision that the agent has afterwards.
-async fn send_update(
+async fn wait_for_changes(sent: &SentSchedule<'_>, not_before: Option<Instant>) {
+    sent.subscription.changed().await;
+    if let Some(at) = not_before.filter(|at| *at > Instant::now()) {
+        tokio::time::sleep_until(at).await;
+    }
+}
+
+/// Sends one part of the queued changes. Returns the revision that the agent has afterwards.
+async fn send_changes(
     sent: &mut SentSchedule<'_>,
     from: u64,
-    to: u64,
     sender: &EncryptingSender,
 ) -> Result<u64, Status> {
-    let (upserts, removed) = sent.next_delta().await;
+    let to = sent.subscription.revision();
+    let behind = || Status::unavailable("the agent is too far behind its schedule; reconnect");
+    let (upserts, removed) = sent.next_delta().await.ok_or_else(behind)?;
     if upserts.is_empty() && removed.is_empty() {
-        return Ok(from); // The change does not affect this agent.
+        return Ok(from); // All changed monitors are withheld.
     }
-    send_deltas(from, to, split_items(upserts), removed, sender).await?;
+    send_deltas((from, to), split_items(upserts), removed, false, sender).await?;
     Ok(to)
 }
 
-/// Sends a snapshot with the items that fit in one message, and the rest as deltas of the same
-/// revision.
-async fn send_snapshot(
-    items: Vec<v1::ScheduleItem>,
+/// Sends the snapshot message and the rest of the first part. Returns whether more parts follow.
+/// They are sent as deltas of the same revision.
+async fn start_snapshot(
+    sent: &mut SentSchedule<'_>,
     revision: u64,
     sender: &EncryptingSender,
-) -> Result<(), Status> {
+) -> Result<bool, Status> {
+    let (items, more) = sent.next_snapshot_part().await;
     let mut parts = split_items(items).into_iter();
     let snapshot = v1::ScheduleSnapshot {
         revision,
         items: parts.next().unwrap_or_default(),
         lease_seconds: u32::try_from(LEASE.as_secs()).unwrap_or(u32::MAX),
-        more: parts.len() > 0,
+        more: more || parts.len() > 0,
     };
     sender
         .send(v1::watch_response::Message::Snapshot(snapshot))
         .await?;
-    send_deltas(revision, revision, parts.collect(), Vec::new(), sender).await
+    if parts.len() > 0 {
+        send_deltas(
+            (revision, revision),
+            parts.collect(),
+            Vec::new(),
+            more,
+            sender,
+        )
+        .await?;
+    }
+    Ok(more)
 }
 
 /// Splits items into groups that each fit in one message.
@@ -266,16 +298,14 @@ fn split_items(items: Vec<v1::ScheduleItem>) -> Vec<Vec<v1::ScheduleItem>> {
     parts
 }
 
+/// Sends at least one delta. `more` is set on the last one if the snapshot continues after it.
 async fn send_deltas(
-    from: u64,
-    to: u64,
+    (from, to): (u64, u64),
     mut parts: Vec<Vec<v1::ScheduleItem>>,
     removed: Vec<String>,
+    more: bool,
     sender: &EncryptingSender,
 ) -> Result<(), Status> {
-    if parts.is_empty() && removed.is_empty() {
-        return Ok(());
-    }
     if parts.is_empty() {
         parts.push(Vec::new());
     }
@@ -287,7 +317,7 @@ async fn send_deltas(
             revision: to,
             upserts,
             removed_monitor_ids: removed.take().unwrap_or_default(),
-            more: parts.len() > 0,
+            more: more || parts.len() > 0,
         };
         from_revision = to;
         sender
@@ -303,7 +333,7 @@ async fn handle_request(
     boot_id: &str,
     request: v1::WatchRequest,
 ) {
-    let now = tokio::time::Instant::now().into_std();
+    let now = Instant::now().into_std();
     state
         .agents
         .fleet

@@ -18,7 +18,8 @@ use tokio::sync::Notify;
 
 use crate::base::sync::WriteLock;
 use crate::monitors::registry::RegistryError;
-use crate::status::monitor_states::MonitorStates;
+use crate::scheduling::assignment::Assignments;
+use crate::scheduling::placement::{Placement, Update};
 use calendar::{Span, Window};
 
 pub(crate) use calendar::problems;
@@ -240,7 +241,8 @@ impl MaintenanceSchedule {
 pub(crate) struct Maintenance {
     pub(crate) store: DynStore,
     pub(crate) schedule: Arc<MaintenanceSchedule>,
-    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) assignments: Arc<Assignments>,
+    pub(crate) placement: Arc<Placement>,
     pub(crate) writes: WriteLock,
 }
 
@@ -302,7 +304,7 @@ impl Maintenance {
                 );
                 continue;
             };
-            if !self.states.has(id.as_str()) {
+            if !self.assignments.contains(&id) {
                 // The coordinator stopped after deleting the monitor but before deleting this
                 // entry.
                 write(&self.store, &id, None).await?;
@@ -324,9 +326,8 @@ impl Maintenance {
     /// check. Only one task calls this, so updates cannot be applied out of order.
     fn apply_due(&self) -> Option<Timestamp> {
         let (checked, next) = self.schedule.poll(telemetry::clock::wall());
-        let now = tokio::time::Instant::now().into_std();
         for (id, is_declared) in checked {
-            self.states.set_maintenance(id.as_str(), is_declared, now);
+            self.placement.send(Update::Maintenance { id, is_declared });
         }
         next
     }

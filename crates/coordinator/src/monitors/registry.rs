@@ -3,7 +3,7 @@
 
 mod changes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::monitors::ManagedBy;
@@ -11,14 +11,14 @@ use model::monitor::FieldError;
 use model::{Monitor, MonitorId, MonitorSpec};
 use store::{DynStore, Kind, Store as _, StoreError};
 
-use crate::base::sync::{ChangeSignal, WriteLock};
+use crate::base::sync::WriteLock;
 use crate::credentials::{self, Credentials};
 use crate::diagnostics::traceroute;
-use crate::monitors::maintenance::Maintenance;
+use crate::monitors::maintenance::{Maintenance, MaintenanceSchedule};
 use crate::monitors::ownership::Ownership;
 use crate::monitors::{contracts, warnings};
-use crate::scheduling::assignment::Assigner;
-use crate::status::monitor_states::MonitorStates;
+use crate::scheduling::assignment::{Assigner, BATCH_SIZE, PAGE_SIZE, next_position};
+use crate::scheduling::placement::{Placement, Update};
 
 pub(crate) use changes::{Applied, PutOptions};
 
@@ -71,17 +71,37 @@ pub(crate) async fn file_managed(store: &DynStore) -> Result<BTreeSet<String>, S
     Ok(marks.into_iter().map(|(id, _)| id).collect())
 }
 
+/// Passes every stored monitor to the components that hold a part of its spec, at startup.
+pub(crate) async fn load(
+    store: &DynStore,
+    placement: &Placement,
+    credentials: &Credentials,
+    maintenance: &MaintenanceSchedule,
+) -> Result<(), StoreError> {
+    let mut after = None;
+    loop {
+        let page = store.monitors_page(after.as_ref(), PAGE_SIZE).await?;
+        after = next_position(&page);
+        for monitor in page {
+            credentials.set(&monitor);
+            maintenance.set(&monitor);
+            placement.send(Update::Spec(Box::new(monitor)));
+        }
+        if after.is_none() {
+            return Ok(());
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
 /// Creates, changes and deletes monitors, together with all state that belongs to them.
 #[derive(Debug)]
 pub(crate) struct Registry {
     pub(crate) store: DynStore,
-    pub(crate) states: Arc<MonitorStates>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) maintenance: Arc<Maintenance>,
     pub(crate) assigner: Arc<Assigner>,
     pub(crate) writes: WriteLock,
-    pub(crate) schedule_changes: ChangeSignal,
-    pub(crate) roster_changes: ChangeSignal,
     /// Whether a monitors directory is configured.
     pub(crate) has_directory: bool,
 }
@@ -110,6 +130,7 @@ impl Registry {
             {
                 return Err(SyncError::Invalid(id.clone(), problem));
             }
+            tokio::task::coop::consume_budget().await;
         }
         let _writing = self.writes.lock().await;
         let marked = file_managed(&self.store).await?;
@@ -119,7 +140,7 @@ impl Registry {
             .iter()
             .filter(|(id, _)| !marked.contains(id.as_str()))
         {
-            if self.store.monitor(id).await?.is_some() {
+            if self.assigner.assignments.contains(id) {
                 conflicts.push(id.clone());
             }
             new += 1;
@@ -133,44 +154,76 @@ impl Registry {
             .filter(|name| !names.contains(name.as_str()))
             .filter_map(|name| name.parse().ok())
             .collect();
-        if (self.states.len() + new).saturating_sub(obsolete.len()) > MAX_MONITORS {
+        if (self.assigner.assignments.len() + new).saturating_sub(obsolete.len()) > MAX_MONITORS {
             return Err(SyncError::Full);
         }
         let mut summary = SyncSummary::default();
         for id in &obsolete {
             summary.removed += usize::from(self.delete(id).await?);
         }
-        for (id, spec) in wanted {
+        for batch in self.outdated(wanted).await?.chunks(BATCH_SIZE) {
+            let mut changed = Vec::new();
+            let stored = self
+                .store_files(batch, &marked, &mut changed, &mut summary)
+                .await;
+            // The monitors that were stored before an error must be scheduled too.
+            stored.and(self.assigner.assign(&changed).await)?;
+        }
+        Ok(summary)
+    }
+
+    /// Returns the monitors of `wanted` that differ from the stored ones, in their original order.
+    async fn outdated<'a>(
+        &self,
+        wanted: &'a [(MonitorId, MonitorSpec)],
+    ) -> Result<Vec<&'a (MonitorId, MonitorSpec)>, StoreError> {
+        let mut outdated: BTreeMap<_, _> = wanted.iter().map(|(id, spec)| (id, spec)).collect();
+        let mut after = None;
+        loop {
+            let page = self.store.monitors_page(after.as_ref(), PAGE_SIZE).await?;
+            for Monitor { id, spec, .. } in &page {
+                if outdated
+                    .get(id)
+                    .is_some_and(|wanted| normalised(wanted) == *spec)
+                {
+                    outdated.remove(id);
+                }
+            }
+            after = next_position(&page);
+            if after.is_none() {
+                return Ok(wanted
+                    .iter()
+                    .filter(|(id, _)| outdated.contains_key(id))
+                    .collect());
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Stores monitors from files, and adds those that changed to `changed`.
+    async fn store_files(
+        &self,
+        monitors: &[&(MonitorId, MonitorSpec)],
+        marked: &BTreeSet<String>,
+        changed: &mut Vec<Monitor>,
+        summary: &mut SyncSummary,
+    ) -> Result<(), StoreError> {
+        for (id, spec) in monitors {
             // Write the mark first, because a monitor without it counts as managed by the API.
             if !marked.contains(id.as_str()) {
                 contracts::delete(&self.store, id).await?;
                 mark(&self.store, id).await?;
                 Ownership::default().write(&self.store, id).await?;
             }
-            let mut spec = spec.clone();
-            spec.paused = spec.is_paused().then_some(true);
-            let put = self.store.put_monitor(id, spec).await?;
+            let put = self.store.put_monitor(id, normalised(spec)).await?;
             if put.changed {
                 self.update_state(&put.monitor);
                 summary.created += usize::from(put.created);
                 summary.changed += usize::from(!put.created);
+                changed.push(put.monitor);
             }
         }
-        if summary != SyncSummary::default() {
-            let assigned = self.assigner.assign_all().await;
-            self.notify_assigned(assigned.is_err());
-            assigned?;
-        }
-        Ok(summary)
-    }
-
-    /// Notifies agents of a schedule change. If the assignment failed, also makes the assigner
-    /// retry.
-    fn notify_assigned(&self, needs_retry: bool) {
-        self.schedule_changes.notify();
-        if needs_retry {
-            self.roster_changes.notify();
-        }
+        Ok(())
     }
 
     /// Fails if the API may not change the monitor. The API may change a file-managed monitor only
@@ -184,8 +237,9 @@ impl Registry {
 
     /// Updates the in-memory state of a created or changed monitor.
     fn update_state(&self, monitor: &Monitor) {
-        let now = tokio::time::Instant::now().into_std();
-        self.states.set(monitor, now);
+        self.assigner
+            .placement
+            .send(Update::Spec(Box::new(monitor.clone())));
         self.credentials.set(monitor);
         self.maintenance.schedule.set(monitor);
     }
@@ -193,14 +247,11 @@ impl Registry {
     /// Deletes a monitor and all its state. Returns whether it existed.
     async fn delete(&self, id: &MonitorId) -> Result<bool, StoreError> {
         let existed = self.store.delete_monitor(id).await?;
-        self.states.remove(id.as_str());
+        // This comes first, so that agents stop probing even if the cleanup below fails.
+        self.assigner.remove(id);
         self.credentials.remove(id);
-        if existed {
-            // Notify now, so that agents stop probing even if the cleanup below fails.
-            self.schedule_changes.notify();
-        }
         self.maintenance.remove(id).await?;
-        self.assigner.remove(id).await?;
+        self.assigner.delete_stored(id).await?;
         contracts::delete(&self.store, id).await?;
         traceroute::delete(&self.store, id).await?;
         unmark(&self.store, id).await?;
@@ -232,6 +283,13 @@ pub(crate) enum SyncError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
+}
+
+/// Returns a spec from a file as it is stored.
+fn normalised(spec: &MonitorSpec) -> MonitorSpec {
+    let mut spec = spec.clone();
+    spec.paused = spec.is_paused().then_some(true);
+    spec
 }
 
 fn describe_conflicts(names: &[MonitorId]) -> String {

@@ -1,20 +1,18 @@
-//! Builds an agent's schedule: its monitors and the times of their slots (scheduled probe times).
+//! Builds the items of an agent's schedule: a monitor and the times of the agent's slots (scheduled
+//! probe times).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::monitor::CallSpec;
 use model::{Monitor, MonitorId, MonitorSpec};
+use prost::Message as _;
 use rpc::v1;
 use store::{DynStore, Store as _, StoreError};
 
 use crate::base::gate_slots;
-use crate::fleet::connections::Identity;
-use crate::scheduling::assignment::Assignments;
+use crate::scheduling::assignment::{Assignments, Scheduled, Selector};
 use crate::scheduling::request_budget::RequestBudgets;
-
-/// The schedule items of one agent, by monitor.
-pub(crate) type Plan = BTreeMap<MonitorId, v1::ScheduleItem>;
 
 /// Monitors that cannot be sent to an agent yet, because a required store write failed.
 #[derive(Debug, Default)]
@@ -24,38 +22,78 @@ pub(crate) struct WithheldMonitors {
     pub(crate) error: Option<StoreError>,
 }
 
-/// Builds the full schedule of an agent.
-///
-/// If the agent's slot position for a monitor cannot be stored, the monitor is withheld and appears
-/// as a [`placeholder`]. `since_epoch` is the current time on the coordinator's clock, from which
-/// slot numbers are derived.
-pub(crate) async fn plan(
-    store: &DynStore,
-    assignments: &Assignments,
-    budgets: &RequestBudgets,
-    identity: &Identity,
-    since_epoch: Duration,
-) -> (Plan, WithheldMonitors) {
-    let (mut plan, mut withheld) = (Plan::new(), WithheldMonitors::default());
-    for id in assignments.monitors_of(&identity.agent) {
-        match plan_monitor(store, budgets, identity, &id, since_epoch).await {
-            Ok(Some(item)) => {
-                plan.insert(id, item);
-            }
-            // The monitor has just been deleted.
-            Ok(None) => {}
-            Err(error) => {
-                tracing::debug!(
-                    agent = %identity.agent, monitor = %id, %error,
-                    "withholding a monitor from the agent's schedule because of a store error"
-                );
-                withheld.error.get_or_insert(error);
-                withheld.monitors.insert(id.to_string());
-                plan.insert(id.clone(), placeholder(&id));
-            }
+/// The parts of a monitor's spec that scheduling needs. All agents of the monitor share one copy.
+pub(crate) struct Definition {
+    pub(crate) generation: u64,
+    pub(crate) selector: Selector,
+    /// Maximum number of agents, which is 0 while the monitor is paused.
+    pub(super) max_agents: usize,
+    /// The configured interval.
+    pub(super) interval: Duration,
+    pub(super) has_credential: bool,
+    hosting: Box<str>,
+    /// The encoded [`v1::ProbeSpec`], which is much smaller than the decoded one.
+    probe: Box<[u8]>,
+}
+
+impl Definition {
+    /// Extracts the definition from a monitor.
+    pub(crate) fn of(monitor: &Monitor) -> Self {
+        let spec = &monitor.spec;
+        let max_agents = usize::try_from(spec.max_agents).unwrap_or(usize::MAX);
+        let hosting = spec.hosting.as_deref().unwrap_or_default();
+        Self {
+            generation: monitor.generation,
+            selector: Selector::of(spec),
+            max_agents: if spec.is_paused() { 0 } else { max_agents },
+            interval: spec.interval.duration(),
+            has_credential: spec.has_credential(),
+            hosting: hosting.to_ascii_lowercase().into(),
+            probe: probe(spec).encode_to_vec().into(),
         }
     }
-    (plan, withheld)
+}
+
+impl std::fmt::Debug for Definition {
+    /// Omits the fields, because the probe contains secrets.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Definition")
+    }
+}
+
+/// Fills in the agent's missing ordinals with one store call, and caches them in `assignments`.
+/// After an error, the ordinals that could not be stored are still missing.
+pub(crate) async fn fill_ordinals(
+    store: &DynStore,
+    assignments: &Assignments,
+    agent: &str,
+    monitors: &mut [Scheduled],
+) -> Result<(), StoreError> {
+    let missing = monitors.iter_mut().filter(|one| one.ordinal.is_none());
+    let missing: Vec<&mut Scheduled> = missing.collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let ids = missing.iter().map(|one| MonitorId::clone(&one.id));
+    let pairs: Vec<(MonitorId, String)> = ids.map(|id| (id, agent.to_owned())).collect();
+    let (ordinals, result): (Vec<Option<u32>>, _) = match store.assign_ordinals(&pairs).await {
+        Ok(ordinals) => (ordinals.into_iter().map(Some).collect(), Ok(())),
+        // Ordinals that are already stored can be read even if the disk is full.
+        Err(error) => {
+            let ids: Vec<MonitorId> = pairs.into_iter().map(|(id, _)| id).collect();
+            let stored = store.ordinals(&ids).await?.into_iter();
+            let own = |agents: Vec<(String, u32)>| {
+                let own = agents.into_iter().find(|(name, _)| name == agent);
+                own.map(|(_, ordinal)| ordinal)
+            };
+            (stored.map(own).collect(), Err(error))
+        }
+    };
+    for (monitor, ordinal) in missing.into_iter().zip(ordinals) {
+        monitor.ordinal = ordinal;
+        assignments.cache_ordinal(monitor, agent);
+    }
+    result
 }
 
 /// Returns an item that makes an agent keep its current version of a monitor, if it has one.
@@ -66,85 +104,36 @@ pub(crate) fn placeholder(id: &MonitorId) -> v1::ScheduleItem {
     }
 }
 
-/// Removes the monitors that need a client certificate, for an agent that cannot present one. The
-/// target would reject that agent, which would look like a fault of the target.
-pub(crate) fn remove_client_certificate_items(plan: &mut Plan) {
-    plan.retain(|_, item| {
-        let probe = item.probe.as_ref();
-        probe.is_none_or(|probe| probe.client_certificate.is_none())
-    });
-}
-
-/// Builds the schedule item of one monitor for one agent. Returns `None` if the monitor is deleted.
-pub(crate) async fn plan_monitor(
-    store: &DynStore,
+/// Builds the schedule item of one monitor for one agent, or returns `None` if the agent has no
+/// ordinal. `since_epoch` is the current time on the coordinator's clock, from which slot numbers
+/// are derived.
+pub(crate) fn item(
+    monitor: &Scheduled,
     budgets: &RequestBudgets,
-    identity: &Identity,
-    id: &MonitorId,
     since_epoch: Duration,
-) -> Result<Option<v1::ScheduleItem>, StoreError> {
-    let Some(monitor) = store.monitor(id).await? else {
-        return Ok(None);
-    };
-    let ordinal = store.ordinal(id, &identity.agent).await?;
-    let configured = monitor.spec.interval.duration();
-    let interval = budgets.interval(id).unwrap_or(configured);
-    let Some(fast) = budgets.gate_interval(id) else {
-        return Ok(Some(item(&monitor, interval, ordinal, since_epoch)));
-    };
-    let mut item = item(&monitor, fast, ordinal, since_epoch);
-    let stride = millis(interval + fast / 2) / millis(fast).max(1);
-    item.next_slot = gate_slots::mark(item.next_slot, stride.into());
-    Ok(Some(item))
-}
-
-/// Returns the items to upsert and the monitors to remove in order to turn `old` into `new`. Slot
-/// times depend on when a plan was built, so they do not count as a change.
-pub(crate) fn delta(old: &Plan, new: &Plan) -> (Vec<v1::ScheduleItem>, Vec<String>) {
-    let changed = |id: &MonitorId, item: &v1::ScheduleItem| {
-        old.get(id).is_none_or(|previous| {
-            let token = |item: &v1::ScheduleItem| {
-                let probe = item.probe.as_ref();
-                probe.map(|probe| probe.access_token.clone())
-            };
-            previous.generation != item.generation
-                || previous.interval_ms != item.interval_ms
-                || previous.looks_at_wall != item.looks_at_wall
-                || token(previous) != token(item)
-        })
-    };
-    let upserts = new.iter().filter(|(id, item)| changed(id, item));
-    let removed = old.keys().filter(|id| !new.contains_key(id));
-    (
-        upserts.map(|(_, item)| item.clone()).collect(),
-        removed.map(MonitorId::to_string).collect(),
-    )
-}
-
-fn item(
-    monitor: &Monitor,
-    interval: Duration,
-    ordinal: u32,
-    since_epoch: Duration,
-) -> v1::ScheduleItem {
-    let spec = &monitor.spec;
-    let phase = schedule::slot::phase(monitor.id.as_str(), ordinal, interval);
-    let (next_slot, begins) = schedule::slot::next(since_epoch, phase, interval);
-    v1::ScheduleItem {
-        monitor_id: monitor.id.to_string(),
-        generation: monitor.generation,
-        lane: monitor.id.lane().into(),
+) -> Option<v1::ScheduleItem> {
+    let (id, definition) = (&*monitor.id, &monitor.definition);
+    let regular = budgets.interval(id).unwrap_or(definition.interval);
+    let fast = budgets.gate_interval(id);
+    let interval = fast.unwrap_or(regular);
+    let phase = schedule::slot::phase(id.as_str(), monitor.ordinal?, interval);
+    let (mut next_slot, begins) = schedule::slot::next(since_epoch, phase, interval);
+    if let Some(fast) = fast {
+        let stride = millis(regular + fast / 2) / millis(fast).max(1);
+        next_slot = gate_slots::mark(next_slot, stride.into());
+    }
+    Some(v1::ScheduleItem {
+        monitor_id: id.to_string(),
+        generation: definition.generation,
+        lane: id.lane().into(),
         interval_ms: millis(interval),
         next_slot,
         next_slot_in_ms: millis(begins.saturating_sub(since_epoch)),
-        probe: Some(probe(spec)),
-        looks_at_wall: false,
-        hosting: spec
-            .hosting
-            .as_deref()
-            .unwrap_or_default()
-            .to_ascii_lowercase(),
-    }
+        // This process encoded the bytes, so decoding cannot fail.
+        probe: v1::ProbeSpec::decode(&*definition.probe).ok(),
+        looks_at_wall: monitor.checks_authentication,
+        hosting: definition.hosting.to_string(),
+    })
 }
 
 /// Converts a monitor spec to the probe spec sent to agents, including its static credentials.
@@ -184,7 +173,7 @@ pub(crate) fn probe(spec: &MonitorSpec) -> v1::ProbeSpec {
         idle_ms: spec.idle_stream.map_or(0, |idle| millis(idle.duration())),
         network: Some(network(spec)),
         instance_json: json_unless_default(&spec.instance),
-        // Filled in later by `Credentials::add_to_plan`.
+        // Filled in later by `Credentials::add_token`.
         access_token: Vec::new(),
         // Built from all the credentials just before the item is sent to the agent.
         sealed_credential: Vec::new(),
@@ -241,140 +230,4 @@ fn network(spec: &MonitorSpec) -> v1::NetworkSpec {
 
 fn millis(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use store::MemoryStore;
-
-    fn agent(name: &str) -> Identity {
-        Identity {
-            agent: name.into(),
-            region: "r".into(),
-            provider: "p".into(),
-            is_private: false,
-        }
-    }
-
-    fn budgets() -> RequestBudgets {
-        RequestBudgets::new(600)
-    }
-
-    fn set(assignments: &Assignments, monitor: &str, agents: &[&str]) {
-        let agents = agents.iter().map(|&agent| agent.to_owned()).collect();
-        assignments.set(&monitor.parse().unwrap(), Some(agents));
-    }
-
-    async fn put(store: &DynStore, name: &str, url: &str) {
-        let spec = MonitorSpec::new(url.parse().unwrap());
-        let id = name.parse().unwrap();
-        store.put_monitor(&id, spec).await.unwrap();
-    }
-
-    #[tokio::test]
-    async fn agents_get_their_assignments_and_then_only_changes() {
-        let store = DynStore::new(MemoryStore::new(0));
-        let assignments = Assignments::default();
-        put(&store, "both", "https://a/mcp").await;
-        put(&store, "one", "https://b/mcp").await;
-        set(&assignments, "both", &["eu-1", "us-1"]);
-        set(&assignments, "one", &["eu-1"]);
-        let now = Duration::from_secs(1_000_000);
-        let (eu, us) = (agent("eu-1"), agent("us-1"));
-        let (eu_plan, _) = plan(&store, &assignments, &budgets(), &eu, now).await;
-        let (us_plan, _) = plan(&store, &assignments, &budgets(), &us, now).await;
-        assert_eq!((eu_plan.len(), us_plan.len()), (2, 1));
-        let later = now + Duration::from_secs(30);
-        let (later, _) = plan(&store, &assignments, &budgets(), &eu, later).await;
-        let none = (vec![], vec![]);
-        assert_eq!(
-            delta(&eu_plan, &later),
-            none,
-            "elapsed time is not a change"
-        );
-        put(&store, "one", "https://c/mcp").await;
-        set(&assignments, "both", &["us-1"]);
-        let (next, _) = plan(&store, &assignments, &budgets(), &eu, now).await;
-        let (upserts, removed) = delta(&eu_plan, &next);
-        assert_eq!(upserts.len(), 1);
-        assert_eq!(upserts[0].probe.as_ref().unwrap().url, "https://c/mcp");
-        assert_eq!(removed, ["both"]);
-    }
-
-    /// An agent of an older release would otherwise report the target as failing.
-    #[tokio::test]
-    async fn removes_monitor_that_gains_a_client_certificate_from_older_agents() {
-        let (store, assignments, eu) = (
-            DynStore::new(MemoryStore::new(0)),
-            Assignments::default(),
-            agent("eu-1"),
-        );
-        let now = Duration::from_secs(1_000_000);
-        for name in ["open", "guarded"] {
-            put(&store, name, "https://a/mcp").await;
-            set(&assignments, name, &["eu-1"]);
-        }
-        let (mut before, _) = plan(&store, &assignments, &budgets(), &eu, now).await;
-        remove_client_certificate_items(&mut before);
-        assert_eq!(before.len(), 2);
-        let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
-        spec.client_cert = Some("PEM".to_owned());
-        spec.client_key = Some(model::monitor::Secret::new("s3cret"));
-        let id = "guarded".parse().unwrap();
-        store.put_monitor(&id, spec).await.unwrap();
-        let (mut after, _) = plan(&store, &assignments, &budgets(), &eu, now).await;
-        let sent = after[&id]
-            .probe
-            .as_ref()
-            .unwrap()
-            .client_certificate
-            .clone();
-        assert_eq!(sent.unwrap().key_pem, b"s3cret");
-        remove_client_certificate_items(&mut after);
-        let (upserts, removed) = delta(&before, &after);
-        assert_eq!(
-            (upserts.len(), &removed[..]),
-            (0, &["guarded".to_owned()][..])
-        );
-    }
-
-    #[tokio::test]
-    async fn throttled_interval_is_a_change_within_the_same_generation() {
-        let store = DynStore::new(MemoryStore::new(0));
-        let assignments = Assignments::default();
-        put(&store, "docs", "https://a/mcp").await;
-        set(&assignments, "docs", &["eu-1"]);
-        let now = Duration::from_secs(1_000_000);
-        let eu = agent("eu-1");
-        // Ten agents that each send 7 requests a minute exactly reach this cap.
-        let budgets = RequestBudgets::new(70);
-        let id: MonitorId = "docs".parse().unwrap();
-        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
-        budgets.set(&id, &spec, 10);
-        budgets.recompute();
-        let (before, _) = plan(&store, &assignments, &budgets, &eu, now).await;
-        budgets.set(&id, &spec, 20);
-        budgets.recompute();
-        let (after, _) = plan(&store, &assignments, &budgets, &eu, now).await;
-        let (upserts, removed) = delta(&before, &after);
-        let interval = |plan: &Plan| plan[&id].interval_ms;
-        assert_eq!((interval(&before), interval(&after)), (60_000, 120_000));
-        assert_eq!(upserts.len() + removed.len(), 1);
-        assert_eq!(upserts[0].generation, before[&id].generation);
-        assert!(upserts[0].next_slot_in_ms <= 120_000);
-    }
-
-    #[tokio::test]
-    async fn two_agents_of_a_monitor_have_different_slots() {
-        let store = DynStore::new(MemoryStore::new(0));
-        let assignments = Assignments::default();
-        put(&store, "docs", "https://a/mcp").await;
-        set(&assignments, "docs", &["eu-1", "us-1"]);
-        let now = Duration::from_secs(1_000_000);
-        let (one, _) = plan(&store, &assignments, &budgets(), &agent("eu-1"), now).await;
-        let (two, _) = plan(&store, &assignments, &budgets(), &agent("us-1"), now).await;
-        let begins = |plan: &Plan| plan.values().next().unwrap().next_slot_in_ms;
-        assert!(begins(&one).abs_diff(begins(&two)) > 10_000);
-    }
 }

@@ -2,16 +2,33 @@
 //! it within the limit. See [`schedule::load`].
 
 mod gates;
+mod origin;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::monitors::{Load, Throttling};
 use model::{MonitorId, MonitorSpec, Period};
 use parking_lot::{Mutex, MutexGuard};
 use schedule::Demand;
+use tokio::sync::Notify;
 
 use crate::base::sync::copy_in_batches;
+use origin::Origin;
+
+/// Monitors whose regular interval or gate interval changed, each with its regular interval.
+pub(crate) type ChangedIntervals = Vec<(MonitorId, Duration)>;
+
+/// When a change of a monitor's load updates the intervals of its origin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Budgeting {
+    /// At the next [`RequestBudgets::recompute`].
+    Immediate,
+    /// In [`RequestBudgets::sweep`], so that many changes update each origin only once.
+    Deferred,
+}
 
 /// The request rates of all monitors, grouped by origin.
 #[derive(Debug)]
@@ -19,35 +36,32 @@ pub(crate) struct RequestBudgets {
     /// Maximum requests per minute from all monitors of one origin together.
     cap: u32,
     state: Mutex<State>,
+    /// Notified when [`Self::recompute`] leaves work for [`Self::sweep`].
+    pub(super) sweep_signal: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
     monitors: BTreeMap<MonitorId, MonitorLoad>,
-    origins: BTreeMap<String, Origin>,
-    /// Origins whose intervals must be recomputed.
-    changed: BTreeSet<String>,
+    origins: BTreeMap<Arc<str>, Origin>,
+    /// Origins whose factor must be recomputed.
+    changed: BTreeSet<Arc<str>>,
+    /// Monitors whose interval must be recomputed, even if their origin's factor stays the same.
+    touched: BTreeSet<MonitorId>,
+    /// Origins that wait for a sweep, each with the last monitor that the sweep has updated.
+    backlog: BTreeMap<Arc<str>, Option<MonitorId>>,
     /// The probe interval that the running gates of each monitor request.
     gates: BTreeMap<MonitorId, Duration>,
 }
 
 #[derive(Debug)]
 struct MonitorLoad {
-    origin: String,
+    origin: Arc<str>,
     demand: Demand,
-    /// The effective interval, or `None` until it has been computed.
+    /// The effective interval that agents and the evaluator use, or `None` until it is computed.
     interval: Option<Duration>,
     /// The shorter interval that is in effect while a gate runs.
     gate_interval: Option<Duration>,
-}
-
-#[derive(Debug, Default)]
-struct Origin {
-    monitors: BTreeSet<MonitorId>,
-    /// Whether the origin's limit throttles its monitors. Used to log the warning only once.
-    is_throttled: bool,
-    /// The requests per minute of its monitors, if they were summed after the last change.
-    load: Option<f64>,
 }
 
 impl RequestBudgets {
@@ -56,83 +70,109 @@ impl RequestBudgets {
         Self {
             cap,
             state: Mutex::default(),
+            sweep_signal: Notify::new(),
         }
     }
 
     /// Records a monitor's spec and number of agents. Takes effect at the next [`Self::recompute`].
     pub(crate) fn set(&self, id: &MonitorId, spec: &MonitorSpec, agents: usize) {
-        let demand = demand(spec, agents);
-        let origin = spec.url.origin();
-        let mut state = self.lock();
+        let (demand, name) = (demand(spec, agents), spec.url.origin());
+        let state = &mut *self.lock();
         let monitor = state.monitors.get(id);
-        if monitor.is_some_and(|monitor| monitor.demand == demand && monitor.origin == origin) {
+        if monitor.is_some_and(|monitor| monitor.demand == demand && *monitor.origin == name) {
             return;
         }
-        let interval = monitor.and_then(|monitor| monitor.interval);
-        let gate_interval = monitor.and_then(|monitor| monitor.gate_interval);
-        state.detach(id);
-        state.changed.insert(origin.clone());
-        let group = state.origins.entry(origin.clone()).or_default();
+        let before = state.detach(id);
+        let known = state.origins.get_key_value(name.as_str());
+        let origin = known.map_or_else(|| name.into(), |(name, _)| Arc::clone(name));
+        let group = state.origins.entry(Arc::clone(&origin)).or_default();
         group.monitors.insert(id.clone());
-        group.load = None;
+        group.load.add(demand);
+        state.changed.insert(Arc::clone(&origin));
+        state.touched.insert(id.clone());
         let monitor = MonitorLoad {
             origin,
             demand,
-            interval,
-            gate_interval,
+            interval: before.as_ref().and_then(|before| before.interval),
+            gate_interval: before.and_then(|before| before.gate_interval),
         };
         state.monitors.insert(id.clone(), monitor);
+    }
+
+    /// Changes the number of agents of a monitor.
+    pub(super) fn set_agents(&self, id: &MonitorId, agents: usize, budgeting: Budgeting) {
+        let agents = u32::try_from(agents).unwrap_or(u32::MAX);
+        let state = &mut *self.lock();
+        let monitor = state.monitors.get_mut(id);
+        let Some(monitor) = monitor.filter(|monitor| monitor.demand.agents != agents) else {
+            return;
+        };
+        let before = monitor.demand;
+        monitor.demand.agents = agents;
+        if let Some(origin) = state.origins.get_mut(&monitor.origin) {
+            origin.load.remove(before);
+            origin.load.add(monitor.demand);
+        }
+        let name = Arc::clone(&monitor.origin);
+        match budgeting {
+            Budgeting::Immediate => {
+                state.changed.insert(name);
+                state.touched.insert(id.clone());
+            }
+            Budgeting::Deferred => drop(state.backlog.insert(name, None)),
+        }
     }
 
     /// Removes a deleted monitor.
     pub(crate) fn remove(&self, id: &MonitorId) {
         let mut state = self.lock();
         state.detach(id);
-        state.monitors.remove(id);
         state.gates.remove(id);
     }
 
-    /// Recomputes the intervals of changed origins. Returns the monitors whose regular interval or
-    /// gate interval changed, each with its regular interval.
-    pub(crate) fn recompute(&self) -> Vec<(MonitorId, Duration)> {
-        let mut state = self.lock();
-        let mut changed_intervals = Vec::new();
-        for name in std::mem::take(&mut state.changed) {
-            let State {
-                monitors, origins, ..
-            } = &mut *state;
-            let Some(origin) = origins.get_mut(&name) else {
+    /// Recomputes the intervals of the changed monitors and their origins. The other monitors of a
+    /// large origin are left to [`Self::sweep`].
+    pub(crate) fn recompute(&self) -> ChangedIntervals {
+        let (mut state, mut changed) = (self.lock(), Vec::new());
+        while let Some(name) = state.changed.pop_first() {
+            state.recompute_origin(&name, self.cap, &mut changed);
+        }
+        while let Some(id) = state.touched.pop_first() {
+            state.update_interval(id, &mut changed);
+        }
+        if !state.backlog.is_empty() {
+            self.sweep_signal.notify_one();
+        }
+        changed
+    }
+
+    /// Updates the intervals of about `limit` monitors whose update was deferred. Returns `None` if
+    /// there are none.
+    pub(super) fn sweep(&self, mut limit: usize) -> Option<ChangedIntervals> {
+        let (mut state, mut changed) = (self.lock(), Vec::new());
+        state.backlog.first_key_value()?;
+        while limit > 0
+            && let Some((name, after)) = state.backlog.pop_first()
+        {
+            if after.is_none() {
+                state.recompute_origin(&name, self.cap, &mut changed);
+                state.backlog.remove(&name);
+            }
+            let Some(origin) = state.origins.get(&name) else {
                 continue;
             };
-            let ids: Vec<&MonitorId> = origin.monitors.iter().collect();
-            let demands: Vec<Demand> = ids
-                .iter()
-                .filter_map(|id| Some(monitors.get(*id)?.demand))
-                .collect();
-            let intervals = schedule::thin(&demands, self.cap);
-            for (id, interval) in ids.into_iter().zip(intervals) {
-                if let Some(monitor) = monitors.get_mut(id)
-                    && monitor.interval.replace(interval) != Some(interval)
-                {
-                    changed_intervals.push((id.clone(), interval));
-                }
+            let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+            let ids = origin.monitors.range((start, Bound::Unbounded));
+            let ids: Vec<MonitorId> = ids.take(limit).cloned().collect();
+            limit -= ids.len();
+            if limit == 0 {
+                state.backlog.insert(name, ids.last().cloned());
             }
-            let requested = total(&demands, |demand| demand.interval);
-            let is_throttled = requested > f64::from(self.cap);
-            if is_throttled && !origin.is_throttled {
-                tracing::warn!(
-                    origin = %model::text::line(&name, 120),
-                    requests_per_minute = rounded(requested),
-                    cap = self.cap,
-                    "max-requests-per-minute: the monitors of this origin would exceed the limit, \
-                     so all of them are probed less often"
-                );
+            for id in ids {
+                state.update_interval(id, &mut changed);
             }
-            origin.is_throttled = is_throttled;
-            origin.load = None;
-            changed_intervals.extend(state.share_among_gates(&name, self.cap));
         }
-        changed_intervals
+        Some(changed)
     }
 
     /// Returns a monitor's effective interval, regardless of gates.
@@ -142,31 +182,24 @@ impl RequestBudgets {
 
     /// Returns a monitor's current load on its target.
     pub(crate) fn load(&self, id: &MonitorId) -> Option<Load> {
-        let state = &mut *self.lock();
+        let state = self.lock();
         let monitor = state.monitors.get(id)?;
-        let origin = state.origins.get_mut(&monitor.origin)?;
-        let all = origin.monitors.iter();
-        let all = all.filter_map(|id| state.monitors.get(id));
-        let all = all.map(|monitor| monitor.demand.per_minute(monitor.interval()));
-        let all = *origin.load.get_or_insert_with(|| all.sum());
+        let all = state.origins.get(&monitor.origin)?.load.per_minute();
         Some(self.build_load(&monitor.demand, monitor.interval(), all))
     }
 
     /// Returns the load that a monitor would cause with `spec`, without changing anything.
     pub(crate) fn preview(&self, id: &MonitorId, spec: &MonitorSpec, agents: usize) -> Load {
+        let (own, name) = (demand(spec, agents), spec.url.origin());
         let state = self.lock();
-        let origin = state.origins.get(&spec.url.origin());
-        let others = origin.into_iter().flat_map(|origin| &origin.monitors);
-        let others = others.filter(|other| *other != id);
-        let others = others.filter_map(|other| Some(state.monitors.get(other)?.demand));
-        let mut demands: Vec<Demand> = others.collect();
-        let own = demand(spec, agents);
-        demands.push(own);
-        let intervals = schedule::thin(&demands, self.cap);
-        let pairs = demands.iter().zip(&intervals);
-        let all = pairs.map(|(demand, interval)| demand.per_minute(*interval));
-        let interval = intervals.last().copied().unwrap_or(own.interval);
-        self.build_load(&own, interval, all.sum())
+        let origin = state.origins.get(name.as_str());
+        let mut load = origin.map(|origin| origin.load.clone()).unwrap_or_default();
+        if let Some(monitor) = state.monitors.get(id).filter(|known| *known.origin == name) {
+            load.remove(monitor.demand);
+        }
+        load.add(own);
+        load.update_factor(self.cap);
+        self.build_load(&own, load.interval(&own), load.per_minute())
     }
 
     /// Returns each monitor's ID, requests per minute, effective interval and whether it is
@@ -189,29 +222,40 @@ impl RequestBudgets {
     /// the lowest of the coordinator's limit and those of the origin's monitors.
     pub(crate) fn origin_budget(&self, origin: &str) -> (u32, u32) {
         let state = self.lock();
-        let ids = state.origins.get(origin).into_iter();
-        let ids = ids.flat_map(|origin| &origin.monitors);
-        let monitor = ids.filter_map(|id| state.monitors.get(id));
-        let (mut cap, mut all) = (self.cap, 0.0);
-        for monitor in monitor {
-            cap = monitor.demand.cap.map_or(cap, |own| own.min(cap));
-            all += monitor.requests_per_minute();
-        }
+        let Some(Origin { load, .. }) = state.origins.get(origin) else {
+            return (self.cap, 0);
+        };
+        let caps = load.demands().filter_map(|demand| demand.cap);
+        let gated = state.gated(origin).map(|(_, monitor)| {
+            monitor.requests_per_minute() - monitor.demand.per_minute(monitor.interval())
+        });
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
             reason = "a sum of non-negative rates that is far below u32::MAX"
         )]
-        let all = all.ceil() as u32;
-        (cap, all)
+        let all = (load.per_minute() + gated.sum::<f64>()).ceil() as u32;
+        (caps.fold(self.cap, u32::min), all)
     }
 
-    /// Returns a monitor's origin and all monitors of that origin.
+    /// Returns a monitor's origin.
+    pub(crate) fn origin(&self, id: &MonitorId) -> Option<String> {
+        Some(self.lock().monitors.get(id)?.origin.to_string())
+    }
+
+    /// Returns the longest effective interval among the monitors of an origin.
+    pub(crate) fn longest_interval(&self, origin: &str) -> Option<Duration> {
+        let state = self.lock();
+        let load = &state.origins.get(origin)?.load;
+        load.demands().map(|demand| load.interval(demand)).max()
+    }
+
+    /// Returns a monitor's origin and a copy of the IDs of all monitors of that origin.
     pub(crate) fn origin_of(&self, id: &MonitorId) -> Option<(String, Vec<MonitorId>)> {
         let state = self.lock();
         let origin = &state.monitors.get(id)?.origin;
         let monitors = &state.origins.get(origin)?.monitors;
-        Some((origin.clone(), monitors.iter().cloned().collect()))
+        Some((origin.to_string(), monitors.iter().cloned().collect()))
     }
 
     fn build_load(&self, demand: &Demand, interval: Duration, all: f64) -> Load {
@@ -234,25 +278,6 @@ impl RequestBudgets {
     }
 }
 
-impl State {
-    /// Detaches a monitor from its origin, and marks the origin's other monitors for recomputation.
-    fn detach(&mut self, id: &MonitorId) {
-        let Some(monitor) = self.monitors.get(id) else {
-            return;
-        };
-        let name = monitor.origin.clone();
-        if let Some(origin) = self.origins.get_mut(&name) {
-            origin.monitors.remove(id);
-            origin.load = None;
-            if origin.monitors.is_empty() {
-                self.origins.remove(&name);
-            } else {
-                self.changed.insert(name);
-            }
-        }
-    }
-}
-
 impl MonitorLoad {
     fn interval(&self) -> Duration {
         self.interval.unwrap_or(self.demand.interval)
@@ -272,11 +297,6 @@ fn demand(spec: &MonitorSpec, agents: usize) -> Demand {
         requests: spec.requests_per_probe(),
         cap: spec.max_requests_per_minute,
     }
-}
-
-fn total(demands: &[Demand], interval: impl Fn(&Demand) -> Duration) -> f64 {
-    let each = demands.iter();
-    each.map(|demand| demand.per_minute(interval(demand))).sum()
 }
 
 /// Rounds to one decimal place, because the load is only an estimate.
@@ -366,6 +386,34 @@ mod tests {
         budgets.set(&id("a"), &spec("https://y/mcp"), 10);
         assert_eq!(recomputed(&budgets), named(&[("a", 72), ("c", 72)]));
         assert_eq!(budgets.lock().origins.len(), 1);
+    }
+
+    #[test]
+    fn a_change_in_a_large_origin_updates_one_interval_and_defers_the_others() {
+        const MONITORS: usize = 3000;
+        let (budgets, spec) = (RequestBudgets::new(600), spec("https://x/mcp"));
+        let ids: Vec<MonitorId> = (0..MONITORS).map(|n| id(&format!("m{n}"))).collect();
+        let mut deferred = 0;
+        for (n, id) in ids.iter().enumerate() {
+            let preview = budgets.preview(id, &spec, 10);
+            budgets.set(id, &spec, 10);
+            let changed = budgets.recompute();
+            assert!(n < origin::MAX_EXACT_MONITORS || changed.len() == 1, "{n}");
+            assert_eq!(budgets.load(id), Some(preview));
+            while let Some(changed) = budgets.sweep(64) {
+                assert!(changed.len() <= 64);
+                deferred += changed.len();
+            }
+        }
+        assert!((MONITORS..10 * MONITORS).contains(&deferred), "{deferred}");
+        let total: f64 = budgets.all().iter().map(|(_, load, ..)| load).sum();
+        assert!((530.0..=600.0).contains(&total), "{total}");
+        assert_eq!(
+            budgets.longest_interval("https://x"),
+            budgets.interval(&ids[0])
+        );
+        budgets.remove(&ids[0]);
+        assert_eq!((budgets.recompute(), budgets.sweep(64)), (vec![], None));
     }
 
     #[test]

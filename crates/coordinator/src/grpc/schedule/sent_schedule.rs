@@ -1,137 +1,146 @@
-//! Tracks the schedule that one agent has received, and computes what to send next.
+//! Produces the snapshot and the deltas of one agent's schedule, a part at a time.
 //!
 //! Before an agent receives a monitor, the coordinator may have to store which slots belong to the
 //! agent and that it is being sent secrets. If that write fails, the monitor is withheld: the agent
 //! continues without it, or with the version that it already has, possibly from an earlier stream.
 //! The monitor is sent as soon as the write succeeds.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::MonitorId;
 use rpc::v1::ScheduleItem;
-use store::StoreError;
+use store::{DynStore, StoreError};
 
+use crate::credentials::Credentials;
 use crate::credentials::disclosure_log::DisclosureLog;
-use crate::fleet::connections::{Fleet, Identity};
-use crate::scheduling::planner::{self, Plan, WithheldMonitors};
-use crate::state::{AppState, Scheduling};
+use crate::fleet::connections::Fleet;
+use crate::scheduling::assignment::{Assigner, Scheduled, Subscription};
+use crate::scheduling::planner;
 
-/// The schedule that was sent to an agent on one stream.
+/// Number of monitors that are read at a time. A part has at most twice as many items.
+const PART_SIZE: usize = 256;
+
+/// The progress of sending a schedule on one stream.
 pub(super) struct SentSchedule<'a> {
-    state: &'a AppState,
-    identity: &'a Identity,
-    /// Whether the agent can be sent monitors that use a client certificate.
+    store: &'a DynStore,
+    assigner: &'a Assigner,
+    credentials: &'a Credentials,
+    agent: &'a str,
+    /// Whether the agent can be sent monitors that use a client certificate. If it cannot, the
+    /// target would reject it, which would look like a fault of the target.
     supports_client_certificates: bool,
-    plan: Plan,
+    pub(super) subscription: Subscription<'a>,
+    /// The last monitor that the snapshot has visited.
+    position: Option<MonitorId>,
     disclosures: DisclosureLog,
-    withheld: WithheldCount<'a>,
+    withheld: BTreeSet<String>,
+    withheld_count: WithheldCount<'a>,
 }
 
 impl<'a> SentSchedule<'a> {
     /// Creates the state for a stream on which nothing has been sent.
     pub(super) fn new(
-        state: &'a AppState,
-        identity: &'a Identity,
+        assigner: &'a Assigner,
+        credentials: &'a Credentials,
+        agent: &'a str,
         supports_client_certificates: bool,
     ) -> Self {
         Self {
-            state,
-            identity,
+            store: &assigner.store,
+            assigner,
+            credentials,
+            agent,
             supports_client_certificates,
-            plan: Plan::new(),
-            disclosures: DisclosureLog::new(&identity.agent),
-            withheld: WithheldCount {
-                fleet: &state.agents.fleet,
+            subscription: assigner.assignments.subscribe(agent),
+            position: None,
+            disclosures: DisclosureLog::new(agent),
+            withheld: BTreeSet::new(),
+            withheld_count: WithheldCount {
+                fleet: &assigner.fleet,
                 monitors: 0,
             },
         }
     }
 
     /// Returns whether any monitor is being withheld and needs a retry.
-    pub(super) const fn has_withheld(&self) -> bool {
-        self.withheld.monitors > 0
+    pub(super) fn has_withheld(&self) -> bool {
+        !self.withheld.is_empty()
     }
 
-    /// Returns the items to add or update and the IDs of monitors to remove, and marks them as
-    /// sent.
-    pub(super) async fn next_delta(&mut self) -> (Vec<ScheduleItem>, Vec<String>) {
-        let store = &self.state.store;
-        let Scheduling {
-            assignments,
-            budgets,
-            ..
-        } = &self.state.scheduling;
-        let credentials = &self.state.monitors.credentials;
-        let plan = planner::plan(store, assignments, budgets, self.identity, since_epoch());
-        let (mut new, without_slots) = plan.await;
-        if !self.supports_client_certificates {
-            planner::remove_client_certificate_items(&mut new);
+    /// Queues the withheld monitors for the next deltas.
+    pub(super) fn retry_withheld(&self) {
+        for id in self.withheld.iter().filter_map(|id| id.parse().ok()) {
+            self.subscription.queue(&id);
         }
-        credentials.add_to_plan(&mut new, &self.identity.agent, assignments);
-        self.keep_previous(&mut new, &without_slots);
-        let unwritten = self.record_disclosures(&mut new).await;
-        let monitors = without_slots.monitors.len() + unwritten.monitors.len();
-        self.withheld
-            .set(monitors, without_slots.error.or(unwritten.error));
-        let delta = planner::delta(&self.plan, &new);
-        self.plan = new;
-        delta
     }
 
-    /// Returns updated items for the monitors whose access token was renewed. Other monitors are
-    /// not planned again.
-    pub(super) async fn refresh_credentials(
-        &mut self,
-        renewed: Vec<MonitorId>,
-    ) -> Vec<ScheduleItem> {
-        let (state, mut new) = (self.state, Plan::new());
-        for id in renewed {
-            if !self.plan.contains_key(&id) {
-                continue;
+    /// Returns the next items of the snapshot, and whether more follow. A monitor that changes in
+    /// the meantime is also part of a later delta.
+    pub(super) async fn next_snapshot_part(&mut self) -> (Vec<ScheduleItem>, bool) {
+        let mut monitors = Vec::new();
+        loop {
+            let after = self.position.as_ref();
+            self.position = self.subscription.scan(after, PART_SIZE, &mut monitors);
+            if self.position.is_none() || monitors.len() >= PART_SIZE {
+                break;
             }
-            let item = planner::plan_monitor(
-                &state.store,
-                &state.scheduling.budgets,
-                self.identity,
-                &id,
-                since_epoch(),
-            );
-            // A monitor that is deleted or unreadable is removed by the next call to `next_delta`.
-            if let Ok(Some(item)) = item.await {
-                new.insert(id, item);
-            }
+            tokio::task::yield_now().await;
         }
-        let agent = &self.identity.agent;
-        state
-            .monitors
-            .credentials
-            .add_to_plan(&mut new, agent, &state.scheduling.assignments);
-        let unwritten = self.record_disclosures(&mut new).await;
-        let monitors = self.withheld.monitors + unwritten.monitors.len();
-        self.withheld.set(monitors, unwritten.error);
-        let (upserts, _) = planner::delta(&self.plan, &new);
-        self.plan.extend(new);
-        upserts
+        monitors.retain(|monitor| self.is_supported(monitor));
+        (self.items(monitors).await, self.position.is_some())
     }
 
-    /// Records which secrets the agent is about to receive. Withholds the items for which that
-    /// fails.
-    async fn record_disclosures(&mut self, new: &mut Plan) -> WithheldMonitors {
-        let (upserts, _) = planner::delta(&self.plan, new);
-        let unwritten = self.disclosures.record(&self.state.store, &upserts).await;
-        self.keep_previous(new, &unwritten);
-        unwritten
+    /// Returns the next items to add or update, and the IDs of monitors to remove. Returns `None`
+    /// if the agent has fallen so far behind that it needs a new snapshot.
+    pub(super) async fn next_delta(&mut self) -> Option<(Vec<ScheduleItem>, Vec<String>)> {
+        let changes = self.subscription.take(PART_SIZE)?;
+        let (monitors, unsupported): (Vec<_>, Vec<_>) = changes
+            .assigned
+            .into_iter()
+            .partition(|monitor| self.is_supported(monitor));
+        let mut removed = changes.removed;
+        removed.extend(unsupported.iter().map(|monitor| monitor.id.to_string()));
+        for id in &removed {
+            self.withheld.remove(id);
+        }
+        let mut items = self.items(monitors).await;
+        // Only a snapshot needs placeholders.
+        items.retain(|item| item.probe.is_some());
+        Some((items, removed))
     }
 
-    /// Resets withheld monitors to the version that the agent has, so the next delta retries them.
-    fn keep_previous(&self, new: &mut Plan, withheld: &WithheldMonitors) {
-        for (id, item) in new {
-            if withheld.monitors.contains(id.as_str()) {
-                let before = self.plan.get(id).cloned();
-                // The agent may have received the monitor on an earlier stream.
-                *item = before.unwrap_or_else(|| planner::placeholder(id));
+    fn is_supported(&self, monitor: &Scheduled) -> bool {
+        self.supports_client_certificates || !monitor.definition.selector.needs_client_certificate
+    }
+
+    /// Builds the items of `monitors` after storing what they need. A monitor that cannot be sent
+    /// gets a placeholder.
+    async fn items(&mut self, mut monitors: Vec<Scheduled>) -> Vec<ScheduleItem> {
+        let (assignments, budgets) = (&self.assigner.assignments, &self.assigner.budgets);
+        let filled =
+            planner::fill_ordinals(self.store, assignments, self.agent, &mut monitors).await;
+        let (now, mut items) = (since_epoch(), Vec::with_capacity(monitors.len()));
+        for monitor in &monitors {
+            let item = planner::item(monitor, budgets, now);
+            if item.is_some() {
+                self.withheld.remove(monitor.id.as_str());
+            } else {
+                self.withheld.insert(monitor.id.to_string());
+            }
+            let item = item.and_then(|item| self.credentials.add_token(&monitor.id, item));
+            items.push(item.unwrap_or_else(|| planner::placeholder(&monitor.id)));
+        }
+        let unwritten = self.disclosures.record(self.store, &items).await;
+        for (item, monitor) in items.iter_mut().zip(&monitors) {
+            if unwritten.monitors.contains(&item.monitor_id) {
+                *item = planner::placeholder(&monitor.id);
             }
         }
+        self.withheld.extend(unwritten.monitors);
+        self.withheld_count
+            .set(self.withheld.len(), filled.err().or(unwritten.error));
+        items
     }
 }
 
@@ -167,3 +176,6 @@ fn since_epoch() -> Duration {
     let since_epoch = telemetry::clock::wall().duration_since(jiff::Timestamp::UNIX_EPOCH);
     Duration::try_from(since_epoch).unwrap_or_default()
 }
+
+#[cfg(test)]
+mod tests;

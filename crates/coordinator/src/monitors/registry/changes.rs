@@ -116,7 +116,9 @@ impl Registry {
         self.check_api_may_change(&id).await?;
         let previous = match before {
             Some(_) => Ownership::read(&self.store, &id).await?,
-            None if self.states.len() >= MAX_MONITORS => return Err(RegistryError::Full),
+            None if self.assigner.assignments.len() >= MAX_MONITORS => {
+                return Err(RegistryError::Full);
+            }
             None => Ownership::default(),
         };
         let mut ownership = previous.clone();
@@ -165,9 +167,9 @@ impl Registry {
         let put = self.store.put_monitor(&monitor.id, monitor.spec).await?;
         if put.changed {
             self.update_state(&put.monitor);
-            let assigned = self.assigner.assign(&put.monitor).await;
-            self.notify_assigned(assigned.is_err());
-            assigned?;
+            self.assigner
+                .assign(std::slice::from_ref(&put.monitor))
+                .await?;
         }
         Ok(put.monitor)
     }

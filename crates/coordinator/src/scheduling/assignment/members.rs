@@ -10,8 +10,27 @@ use crate::fleet::failure_domains::FailureDomains;
 use crate::fleet::regions::RegionFilter;
 use crate::identity::roster::Location;
 
+/// The fields of a spec that decide which agents are eligible.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Selector {
+    regions: Vec<String>,
+    labels: BTreeMap<String, String>,
+    pub(crate) needs_client_certificate: bool,
+}
+
+impl Selector {
+    /// Copies the fields from `spec`.
+    pub(crate) fn of(spec: &MonitorSpec) -> Self {
+        Self {
+            regions: spec.regions.clone(),
+            labels: spec.agent_labels.clone(),
+            needs_client_certificate: spec.client_key.is_some(),
+        }
+    }
+}
+
 /// The enrolled agents that can be assigned, and their availability.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Members {
     pub(crate) locations: BTreeMap<String, Location>,
     /// Agents that are silent, quarantined or locked.
@@ -32,11 +51,13 @@ impl Members {
     }
 
     /// Returns the pool of agents that are eligible for a monitor.
-    pub(super) fn pool(&self, spec: &MonitorSpec) -> Pool<'_> {
-        let meets_certificate_need = |location: &&Location| {
-            spec.client_key.is_none() || !self.without_certificates.contains(&location.agent)
-        };
-        let locations = self.selected_by(spec).filter(meets_certificate_need);
+    pub(super) fn pool(&self, selector: &Selector) -> Pool<'_> {
+        let regions = RegionFilter::new(&selector.regions);
+        let locations = self.locations.values().filter(|location| {
+            let lacks_certificate = selector.needs_client_certificate
+                && self.without_certificates.contains(&location.agent);
+            !lacks_certificate && is_eligible(&regions, &selector.labels, location)
+        });
         let candidates = locations.map(|location| Candidate {
             agent: &location.agent,
             region: &location.region,
@@ -44,6 +65,20 @@ impl Members {
             is_alive: !self.unavailable.contains(&location.agent),
         });
         Pool::new(&candidates.collect::<Vec<_>>())
+    }
+
+    pub(super) fn witnesses(&self, agents: &[String]) -> Vec<Witness> {
+        agents
+            .iter()
+            .filter_map(|agent| self.witness(agent))
+            .collect()
+    }
+
+    /// Returns the agents whose location or failure domains differ from those in `before`.
+    pub(super) fn changed_since(&self, before: &Self) -> BTreeSet<String> {
+        let agents = self.locations.keys();
+        let changed = agents.filter(|agent| self.witness(agent) != before.witness(agent));
+        changed.cloned().collect()
     }
 
     pub(super) fn witness(&self, agent: &str) -> Option<Witness> {
@@ -99,10 +134,17 @@ mod tests {
             domains: BTreeMap::new(),
         };
         let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
-        let assigned_count = |spec: &MonitorSpec| members.pool(spec).assign("docs", &[], 10).len();
+        let assigned_count = |spec: &MonitorSpec| {
+            members
+                .pool(&Selector::of(spec))
+                .assign("docs", &[], 10)
+                .len()
+        };
         assert_eq!(assigned_count(&spec), 2);
         spec.client_key = Some(model::monitor::Secret::new("s3cret"));
-        let chosen = members.pool(&spec).assign("docs", &["eu-1".into()], 10);
+        let chosen = members
+            .pool(&Selector::of(&spec))
+            .assign("docs", &["eu-1".into()], 10);
         assert_eq!(chosen, ["eu-2"]);
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::MonitorId;
 
-use super::{MonitorLoad, RequestBudgets, State};
+use super::{ChangedIntervals, MonitorLoad, RequestBudgets, State};
 
 impl RequestBudgets {
     /// Requests a shorter interval for a monitor, or ends the request. Takes effect at the next
@@ -19,6 +19,7 @@ impl RequestBudgets {
         };
         if let Some(origin) = state.monitors.get(id).map(|load| load.origin.clone()) {
             state.changed.insert(origin);
+            state.touched.insert(id.clone());
         }
     }
 
@@ -35,36 +36,37 @@ impl RequestBudgets {
 }
 
 impl State {
-    /// Sets the gate intervals of an origin. Returns the monitors for which it changed, each with
-    /// its regular interval.
+    /// Returns the monitors of an origin that have a running gate.
+    pub(super) fn gated(&self, origin: &str) -> impl Iterator<Item = (&MonitorId, &MonitorLoad)> {
+        let gated = self.gates.keys();
+        let gated = gated.filter_map(|id| self.monitors.get_key_value(id));
+        gated.filter(move |(_, monitor)| *monitor.origin == *origin)
+    }
+
+    /// Sets the gate intervals of an origin.
     pub(super) fn share_among_gates(
         &mut self,
-        origin: &str,
+        name: &str,
         cap: u32,
-    ) -> Vec<(MonitorId, Duration)> {
-        let Some(origin) = self.origins.get(origin) else {
-            return Vec::new();
+        changed: &mut ChangedIntervals,
+    ) {
+        let ids: Vec<MonitorId> = self.gated(name).map(|(id, _)| id.clone()).collect();
+        let Some(origin) = self.origins.get(name).filter(|_| !ids.is_empty()) else {
+            return;
         };
-        let ids = &origin.monitors;
-        let loads = ids.iter().filter_map(|id| self.monitors.get(id));
-        let regular: f64 = loads
-            .map(|load| load.demand.per_minute(load.interval()))
-            .sum();
-        let gated = self.gates.keys().filter(|id| ids.contains(*id)).count();
-        let gated = u32::try_from(gated).unwrap_or(u32::MAX).max(1);
-        let spare = (f64::from(cap) - regular).max(0.0) / f64::from(gated);
-        let mut changed = Vec::new();
+        let gated = u32::try_from(ids.len()).unwrap_or(u32::MAX);
+        let spare = (f64::from(cap) - origin.load.per_minute()).max(0.0) / f64::from(gated);
         for id in ids {
-            let Some(load) = self.monitors.get_mut(id) else {
+            self.update_interval(id.clone(), changed);
+            let Some(load) = self.monitors.get_mut(&id) else {
                 continue;
             };
-            let requested = self.gates.get(id);
+            let requested = self.gates.get(&id);
             let interval = requested.and_then(|requested| load.accelerate(*requested, spare));
             if std::mem::replace(&mut load.gate_interval, interval) != interval {
-                changed.push((id.clone(), load.interval()));
+                changed.push((id, load.interval()));
             }
         }
-        changed
     }
 }
 

@@ -1,0 +1,219 @@
+//! Passes the control plane's decisions about each monitor to the components that process its
+//! results: [`MonitorStates`] and [`Admission`]. No other code of the control plane changes them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Monitor, MonitorId};
+use parking_lot::Mutex;
+use store::{DynStore, StoreError};
+use verdict::Witness;
+
+use crate::ingest::admission::{Admission, PreviousInterval};
+use crate::status::monitor_states::MonitorStates;
+
+/// One decision. The updates of a monitor must be applied in the order in which they were sent.
+#[derive(Debug, Clone)]
+pub(crate) enum Update {
+    /// A monitor was created or changed.
+    Spec(Box<Monitor>),
+    /// The agents that were ever sent the monitor, and its earlier interval. It precedes
+    /// [`Self::Agents`] when a monitor is loaded, so that the results that these agents still have
+    /// buffered are accepted.
+    History {
+        id: MonitorId,
+        interval: Duration,
+        agents: Vec<String>,
+        previous: Option<PreviousInterval>,
+    },
+    /// The assigned agents, and the shortest interval at which they may probe.
+    Agents {
+        id: MonitorId,
+        witnesses: Vec<Witness>,
+        interval: Duration,
+    },
+    /// The effective interval after throttling.
+    Interval { id: MonitorId, interval: Duration },
+    /// Maintenance began or ended.
+    Maintenance { id: MonitorId, is_declared: bool },
+    /// A monitor was deleted.
+    Remove(MonitorId),
+    /// An agent's quarantine began or ended.
+    Quarantine { agent: String, is_quarantined: bool },
+    /// All stored monitors have been loaded.
+    Started,
+}
+
+impl Update {
+    /// Returns the monitor that the update is about, or `None` if it applies to all monitors.
+    pub(crate) fn monitor(&self) -> Option<&MonitorId> {
+        match self {
+            Self::Spec(monitor) => Some(&monitor.id),
+            Self::History { id, .. }
+            | Self::Agents { id, .. }
+            | Self::Interval { id, .. }
+            | Self::Maintenance { id, .. }
+            | Self::Remove(id) => Some(id),
+            Self::Quarantine { .. } | Self::Started => None,
+        }
+    }
+}
+
+/// Delivers and applies [`Update`]s.
+#[derive(Debug)]
+pub(crate) struct Placement {
+    states: Arc<MonitorStates>,
+    admission: Arc<Admission>,
+    declared: Mutex<Declared>,
+    /// The earlier intervals that [`Self::flush`] must store.
+    unstored: Mutex<BTreeMap<MonitorId, PreviousInterval>>,
+}
+
+/// The decisions that are in effect and that the assigner cannot derive when it resends a monitor.
+#[derive(Debug, Default)]
+struct Declared {
+    maintenance: BTreeSet<MonitorId>,
+    quarantined: BTreeSet<String>,
+}
+
+impl Placement {
+    /// Creates a placement that applies updates to `states` and `admission`.
+    pub(crate) fn new(states: Arc<MonitorStates>, admission: Arc<Admission>) -> Self {
+        Self {
+            states,
+            admission,
+            declared: Mutex::default(),
+            unstored: Mutex::default(),
+        }
+    }
+
+    /// Sends an update from the control plane.
+    pub(crate) fn send(&self, update: Update) {
+        // The lock is held during delivery, so that a repeated decision cannot overtake a newer one.
+        let mut declared = self.declared.lock();
+        declared.record(&update);
+        self.deliver(update);
+    }
+
+    /// Starts or ends an agent's quarantine.
+    pub(crate) fn quarantine(&self, agent: &str, is_quarantined: bool) {
+        self.send(Update::Quarantine {
+            agent: agent.to_owned(),
+            is_quarantined,
+        });
+    }
+
+    /// Sends every current quarantine again.
+    pub(super) fn resend_quarantines(&self) {
+        let declared = self.declared.lock();
+        for agent in declared.quarantined.iter().cloned() {
+            self.deliver(Update::Quarantine {
+                agent,
+                is_quarantined: true,
+            });
+        }
+    }
+
+    /// Sends again whether a monitor is in maintenance.
+    pub(super) fn resend_maintenance(&self, id: MonitorId) {
+        let declared = self.declared.lock();
+        let is_declared = declared.maintenance.contains(&id);
+        self.deliver(Update::Maintenance { id, is_declared });
+    }
+
+    fn deliver(&self, update: Update) {
+        self.apply(update);
+    }
+
+    /// Applies an update in this process. Call [`Self::flush`] after a batch of updates.
+    pub(crate) fn apply(&self, update: Update) {
+        let (states, admission) = (&self.states, &self.admission);
+        let now = tokio::time::Instant::now().into_std();
+        let now_ms = states.clock.ms(now);
+        match update {
+            Update::Spec(monitor) => states.set(&monitor, now),
+            Update::History {
+                id,
+                interval,
+                agents,
+                previous,
+            } => {
+                admission.assign(&id, interval, &[], now_ms);
+                admission.restore_watchers(&id, agents, previous, now_ms);
+            }
+            Update::Agents {
+                id,
+                witnesses,
+                interval,
+            } => {
+                let agents = witnesses.iter().map(|witness| witness.agent.clone());
+                let agents: Vec<String> = agents.collect();
+                states.assign(id.as_str(), witnesses, now);
+                if let Some(previous) = admission.assign(&id, interval, &agents, now_ms) {
+                    self.unstored.lock().insert(id, previous);
+                }
+            }
+            Update::Interval { id, interval } => states.set_interval(id.as_str(), interval, now),
+            Update::Maintenance { id, is_declared } => {
+                states.set_maintenance(id.as_str(), is_declared, now);
+            }
+            Update::Remove(id) => {
+                states.remove(id.as_str());
+                admission.remove(&id);
+                self.unstored.lock().remove(&id);
+            }
+            Update::Quarantine {
+                agent,
+                is_quarantined,
+            } => states.quarantine(&agent, is_quarantined, now),
+            Update::Started => admission.finish_startup(),
+        }
+    }
+
+    /// Stores the earlier interval of each monitor whose interval grew. After an error, the next
+    /// call retries. It must not run concurrently with itself or with an [`Update::Agents`].
+    pub(crate) async fn flush(&self, store: &DynStore) -> Result<(), StoreError> {
+        loop {
+            let unstored = self
+                .unstored
+                .lock()
+                .first_key_value()
+                .map(|(id, previous)| (id.clone(), *previous));
+            let Some((id, previous)) = unstored else {
+                return Ok(());
+            };
+            PreviousInterval::write(Some(previous), store, &id).await?;
+            self.admission.mark_persisted(&id);
+            self.unstored.lock().remove(&id);
+        }
+    }
+}
+
+impl Declared {
+    fn record(&mut self, update: &Update) {
+        match update {
+            Update::Maintenance { id, is_declared } => {
+                set_member(&mut self.maintenance, id, *is_declared)
+            }
+            Update::Remove(id) => set_member(&mut self.maintenance, id, false),
+            Update::Quarantine {
+                agent,
+                is_quarantined,
+            } => set_member(&mut self.quarantined, agent, *is_quarantined),
+            Update::Spec(_)
+            | Update::History { .. }
+            | Update::Agents { .. }
+            | Update::Interval { .. }
+            | Update::Started => {}
+        }
+    }
+}
+
+fn set_member<T: Ord + Clone>(set: &mut BTreeSet<T>, value: &T, is_member: bool) {
+    if is_member {
+        set.insert(value.clone());
+    } else {
+        set.remove(value);
+    }
+}
