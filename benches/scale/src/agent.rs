@@ -34,7 +34,7 @@ enum Phase {
     Scheduled,
 }
 
-#[derive(Debug, clap::Parser)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// Phases to run, separated by commas
     #[arg(

@@ -9,11 +9,14 @@
 
 mod agent;
 mod client;
+mod coordinator;
 mod deployment;
 mod fixture;
+mod generator;
 mod postgres;
 mod process;
 mod table;
+mod workload;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -38,6 +41,8 @@ struct Cli {
 
 #[derive(Debug, clap::Subcommand)]
 enum Part {
+    /// Measure a coordinator with simulated agents, at one size
+    Coordinator(coordinator::Options),
     /// Measure the agent against nginx, beside blackbox_exporter and a bare rustls and hyper loop
     Agent(agent::Options),
 }
@@ -56,11 +61,9 @@ async fn main() -> ExitCode {
 
 async fn run(cli: Cli) -> anyhow::Result<()> {
     let bin = binaries_dir(cli.bin.as_deref())?;
-    let parts = match cli.part {
-        Some(part) => vec![part],
-        None => vec![Part::Agent(agent::Options::parse_from([""]))],
-    };
+    let parts = cli.part.map_or_else(all_parts, |part| vec![part]);
     let shutdown = telemetry::signal::shutdown()?;
+    let mut coordinators = Table::new("Coordinator", coordinator::ROWS);
     let mut agents = Table::new("Agent", agent::ROWS);
     let mut failures = 0;
     for part in parts.iter().take_while(|_| !shutdown.is_cancelled()) {
@@ -69,6 +72,9 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         progress(format_args!("files are in {}", dir.path().display()));
         let measuring = async {
             match part {
+                Part::Coordinator(options) => {
+                    coordinator::run(&bin, dir.path(), options, &mut coordinators).await
+                }
                 Part::Agent(options) => agent::run(&bin, dir.path(), options, &mut agents).await,
             }
         };
@@ -81,13 +87,27 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
     }
     let load = std::fs::read_to_string("/proc/loadavg")?;
     println!(
-        "{}, {} cores, load {}\n{agents}",
+        "{}, {} cores, load {}\n{coordinators}{agents}",
         telemetry::clock::wall().strftime("%F"),
         std::thread::available_parallelism()?,
         load.split(' ').nth(1).unwrap_or_default(),
     );
     ensure!(failures == 0, "{failures} of {} runs failed", parts.len());
     Ok(())
+}
+
+fn all_parts() -> Vec<Part> {
+    let commands = [
+        "coordinator --monitors=1000",
+        "coordinator --monitors=10000",
+        "coordinator --monitors=10000 --origins=1",
+        "coordinator --monitors=10000 --agents=4 --phases=reads",
+        "coordinator --monitors=100000",
+        "agent",
+    ];
+    let arguments = commands.map(|command| ["scale-bench"].into_iter().chain(command.split(' ')));
+    let parsed = arguments.map(Cli::parse_from);
+    parsed.into_iter().filter_map(|cli| cli.part).collect()
 }
 
 fn binaries_dir(given: Option<&Path>) -> anyhow::Result<PathBuf> {

@@ -108,3 +108,13 @@ pub(crate) fn count(number: u64) -> String {
         _ => format!("{},{:03}", count(number / 1000), number % 1000),
     }
 }
+
+/// Formats the median and the 99th percentile, by the nearest-rank method.
+pub(crate) fn percentiles(mut samples: Vec<Duration>) -> String {
+    if samples.is_empty() {
+        return "no samples".to_owned();
+    }
+    samples.sort_unstable();
+    let [p50, p99] = [50, 99].map(|percent| samples[(samples.len() * percent).div_ceil(100) - 1]);
+    format!("p50 {}, p99 {}", time(p50), time(p99))
+}

@@ -13,6 +13,7 @@ use super::{Options, SCHEDULED_CPU, SCHEDULED_MEMORY};
 use crate::deployment::{Deployment, write_private};
 use crate::process::{Process, START_TIMEOUT, cpu_time, resident_bytes, wait_until};
 use crate::table::{Table, count, megabytes, phase, time};
+use crate::workload::monitor_name;
 
 /// The most monitors that one request to `/api/v1/apply` may have.
 const BATCH: usize = 100;
@@ -90,7 +91,7 @@ async fn register(deployment: &Deployment, nginx: &Nginx, options: &Options) -> 
     let interval = format!("{}s", options.interval_seconds);
     let monitor = |number| {
         let spec = json!({"url": format!("http://{origin}/two/{number}"), "interval": interval});
-        json!({"name": format!("monitor-{number:06}"), "spec": spec})
+        json!({"name": monitor_name(number), "spec": spec})
     };
     let monitors: Vec<Value> = (0..options.monitors).map(monitor).collect();
     let mut client = deployment.client();

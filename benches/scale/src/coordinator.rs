@@ -1,0 +1,228 @@
+//! The coordinator benchmark: runs the phases for one size, and names their figures.
+
+mod load;
+mod outage;
+mod reads;
+mod webhook;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::ensure;
+use clap::value_parser;
+
+use crate::deployment::{Deployment, MAX_REQUESTS_PER_MINUTE};
+use crate::generator::Generator;
+use crate::process::{START_TIMEOUT, wait_until};
+use crate::table::{Row, Table, count};
+use crate::workload::Workload;
+use webhook::Webhook;
+
+const CHANGE: Row = ("CPU to change one monitor", "2 ms");
+const REGISTER: Row = ("Registering them one by one", "100,000 in 3 minutes");
+const RESULT_CPU: Row = ("CPU per result", "25 µs from 10,000 on");
+const LOAD: Row = ("Load during that measurement", "");
+const MEMORY: Row = ("Memory per monitor and agent", "3 KB");
+const REPLICA_MEMORY: Row = ("Memory of each replica", "follows its shards");
+const STATUS: Row = ("Status request", "p99 5 ms");
+const STATUS_IN_SCRAPE: Row = ("Status request during a scrape", "p99 5 ms");
+const RESTART: Row = ("Restart", "30 s at 100,000");
+const MINIMAL: Row = ("`/metrics` as text, `minimal`", "16 MiB at 10,000 × 4");
+const STANDARD: Row = ("`/metrics` as text, `standard`", "");
+const FULL: Row = ("`/metrics` as text, `full`", "");
+const FIRST_TO_VERDICT: Row = ("Outage of 1%: first failure to verdict", "idle + 2 s");
+const DECIDING_TO_VERDICT: Row = ("Outage of 1%: deciding result to verdict", "idle + 2 s");
+const DECIDING_TO_WEBHOOK: Row = ("Outage of 1%: deciding result to webhook", "idle + 2 s");
+const COUNT: Row = ("Results sent, acknowledged and counted", "equal");
+pub(crate) const ROWS: &[Row] = &[
+    CHANGE,
+    REGISTER,
+    RESULT_CPU,
+    LOAD,
+    MEMORY,
+    REPLICA_MEMORY,
+    STATUS,
+    STATUS_IN_SCRAPE,
+    RESTART,
+    MINIMAL,
+    STANDARD,
+    FULL,
+    FIRST_TO_VERDICT,
+    DECIDING_TO_VERDICT,
+    DECIDING_TO_WEBHOOK,
+    COUNT,
+];
+
+/// The requests that the coordinator assumes for a probe whose era is not configured.
+const REQUESTS_PER_PROBE: u64 = 6;
+const MONITORS_PER_ORIGIN: u32 = 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Phase {
+    Steady,
+    Reads,
+    Change,
+    Outage,
+    Count,
+    Restart,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Number of monitors
+    #[arg(long, default_value_t = 1000, value_parser = value_parser!(u32).range(2..))]
+    monitors: u32,
+    /// Number of agents. Each has its own region and probes every monitor
+    #[arg(long, default_value_t = 10, value_parser = value_parser!(u32).range(1..=64))]
+    agents: u32,
+    /// Number of origins. Defaults to one for every ten monitors
+    #[arg(long, value_parser = value_parser!(u32).range(1..))]
+    origins: Option<u32>,
+    /// Run this many coordinators on PostgreSQL instead of one with the embedded store
+    #[arg(long, value_parser = value_parser!(u8).range(1..))]
+    replicas: Option<u8>,
+    /// Phases to run after registration and warm-up, separated by commas
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "steady,reads,change,outage,count,restart"
+    )]
+    phases: Vec<Phase>,
+    /// Interval of the monitors. The targets apply to the default
+    #[arg(long, default_value_t = 60, value_parser = value_parser!(u64).range(10..=300))]
+    interval_seconds: u64,
+    /// Time limit for registering the monitors
+    #[arg(long, default_value_t = 300)]
+    register_seconds: u64,
+    /// Length of the steady phase
+    #[arg(long, default_value_t = 120, value_parser = value_parser!(u64).range(1..))]
+    steady_seconds: u64,
+}
+
+impl Options {
+    fn origins(&self) -> u32 {
+        let origins = self.origins.unwrap_or(self.monitors / MONITORS_PER_ORIGIN);
+        origins.clamp(1, self.monitors)
+    }
+
+    fn heading(&self) -> String {
+        let mut heading = format!("{} × {}", count(self.monitors.into()), self.agents);
+        match self.origins {
+            Some(1) => heading += ", one origin",
+            Some(origins) => heading += &format!(", {} origins", count(origins.into())),
+            None => {}
+        }
+        if let Some(replicas) = self.replicas {
+            heading += &format!(", {replicas} on PostgreSQL");
+        }
+        heading
+    }
+
+    /// Returns the workload, or an error if the request cap would throttle it.
+    fn workload(&self) -> anyhow::Result<Workload> {
+        let each = u64::from(self.agents) * REQUESTS_PER_PROBE * 60;
+        let most = u64::from(MAX_REQUESTS_PER_MINUTE) * self.interval_seconds / each;
+        let least = u64::from(self.monitors).div_ceil(most);
+        let origins = self.origins();
+        ensure!(
+            u64::from(origins) >= least,
+            "--origins {origins}: the highest request cap would throttle the monitors; use at \
+             least {least}"
+        );
+        let interval = Duration::from_secs(self.interval_seconds);
+        Ok(Workload::new(self.monitors, self.agents, origins, interval))
+    }
+}
+
+/// Coordinators with connected simulated agents and a webhook channel.
+struct Mesh {
+    workload: Arc<Workload>,
+    generator: Generator,
+    deployment: Deployment,
+    webhook: Webhook,
+}
+
+impl Mesh {
+    async fn start(
+        bin: &Path,
+        dir: &Path,
+        replicas: Option<u8>,
+        workload: &Arc<Workload>,
+    ) -> anyhow::Result<Self> {
+        let deployment = Deployment::start(bin, dir, replicas).await?;
+        let webhook = Webhook::start(&mut deployment.client()).await?;
+        let generator = Generator::start(&deployment, workload).await?;
+        let agents = u64::from(workload.agents);
+        let is_connected = async || Ok(generator.counts().snapshots >= agents);
+        let is_connected = wait_until(START_TIMEOUT, is_connected).await?;
+        ensure!(
+            is_connected,
+            "the simulated agents did not get their schedules"
+        );
+        Ok(Self {
+            workload: Arc::clone(workload),
+            generator,
+            deployment,
+            webhook,
+        })
+    }
+
+    /// Returns the number of pairs of a monitor and an agent.
+    fn pairs(&self) -> u64 {
+        u64::from(self.workload.monitors) * u64::from(self.workload.agents)
+    }
+}
+
+/// Runs the selected phases with the coordinator in `bin`, and stores its files in `dir`.
+pub(crate) async fn run(
+    bin: &Path,
+    dir: &Path,
+    options: &Options,
+    table: &mut Table,
+) -> anyhow::Result<()> {
+    let workload = Arc::new(options.workload()?);
+    table.add_column(options.heading());
+    let has = |phase| options.phases.contains(&phase);
+    let mut mesh = Mesh::start(bin, dir, options.replicas, &workload).await?;
+    let empty_bytes = mesh.deployment.resident_bytes()?;
+    load::register(&mesh, Duration::from_secs(options.register_seconds), table).await?;
+    let mut idle = None;
+    if has(Phase::Outage) {
+        idle = Some(outage::start_idle(bin, &dir.join("idle"), &workload).await?);
+    }
+    let pairs = mesh.pairs();
+    load::warm_up(&mut mesh, pairs).await?;
+    if has(Phase::Steady) {
+        load::steady(
+            &mut mesh,
+            Duration::from_secs(options.steady_seconds),
+            table,
+        )
+        .await?;
+        load::memory(&mesh, empty_bytes, table).await?;
+    }
+    if has(Phase::Reads) {
+        reads::measure(&mesh, table).await?;
+    }
+    if has(Phase::Change) {
+        load::change(&mesh, table).await?;
+    }
+    let mut loaded = None;
+    if has(Phase::Outage) {
+        loaded = Some(outage::measure(&mesh, "outage").await?);
+    }
+    // The outage is still reported if one of the next phases fails.
+    let mut result = Ok(());
+    if has(Phase::Count) {
+        result = reads::count_results(&mesh, table).await;
+    }
+    if has(Phase::Restart) && !mesh.deployment.is_cluster() {
+        result = result.and(load::restart(&mut mesh, table).await);
+    }
+    drop(mesh);
+    if let Some((loaded, idle)) = loaded.zip(idle) {
+        outage::compare(&loaded, idle, table).await?;
+    }
+    result
+}

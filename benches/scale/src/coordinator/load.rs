@@ -1,0 +1,207 @@
+//! The phases that measure the cost of monitors and results: registration, steady state, changes
+//! and a restart.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::{CHANGE, LOAD, MEMORY, Mesh, REGISTER, REPLICA_MEMORY, RESTART, RESULT_CPU};
+use crate::process::{cpu_time, resident_bytes, wait_until};
+use crate::table::{Table, count, megabytes, phase, progress, time};
+use crate::workload::{is_failing, monitor_path};
+
+/// Time limit for the coordinator to deliver schedules, or to acknowledge a backlog.
+pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
+/// Monitors are changed for this long.
+const CHANGE_TIME: Duration = Duration::from_secs(3);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
+
+/// Creates the monitors one after another, until every agent has all of them.
+pub(super) async fn register(
+    mesh: &Mesh,
+    limit: Duration,
+    table: &mut Table,
+) -> anyhow::Result<()> {
+    phase("register", mesh.deployment.pid());
+    let mut client = mesh.deployment.client();
+    let started = Instant::now();
+    let mut next_progress = PROGRESS_INTERVAL;
+    for monitor in 0..mesh.workload.monitors {
+        if started.elapsed() > limit {
+            let stopped = format!("stopped after {} at {}", time(limit), count(monitor.into()));
+            table.set(REGISTER, stopped);
+            anyhow::bail!("not all monitors were registered; increase --register-seconds");
+        }
+        if started.elapsed() > next_progress {
+            next_progress += PROGRESS_INTERVAL;
+            progress(format_args!("  {} so far", count(monitor.into())));
+        }
+        let spec = mesh.workload.spec(monitor);
+        client.put(&monitor_path(monitor), &spec).await?;
+    }
+    let scheduled = || mesh.generator.counts().scheduled;
+    ensure!(
+        wait_until(CATCH_UP_TIMEOUT, async || Ok(scheduled() == mesh.pairs())).await?,
+        "the agents have {} of {} monitors at the configured interval",
+        scheduled(),
+        mesh.pairs()
+    );
+    table.set(REGISTER, time(started.elapsed()));
+    Ok(())
+}
+
+/// Waits until `pairs` first results and their latency windows have been acknowledged.
+pub(super) async fn warm_up(mesh: &mut Mesh, pairs: u64) -> anyhow::Result<()> {
+    phase("warm-up", mesh.deployment.pid());
+    let is_probed = wait_until(mesh.workload.interval + CATCH_UP_TIMEOUT, async || {
+        mesh.deployment.check()?;
+        Ok(mesh.generator.counts().probed >= pairs)
+    });
+    ensure!(is_probed.await?, "not every agent has probed every monitor");
+    catch_up(mesh).await
+}
+
+/// Waits until the records that exist now have been acknowledged.
+pub(super) async fn catch_up(mesh: &Mesh) -> anyhow::Result<()> {
+    let is_drained = mesh.generator.drain(CATCH_UP_TIMEOUT).await?;
+    let counts = mesh.generator.counts();
+    ensure!(
+        is_drained,
+        "stopped after {}: {} records are not acknowledged",
+        time(CATCH_UP_TIMEOUT),
+        count(counts.records - counts.acknowledged_records)
+    );
+    Ok(())
+}
+
+/// Divides all CPU time of a period by the results that were acknowledged in it.
+pub(super) async fn steady(
+    mesh: &mut Mesh,
+    length: Duration,
+    table: &mut Table,
+) -> anyhow::Result<()> {
+    phase("steady", mesh.deployment.pid());
+    let cpu_times = |mesh: &Mesh| -> anyhow::Result<[Duration; 3]> {
+        let (deployment, own) = (&mesh.deployment, cpu_time(std::process::id())?);
+        Ok([deployment.cpu_time()?, deployment.database_cpu_time()?, own])
+    };
+    let (before, cpu_before) = (mesh.generator.counts(), cpu_times(mesh)?);
+    wait_until(length, async || mesh.deployment.check().map(|()| false)).await?;
+    let (after, cpu_after) = (mesh.generator.counts(), cpu_times(mesh)?);
+    let results = after.acknowledged_results - before.acknowledged_results;
+    ensure!(
+        results > 0,
+        "no result was acknowledged in {}",
+        time(length)
+    );
+    let cpu = std::array::from_fn(|n| cpu_after[n].saturating_sub(cpu_before[n]));
+    let [all, database, own] = cpu.map(|cpu| time(cpu.div_f64(results as f64)));
+    if mesh.deployment.is_cluster() {
+        table.set(RESULT_CPU, format!("{all}, of which PostgreSQL {database}"));
+    } else {
+        table.set(RESULT_CPU, all);
+    }
+    let records = after.acknowledged_records - before.acknowledged_records;
+    let load = format!(
+        "{} results/s in {} records/s, {} unacknowledged at the end; generator {own} per result",
+        count(results / length.as_secs()),
+        count(records / length.as_secs()),
+        count(after.results - after.acknowledged_results),
+    );
+    table.set(LOAD, load);
+    Ok(())
+}
+
+/// Reads the resident memory. `empty_bytes` is that of the same processes without monitors.
+pub(super) async fn memory(mesh: &Mesh, empty_bytes: u64, table: &mut Table) -> anyhow::Result<()> {
+    let bytes = mesh.deployment.resident_bytes()?;
+    let each = bytes as f64 / 1e3 / mesh.pairs() as f64;
+    let (total, empty) = (megabytes(bytes), megabytes(empty_bytes));
+    table.set(
+        MEMORY,
+        format!("{each:.1} KB ({total} in all, {empty} when empty)"),
+    );
+    if !mesh.deployment.is_cluster() {
+        return Ok(());
+    }
+    let mut figures = Vec::new();
+    for replica in &mesh.deployment.replicas {
+        let health = mesh.deployment.client_of(replica).get("/health").await?;
+        let (cluster, bytes) = (&health["cluster"], resident_bytes(replica.process.pid())?);
+        // The field is a count or a list.
+        let listed = cluster["shards"].as_array().map(|list| json!(list.len()));
+        let shards = listed.unwrap_or_else(|| cluster["shards"].clone());
+        let role = if cluster["is_leader"] == true {
+            " (leader)"
+        } else {
+            ""
+        };
+        figures.push(format!("{} for {shards} shards{role}", megabytes(bytes)));
+    }
+    table.set(REPLICA_MEMORY, figures.join(", "));
+    Ok(())
+}
+
+/// Changes one monitor at a time, and waits until every agent has the change, so that the
+/// coordinator cannot combine changes. Probing is paused, because its cost would hide theirs.
+pub(super) async fn change(mesh: &Mesh, table: &mut Table) -> anyhow::Result<()> {
+    let (generator, deployment) = (&mesh.generator, &mesh.deployment);
+    generator.set_paused(true);
+    catch_up(mesh).await?;
+    phase("change", deployment.pid());
+    let mut client = deployment.client();
+    let (started, cpu) = (Instant::now(), deployment.cpu_time()?);
+    let mut changes = 0_u32;
+    let monitors = (0..mesh.workload.monitors).filter(|monitor| !is_failing(*monitor));
+    for monitor in monitors.take_while(|_| started.elapsed() < CHANGE_TIME) {
+        let delivered = generator.counts().changes + u64::from(mesh.workload.agents);
+        let mut spec = mesh.workload.spec(monitor);
+        spec["step_timeout"] = json!("9s");
+        client.put(&monitor_path(monitor), &spec).await?;
+        while generator.counts().changes < delivered {
+            let is_late = started.elapsed() > CATCH_UP_TIMEOUT;
+            ensure!(!is_late, "a change did not reach every agent");
+            sleep(Duration::from_millis(1)).await;
+        }
+        changes += 1;
+    }
+    let each = deployment.cpu_time()?.saturating_sub(cpu) / changes;
+    generator.set_paused(false);
+    let changes = count(changes.into());
+    table.set(CHANGE, format!("{} ({changes} changes)", time(each)));
+    // The agents' next tick creates the results of the slots that passed.
+    sleep(2 * rpc::limits::URGENT_FRAME_GAP).await;
+    catch_up(mesh).await
+}
+
+/// Kills the coordinator under load and starts it again.
+pub(super) async fn restart(mesh: &mut Mesh, table: &mut Table) -> anyhow::Result<()> {
+    let generator = &mesh.generator;
+    let snapshots = generator.counts().snapshots + u64::from(mesh.workload.agents);
+    let replica = &mut mesh.deployment.replicas[0];
+    replica.process.kill();
+    let started = Instant::now();
+    replica.respawn()?;
+    phase("restart", replica.process.pid());
+    if !replica.wait_until_ready(RESTART_TIMEOUT).await? {
+        table.set(RESTART, format!("stopped after {}", time(RESTART_TIMEOUT)));
+        return Ok(());
+    }
+    let ready = time(started.elapsed());
+    let has_schedules = async || Ok(generator.counts().snapshots >= snapshots);
+    let has_caught_up = wait_until(CATCH_UP_TIMEOUT, has_schedules).await?
+        && generator.drain(CATCH_UP_TIMEOUT).await?;
+    let state = if has_caught_up {
+        "caught up"
+    } else {
+        "still behind"
+    };
+    let elapsed = time(started.elapsed());
+    table.set(RESTART, format!("{ready} (agents {state} after {elapsed})"));
+    let lost = generator.counts().lost_records;
+    ensure!(lost == 0, "the restart lost {lost} acknowledged records");
+    Ok(())
+}

@@ -1,0 +1,87 @@
+//! The monitors of a coordinator benchmark, which are identified by their numbers.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use serde_json::{Value, json};
+
+use crate::fixture;
+
+/// One monitor in this many fails in the outage test.
+const FAILING_ONE_IN: u32 = 100;
+
+pub(crate) struct Workload {
+    pub(crate) monitors: u32,
+    pub(crate) agents: u32,
+    pub(crate) interval: Duration,
+    /// The tool list of each origin, which is built when it is first needed.
+    tool_lists: Vec<OnceLock<ToolList>>,
+}
+
+/// A tool list in the form in which agents report it.
+pub(crate) struct ToolList {
+    pub(crate) fingerprint: Vec<u8>,
+    pub(crate) tools: u32,
+    pub(crate) compressed: Vec<u8>,
+}
+
+impl Workload {
+    pub(crate) fn new(monitors: u32, agents: u32, origins: u32, interval: Duration) -> Self {
+        Self {
+            monitors,
+            agents,
+            interval,
+            tool_lists: (0..origins).map(|_| OnceLock::new()).collect(),
+        }
+    }
+
+    /// Returns the origin of a monitor. Consecutive monitors share one.
+    fn origin(&self, monitor: u32) -> usize {
+        monitor as usize * self.tool_lists.len() / self.monitors as usize
+    }
+
+    /// Returns the monitor's definition. Its host is in a reserved domain and is never contacted.
+    pub(crate) fn spec(&self, monitor: u32) -> Value {
+        json!({
+            "url": format!("https://mcp.origin-{}.test/{monitor}/mcp", self.origin(monitor)),
+            "interval": format!("{}s", self.interval.as_secs()),
+            "max_agents": self.agents,
+        })
+    }
+
+    pub(crate) fn tool_list(&self, monitor: u32) -> &ToolList {
+        let origin = self.origin(monitor);
+        self.tool_lists[origin].get_or_init(|| {
+            let tools = fixture::tools(&format!("origin {origin}"));
+            let surface = contract::Surface::new(&tools, None).expect("the fixture is valid");
+            ToolList {
+                fingerprint: contract::digest_of(surface.fingerprint()).unwrap_or_default(),
+                tools: tools.len() as u32,
+                compressed: surface.pack(),
+            }
+        })
+    }
+
+    /// Returns the monitors that fail in the outage test.
+    pub(crate) fn failing(&self) -> impl Iterator<Item = u32> + use<> {
+        (0..self.monitors).filter(|monitor| is_failing(*monitor))
+    }
+}
+
+pub(crate) const fn is_failing(monitor: u32) -> bool {
+    monitor.is_multiple_of(FAILING_ONE_IN)
+}
+
+pub(crate) fn monitor_name(monitor: u32) -> String {
+    format!("monitor-{monitor:06}")
+}
+
+pub(crate) fn monitor_path(monitor: u32) -> String {
+    format!("/api/v1/monitors/{}", monitor_name(monitor))
+}
+
+pub(crate) fn monitor_number(name: &str) -> anyhow::Result<u32> {
+    let number = name.strip_prefix("monitor-").and_then(|n| n.parse().ok());
+    number.with_context(|| format!("`{name}` is not a monitor of the benchmark"))
+}
