@@ -45,7 +45,7 @@ BIN = $(TARGET_DIR)/$(PROFILE)
 .PHONY: help up demo down build where env prepare rocksdb tools real \
   check test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest deny build-tests nextest nextest-long \
   generate captures screenshots release packages installs containers \
-  live fuzz simulate soak-verdict alert-latency kill-cycles mixed flood page-load away push-away
+  live fuzz simulate soak-verdict alert-latency kill-cycles mixed flood page-load away push-away bench
 
 define HELP
 Run a mesh on this machine
@@ -70,6 +70,9 @@ Package
   make release       Build the release files into dist/.
   make packages      Install, upgrade and remove the packages in a disposable Debian system (root).
   make containers    Build the images and test compose.yaml with four agents (root).
+
+Benchmark
+  make bench         Measure up to 100,000 monitors, and the agent beside its peers. BENCH_ARGS=--help
 
 Stress tests (each run adds to the results of earlier runs)
   make live          Inject nine faults into twelve agents in network namespaces. LIVE_RUNS=10
@@ -258,6 +261,18 @@ containers:
 	@deploy/prepare.sh dockerd:docker.io docker-compose:docker-compose jq:jq curl:curl
 	@$(BUILD_BUNDLED)
 	@tests/packages/containers.sh $(BIN)
+
+# --- Benchmark
+
+# Selects one part, such as `coordinator --monitors 10000`. Without it, every part runs.
+BENCH_ARGS ?=
+bench: PROFILE = optimised
+bench: rocksdb
+	@PATH="$$PATH:/usr/sbin" deploy/prepare.sh nginx:nginx-light \
+	  prometheus-blackbox-exporter:prometheus-blackbox-exporter \
+	  $(if $(findstring --replicas,$(BENCH_ARGS)),pg_ctlcluster:postgresql)
+	$(cargo) build --locked --profile $(PROFILE) -p parallax-coordinator -p parallax-agent -p scale-bench
+	@$(BIN)/scale-bench --bin $(BIN) $(BENCH_ARGS)
 
 # --- Stress tests
 

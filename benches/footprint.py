@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""How large the binaries are, how soon they work, and what memory an agent takes; prints tables in Markdown.
+"""Prints the size and start-up time of the binaries as a Markdown table.
 
-    benches/footprint.py FOLDER-OF-BINARIES [TESTBED] [MONITORS]
+    benches/footprint.py FOLDER-OF-BINARIES
 
-Runs a coordinator, an agent and, from TESTBED, a server that it watches, all on loopback. Takes five minutes.
+Runs a coordinator and an agent on loopback.
 """
 
 import json
@@ -18,8 +18,6 @@ import time
 import urllib.request
 
 binaries = pathlib.Path(sys.argv[1])
-testbed = sys.argv[2] if len(sys.argv) > 2 else binaries / "parallax-testbed"
-monitors = int(sys.argv[3]) if len(sys.argv) > 3 else 1000
 folder = pathlib.Path(tempfile.mkdtemp(prefix="parallax-footprint-"))
 running = []
 
@@ -48,7 +46,7 @@ def start(name, *args):
 
 
 def start_often(name, *args):
-    """Starts it five times with the same state; the last process, and the median."""
+    """Starts it five times with the same state, leaves it running, and returns the median time."""
     times = []
     for _ in range(5):
         if times:
@@ -56,14 +54,7 @@ def start_often(name, *args):
             process.wait()
         process, took = start(name, *args)
         times.append(took)
-    return process, statistics.median(times)
-
-
-def resident(process):
-    """Megabytes in memory, and how many of them are data: the rest is code, which the kernel may drop."""
-    status = pathlib.Path(f"/proc/{process.pid}/status").read_text()
-    fields = dict(line.split(":", 1) for line in status.splitlines())
-    return [int(fields[name].split()[0]) * 1024 / 1e6 for name in ("VmRSS", "RssAnon")]
+    return statistics.median(times)
 
 
 def call(method, path, body):
@@ -74,33 +65,21 @@ def call(method, path, body):
         return json.load(answer)
 
 
-grpc, http, server = free_address(), free_address(), free_address()
+grpc, http = free_address(), free_address()
 try:
     version = subprocess.run([binaries / "parallax", "--version"], capture_output=True, text=True).stdout.strip()
     begun = time.monotonic()
     for _ in range(10):
         subprocess.run([binaries / "parallax", "--version"], stdout=subprocess.DEVNULL)
     started = {"parallax": (time.monotonic() - begun) * 100}
-    limits = ["--max-requests-per-minute=1000000", f"--data-dir={folder}/data"]
-    coordinator, started["parallax-coordinator"] = start_often(
-        "parallax-coordinator", f"--grpc-listen={grpc}", f"--http-listen={http}", *limits
+    started["parallax-coordinator"] = start_often(
+        "parallax-coordinator", f"--grpc-listen={grpc}", f"--http-listen={http}", f"--data-dir={folder}/data"
     )
     place = {"agent": "a", "region": "eu", "provider": "alpha"}
     (folder / "token").write_text(call("POST", "/api/v1/tokens", place)["token"])
-    agent, started["parallax-agent"] = start_often(
-        "parallax-agent", f"--state-dir={folder}/agent", f"--token-file={folder}/token", "--allow=127.0.0.0/8", "--canaries="
+    started["parallax-agent"] = start_often(
+        "parallax-agent", f"--state-dir={folder}/agent", f"--token-file={folder}/token", "--canaries="
     )
-    time.sleep(30)
-    memory = {"no monitors": resident(agent)}
-    running.append(subprocess.Popen([testbed, "serve", "dual", "--listen", server], stderr=subprocess.DEVNULL))
-    for number in range(monitors):
-        spec = {"url": f"http://{server}/mcp?{number}", "interval": "60s"}
-        call("PUT", f"/api/v1/monitors/m{number}", spec)
-    time.sleep(180)
-    last = call("GET", f"/api/v1/monitors/m{monitors - 1}/status", None)
-    assert [region["state"] for region in last["regions"]] == ["ok"], last
-    memory[f"{monitors:,} monitors, each every 60 s"] = resident(agent)
-    memory["the coordinator beside it"] = resident(coordinator)
 finally:
     for process in running:
         process.kill()
@@ -111,6 +90,3 @@ print("| binary | size | until it works |\n|---|---|---|")
 for name, took in started.items():
     size = os.path.getsize(binaries / name) / 1e6
     print(f"| `{name}` | {size:.1f} MB | {took:.0f} ms |")
-print("\n| agent with | resident | of it data |\n|---|---|---|")
-for name, (whole, data) in memory.items():
-    print(f"| {name} | {whole:.1f} MB | {data:.1f} MB |")

@@ -13,7 +13,7 @@ use super::{Options, SCHEDULED_CPU, SCHEDULED_MEMORY};
 use crate::deployment::{Deployment, write_private};
 use crate::process::{Process, START_TIMEOUT, cpu_time, resident_bytes, wait_until};
 use crate::table::{Table, count, megabytes, phase, time};
-use crate::workload::monitor_name;
+use crate::workload::{monitor_name, monitor_path};
 
 /// The most monitors that one request to `/api/v1/apply` may have.
 const BATCH: usize = 100;
@@ -72,17 +72,25 @@ pub(super) async fn measure_scheduled(
         probes > 0,
         "the agent did not probe; increase --scheduled-seconds"
     );
-    let mut client = deployment.client();
-    let summary = client.get("/api/v1/summary").await?;
-    let monitors = summary["monitors"].as_array().into_iter().flatten();
-    let up = monitors
-        .filter(|monitor| monitor["verdict"] == "up")
-        .count();
-    let (total, up) = (count(options.monitors.into()), count(up as u64));
-    let memory = megabytes(memory);
-    table.set(SCHEDULED_MEMORY, format!("{memory} ({up} of {total} up)"));
+    check_verdicts(&deployment, options.monitors).await?;
+    let (memory, monitors) = (megabytes(memory), count(options.monitors.into()));
+    table.set(SCHEDULED_MEMORY, format!("{memory} with {monitors}"));
     let each = time(cpu.div_f64(probes as f64));
     table.set(SCHEDULED_CPU, format!("{each} ({} probes)", count(probes)));
+    Ok(())
+}
+
+/// Checks that a sample of the monitors is up, because failed probes would be cheaper.
+async fn check_verdicts(deployment: &Deployment, monitors: u32) -> anyhow::Result<()> {
+    let mut client = deployment.client();
+    for monitor in (0..monitors).step_by(100) {
+        let status = client.get(&(monitor_path(monitor) + "/status")).await?;
+        ensure!(
+            status["verdict"] == "up",
+            "a monitor is not up: {}",
+            status["why"]
+        );
+    }
     Ok(())
 }
 

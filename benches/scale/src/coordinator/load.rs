@@ -129,12 +129,10 @@ pub(super) async fn memory(mesh: &Mesh, empty_bytes: u64, table: &mut Table) -> 
     }
     let mut figures = Vec::new();
     for replica in &mesh.deployment.replicas {
-        let health = mesh.deployment.client_of(replica).get("/health").await?;
-        let (cluster, bytes) = (&health["cluster"], resident_bytes(replica.process.pid())?);
-        // The field is a count or a list.
-        let listed = cluster["shards"].as_array().map(|list| json!(list.len()));
-        let shards = listed.unwrap_or_else(|| cluster["shards"].clone());
-        let role = if cluster["is_leader"] == true {
+        let mut client = mesh.deployment.client_of(replica);
+        let health = client.get("/health/replica").await?;
+        let (shards, bytes) = (&health["shards"], resident_bytes(replica.process.pid())?);
+        let role = if health["is_leader"] == true {
             " (leader)"
         } else {
             ""

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::load::warm_up;
@@ -19,6 +19,8 @@ use crate::workload::{Workload, monitor_path};
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(120);
 /// A webhook channel sends at most 100 notifications per second.
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(20);
+/// Transitions are timed in milliseconds, so shorter delays are rounded up to this.
+const RESOLUTION: SignedDuration = SignedDuration::from_millis(1);
 const ROWS: [Row; 3] = [FIRST_TO_VERDICT, DECIDING_TO_VERDICT, DECIDING_TO_WEBHOOK];
 
 /// The figures of one outage, in the order of [`ROWS`].
@@ -90,8 +92,8 @@ pub(super) async fn measure(mesh: &Mesh, name: &str) -> anyhow::Result<Figures> 
     wait_until(WEBHOOK_TIMEOUT, has_arrived).await?;
     let figure = |span: &dyn Fn(&Page) -> Option<(Timestamp, Timestamp)>| {
         let spans = pages.iter().filter_map(span);
-        let delays = spans.map(|(from, to)| to.duration_since(from).try_into().unwrap_or_default());
-        let delays: Vec<Duration> = delays.collect();
+        let delays = spans.map(|(from, to)| to.duration_since(from).max(RESOLUTION));
+        let delays: Vec<Duration> = delays.map(SignedDuration::unsigned_abs).collect();
         match failing.len() - delays.len() {
             0 => percentiles(delays),
             missing => format!("{}, **stopped without {missing}**", percentiles(delays)),

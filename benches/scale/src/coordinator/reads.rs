@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::load::catch_up;
 use super::{COUNT, FULL, MINIMAL, Mesh, STANDARD, STATUS, STATUS_IN_SCRAPE};
-use crate::table::{Row, Table, count, megabytes, percentiles, phase, time};
+use crate::table::{Row, Table, count, megabytes, percentiles, phase, progress, time};
 use crate::workload::monitor_path;
 
 const STATUS_INTERVAL: Duration = Duration::from_millis(5);
@@ -147,7 +147,11 @@ impl Totals {
         };
         // No label value of these series has a space, and an exemplar follows the value.
         let value = line.split(' ').nth(1).and_then(|v| v.parse::<f64>().ok());
-        *total += value.unwrap_or_default() as u64;
+        let value = value.unwrap_or_default() as u64;
+        *total += value;
+        if value > 0 && DROP_COUNTERS.contains(&name) {
+            progress(line);
+        }
     }
 }
 

@@ -30,6 +30,7 @@ struct Monitor {
 struct Windows {
     first_seq: u64,
     probes_left: u8,
+    samples: u8,
 }
 
 pub(super) struct Agent {
@@ -257,11 +258,13 @@ impl Agent {
                 open.probes_left -= 1;
                 return;
             }
-            Some(open) => (open.first_seq, full, full),
+            Some(open) => (open.first_seq, open.samples, full),
         };
         monitor.windows = Some(Windows {
             first_seq: seq + 1,
             probes_left,
+            // The coordinator accepts four samples per interval. The default interval needs fewer.
+            samples: full.min(4 * probes_left + 3),
         });
         for series in &SERIES {
             let window = Content::Window {
