@@ -25,6 +25,7 @@ mod attempt;
 mod backoff;
 mod batch;
 mod exponential;
+mod history;
 mod line;
 mod operations;
 pub mod otlp;

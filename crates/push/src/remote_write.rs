@@ -4,16 +4,17 @@
 
 mod messages;
 mod series;
-mod tracker;
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use bytes::Bytes;
 use prometheus_client::encoding::prometheus_protobuf::prometheus_data_model::MetricFamily;
 use prost::Message as _;
 
 use crate::Batch;
+use crate::history::{Group, History};
 pub use messages::{BucketSpan, Histogram, Label, Sample, TimeSeries, WriteRequest};
 use series::Converter;
-use tracker::SeriesTracker;
 
 /// The maximum number of samples in a request. It is higher than the 2000 of Prometheus, because
 /// only one request is in flight at a time.
@@ -28,7 +29,9 @@ pub const STALE: u64 = 0x7ff0_0000_0000_0002;
 #[derive(Debug)]
 pub struct Collector {
     converter: Converter,
-    tracker: SeriesTracker,
+    /// The series of the current collection that are not in a batch yet.
+    batcher: Batcher,
+    history: History,
 }
 
 impl Collector {
@@ -41,25 +44,49 @@ impl Collector {
                 labels,
                 native_histograms,
             },
-            tracker: SeriesTracker::default(),
+            batcher: Batcher::default(),
+            history: History::default(),
         }
     }
 
     /// Builds the batches of a collection. `at_ms` is its Unix time in milliseconds. Series that
     /// were in the previous collection and are missing from this one are marked as stale.
     pub fn collect(&mut self, families: &[MetricFamily], at_ms: u64) -> Vec<Batch> {
-        let mut batcher = Batcher::new(at_ms);
-        let tracker = &mut self.tracker;
+        self.add(families, at_ms);
+        self.finish(at_ms)
+    }
+
+    /// Adds families, or pieces of a family, to the collection at `at_ms`. They are compressed as
+    /// soon as they fill a batch.
+    pub fn add(&mut self, families: &[MetricFamily], at_ms: u64) {
+        let mut add = |series| {
+            if self.batcher.add(series) {
+                self.history.add(self.batcher.cut(at_ms));
+            }
+        };
         self.converter
-            .for_each_series(families, timestamp(at_ms), &mut |series| {
-                tracker.record(&series);
-                batcher.add(series);
-            });
-        let take_stale = self.tracker.take_stale(timestamp(at_ms));
-        take_stale
-            .into_iter()
-            .for_each(|series| batcher.add(series));
-        batcher.end()
+            .for_each_series(families, timestamp(at_ms), &mut add);
+    }
+
+    /// Ends the collection that [`Self::add`] has built, with the same result as [`Self::collect`].
+    pub fn finish(&mut self, at_ms: u64) -> Vec<Batch> {
+        self.history.add(self.batcher.cut(at_ms));
+        let mut markers = Vec::new();
+        let mut batches = self.history.finish(|group, has_ended| {
+            let requests = group.batches.iter().filter_map(|it| read(&it.body).ok());
+            let previous = requests.flat_map(|request| request.timeseries);
+            for (series, _) in previous
+                .zip(&group.series)
+                .filter(|(_, id)| has_ended(**id))
+            {
+                if self.batcher.add(stale_marker(series, timestamp(at_ms))) {
+                    markers.extend(self.batcher.cut(at_ms).batches);
+                }
+            }
+        });
+        batches.extend(markers);
+        batches.extend(self.batcher.cut(at_ms).batches);
+        batches
     }
 
     /// Builds batches that mark every series as stale.
@@ -72,42 +99,52 @@ fn timestamp(at_ms: u64) -> i64 {
     i64::try_from(at_ms).unwrap_or(i64::MAX)
 }
 
+/// Returns the marker that ends a series. As in Prometheus, the marker of a native histogram is
+/// stored in its sum.
+fn stale_marker(mut series: TimeSeries, timestamp: i64) -> TimeSeries {
+    let value = f64::from_bits(STALE);
+    series.samples.fill(Sample { value, timestamp });
+    series.histograms.fill(Histogram {
+        count_int: Some(0),
+        zero_count_int: Some(0),
+        sum: value,
+        timestamp,
+        ..Histogram::default()
+    });
+    series
+}
+
 /// Groups series into batches within the sample and size limits.
+#[derive(Debug, Default)]
 struct Batcher {
-    at_ms: u64,
     series: Vec<TimeSeries>,
     bytes: usize,
-    done: Vec<Batch>,
 }
 
 impl Batcher {
-    const fn new(at_ms: u64) -> Self {
-        Self {
-            at_ms,
-            series: Vec::new(),
-            bytes: 0,
-            done: Vec::new(),
-        }
-    }
-
-    fn add(&mut self, series: TimeSeries) {
+    /// Adds a series. Returns `true` if the batch is now full.
+    fn add(&mut self, series: TimeSeries) -> bool {
         self.bytes += series.encoded_len();
         self.series.push(series);
-        if self.series.len() >= MAX_SAMPLES || self.bytes >= MAX_REQUEST_BYTES {
-            self.cut();
+        self.series.len() >= MAX_SAMPLES || self.bytes >= MAX_REQUEST_BYTES
+    }
+
+    /// Takes the series as one batch. Their identities are in the same order.
+    fn cut(&mut self, at_ms: u64) -> Group {
+        let timeseries = std::mem::take(self).series;
+        Group {
+            series: timeseries.iter().map(identity).collect(),
+            batches: batch(at_ms, timeseries).into_iter().collect(),
         }
     }
+}
 
-    fn cut(&mut self) {
-        self.bytes = 0;
-        let timeseries = std::mem::take(&mut self.series);
-        self.done.extend(batch(self.at_ms, timeseries));
+fn identity(series: &TimeSeries) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for label in &series.labels {
+        (&label.name, &label.value).hash(&mut hasher);
     }
-
-    fn end(mut self) -> Vec<Batch> {
-        self.cut();
-        self.done
-    }
+    hasher.finish()
 }
 
 fn batch(at_ms: u64, timeseries: Vec<TimeSeries>) -> Option<Batch> {

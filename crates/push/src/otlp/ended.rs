@@ -1,7 +1,6 @@
 //! Marks series that have ended, with the data point flag `NoRecordedValue`. Prometheus turns such
 //! a point into a stale marker.
 
-use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use opentelemetry_proto::tonic::common::v1::KeyValue;
@@ -12,7 +11,8 @@ use opentelemetry_proto::tonic::metrics::v1::{
 use prometheus_client::encoding::prometheus_protobuf::prometheus_data_model::MetricFamily;
 use prost::Message as _;
 
-use super::{ExportMetricsServiceRequest, Source, batches, read};
+use super::{ExportMetricsServiceRequest, MAX_POINTS, Source, batches, cut, read};
+use crate::history::{Group, History};
 use crate::{Batch, Operations};
 
 const NO_RECORDED_VALUE: u32 = DataPointFlags::NoRecordedValueMask as u32;
@@ -21,10 +21,9 @@ const NO_RECORDED_VALUE: u32 = DataPointFlags::NoRecordedValueMask as u32;
 #[derive(Debug)]
 pub struct Collector {
     source: Source,
-    /// The hashed identities of the series in the previous collection.
-    series: HashSet<u64>,
-    /// The previous collection, which is decoded again only if one of its series has ended.
-    previous: Vec<Batch>,
+    /// The families of the current collection that are not in a batch yet.
+    pending: Vec<MetricFamily>,
+    history: History,
 }
 
 impl Collector {
@@ -33,8 +32,8 @@ impl Collector {
     pub fn new(source: Source) -> Self {
         Self {
             source,
-            series: HashSet::new(),
-            previous: Vec::new(),
+            pending: Vec::new(),
+            history: History::default(),
         }
     }
 
@@ -46,27 +45,58 @@ impl Collector {
         operations: &Operations,
         at_ms: u64,
     ) -> Vec<Batch> {
-        let mut request = self.source.request(families, operations, at_ms);
-        let mut series = HashSet::with_capacity(self.series.len());
-        retain(&mut request, &mut |id, _| {
-            series.insert(id);
-            true
-        });
-        let mut all = batches(request, at_ms);
-        let previous = std::mem::replace(&mut self.previous, all.clone());
-        if !self.series.is_subset(&series) {
-            let mut ended = ExportMetricsServiceRequest::default();
-            for mut request in previous.iter().filter_map(|batch| read(&batch.body).ok()) {
+        self.add(families, at_ms);
+        self.finish(operations, at_ms)
+    }
+
+    /// Adds families, or pieces of a family, to the collection at `at_ms`. They are compressed as
+    /// soon as they fill a batch.
+    pub fn add(&mut self, families: &[MetricFamily], at_ms: u64) {
+        for family in families {
+            let all = self.pending.iter().chain([family]);
+            if all.map(|family| family.metric.len()).sum::<usize>() > MAX_POINTS {
+                self.flush(&Operations::default(), at_ms);
+            }
+            match self.pending.last_mut() {
+                Some(last) if last.name == family.name => {
+                    last.metric.extend_from_slice(&family.metric)
+                }
+                Some(_) | None => self.pending.push(family.clone()),
+            }
+        }
+    }
+
+    /// Ends the collection that [`Self::add`] has built, with the same result as [`Self::collect`].
+    pub fn finish(&mut self, operations: &Operations, at_ms: u64) -> Vec<Batch> {
+        self.flush(operations, at_ms);
+        let (mut ended, mut markers) = (ExportMetricsServiceRequest::default(), Vec::new());
+        let mut all = self.history.finish(|group, has_ended| {
+            for mut request in group.batches.iter().filter_map(|it| read(&it.body).ok()) {
                 retain(&mut request, &mut |id, point| {
                     point.end(at_ms.saturating_mul(1_000_000));
-                    !series.contains(&id)
+                    has_ended(id)
                 });
                 ended.resource_metrics.extend(request.resource_metrics);
+                if cut::points(&ended) >= MAX_POINTS {
+                    markers.extend(batches(std::mem::take(&mut ended), at_ms));
+                }
             }
-            all.extend(batches(ended, at_ms));
-        }
-        self.series = series;
+        });
+        all.extend(markers);
+        all.extend(batches(ended, at_ms));
         all
+    }
+
+    fn flush(&mut self, operations: &Operations, at_ms: u64) {
+        let families = std::mem::take(&mut self.pending);
+        let mut request = self.source.request(&families, operations, at_ms);
+        let mut series = Vec::new();
+        retain(&mut request, &mut |id, _| {
+            series.push(id);
+            true
+        });
+        let batches = batches(request, at_ms);
+        self.history.add(Group { batches, series });
     }
 }
 
@@ -141,4 +171,5 @@ fn retain_points(points: &mut Vec<impl Point>, metric: &DefaultHasher, keep: Kee
         }
         keep(hasher.finish(), point)
     });
+    points.shrink_to_fit();
 }

@@ -216,3 +216,26 @@ fn splits_many_series_into_several_requests() {
     all.dedup();
     assert_eq!(all.len(), 8 * 1500);
 }
+
+#[test]
+fn a_collection_in_pieces_marks_only_the_series_that_ended() {
+    let names: Vec<String> = (0..2000).map(|number| format!("m{number}")).collect();
+    let names: Vec<&str> = names.into_iter().map(|name| &*name.leak()).collect();
+    let mut collector = Collector::new(Vec::new(), true);
+    let first = collector.collect(&families(&names, true), 1);
+    assert!(first.len() > 1);
+    // Every series moves to another position, and many to another batch.
+    for piece in names[..1999].rchunks(300) {
+        collector.add(&families(piece, true), 2);
+    }
+    let second = series(&collector.finish(2));
+    let is_stale = |series: &&TimeSeries| {
+        let values = series.samples.iter().map(|sample| sample.value);
+        let mut values = values.chain(series.histograms.iter().map(|it| it.sum));
+        values.any(|value| value.to_bits() == STALE)
+    };
+    let stale: Vec<String> = second.iter().filter(is_stale).map(line).collect();
+    assert_eq!(stale.len(), 4);
+    assert!(stale.iter().all(|line| line.contains("m1999")), "{stale:?}");
+    assert!(second.len() >= series(&first).len());
+}
