@@ -63,4 +63,5 @@ pub use app::simulation;
 pub use app::{run, run_with_consumers, run_with_local_agent};
 pub use control::feed::{FeedConsumer, FeedConsumers, FeedTransition};
 pub use history::retention::{Retention, RetentionError};
+pub use metrics::MetricsDetail;
 pub use metrics::push::Pushing;

@@ -25,8 +25,6 @@ const MAX_IN_FLIGHT: usize = 1024;
 /// How many of the concurrent requests may be unauthenticated. This stops unauthenticated clients
 /// that send their bodies slowly from blocking authenticated ones.
 const MAX_ANONYMOUS_IN_FLIGHT: usize = 256;
-/// Maximum number of concurrent `/metrics` scrapes. Each response can be many megabytes.
-const MAX_SCRAPES: usize = 4;
 /// Rate limit for unauthenticated requests from one source address.
 const ANONYMOUS_REQUESTS_PER_MINUTE: u32 = 600;
 /// Rate limit for invalid keys from one source address. The key is checked first, so valid keys are
@@ -84,7 +82,6 @@ pub(crate) struct Access {
     proxies: Vec<IpNet>,
     in_flight: Arc<Semaphore>,
     anonymous_in_flight: Arc<Semaphore>,
-    scrapes: Arc<Semaphore>,
     /// Memory budgets for unread responses to authenticated and to unauthenticated clients.
     pub(crate) response_buffer: ResponseBuffer,
     pub(crate) anonymous_response_buffer: ResponseBuffer,
@@ -130,7 +127,6 @@ impl Access {
             issuers: Issuers::new(options.pipelines, options.dialer),
             in_flight: Arc::new(Semaphore::new(MAX_IN_FLIGHT)),
             anonymous_in_flight: Arc::new(Semaphore::new(MAX_ANONYMOUS_IN_FLIGHT)),
-            scrapes: Arc::new(Semaphore::new(MAX_SCRAPES)),
             response_buffer: ResponseBuffer::for_authenticated(),
             anonymous_response_buffer: ResponseBuffer::for_anonymous(),
             key_limiter: Mutex::new(RateLimiter::new(
@@ -189,11 +185,6 @@ impl Access {
     /// Returns the additional permit that an unauthenticated request needs, or `None` at the limit.
     pub(crate) fn admit_anonymous(&self) -> Option<RequestPermit> {
         RequestPermit::try_acquire(&self.anonymous_in_flight)
-    }
-
-    /// Returns the additional permit that a scrape needs, or `None` at the limit.
-    pub(crate) fn admit_scrape(&self) -> Option<RequestPermit> {
-        RequestPermit::try_acquire(&self.scrapes)
     }
 
     /// Counts a request towards the rate limit of the key `id`.

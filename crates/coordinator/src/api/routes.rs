@@ -29,7 +29,10 @@ use super::{
     agents, backup, contract, enrolment, evidence, health, history, maintenance, openapi, peers,
     probes, summary,
 };
+use crate::metrics::MetricsDetail;
 
+const DETAIL: &str = "The series to return: `minimal` for the paging alerts, `standard` for all \
+                      alerts and most dashboard panels, or `full` (the default) for all series";
 /// Media types of `/metrics`.
 const METRICS: &[&str] = &[
     Format::OpenMetrics.content_type(),
@@ -248,13 +251,19 @@ fn mesh() -> [Operation; 4] {
 
 /// Returns the operations that concern the coordinator itself.
 fn coordinator(open_metrics: bool) -> [Operation; 8] {
+    let levels = MetricsDetail::ALL.map(MetricsDetail::as_str);
     let metrics = Operation::get("/metrics", super::scraping::metrics)
         .named(
             "getMetrics",
             "Get the metrics of the coordinator, agents and monitors.",
         )
+        .query_param(
+            "detail",
+            DETAIL,
+            json!({ "type": "string", "enum": levels }),
+        )
         .response_with(OK, Body::Text(METRICS))
-        .errors(&[StatusCode::INTERNAL_SERVER_ERROR]);
+        .errors(&[StatusCode::BAD_REQUEST, StatusCode::INTERNAL_SERVER_ERROR]);
     [
         Operation::post("/api/v1/backup", backup::create)
             .named(

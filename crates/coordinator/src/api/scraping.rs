@@ -1,48 +1,53 @@
-//! The `/metrics` handler, which negotiates the exposition format and gzip compression.
+//! The `/metrics` handler, which negotiates the detail level, the exposition format and
+//! gzip compression.
 
 use std::io::Write as _;
+use std::sync::Arc;
 
-use axum::extract::State;
+use axum::body::Body;
+use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use http::{HeaderMap, HeaderValue, header};
+use http::{HeaderMap, HeaderValue, StatusCode, header};
 use telemetry::exposition::Format;
 
+use super::connection::Peer;
 use super::problem::Problem;
 use super::{Shared, load_shedding};
-use crate::access::callers::ShedReason;
+use crate::metrics::{Exporter, MetricsDetail};
 
-pub(super) async fn metrics(State(state): Shared, headers: HeaderMap) -> Response {
-    let Some(permit) = state.clients.access.admit_scrape() else {
-        state.clients.access.record_shed(ShedReason::Overload);
+pub(super) async fn metrics(State(state): Shared, request: Request) -> Response {
+    serve(Arc::clone(&state.metrics.exporter), request).await
+}
+
+/// Responds to a request for `/metrics`. The caller authenticates the request.
+pub(crate) async fn serve(exporter: Arc<Exporter>, request: Request) -> Response {
+    let (request, _) = request.into_parts();
+    let detail = match detail(request.uri.query().unwrap_or_default()) {
+        Ok(detail) => detail,
+        Err(problem) => {
+            let problem = format!("detail: {problem}");
+            return Problem::new(StatusCode::BAD_REQUEST, "invalid-query", problem).into_response();
+        }
+    };
+    let accept = request.headers.get_all(header::ACCEPT).iter();
+    let accept = accept.filter_map(|value| value.to_str().ok());
+    let format = Format::asked(accept, &crate::metrics::FORMATS);
+    let accepts_gzip = accepts_gzip(&request.headers);
+    let peer = request.extensions.get::<Peer>();
+    let close = peer.map(|peer| peer.close.clone()).unwrap_or_default();
+    let Some(body) = exporter.stream(format, detail, accepts_gzip, close).await else {
         return load_shedding::unavailable(
             "overload",
             "too many scrapes are in progress; try again shortly",
         );
     };
-    let accept = headers.get_all(header::ACCEPT).iter();
-    let accept = accept.filter_map(|value| value.to_str().ok());
-    let format = Format::asked(accept, &crate::metrics::FORMATS);
-    let accepts_gzip = accepts_gzip(&headers);
-    // Rendering takes about a second for a large mesh, so it must not block the runtime.
-    let rendered = tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        let body = state.metrics.exporter.render(format).ok()?;
-        if accepts_gzip {
-            compress(&body)
-        } else {
-            Some(body)
-        }
-    });
-    let Ok(Some(body)) = rendered.await else {
-        return Problem::internal("could not encode the metrics").into_response();
-    };
     let response_headers = [
         (header::CONTENT_TYPE, format.content_type()),
         (header::VARY, "accept, accept-encoding"),
     ];
-    let mut response = (response_headers, body).into_response();
+    let mut response = (response_headers, Body::from_stream(body)).into_response();
     if accepts_gzip {
         let gzip = HeaderValue::from_static("gzip");
         response
@@ -50,6 +55,17 @@ pub(super) async fn metrics(State(state): Shared, headers: HeaderMap) -> Respons
             .insert(header::CONTENT_ENCODING, gzip);
     }
     response
+}
+
+/// Returns the level that a query string selects. Ignores other parameters.
+fn detail(query: &str) -> Result<MetricsDetail, String> {
+    let parameters = url::form_urlencoded::parse(query.as_bytes());
+    let mut levels = parameters.filter(|(name, _)| name == "detail");
+    match (levels.next(), levels.next()) {
+        (None, _) => Ok(MetricsDetail::Full),
+        (Some((_, level)), None) => level.parse(),
+        (Some(_), Some(_)) => Err("is repeated; use one of minimal, standard or full".to_owned()),
+    }
 }
 
 /// Compresses with gzip, which shrinks the text format to about a tenth.
@@ -76,6 +92,17 @@ mod tests {
     use std::io::Read as _;
 
     use super::*;
+
+    #[test]
+    fn selects_the_detail_level() {
+        assert_eq!(detail(""), Ok(MetricsDetail::Full));
+        assert_eq!(detail("x=1&detail=minimal"), Ok(MetricsDetail::Minimal));
+        assert_eq!(detail("detail=standard"), Ok(MetricsDetail::Standard));
+        for query in ["detail", "detail=Full", "detail=full&detail=minimal"] {
+            let error = detail(query).unwrap_err();
+            assert!(error.ends_with("minimal, standard or full"), "{error}");
+        }
+    }
 
     #[test]
     fn negotiates_gzip_and_compresses() {

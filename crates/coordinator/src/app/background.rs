@@ -19,6 +19,7 @@ use crate::control::transitions::TransitionWriter;
 use crate::credentials::renewer;
 use crate::fleet::peering::PeerManager;
 use crate::history::cleanup::Cleanup;
+use crate::metrics::MetricsDetail;
 use crate::metrics::push::Pusher;
 use crate::state::AppState;
 
@@ -86,10 +87,8 @@ impl Background {
         if !config.pushing.targets.is_empty() {
             let pusher = Arc::new(Pusher {
                 interval: config.pushing.interval,
-                push_targets: state.metrics.push_targets.clone(),
+                detail: MetricsDetail::Full,
                 exporter: state.metrics.exporter.clone(),
-                states: state.monitors.states.clone(),
-                fleet: state.agents.fleet.clone(),
                 shutdown: state.shutdown.clone(),
             });
             draining.spawn("metrics-push", pusher.run(supervisor.clone()));

@@ -33,7 +33,7 @@ use crate::identity::ca::CaManager;
 use crate::ingest::admission::Admission;
 use crate::ingest::ledger::Ledger;
 use crate::metrics::push::PushTargets;
-use crate::metrics::{Exporter, SeriesLimits};
+use crate::metrics::{ControlPlane, DataPlane, Exporter};
 use crate::monitors::contracts::{self, ComparisonCache, Contracts};
 use crate::monitors::directory::{DirectorySync, MonitorDirectory};
 use crate::monitors::maintenance::{Maintenance, MaintenanceSchedule};
@@ -341,23 +341,32 @@ impl<'a> Wiring<'a> {
         let push_targets = PushTargets::open(&config.pushing, data_dir, config.http_listen)?;
         let push_targets = Arc::new(push_targets);
         let directory_sync = monitors.directory_sync.as_ref();
-        let exporter = Arc::new(Exporter {
-            limits: SeriesLimits::new(config.max_exported_series),
+        let data = DataPlane {
+            states: self.states.clone(),
+            ledger: evidence.ledger.clone(),
+            admission: self.admission.clone(),
+            rollups: evidence.rollups.clone(),
+            fleet: self.fleet.clone(),
+        };
+        let max_series = config.max_exported_series;
+        let exporter = Arc::new(Exporter::new(
+            data,
+            push_targets.clone(),
+            max_series,
+            self.started,
+        ));
+        exporter.attach(ControlPlane {
             started: self.started,
             access: clients.access.clone(),
             fleet: self.fleet.clone(),
             commands: self.commands.clone(),
             peering: agents.peering.clone(),
             states: self.states.clone(),
-            ledger: evidence.ledger.clone(),
-            admission: self.admission.clone(),
             budgets: self.budgets.clone(),
             credentials: monitors.credentials.clone(),
             on_demand: diagnostics.on_demand.clone(),
             traceroutes: diagnostics.traceroutes.clone(),
             directory: directory_sync.map(|sync| sync.directory.clone()),
-            rollups: evidence.rollups.clone(),
-            push_targets: push_targets.clone(),
             notifier: features.notifier.clone(),
             deploys: features.deploys.clone(),
             slos: features.slos.clone(),

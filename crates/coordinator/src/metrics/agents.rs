@@ -1,11 +1,13 @@
-//! Metrics for the connection, clock and spool of each agent. The spool is an agent's buffer of
-//! records that the coordinator has not acknowledged yet.
+//! Metrics for the connection, fault, clock and spool of each agent. The spool is an agent's buffer
+//! of records that the coordinator has not acknowledged yet.
 
+use model::verdict::Fault;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use super::{Result, Scrape};
+use super::Result;
+use super::control_plane::ControlValues;
 use crate::fleet::connections::AgentView;
 
 type AgentGauge = (&'static str, &'static str, fn(&AgentView) -> Option<f64>);
@@ -58,11 +60,11 @@ pub(super) fn labels_of(agent: &AgentView) -> [(&'static str, &str); 3] {
     ]
 }
 
-impl Scrape {
+impl ControlValues {
     pub(super) fn agents(&self, out: &mut DescriptorEncoder<'_>) -> Result {
         let help = "Region, provider and version of the agent.";
         let mut family = out.encode_descriptor("parallax_agent", help, None, MetricType::Info)?;
-        for agent in self.0.agents.iter().filter(|agent| agent.has_reported) {
+        for agent in self.agents.iter().filter(|agent| agent.has_reported) {
             let version = ("version", agent.version.as_str());
             let [id, region, provider] = labels_of(agent);
             family.encode_info(&[id, region, provider, version])?;
@@ -71,11 +73,26 @@ impl Scrape {
             let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
             // An agent that has not reported yet only has the `connected` gauge.
             let has_value = |agent: &&AgentView| agent.has_reported || name == AGENT_GAUGES[0].0;
-            for agent in self.0.agents.iter().filter(has_value) {
+            for agent in self.agents.iter().filter(has_value) {
                 if let Some(value) = value(agent) {
                     let labels = labels_of(agent);
                     ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
                 }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn faults(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+        let name = "parallax_agent_fault";
+        let help = "1 for the agent's current fault, 0 for the other faults. Every fault except minority makes the agent ineligible to vote.";
+        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (agent, fault) in self.agents.iter().zip(&self.faults) {
+            let [id, region, provider] = labels_of(agent);
+            for known in Fault::ALL {
+                let labels = [id, region, provider, ("fault", known.as_str())];
+                let value = i64::from(*fault == Some(*known));
+                ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
             }
         }
         Ok(())

@@ -5,11 +5,12 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use super::{Result, Scrape};
+use super::Result;
+use super::data_plane::DataValues;
 
-impl Scrape {
+impl DataValues {
     pub(super) fn disk_usage(&self, out: &mut DescriptorEncoder<'_>) -> Result {
-        let (bytes, evicted_hours) = self.0.disk_usage;
+        let (bytes, evicted_hours) = self.disk_usage;
         let name = "parallax_coordinator_evidence_bytes";
         let help = "Approximate size of the raw probe results (evidence) on disk.";
         let family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;

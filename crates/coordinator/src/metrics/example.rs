@@ -1,20 +1,21 @@
 //! Example metrics that contain every metric family and every value of the enumerated labels. The
 //! metrics reference is generated from them.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api_types::agents::Disagreement;
 use model::credential::{CredentialState, WallState};
 use model::verdict::Verdict;
 use model::{Era, Failure, Outcome, Phase, Reason, RegionState, Revision, Step, Transport};
-use prost::Message;
 use rpc::v1::PeerPath;
+use telemetry::exposition::Format;
 use verdict::Ms;
 use window::{Latencies, Samples};
 
-use super::rows::Row;
-use super::{Histograms, Snapshot, families};
+use super::MetricsDetail;
+use super::control_plane::{ControlValues, MonitorValues};
+use super::data_plane::DataValues;
+use super::scrape::Scrape;
 use crate::access::callers::{Access, AccessOptions};
 use crate::credentials::Credentials;
 use crate::diagnostics::on_demand::OnDemand;
@@ -22,9 +23,8 @@ use crate::diagnostics::traceroute::Traceroutes;
 use crate::fleet::connections::{AgentCounters, AgentView, Identity};
 use crate::fleet::peering::Path;
 use crate::ingest::admission::Admission;
-use crate::status::monitor_states::{
-    Region, RegionRow, ServerProtocol, ToolsSummary, VerdictSummary,
-};
+use crate::status::monitor_rows::{MonitorRow, Part, Row, ToolsRow, VerdictRow};
+use crate::status::monitor_states::{Region, ServerProtocol};
 
 const DOCS: &str = "docs";
 /// An arbitrary time in November 2023.
@@ -36,9 +36,14 @@ const START_MS: Ms = 1_700_000_000_000;
 /// # Errors
 /// Returns an error if encoding fails, which is not expected to happen.
 pub fn metrics() -> anyhow::Result<Vec<u8>> {
-    let families = families::of(full_snapshot()?)?;
-    let encoded = families.iter().map(Message::encode_length_delimited_to_vec);
-    Ok(encoded.collect::<Vec<_>>().concat())
+    let (monitor, mut body) = (monitor()?, Vec::new());
+    let scrape = scrape(MetricsDetail::Full)?;
+    scrape.encode(
+        &|_| Box::new(std::iter::once(monitor.clone())),
+        Format::Protobuf,
+        &mut body,
+    )?;
+    Ok(body)
 }
 
 fn identity(agent: &str) -> Identity {
@@ -50,50 +55,23 @@ fn identity(agent: &str) -> Identity {
     }
 }
 
-pub(super) fn full_snapshot() -> anyhow::Result<Snapshot> {
+/// Returns a scrape with the example values that do not come from the monitor states.
+pub(super) fn scrape(detail: MetricsDetail) -> anyhow::Result<Scrape> {
     let docs: model::MonitorId = DOCS.parse()?;
-    Ok(Snapshot {
-        histograms: Histograms::Native,
+    let control = ControlValues {
+        detail,
         notifications: super::notifications::Values::example(),
         deploys: super::deploys::Values::example(),
         slos: super::slos::Values::example(),
         incidents: super::incidents::Values::example(),
-        rows: vec![row()?],
         agents: vec![agent()],
         faults: vec![None],
         disagreements: vec![Some(Disagreement {
             ratio: 0.0,
             compared: 1,
         })],
-        monitors: vec![(
-            DOCS.to_owned(),
-            BTreeMap::from([("team".into(), "a".into())]),
-        )],
-        verdicts: vec![VerdictSummary {
-            monitor: DOCS.to_owned(),
-            verdict: Verdict::Up,
-            is_tool_outage: false,
-            reason: None,
-            is_weak_outage: false,
-            suspicion: None,
-            independent: 1,
-            quorum: 1,
-        }],
-        tools: vec![ToolsSummary {
-            monitor: DOCS.to_owned(),
-            tools: BTreeMap::from([("eu".to_owned(), 1)]),
-            changes: 0,
-            drift: None,
-        }],
         on_demand: OnDemand::default().counts(),
         traces: Traceroutes::default().counts(),
-        loads: vec![(docs.clone(), 1.0, Duration::from_secs(60), false)],
-        credentials: vec![(
-            docs,
-            Some(0),
-            Some(CredentialState::Ok),
-            Some(WallState::Healthy),
-        )],
         token_requests: Credentials::default().token_request_counts(),
         peers: vec![Path {
             agent: identity("eu-1"),
@@ -104,18 +82,62 @@ pub(super) fn full_snapshot() -> anyhow::Result<Snapshot> {
                 ..PeerPath::default()
             },
         }],
+        api_rejections: Access::new(AccessOptions::example()).shed_counts(),
+        directory_ok: Some(true),
+        ..ControlValues::default()
+    };
+    let monitors = MonitorValues {
+        loads: vec![(docs.clone(), 1.0, Duration::from_secs(60), false)],
+        credentials: vec![(
+            docs,
+            Some(0),
+            Some(CredentialState::Ok),
+            Some(WallState::Healthy),
+        )],
+        objectives: [(DOCS.to_owned(), 99.9)].into(),
+    };
+    let data = DataValues {
         targets: vec![push::View {
             oldest_ms: START_MS,
             ..push::Standing::default().view("mimir", push::Protocol::RemoteWrite)
         }],
-        api_rejections: Access::new(AccessOptions::example()).shed_counts(),
-        unexported: [("all", 0), ("phases", 0)],
         lag: Some(Duration::ZERO),
         process: telemetry::process::measures(),
         refused: Admission::default().rejection_counts(),
         store_ok: true,
-        directory_ok: Some(true),
-        ..Snapshot::default()
+        ..DataValues::default()
+    };
+    Ok(Scrape {
+        detail,
+        max_series: 1_000_000,
+        started: START_MS,
+        data,
+        control: Some((control, monitors)),
+    })
+}
+
+/// Returns a monitor with all of its parts.
+pub(super) fn monitor() -> anyhow::Result<MonitorRow> {
+    Ok(MonitorRow {
+        name: DOCS.to_owned(),
+        verdict: Some(VerdictRow {
+            verdict: Verdict::Up,
+            is_paused: false,
+            is_tool_outage: false,
+            is_weak_outage: false,
+            reason: None,
+            suspecting: None,
+            independent: 1,
+            quorum: 1,
+        }),
+        labels: vec![("team".into(), "a".into())],
+        tools: Some(ToolsRow {
+            tools: vec![("eu".to_owned(), 1)],
+            changes: 0,
+            drift: None,
+        }),
+        regions: vec![row()?],
+        ..MonitorRow::default()
     })
 }
 
@@ -154,16 +176,17 @@ fn row() -> anyhow::Result<Row> {
         (Era::Legacy, Transport::HttpSse),
         (Era::Modern, Transport::StreamableHttp),
     ];
-    let row = RegionRow {
-        monitor: DOCS.to_owned(),
-        region: "eu".to_owned(),
-        state: RegionState::Ok,
-        counters: region,
-    };
+    let parts = [
+        Part::Results,
+        Part::Confirmations,
+        Part::Missed,
+        Part::Duration,
+        Part::Phases,
+    ];
     Ok(Row {
         protocols: eras.into_iter().map(protocols).collect(),
         certificate_expires_at: Some(jiff::Timestamp::UNIX_EPOCH),
-        ..Row::of(&row, true)
+        ..Row::of("eu", RegionState::Ok, &region, &parts)
     })
 }
 

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use model::MonitorId;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::gauge::ConstGauge;
 
-use super::{Result, Scrape};
+use super::MetricsDetail::Full;
+use super::Result;
+use super::page::Page;
+use super::sink::{Family, Kind, Sink};
 
-type Load = (MonitorId, f64, Duration, bool);
+/// A monitor's requests per minute, its probe interval and whether it is throttled.
+pub(super) type Load = (MonitorId, f64, Duration, bool);
 type Gauge = (&'static str, &'static str, fn(&Load) -> f64);
 
 const GAUGES: [Gauge; 3] = [
@@ -31,19 +31,20 @@ const GAUGES: [Gauge; 3] = [
     ),
 ];
 
-impl Scrape {
-    pub(super) fn loads(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+impl Page<'_> {
+    pub(super) fn loads(&self, out: &mut dyn Sink, loads: &[Load]) -> Result {
+        let monitor: fn(&Load) -> &str = |load| load.0.as_str();
         for (name, help, value) in GAUGES {
-            let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            for load in &self.0.loads {
-                let labels = [("monitor", load.0.as_str())];
-                ConstGauge::new(value(load)).encode(family.encode_family(&labels)?)?;
-            }
+            let family = Family {
+                level: Full,
+                kind: Kind::Gauge,
+                name,
+                help,
+            };
+            self.each_value(out, &family, loads, monitor, |out, monitor, load| {
+                out.float(&[monitor], value(load))
+            })?;
         }
-        let name = "parallax_coordinator_holds_told";
-        let help =
-            "Number of pause requests sent to agents because a target rate-limited other agents.";
-        let family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
-        ConstCounter::new(self.0.pauses).encode(family)
+        Ok(())
     }
 }

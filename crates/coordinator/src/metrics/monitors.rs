@@ -2,176 +2,173 @@
 
 use std::collections::BTreeMap;
 
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _, MetricEncoder};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::exemplar::CounterWithExemplar;
-use prometheus_client::metrics::gauge::ConstGauge;
+use model::{Class, Reason};
 
-use super::families::system_time;
-use super::latencies::PROBE_AT;
-use super::{Result, Scrape};
-use crate::base::clock::format_time;
+use super::MetricsDetail::{Full, Minimal, Standard};
+use super::Result;
+use super::page::Page;
+use super::sink::{Family, Kind, Sink};
+use crate::status::monitor_rows::{Counters, Part};
 use crate::status::monitor_states::{ProbeCounter, STATES};
 
-/// Encodes a probe counter with its latest probe as the exemplar.
-pub(super) fn encode_counter(mut out: MetricEncoder<'_>, count: &ProbeCounter) -> Result {
-    let last = CounterWithExemplar::<[(&str, String); 1]>::default();
-    if let Some(began) = count.last {
-        last.inc_by(
-            1,
-            Some([(PROBE_AT, format_time(began))]),
-            Some(system_time(began)),
-        );
-    }
-    out.encode_counter(&count.count, last.get().1.as_ref())
-}
+const INFO: Family = Family {
+    level: Minimal,
+    kind: Kind::Info,
+    name: "parallax_monitor",
+    help: "User-defined labels of the monitor, each with the prefix label_.",
+};
+const PAUSED: Family = Family {
+    level: Minimal,
+    kind: Kind::Gauge,
+    name: "parallax_monitor_paused",
+    help: "1 while the monitor is paused, 0 otherwise. A paused monitor has no other series except parallax_monitor_info.",
+};
+const RESULTS: Family = Family {
+    level: Minimal,
+    kind: Kind::Counter,
+    name: "parallax_probe_results",
+    help: "Number of scheduled probes, by outcome and reason. The reason is empty if the outcome has none.",
+};
+const CONFIRMATIONS: Family = Family {
+    level: Full,
+    kind: Kind::Counter,
+    name: "parallax_probe_confirmations",
+    help: "Number of extra probes that ran to confirm a failure or recovery. They are not counted in parallax_probe_results_total.",
+};
+const MISSED: Family = Family {
+    level: Full,
+    kind: Kind::Counter,
+    name: "parallax_probe_missed",
+    help: "Number of scheduled probes that did not run, by reason.",
+};
+const REGION_STATE: Family = Family {
+    level: Standard,
+    kind: Kind::Gauge,
+    name: "parallax_monitor_region_state",
+    help: "1 for the monitor's current state in the region, 0 for the other states.",
+};
+const REGIONS: Family = Family {
+    level: Full,
+    kind: Kind::Gauge,
+    name: "parallax_monitor_regions",
+    help: "Number of the monitor's regions in each state.",
+};
 
-impl Scrape {
-    pub(super) fn results(&self, out: &mut DescriptorEncoder<'_>) -> Result {
-        let help = "Number of scheduled probes, by outcome and reason. The reason is empty if the outcome has none.";
-        let mut family =
-            out.encode_descriptor("parallax_probe_results", help, None, MetricType::Counter)?;
-        for row in &self.0.rows {
-            for (outcome, reason, count) in &row.results {
-                let labels = [
-                    ("monitor", row.monitor.as_str()),
-                    ("region", row.region.as_str()),
-                    ("outcome", outcome),
-                    ("reason", reason),
-                ];
-                encode_counter(family.encode_family(&labels)?, count)?;
-            }
-        }
-        let help = "Number of scheduled probes that did not run, by reason.";
-        let mut family =
-            out.encode_descriptor("parallax_probe_missed", help, None, MetricType::Counter)?;
-        for row in &self.0.rows {
-            for (reason, count) in &row.missed {
-                let labels = [
-                    ("monitor", row.monitor.as_str()),
-                    ("region", row.region.as_str()),
-                    ("reason", reason),
-                ];
-                ConstCounter::new(*count).encode(family.encode_family(&labels)?)?;
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn states(&self, out: &mut DescriptorEncoder<'_>) -> Result {
-        let name = "parallax_monitor_region_state";
-        let help = "1 for the monitor's current state in the region, 0 for the other states.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for row in &self.0.rows {
-            for state in STATES {
-                let labels = [
-                    ("monitor", row.monitor.as_str()),
-                    ("region", row.region.as_str()),
-                    ("state", state.as_str()),
-                ];
-                let value = i64::from(row.state == *state);
-                ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn monitors(&self, out: &mut DescriptorEncoder<'_>) -> Result {
-        let help = "User-defined labels of the monitor, each with the prefix label_.";
-        let mut family = out.encode_descriptor("parallax_monitor", help, None, MetricType::Info)?;
-        for (monitor, labels) in &self.0.monitors {
+impl Page<'_> {
+    pub(super) fn monitors(&self, out: &mut dyn Sink) -> Result {
+        out.begin(&INFO)?;
+        let rows = self.rows(Part::Labels, INFO.level);
+        for row in rows.filter(|row| self.verdict(&row.name).is_some()) {
             // Two names can map to the same label, and a series must not repeat a label.
-            let mut named: BTreeMap<String, String> = labels
-                .iter()
-                .map(|(name, value)| (model::monitor::metric_label_name(name), value.clone()))
+            let labels = row.labels.iter();
+            let named: BTreeMap<String, &str> = labels
+                .map(|(name, value)| (model::monitor::metric_label_name(name), value.as_str()))
+                .chain([("monitor".to_owned(), row.name.as_str())])
                 .collect();
-            named.insert("monitor".to_owned(), monitor.clone());
-            family.encode_info(&named.into_iter().collect::<Vec<_>>())?;
+            let labels = named.iter().map(|(name, value)| (name.as_str(), *value));
+            out.integer(&labels.collect::<Vec<_>>(), 1)?;
         }
-        let name = "parallax_monitor_paused";
-        let help = "1 while the monitor is paused, 0 otherwise. A paused monitor has no other series except parallax_monitor_info.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (monitor, _) in &self.0.monitors {
-            let labels = [("monitor", monitor.as_str())];
-            let value = i64::from(self.0.paused.contains(monitor));
-            ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
-        }
-        let name = "parallax_monitor_regions";
-        let help = "Number of the monitor's regions in each state.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        let mut counts: BTreeMap<(&str, &str), i64> = BTreeMap::new();
-        for row in &self.0.rows {
-            *counts
-                .entry((&row.monitor, row.state.as_str()))
-                .or_default() += 1;
-        }
-        let monitors = self.0.monitors.iter();
-        for (monitor, _) in monitors.filter(|(monitor, _)| !self.0.paused.contains(monitor)) {
-            for state in STATES {
-                let labels = [("monitor", monitor.as_str()), ("state", state.as_str())];
-                let count = counts.get(&(monitor.as_str(), state.as_str()));
-                let value = count.copied().unwrap_or_default();
-                ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
+        out.begin(&PAUSED)?;
+        for (monitor, row) in &self.verdicts {
+            if row.is_paused || self.reaches(monitor, Standard) {
+                out.integer(&[("monitor", monitor)], row.is_paused.into())?;
             }
         }
         Ok(())
     }
+
+    pub(super) fn results(&self, out: &mut dyn Sink) -> Result {
+        self.each_region(out, &RESULTS, Part::Results, |out, labels, row| {
+            let [monitor, region] = labels;
+            if self.reaches(monitor.1, Standard) {
+                return counters(out, labels, &row.results);
+            }
+            let [ok, failed, other] = merge(&row.results);
+            if let Some(ok) = ok {
+                out.counter(&[monitor, region, ("outcome", "ok"), ("reason", "")], &ok)?;
+            }
+            for (outcome, counter) in [("failed", failed), ("other", other)] {
+                if let Some(counter) = counter {
+                    out.counter(&[monitor, region, ("outcome", outcome)], &counter)?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    pub(super) fn other_counters(&self, out: &mut dyn Sink) -> Result {
+        self.each_region(
+            out,
+            &CONFIRMATIONS,
+            Part::Confirmations,
+            |out, labels, row| counters(out, labels, &row.confirmations),
+        )?;
+        self.each_region(out, &MISSED, Part::Missed, |out, [monitor, region], row| {
+            for &(reason, count) in &row.missed {
+                let counter = ProbeCounter {
+                    count,
+                    since: row.since,
+                    last: None,
+                };
+                out.counter(&[monitor, region, ("reason", reason)], &counter)?;
+            }
+            Ok(())
+        })
+    }
+
+    pub(super) fn region_states(&self, out: &mut dyn Sink) -> Result {
+        self.each_region(out, &REGION_STATE, Part::States, |out, labels, row| {
+            let [monitor, region] = labels;
+            STATES.iter().try_for_each(|state| {
+                let labels = [monitor, region, ("state", state.as_str())];
+                out.integer(&labels, (row.state == *state).into())
+            })
+        })?;
+        self.each_monitor(out, &REGIONS, Part::States, |out, monitor| {
+            STATES.iter().try_for_each(|state| {
+                let regions = monitor.regions.iter();
+                let count = regions.map(|row| i64::from(row.state == *state)).sum();
+                out.integer(
+                    &[("monitor", &monitor.name), ("state", state.as_str())],
+                    count,
+                )
+            })
+        })
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use model::RegionState;
-    use prometheus_client::collector::Collector;
-    use prometheus_client::registry::Registry;
+fn counters(out: &mut dyn Sink, [monitor, region]: [(&str, &str); 2], all: &Counters) -> Result {
+    all.iter().try_for_each(|((outcome, reason), counter)| {
+        let labels = [monitor, region, ("outcome", outcome), ("reason", reason)];
+        out.counter(&labels, counter)
+    })
+}
 
-    use super::*;
-    use crate::metrics::{Row, Snapshot};
-    use crate::status::monitor_states::{Region, RegionRow};
-    use std::sync::Arc;
-
-    #[derive(Debug)]
-    struct Monitors(Scrape);
-
-    impl Collector for Monitors {
-        fn encode(&self, mut out: DescriptorEncoder<'_>) -> Result {
-            self.0.monitors(&mut out)
-        }
-    }
-
-    /// Uses the maximum number of monitors. A quadratic implementation would take minutes, and the
-    /// test runner would time out.
-    #[test]
-    fn regions_of_many_monitors_are_counted_in_one_pass() {
-        let names = (0..100_000).map(|number| format!("m{number}"));
-        let monitors: Vec<_> = names.map(|name| (name, BTreeMap::new())).collect();
-        let row = |(monitor, _): &(String, _)| {
-            let row = RegionRow {
-                monitor: monitor.clone(),
-                region: "eu".to_owned(),
-                state: RegionState::Failing,
-                counters: Region::default(),
-            };
-            Row::of(&row, true)
+/// Sums a region's counters into the three that the error budget rules distinguish: `ok` probes,
+/// failures that use the budget, and other conclusive probes. The sums have no exemplars.
+fn merge(results: &Counters) -> [Option<ProbeCounter>; 3] {
+    let mut sums: [Option<ProbeCounter>; 3] = [None; 3];
+    for ((outcome, reason), counter) in results {
+        let at = match *outcome {
+            "inconclusive" => continue,
+            "ok" => 0,
+            "failed" if !is_refusal(reason) => 1,
+            _ => 2,
         };
-        let snapshot = Snapshot {
-            rows: monitors.iter().chain(monitors.last()).map(row).collect(),
-            monitors,
-            ..Snapshot::default()
-        };
-        let mut registry = Registry::default();
-        registry.register_collector(Box::new(Monitors(Scrape(Arc::new(snapshot)))));
-        let mut text = String::new();
-        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
-        for (monitor, state, count) in [
-            ("m0", "failing", 1),
-            ("m0", "ok", 0),
-            ("m99999", "failing", 2),
-        ] {
-            let line = format!(
-                "parallax_monitor_regions{{monitor=\"{monitor}\",state=\"{state}\"}} {count}\n"
-            );
-            assert!(text.contains(&line), "{line}");
-        }
+        let sum = sums[at].get_or_insert(ProbeCounter {
+            count: 0,
+            since: counter.since,
+            last: None,
+        });
+        sum.count += counter.count;
+        sum.since = sum.since.min(counter.since);
     }
+    sums
+}
+
+/// Returns `true` if the target refused the probe, which does not use the error budget.
+fn is_refusal(reason: &str) -> bool {
+    reason
+        .parse()
+        .is_ok_and(|reason: Reason| reason.class() == Class::Refused)
 }

@@ -5,7 +5,8 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use rpc::v1::PeerPath;
 
-use super::{Result, Scrape};
+use super::Result;
+use super::control_plane::ControlValues;
 
 type Gauge = (&'static str, &'static str, fn(&PeerPath) -> Option<f64>);
 
@@ -35,11 +36,11 @@ const GAUGES: [Gauge; 4] = [
     ),
 ];
 
-impl Scrape {
+impl ControlValues {
     pub(super) fn peers(&self, out: &mut DescriptorEncoder<'_>) -> Result {
         for (name, help, value) in GAUGES {
             let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            for path in &self.0.peers {
+            for path in &self.peers {
                 if let Some(value) = value(&path.measurement) {
                     let labels = [
                         ("agent", path.agent.agent.as_str()),

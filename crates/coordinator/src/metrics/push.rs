@@ -18,9 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::clock::unix_ms;
 use crate::base::tasks::Supervisor;
-use crate::fleet::connections::Fleet;
-use crate::metrics::{Exporter, Histograms};
-use crate::status::monitor_states::MonitorStates;
+use crate::metrics::{Exporter, MetricsDetail};
 
 pub use settings::Pushing;
 
@@ -113,10 +111,9 @@ enum Encoder {
     Traces(Arc<Line>, otlp::Source),
 }
 
-/// The data of one collection.
+/// The data of one collection apart from its metric families.
 #[derive(Default)]
 struct Collected {
-    families: Vec<MetricFamily>,
     operations: push::Operations,
     traces: Vec<Traced>,
     /// Number of spans that were dropped because the trace buffer was full.
@@ -152,14 +149,21 @@ impl Encoder {
         }
     }
 
-    fn encode(&mut self, collected: &Collected, at_ms: u64) -> (Arc<Line>, Vec<Batch>) {
+    /// Adds families to the current collection. They are encoded and compressed at once.
+    fn add(&mut self, families: &[MetricFamily], at_ms: u64) {
         match self {
-            Self::RemoteWrite(line, collector) => (
-                Arc::clone(line),
-                collector.collect(&collected.families, at_ms),
-            ),
+            Self::RemoteWrite(_, collector) => collector.add(families, at_ms),
+            Self::Otlp(_, collector) => collector.add(families, at_ms),
+            Self::Traces(..) => {}
+        }
+    }
+
+    /// Ends the current collection and returns its batches.
+    fn finish(&mut self, collected: &Collected, at_ms: u64) -> (Arc<Line>, Vec<Batch>) {
+        match self {
+            Self::RemoteWrite(line, collector) => (Arc::clone(line), collector.finish(at_ms)),
             Self::Otlp(line, collector) => {
-                let batches = collector.collect(&collected.families, &collected.operations, at_ms);
+                let batches = collector.finish(&collected.operations, at_ms);
                 (Arc::clone(line), batches)
             }
             Self::Traces(line, source) => {
@@ -175,17 +179,15 @@ impl Encoder {
 pub(crate) struct Pusher {
     /// How often metrics are collected.
     pub(crate) interval: Duration,
-    pub(crate) push_targets: Arc<PushTargets>,
+    pub(crate) detail: MetricsDetail,
     pub(crate) exporter: Arc<Exporter>,
-    pub(crate) states: Arc<MonitorStates>,
-    pub(crate) fleet: Arc<Fleet>,
     pub(crate) shutdown: CancellationToken,
 }
 
 impl Pusher {
     /// Collects and sends until shutdown, and then marks all series as ended.
     pub(crate) async fn run(self: Arc<Self>, supervisor: Supervisor) {
-        let targets = &self.push_targets.0;
+        let targets = &self.exporter.push_targets.0;
         let closing = CancellationToken::new();
         let mut senders = supervisor.group();
         for target in targets {
@@ -226,7 +228,7 @@ impl Pusher {
             };
             add(encoded, at_ms).await;
         }
-        let (traces, lost_spans) = self.states.operations.take_traces();
+        let (traces, lost_spans) = self.exporter.data.states.operations.take_traces();
         // The exporter keeps the store open, and sending does not need it.
         drop(self);
         let at_ms = now_ms().max(last_ms + 1);
@@ -236,7 +238,7 @@ impl Pusher {
             ..Collected::default()
         };
         let ended = encoders.iter_mut();
-        let ended = ended.map(|encoder| encoder.encode(&last, at_ms)).collect();
+        let ended = ended.map(|encoder| encoder.finish(&last, at_ms)).collect();
         add(ended, at_ms).await;
         closing.cancel();
 
@@ -252,27 +254,36 @@ impl Pusher {
     }
 
     fn collect(&self, encoders: &mut [Encoder], at_ms: u64) -> Encoded {
-        let families = match self.exporter.families(Histograms::Both) {
-            Ok(families) => families,
-            Err(error) => {
-                tracing::error!(%error, "cannot encode metrics; skipping this push");
-                return Vec::new();
-            }
-        };
+        let data = &self.exporter.data;
         let now = tokio::time::Instant::now().into_std();
-        let (traces, lost_spans) = self.states.operations.take_traces();
+        if encoders.iter().any(|it| !matches!(it, Encoder::Traces(..))) {
+            let mut add = |piece: MetricFamily| {
+                for encoder in &mut *encoders {
+                    encoder.add(std::slice::from_ref(&piece), at_ms);
+                }
+                Ok(())
+            };
+            if let Err(error) = self.exporter.collect(self.detail, &mut add) {
+                tracing::error!(%error, "cannot encode all metrics; pushing an incomplete set");
+            }
+        }
+        let (traces, lost_spans) = data.states.operations.take_traces();
+        // This also deletes the operations of agents that no longer exist, so it runs at each level.
+        let mut operations = data
+            .states
+            .operations
+            .collect(&data.fleet.views(now), at_ms);
+        if self.detail != MetricsDetail::Full {
+            operations = push::Operations::default();
+        }
         let collected = Collected {
-            families,
-            operations: self
-                .states
-                .operations
-                .collect(&self.fleet.views(now), at_ms),
+            operations,
             traces,
             lost_spans,
         };
         let encoders = encoders.iter_mut();
         encoders
-            .map(|encoder| encoder.encode(&collected, at_ms))
+            .map(|encoder| encoder.finish(&collected, at_ms))
             .collect()
     }
 }

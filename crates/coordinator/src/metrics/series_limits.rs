@@ -1,7 +1,6 @@
 //! Limits the number of series in `/metrics`, whatever users, agents and targets send.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::Peekable;
 
 use parking_lot::Mutex;
 
@@ -13,34 +12,14 @@ const MAX_VERSIONS: usize = 8;
 /// The `version` label for any further versions.
 const OTHER: &str = "other";
 
-/// The limits on exported series.
-#[derive(Debug)]
-pub(crate) struct SeriesLimits {
-    max_series: u64,
-    /// The versions that each agent has reported.
-    versions: Mutex<BTreeMap<String, BTreeSet<String>>>,
-}
+/// The versions that each agent has reported.
+#[derive(Debug, Default)]
+pub(super) struct AgentVersions(Mutex<BTreeMap<String, BTreeSet<String>>>);
 
-impl SeriesLimits {
-    /// Allows `max_series` per-monitor series, of which half are reserved for phase histograms.
-    pub(crate) fn new(max_series: u64) -> Self {
-        Self {
-            max_series,
-            versions: Mutex::default(),
-        }
-    }
-
-    /// Returns a budget for one half of the series in a scrape.
-    pub(super) const fn budget(&self) -> Budget {
-        Budget {
-            left: self.max_series / 2,
-            end: None,
-        }
-    }
-
+impl AgentVersions {
     /// Replaces an agent's version with `other` if the agent has reported too many versions.
-    pub(super) fn limit_versions(&self, agents: &mut [AgentView]) {
-        let mut known = self.versions.lock();
+    pub(super) fn limit(&self, agents: &mut [AgentView]) {
+        let mut known = self.0.lock();
         let mut next = BTreeMap::new();
         for agent in agents {
             let mut versions = known.remove(&agent.id).unwrap_or_default();
@@ -63,53 +42,38 @@ pub(super) struct Budget {
     left: u64,
     /// The first monitor that did not fit.
     end: Option<String>,
+    omitted: usize,
 }
 
 impl Budget {
-    /// Deducts series for a monitor. Returns `false` if the monitor does not fit.
-    pub(super) fn take(&mut self, monitor: &str, series: u64) -> bool {
-        if !self.has(monitor) {
-            return false;
+    pub(super) const fn new(series: u64) -> Self {
+        Self {
+            left: series,
+            end: None,
+            omitted: 0,
         }
-        match self.left.checked_sub(series) {
-            Some(left) => self.left = left,
-            None => self.end = Some(monitor.to_owned()),
-        }
-        self.has(monitor)
     }
 
-    /// Returns `true` if all of a monitor's series have fitted so far.
+    /// Deducts all series of the next monitor. Returns `false` if it or an earlier one does not fit.
+    pub(super) fn take(&mut self, monitor: &str, series: usize) -> bool {
+        let left = self.left.checked_sub(series as u64);
+        if let Some(left) = left.filter(|_| self.end.is_none()) {
+            self.left = left;
+            return true;
+        }
+        self.end.get_or_insert_with(|| monitor.to_owned());
+        self.omitted += 1;
+        false
+    }
+
+    /// Returns `true` if a monitor precedes the first one that did not fit.
     pub(super) fn has(&self, monitor: &str) -> bool {
         self.end.as_deref().is_none_or(|end| monitor < end)
     }
-}
 
-/// Deducts the series that each monitor has regardless of its regions. It advances in name order
-/// along with the regions, so that later monitors cannot use up the budget for an earlier monitor's
-/// regions.
-pub(super) struct MonitorSeries<I: Iterator> {
-    names: Peekable<I>,
-    series: u64,
-}
-
-impl<'a, I: Iterator<Item = &'a str>> MonitorSeries<I> {
-    pub(super) fn new(names: I, series: u64) -> Self {
-        let names = names.peekable();
-        Self { names, series }
-    }
-
-    /// Deducts the series of all monitors up to and including `monitor`.
-    pub(super) fn take_to(&mut self, monitor: &str, budget: &mut Budget) {
-        while let Some(name) = self.names.next_if(|name| *name <= monitor) {
-            budget.take(name, self.series);
-        }
-    }
-
-    /// Deducts the series of all remaining monitors.
-    pub(super) fn take_all(self, budget: &mut Budget) {
-        for name in self.names {
-            budget.take(name, self.series);
-        }
+    /// Returns the number of monitors that did not fit.
+    pub(super) const fn omitted(&self) -> usize {
+        self.omitted
     }
 }
 
@@ -118,36 +82,21 @@ mod tests {
     use super::*;
     use crate::fleet::connections::{Fleet, Identity};
 
-    /// This must hold even if the per-monitor series alone would use up the budget.
-    #[test]
-    fn earlier_monitors_fit_with_their_regions() {
-        let names = ["a", "b", "c", "d", "e", "f"];
-        let mut budget = SeriesLimits::new(100).budget();
-        let mut monitor_series = MonitorSeries::new(names.into_iter(), 10);
-        for name in ["a", "b", "d"] {
-            monitor_series.take_to(name, &mut budget);
-            budget.take(name, 5);
-        }
-        monitor_series.take_all(&mut budget);
-        let has = names.map(|name| budget.has(name));
-        assert_eq!(has, [true, true, true, false, false, false]);
-    }
-
     #[test]
     fn monitors_are_exported_completely_or_not_at_all() {
-        let mut budget = SeriesLimits::new(20).budget();
-        let taken = ["a", "b", "b", "c"].map(|monitor| budget.take(monitor, 4));
-        assert_eq!(taken, [true, true, false, false]);
-        let has = ["a", "b", "c"].map(|monitor| budget.has(monitor));
-        assert_eq!(has, [true, false, false], "b does not fit completely");
-        assert!(!budget.take("c", 0) && budget.take("a", 2));
+        let mut budget = Budget::new(10);
+        let monitors = [("a", 4), ("b", 8), ("c", 0)];
+        let taken = monitors.map(|(monitor, series)| budget.take(monitor, series));
+        assert_eq!(taken, [true, false, false]);
+        assert_eq!(monitors.map(|(monitor, _)| budget.has(monitor)), taken);
+        assert_eq!(budget.omitted(), 2);
     }
 
     /// An agent can report any version string.
     #[test]
     fn version_labels_are_limited_per_agent() {
         let fleet = Fleet::default();
-        let exported = SeriesLimits::new(1000);
+        let exported = AgentVersions::default();
         let now = tokio::time::Instant::now().into_std();
         let mut named = BTreeSet::new();
         for version in 0..100 {
@@ -161,7 +110,7 @@ mod tests {
                 assert!(fleet.stream_opened(&identity, &version.to_string(), now));
             }
             let mut agents = fleet.views(now);
-            exported.limit_versions(&mut agents);
+            exported.limit(&mut agents);
             named.extend(agents.into_iter().map(|agent| (agent.id, agent.version)));
         }
         let of = |agent: &str| named.iter().filter(|(id, _)| id == agent).count();

@@ -7,8 +7,18 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 
+use super::MetricsDetail::Minimal;
 use super::Result;
+use super::page::Page;
+use super::sink::{Family, Kind, Sink};
 use crate::slos::Slos;
+
+const OBJECTIVE: Family = Family {
+    level: Minimal,
+    kind: Kind::Gauge,
+    name: "parallax_monitor_slo_objective_ratio",
+    help: "Highest objective of the SLOs that select the monitor. Absent if none does.",
+};
 
 /// The name and help of a gauge, and the function that returns its value.
 type Gauge = (&'static str, &'static str, fn(&SloStatus) -> Option<f64>);
@@ -40,14 +50,12 @@ fn ratio(percent: f64) -> f64 {
 #[derive(Debug, Default)]
 pub(super) struct Values {
     slos: Vec<SloStatus>,
-    objectives_by_monitor: BTreeMap<String, f64>,
 }
 
 impl Values {
     pub(super) fn of(service: &Slos) -> Self {
         Self {
             slos: service.statuses(),
-            objectives_by_monitor: service.objectives_by_monitor(),
         }
     }
 
@@ -65,10 +73,7 @@ impl Values {
             window: "1h".to_owned(),
             rate: Some(0.4),
         });
-        Self {
-            slos: vec![slo],
-            objectives_by_monitor: [("docs".to_owned(), 99.9)].into(),
-        }
+        Self { slos: vec![slo] }
     }
 
     pub(super) fn encode(&self, out: &mut DescriptorEncoder<'_>) -> Result {
@@ -92,13 +97,14 @@ impl Values {
                 }
             }
         }
-        let name = "parallax_monitor_slo_objective_ratio";
-        let help = "Highest objective of the SLOs that select the monitor. Absent if none does.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (monitor, percent) in &self.objectives_by_monitor {
-            let labels = [("monitor", monitor.as_str())];
-            ConstGauge::new(ratio(*percent)).encode(family.encode_family(&labels)?)?;
-        }
         Ok(())
+    }
+}
+
+impl Page<'_> {
+    pub(super) fn objectives(&self, out: &mut dyn Sink, all: &BTreeMap<String, f64>) -> Result {
+        out.begin(&OBJECTIVE)?;
+        let mut all = all.iter();
+        all.try_for_each(|(monitor, percent)| out.float(&[("monitor", monitor)], ratio(*percent)))
     }
 }

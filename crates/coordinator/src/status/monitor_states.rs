@@ -40,7 +40,7 @@ use tokio::sync::Notify;
 use verdict::{AgentChange, Ask, Evaluator, Mesh, Ms, Transition};
 
 pub(crate) use backlog::{MAX_BACKLOG, UnstoredTransition};
-pub(crate) use contract::{ReceivedToolList, ToolListSource, ToolsSummary};
+pub(crate) use contract::{ReceivedToolList, ToolListSource};
 pub(crate) use counters::{Exemplars, ProbeCounter};
 use disagreement::Disagreements;
 pub(crate) use eligibility::{CurrentVerdict, lead_in};
@@ -51,9 +51,7 @@ pub(crate) use probes::LastProbe;
 pub(crate) use protocols::ServerProtocol;
 pub(crate) use recent::Percentiles;
 pub(crate) use region::{Region, RegionView};
-pub(crate) use scan::RegionRow;
 pub(crate) use small_map::SmallMap;
-pub(crate) use summary::VerdictSummary;
 
 use crate::base::clock::MonotonicClock;
 use crate::base::{gate_slots, latencies};

@@ -9,13 +9,18 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use model::RegionState;
+use model::verdict::{Flag, Verdict};
 use parking_lot::MutexGuard;
-use verdict::Mesh;
+use verdict::{Mesh, Ms};
 
 use super::{MonitorEntry, MonitorStates, Region};
 use crate::base::sync::BATCH_SIZE;
+use crate::status::monitor_rows::{MonitorRow, Part, Row, Size, ToolsRow, VerdictRow, pairs};
 
-/// A copy of one region of a monitor, for metrics.
+/// The `rule` in the evidence of an outage that no quorum has confirmed.
+const RULE_WITHOUT_QUORUM: &str = "1b";
+
+/// A copy of one region of a monitor.
 #[derive(Debug)]
 pub(crate) struct RegionRow {
     pub(crate) monitor: String,
@@ -57,6 +62,16 @@ impl MonitorStates {
         .collect()
     }
 
+    /// Returns one part of every monitor, in name order.
+    pub(crate) fn rows(
+        &self,
+        part: Part,
+        now: Instant,
+    ) -> Box<dyn Iterator<Item = MonitorRow> + '_> {
+        let at = self.clock.ms(now);
+        Box::new(self.scan(move |name, entry, mesh| entry.row(name, part, mesh, at)))
+    }
+
     /// Returns every region of every monitor, ordered by monitor and then by region.
     pub(crate) fn regions(&self, now: Instant) -> impl Iterator<Item = RegionRow> {
         let at = self.clock.ms(now);
@@ -80,5 +95,61 @@ impl MonitorStates {
     #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn for_each_region(&self, now: Instant, mut visit: impl FnMut(&RegionRow)) {
         self.regions(now).for_each(|row| visit(&row));
+    }
+}
+
+impl MonitorEntry {
+    fn row(&self, name: &str, part: Part, mesh: &Mesh, at: Ms) -> MonitorRow {
+        let mut row = MonitorRow {
+            name: name.to_owned(),
+            ..MonitorRow::default()
+        };
+        if part == Part::Verdict {
+            row.verdict = Some(self.verdict_row());
+            row.size = self.regions.values().fold(Size::default(), Size::with);
+        } else if part == Part::Labels {
+            row.labels = pairs(self.labels.iter());
+        } else if part == Part::Tools {
+            row.tools = self.contract.tools_summary(name).map(|summary| ToolsRow {
+                tools: summary.tools.into_iter().collect(),
+                changes: summary.changes,
+                drift: summary.drift,
+            });
+        } else {
+            let views = (part == Part::States).then(|| self.evaluator.regions(mesh, at));
+            let copy = |name: &str, region: &Region| {
+                let view = views.iter().flatten().find(|view| *view.region == *name);
+                let state = view.map_or(RegionState::Unknown, |view| view.state);
+                Row::of(name, state, region, &[part])
+            };
+            row.regions = self
+                .regions
+                .iter()
+                .map(|(name, region)| copy(name, region))
+                .collect();
+        }
+        row
+    }
+
+    fn verdict_row(&self) -> VerdictRow {
+        let standing = self.evaluator.standing();
+        let is_outage = standing.verdict == Verdict::Outage;
+        let is_weak = || {
+            standing.evidence.rule == RULE_WITHOUT_QUORUM
+                || standing.flags.contains(&Flag::WeaklyAttested)
+        };
+        VerdictRow {
+            verdict: standing.verdict,
+            is_paused: self.is_paused,
+            is_tool_outage: is_outage && standing.evidence.level > 0,
+            is_weak_outage: is_outage && is_weak(),
+            reason: standing.reason.clone(),
+            suspecting: self
+                .evaluator
+                .suspicion()
+                .map(|suspicion| suspicion.failing),
+            independent: self.evaluator.panel().usual(),
+            quorum: self.evaluator.quorum(),
+        }
     }
 }

@@ -1,0 +1,70 @@
+//! One scrape or push: combines the values of both planes with the series of the monitors.
+
+use std::io;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::registry::Registry;
+use telemetry::exposition::Format;
+use verdict::Ms;
+
+use super::control_plane::{ControlValues, MonitorValues};
+use super::data_plane::DataValues;
+use super::families::{Delimited, Families};
+use super::page::{Page, Source};
+use super::sink::Sink;
+use super::text::Text;
+use super::{Histograms, MetricsDetail, Result};
+
+/// A copy of all values except the monitor states, which are read while the output is written.
+#[derive(Debug)]
+pub(super) struct Scrape {
+    pub(super) detail: MetricsDetail,
+    pub(super) max_series: u64,
+    /// When the coordinator started, in milliseconds on its clock.
+    pub(super) started: Ms,
+    pub(super) data: DataValues,
+    pub(super) control: Option<(ControlValues, MonitorValues)>,
+}
+
+impl Scrape {
+    /// Writes the body of `/metrics`. Fails if `out` does.
+    pub(super) fn encode(
+        self,
+        source: Source<'_>,
+        format: Format,
+        out: &mut dyn io::Write,
+    ) -> Result {
+        if format != Format::Protobuf {
+            return self.write(source, Histograms::Classic, &mut Text::new(out));
+        }
+        let mut messages = Delimited::new(out);
+        let mut add = |piece| messages.add(piece);
+        let histograms = Histograms::Native;
+        self.write(source, histograms, &mut Families::new(histograms, &mut add))?;
+        messages.flush()
+    }
+
+    pub(super) fn write(
+        mut self,
+        source: Source<'_>,
+        histograms: Histograms,
+        out: &mut dyn Sink,
+    ) -> Result {
+        let page = Page::new(source, self.detail, histograms, self.max_series);
+        self.data.unexported = page.unexported();
+        out.registry(&registry(self.data), self.started)?;
+        if let Some((values, monitors)) = self.control {
+            let started = values.started;
+            out.registry(&registry(values), started)?;
+            page.write_control(out, &monitors)?;
+        }
+        page.write(out)?;
+        out.finish()
+    }
+}
+
+fn registry(values: impl Collector) -> Registry {
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(values));
+    registry
+}

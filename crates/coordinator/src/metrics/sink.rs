@@ -1,0 +1,113 @@
+//! The interface between the metric families and the formats in which they are written.
+
+use prometheus_client::registry::Registry;
+use verdict::Ms;
+use window::Buckets;
+
+use super::{MetricsDetail, Result};
+use crate::status::monitor_states::{Exemplars, ProbeCounter};
+
+/// The exemplar label with a probe's start time. An evidence query from that time returns the probe
+/// first.
+pub(super) const PROBE_AT: &str = "probe_at";
+
+pub(super) type Labels<'a> = &'a [(&'a str, &'a str)];
+
+/// The OpenMetrics type of a family.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Counter,
+    Gauge,
+    Histogram,
+    Info,
+}
+
+/// A metric family that has series for each monitor.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Family {
+    /// The smallest level that contains the family.
+    pub(super) level: MetricsDetail,
+    pub(super) kind: Kind,
+    /// The name without `_total` or `_info`.
+    pub(super) name: &'static str,
+    pub(super) help: &'static str,
+}
+
+impl Family {
+    /// Returns the name with the suffix that its type requires.
+    pub(super) fn series_name(&self) -> String {
+        let suffix = match self.kind {
+            Kind::Counter => "_total",
+            Kind::Info => "_info",
+            Kind::Gauge | Kind::Histogram => "",
+        };
+        [self.name, suffix].concat()
+    }
+}
+
+/// Receives the families of one scrape or push, each as one uninterrupted run of series.
+pub(super) trait Sink {
+    /// Writes whole families that do not grow with the number of monitors. The coordinator's
+    /// counters among them were 0 at `started`.
+    fn registry(&mut self, registry: &Registry, started: Ms) -> Result;
+
+    /// Starts the family to which the following series belong.
+    fn begin(&mut self, family: &Family) -> Result;
+
+    /// Writes a gauge or an info series.
+    fn integer(&mut self, labels: Labels<'_>, value: i64) -> Result;
+
+    /// Writes a gauge.
+    fn float(&mut self, labels: Labels<'_>, value: f64) -> Result;
+
+    /// Writes a counter. Its `since` is 0 if its start time is unknown.
+    fn counter(&mut self, labels: Labels<'_>, counter: &ProbeCounter) -> Result;
+
+    /// Writes a histogram. One that has `exemplars` always has classic buckets to carry them.
+    fn histogram(
+        &mut self,
+        labels: Labels<'_>,
+        latencies: &Buckets,
+        since: Ms,
+        exemplars: Option<&Exemplars>,
+    ) -> Result;
+
+    /// Writes everything that is still buffered, and ends the output.
+    fn finish(&mut self) -> Result;
+}
+
+/// A probe that a counter or a bucket has counted.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Exemplar {
+    /// 1 for a counter, and the probe's duration in seconds for a bucket.
+    pub(super) value: f64,
+    pub(super) began: Ms,
+}
+
+impl Exemplar {
+    /// Returns the latest probe of a counter.
+    pub(super) fn of(counter: &ProbeCounter) -> Option<Self> {
+        counter.last.map(|began| Self { value: 1.0, began })
+    }
+}
+
+/// Returns the upper bound, cumulative count and latest probe of each classic bucket. Counts arrive
+/// up to five minutes after the probes, and a bucket has no exemplar while it has no count.
+#[expect(clippy::cast_precision_loss, reason = "a metric")]
+pub(super) fn classic_buckets(
+    latencies: &Buckets,
+    exemplars: Option<&Exemplars>,
+) -> impl Iterator<Item = (f64, u64, Option<Exemplar>)> {
+    let mut below = 0;
+    let rows = latencies.rows().into_iter().enumerate();
+    rows.map(move |(at, (bound, count))| {
+        below += count;
+        let exemplars = exemplars.filter(|_| count > 0);
+        let probe = exemplars.and_then(|all| all.for_bucket(at));
+        let exemplar = probe.map(|probe| Exemplar {
+            value: probe.us as f64 / 1e6,
+            began: probe.started_at,
+        });
+        (bound, below, exemplar)
+    })
+}
