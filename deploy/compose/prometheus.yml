@@ -13,6 +13,8 @@ alerting:
 
 scrape_configs:
   - job_name: parallax
+    # This mesh is small, so it scrapes the series of every dashboard panel.
+    params: { detail: [full] }
     authorization:
       credentials_file: /run/secrets/prometheus
     static_configs:

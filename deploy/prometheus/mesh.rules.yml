@@ -1,5 +1,8 @@
 # Alerts on expiry dates, contracts, agents and the coordinator. Agents expose some of these metrics
 # themselves, without an `agent` label. `agent!=""` selects the coordinator's series for each agent.
+#
+# In a cluster, all replicas must be in one job. A monitor's series move between replicas, and the
+# series of agents, credentials and SLOs move with the leader, so no rule joins on `instance`.
 groups:
   - name: parallax-servers
     rules:
@@ -113,7 +116,7 @@ groups:
 
       # One alert covers all monitors, because the fix is the same for all of them: add an agent.
       - alert: ParallaxWeakQuorum
-        expr: count by (job) (parallax_monitor_independent_witnesses < 4) > 0
+        expr: count by (job) (max by (job, monitor) (parallax_monitor_independent_witnesses) < 4) > 0
         for: 1h
         labels: { severity: info }
         annotations:
@@ -137,6 +140,20 @@ groups:
           runbook_url: https://runbooks.example.com/ParallaxCoordinatorDown.md
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
 
+      # A replica that runs but cannot be scraped keeps its monitors, whose alerts then cannot fire.
+      - alert: ParallaxReplicaDown
+        expr: |
+          max by (job, instance) (last_over_time(parallax_coordinator_store_ok[7d]))
+          and on (job, instance) up == 0
+          and on (job) parallax_coordinator_store_ok
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The coordinator replica {{ $labels.instance }} is down or cannot be scraped"
+          description: "If the replica has stopped, the others have taken over its monitors. If only the scrape is failing, outages of its monitors will not raise Prometheus alerts."
+          runbook_url: https://runbooks.example.com/ParallaxReplicaDown.md
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
+
       - alert: ParallaxCoordinatorLag
         expr: max by (job) (parallax_coordinator_ingest_lag_seconds) > 30
         for: 5m
@@ -158,12 +175,12 @@ groups:
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
 
       - alert: ParallaxSeriesDropped
-        expr: max by (job, series) (parallax_coordinator_unexported_monitors) > 0
+        expr: sum by (job, series) (parallax_coordinator_unexported_monitors) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'Metrics are missing for {{ $value }} {{ if eq $value 1.0 }}monitor{{ else }}monitors{{ end }} (series: {{ $labels.series }})'
-          description: "The coordinator has reached `--max-exported-series`. `all` means that the monitors have no series and cannot raise Prometheus alerts. `phases` means that only their per-phase latencies are missing."
+          description: "The coordinator has reached `--max-exported-series`. `all` means that the monitors have no series and cannot raise Prometheus alerts. `non_paging` means that they can raise only the paging alerts. `phases` means that only their per-phase latencies are missing."
           runbook_url: https://runbooks.example.com/ParallaxSeriesDropped.md
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
 

@@ -14,6 +14,9 @@ alerting:
 
 scrape_configs:
   - job_name: parallax
+    # `standard` supports every alert, and all dashboard panels except the two about phases, which
+    # need `full`. `minimal` supports the paging alerts. See docs/reference/metrics.md for the sizes.
+    params: { detail: [standard] }
     # A read-only API key. Create it with: parallax key create --name prometheus --scope read
     authorization:
       credentials_file: /etc/prometheus/parallax/key

@@ -457,3 +457,62 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 5m
         exp_samples: [{ labels: '{alertname="ParallaxCoordinatorDown"}', value: 1 }]
+
+  # The minimal level has no series whose value is 0, and no reasons in the probe results. Replica b
+  # holds the monitors, and the leader a exports the objective. `relaxed` stays within its budget.
+  - name: paging alerts at the minimal level in a cluster
+    interval: 1m
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1+0x60" }
+      - { series: 'parallax_monitor_slo_objective_ratio{job="p",instance="a",monitor="relaxed"}', values: "0.5+0x60" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="down"}', values: "1+0x60" }
+      - { series: 'parallax_monitor_state{job="p",instance="b",monitor="down",state="outage"}', values: "_x10 1+0x19 stale" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="flaky"}', values: "1+0x60" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="relaxed"}', values: "1+0x60" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="denied"}', values: "1+0x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="flaky",region="eu",outcome="ok"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="flaky",region="eu",outcome="failed"}', values: "0+1x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="flaky",region="us",outcome="ok"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="flaky",region="us",outcome="failed"}', values: "0+1x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="relaxed",region="eu",outcome="ok"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="relaxed",region="eu",outcome="failed"}', values: "0+1x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="relaxed",region="us",outcome="ok"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="relaxed",region="us",outcome="failed"}', values: "0+1x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="denied",region="eu",outcome="ok"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="denied",region="eu",outcome="other"}', values: "0+1x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="denied",region="us",outcome="ok"}', values: "0+5x60" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="denied",region="us",outcome="other"}', values: "0+1x60" }
+    promql_expr_test:
+      - expr: count by (alertname, monitor, scope) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="ParallaxOutage",monitor="down",scope="protocol"}', value: 1 }
+          - { labels: '{alertname="ParallaxErrorBudgetBurnsFast",monitor="flaky"}', value: 1 }
+      - { expr: 'ALERTS{alertname="ParallaxOutage"}', eval_time: 33m, exp_samples: [] }
+
+  # `docs` moves from replica a to b during its outage, and both export it for five minutes. After
+  # that, a cannot be scraped.
+  - name: a monitor moves between replicas
+    interval: 1m
+    input_series:
+      - { series: 'up{job="p",instance="a"}', values: "1+0x14 0+0x25" }
+      - { series: 'up{job="p",instance="b"}', values: "1+0x40" }
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1+0x14 stale" }
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="b"}', values: "1+0x40" }
+      - { series: 'parallax_monitor_info{job="p",instance="a",monitor="docs"}', values: "1+0x14 stale" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="docs"}', values: "_x10 1+0x30" }
+      - { series: 'parallax_monitor_state{job="p",instance="a",monitor="docs",state="outage"}', values: "1+0x14 stale" }
+      - { series: 'parallax_monitor_state{job="p",instance="b",monitor="docs",state="outage"}', values: "_x10 1+0x30" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{ labels: '{alertname="ParallaxOutage"}', value: 1 }]
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="ParallaxOutage"}', value: 1 }
+          - { labels: '{alertname="ParallaxReplicaDown",instance="a"}', value: 1 }
+      # The outage alert has fired without a break.
+      - expr: max by (monitor) (count_over_time(ALERTS{alertname="ParallaxOutage"}[1h]))
+        eval_time: 30m
+        exp_samples: [{ labels: '{monitor="docs"}', value: 31 }]

@@ -74,7 +74,7 @@ impl Tsdb {
         Self::start_scraping(kind, folder, address, &json!({})).await
     }
 
-    /// Like [`Self::start`], with a configuration file. Only Prometheus uses `config`.
+    /// Like [`Self::start`], with a Prometheus configuration file.
     ///
     /// # Panics
     /// If the database does not respond within 30 s.
@@ -99,6 +99,10 @@ impl Tsdb {
                 ]);
             }
             Kind::VictoriaMetrics => {
+                if config.get("scrape_configs").is_some() {
+                    std::fs::write(path("scrape.yml"), config.to_string()).unwrap();
+                    command.arg(format!("-promscrape.config={}", path("scrape.yml")));
+                }
                 command.args([
                     format!("-storageDataPath={}", path("victoria-metrics")),
                     format!("-httpListenAddr={address}"),

@@ -24,12 +24,12 @@ panels:
     colours: [[0, red], [0.5, yellow], [1, green]]
     queries: [{ expr: 'avg(parallax_agent_connected{agent!=""})' }]
   - title: Monitors without metrics
-    description: Monitors that are not exported because max-exported-series was reached. They cannot raise Prometheus alerts.
+    description: Monitors whose series are omitted because max-exported-series was reached. At the standard detail level they can still raise the paging alerts, and at the full level none.
     kind: stat
     at: [12, 0, 4, 4]
     unit: count
     colours: [[0, green], [1, red]]
-    queries: [{ expr: 'max(parallax_coordinator_unexported_monitors{series="all"})' }]
+    queries: [{ expr: 'sum(parallax_coordinator_unexported_monitors{series!="phases"})' }]
   - title: Uptime
     description: Time since the coordinator process started. Its counters were reset at that time.
     kind: stat
@@ -62,7 +62,7 @@ panels:
       - { expr: 'sum by (reason) (rate(parallax_coordinator_api_rejected_total[$__rate_interval]))', legend: "requests: {{reason}}" }
       - { expr: 'sum(rate(parallax_coordinator_refused_logins_total[$__rate_interval]))', legend: failed logins }
   - title: Memory and disk usage
-    description: Resident memory of the process, and disk space used by raw probe results.
+    description: Resident memory of the process (in a cluster, of the largest replica), and disk space used by raw probe results.
     kind: lines
     at: [0, 12, 8, 8]
     unit: bytes
@@ -70,7 +70,7 @@ panels:
       - { expr: max(process_resident_memory_bytes), legend: memory }
       - { expr: max(parallax_coordinator_evidence_bytes), legend: raw results on disk }
   - title: CPU usage
-    description: Number of CPU cores that the coordinator is using.
+    description: Number of CPU cores that the coordinator is using. In a cluster, this is the busiest replica.
     kind: lines
     at: [8, 12, 8, 8]
     unit: times

@@ -20,7 +20,7 @@ panels:
     at: [16, 0, 4, 4]
     unit: count
     colours: [[0, green], [1, red]]
-    queries: [{ expr: 'sum(parallax_monitor_state{monitor=~"$monitor",state="outage"})' }]
+    queries: [{ expr: 'sum(max by (job, monitor) (parallax_monitor_state{monitor=~"$monitor",state="outage"}))' }]
   - title: Impaired
     description: Monitors that fail for some agents, are degraded, deny access to probes or rate-limit them.
     kind: stat
@@ -28,21 +28,21 @@ panels:
     unit: count
     colours: [[0, green], [1, orange]]
     queries:
-      - expr: 'sum(parallax_monitor_state{monitor=~"$monitor",state=~"regional|partial|degraded|auth_walled|rate_limited"})'
+      - expr: 'sum(max by (job, monitor) (parallax_monitor_state{monitor=~"$monitor",state=~"regional|partial|degraded|auth_walled|rate_limited"}))'
   - title: Unknown
     description: Monitors with too little evidence for a verdict. Check the agents rather than the servers.
     kind: stat
     at: [16, 4, 4, 4]
     unit: count
     colours: [[0, green], [1, grey]]
-    queries: [{ expr: 'sum(parallax_monitor_state{monitor=~"$monitor",state="unknown"})' }]
+    queries: [{ expr: 'sum(max by (job, monitor) (parallax_monitor_state{monitor=~"$monitor",state="unknown"}))' }]
   - title: Agents that cannot vote
     description: Agents that are silent, failing their self-test, overloaded or quarantined.
     kind: stat
     at: [20, 4, 4, 4]
     unit: count
     colours: [[0, green], [1, orange]]
-    queries: [{ expr: 'sum(parallax_agent_fault{fault!="minority"})' }]
+    queries: [{ expr: 'sum(max by (job, agent) (parallax_agent_fault{fault!="minority"}))' }]
 
   - title: Firing alerts
     description: All Parallax alerts that are firing. Requires the rules in deploy/prometheus.

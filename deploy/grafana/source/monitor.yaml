@@ -99,7 +99,7 @@ panels:
       - { quantile: 0.95, of: parallax_probe_duration_seconds, where: 'monitor=~"$monitor",region=~"$region"', by: [region], legend: "{{region}}" }
 
   - title: Mean duration by step and phase
-    description: Mean time spent in each phase of each step. The bars add up to the duration of a probe.
+    description: Mean time spent in each phase of each step. The bars add up to the duration of a probe. Requires the full detail level.
     kind: bars
     at: [0, 28, 12, 9]
     unit: seconds
@@ -108,7 +108,7 @@ panels:
     queries:
       - { mean: parallax_probe_phase_duration_seconds, where: 'monitor=~"$monitor",region=~"$region"', by: [step, phase] }
   - title: Slowest phases (p95)
-    description: The 8 phases with the highest 95th percentile duration. `wait` is time spent by the server. `dns`, `connect` and `tls` mostly depend on the network.
+    description: The 8 phases with the highest 95th percentile duration. `wait` is time spent by the server. `dns`, `connect` and `tls` mostly depend on the network. Requires the full detail level.
     kind: lines
     at: [12, 28, 12, 9]
     unit: seconds

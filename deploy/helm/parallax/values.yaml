@@ -154,8 +154,9 @@ networkPolicy:
 monitoring:
   # Serves /metrics without a key on port 9090.
   metricsPort: false
-  # A ServiceMonitor for the Prometheus Operator. It also opens the metrics port.
-  serviceMonitor: {enabled: false, interval: 15s, labels: {}}
+  # A ServiceMonitor for the Prometheus Operator. It also opens the metrics port. `detail` selects
+  # the series: minimal (paging alerts), standard (all alerts) or full (also latencies by phase).
+  serviceMonitor: {enabled: false, interval: 15s, detail: standard, labels: {}}
   # The alert rules, as a PrometheusRule. The two URLs are the bases of the links in alerts.
   rules: {enabled: false, labels: {}, grafanaUrl: "", runbookUrl: ""}
   # The dashboards, as ConfigMaps for Grafana's sidecar.

@@ -42,12 +42,16 @@ pub(crate) fn of(query: &Query) -> String {
 
 /// Returns a `sum` operator that groups by the query's labels and `more`.
 fn sum(query: &Query, more: &[&str]) -> String {
+    aggregate("sum", query, more)
+}
+
+fn aggregate(operator: &str, query: &Query, more: &[&str]) -> String {
     let labels = query.by.iter().map(String::as_str);
     let labels: Vec<&str> = labels.chain(more.iter().copied()).collect();
     if labels.is_empty() {
-        "sum".to_owned()
+        operator.to_owned()
     } else {
-        format!("sum by ({})", labels.join(", "))
+        format!("{operator} by ({})", labels.join(", "))
     }
 }
 
@@ -71,7 +75,8 @@ fn state(metric: &str, query: &Query) -> String {
         )
     });
     let terms: Vec<String> = terms.collect();
-    format!("{} ({})", sum(query, &[]), terms.join(" or "))
+    // Two replicas can briefly export the same state, and the sum of two codes is another state.
+    format!("{} ({})", aggregate("max", query, &[]), terms.join(" or "))
 }
 
 /// Returns a quantile of the native or classic histogram, whichever Prometheus stores.

@@ -137,6 +137,8 @@ fn prometheus_config(plan: &Plan<'_>) -> anyhow::Result<String> {
         PROMETHEUS_CONFIG,
         &[
             ("_interval: 15s", "_interval: 2s".to_owned()),
+            // A local mesh is small, so it scrapes the series of every dashboard panel.
+            ("detail: [standard]", "detail: [full]".to_owned()),
             (
                 "/etc/prometheus/parallax/key",
                 plan.folder.argument("read.key")?,

@@ -14,6 +14,7 @@ spec:
   endpoints:
     - port: metrics
       interval: {{ .interval }}
+      params: {detail: [{{ .detail | default "standard" }}]}
       scheme: {{ include "parallax.scheme" $ }}
       {{- if $.Values.tls.enabled }}
       tlsConfig:

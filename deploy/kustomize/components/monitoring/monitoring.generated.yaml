@@ -295,7 +295,8 @@ spec:
           runbook_url: https://runbooks.example.com/ParallaxWeakQuorum.md
           summary: '{{ $value }} {{ if eq $value 1.0 }}monitor has{{ else }}monitors have{{
             end }} fewer than 4 independent witnesses'
-        expr: count by (job) (parallax_monitor_independent_witnesses < 4) > 0
+        expr: count by (job) (max by (job, monitor) (parallax_monitor_independent_witnesses)
+          < 4) > 0
         for: 1h
         labels:
           severity: info
@@ -316,6 +317,22 @@ spec:
         for: 2m
         labels:
           severity: critical
+      - alert: ParallaxReplicaDown
+        annotations:
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
+          description: If the replica has stopped, the others have taken over its monitors.
+            If only the scrape is failing, outages of its monitors will not raise Prometheus
+            alerts.
+          runbook_url: https://runbooks.example.com/ParallaxReplicaDown.md
+          summary: The coordinator replica {{ $labels.instance }} is down or cannot be
+            scraped
+        expr: |
+          max by (job, instance) (last_over_time(parallax_coordinator_store_ok[7d]))
+          and on (job, instance) up == 0
+          and on (job) parallax_coordinator_store_ok
+        for: 5m
+        labels:
+          severity: warning
       - alert: ParallaxCoordinatorLag
         annotations:
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
@@ -342,12 +359,13 @@ spec:
         annotations:
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
           description: The coordinator has reached `--max-exported-series`. `all` means
-            that the monitors have no series and cannot raise Prometheus alerts. `phases`
-            means that only their per-phase latencies are missing.
+            that the monitors have no series and cannot raise Prometheus alerts. `non_paging`
+            means that they can raise only the paging alerts. `phases` means that only
+            their per-phase latencies are missing.
           runbook_url: https://runbooks.example.com/ParallaxSeriesDropped.md
           summary: 'Metrics are missing for {{ $value }} {{ if eq $value 1.0 }}monitor{{
             else }}monitors{{ end }} (series: {{ $labels.series }})'
-        expr: max by (job, series) (parallax_coordinator_unexported_monitors) > 0
+        expr: sum by (job, series) (parallax_coordinator_unexported_monitors) > 0
         for: 5m
         labels:
           severity: warning
@@ -549,6 +567,7 @@ spec:
   endpoints:
     - port: metrics
       interval: 15s
+      params: {detail: [standard]}
       scheme: https
       tlsConfig:
         serverName: parallax
