@@ -13,9 +13,9 @@ use crate::{Lenient, Time};
 model::closed_words! {
     /// Whether an incident still needs attention.
     pub enum IncidentState ("incident state") {
-        /// Nobody has acknowledged the incident.
+        /// No user has acknowledged the incident.
         Open = "open",
-        /// Somebody is working on the incident. Reminders and escalation are stopped.
+        /// A user is working on the incident. Reminders and escalation are stopped.
         Acknowledged = "acknowledged",
         /// The incident is over.
         Resolved = "resolved",
@@ -65,9 +65,9 @@ model::closed_words! {
         Left = "left",
         /// The incident's severity rose or fell.
         Severity = "severity",
-        /// Somebody acknowledged the incident.
+        /// A user acknowledged the incident.
         Acknowledged = "acknowledged",
-        /// Somebody added a note.
+        /// A user added a note.
         Note = "note",
         /// A channel received a message.
         Delivery = "delivery",
@@ -101,7 +101,7 @@ pub struct Incident {
     /// Whether the incident is a drill, which tests alerting and resolves after 2 minutes.
     pub drill: bool,
     /// Whether the incident was created through the API. Unless it is a drill, it stays open until
-    /// somebody resolves it.
+    /// a user resolves it.
     pub manual: bool,
     /// Whether every member that has not recovered is in maintenance. A muted incident sends no
     /// updates, reminders or escalations.

@@ -39,6 +39,7 @@ use crate::base::sync::WriteLock;
 use crate::history::rollups::Rollups;
 use crate::notifications::Notifier;
 use crate::scheduling::assignment::Assigner;
+use crate::status::reader::StatusReader;
 use records::Records;
 use runner::RunningGate;
 
@@ -52,6 +53,7 @@ pub(crate) struct Deploys {
     store: DynStore,
     notifier: Arc<Notifier>,
     assigner: Arc<Assigner>,
+    status: StatusReader,
     rollups: Arc<Rollups>,
     prometheus: Option<Prometheus>,
     deploys: Records<Deploy>,
@@ -74,6 +76,7 @@ impl Deploys {
         store: DynStore,
         notifier: Arc<Notifier>,
         assigner: Arc<Assigner>,
+        status: StatusReader,
         rollups: Arc<Rollups>,
         prometheus: Option<Prometheus>,
     ) -> Result<Self, StoreError> {
@@ -83,6 +86,7 @@ impl Deploys {
             store,
             notifier,
             assigner,
+            status,
             rollups,
             prometheus,
             hook_writes: WriteLock::default(),

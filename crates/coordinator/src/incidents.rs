@@ -36,7 +36,7 @@ use crate::deploys::Deploys;
 use crate::fleet::connections::Fleet;
 use crate::notifications::{IncidentSource, Notifier};
 use crate::slos::Slos;
-use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 
 /// Decides which monitors a reader may see.
 pub(crate) type Visibility<'a> = &'a (dyn Fn(&str) -> bool + Sync);
@@ -45,7 +45,7 @@ pub(crate) type Visibility<'a> = &'a (dyn Fn(&str) -> bool + Sync);
 #[derive(Debug)]
 pub(crate) struct Sources {
     pub(crate) store: DynStore,
-    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) status: StatusReader,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) notifier: Arc<Notifier>,
@@ -246,8 +246,7 @@ impl Incidents {
 
     /// Returns the time on the clock that transitions use.
     fn now(&self) -> Ms {
-        let now = tokio::time::Instant::now().into_std();
-        self.sources.states.clock.ms(now)
+        self.sources.status.now()
     }
 
     /// Returns a monitor's labels and contacts, or `None` if it does not exist.

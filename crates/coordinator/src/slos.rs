@@ -31,7 +31,7 @@ use votes::VoteHistory;
 use crate::base::clock::unix_ms;
 use crate::resources::Resources;
 use crate::scheduling::request_budget::RequestBudgets;
-use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 
 /// Maximum number of monitors that a status or an alert names.
 const MAX_LISTED_MONITORS: usize = 100;
@@ -41,7 +41,7 @@ const MAX_LISTED_MONITORS: usize = 100;
 pub(crate) struct Sources {
     pub(crate) store: DynStore,
     pub(crate) resources: Arc<Resources>,
-    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) status: StatusReader,
     pub(crate) budgets: Arc<RequestBudgets>,
 }
 
@@ -185,7 +185,8 @@ impl Slos {
         let monitors = is_current.then(|| Arc::clone(&slo.monitors));
         drop(state);
         let monitors = monitors.unwrap_or_else(|| {
-            let index = MonitorIndex::new(&self.sources.states, [definition].into_iter());
+            let index =
+                MonitorIndex::new(self.sources.status.summaries(), [definition].into_iter());
             index.select(rules).into()
         });
         status.monitor_count = monitors.len();

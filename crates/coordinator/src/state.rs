@@ -45,6 +45,7 @@ use crate::scheduling::placement::Placement;
 use crate::scheduling::request_budget::RequestBudgets;
 use crate::slos::Slos;
 use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 use crate::status_pages::StatusPages;
 
 /// The services and components of a running coordinator, grouped by subject.
@@ -106,7 +107,9 @@ pub(crate) struct Agents {
 /// Monitor definitions and their current state.
 #[derive(Debug)]
 pub(crate) struct Monitors {
+    /// The evaluators in this process. Handlers read through `status` instead.
     pub(crate) states: Arc<MonitorStates>,
+    pub(crate) status: StatusReader,
     pub(crate) registry: Arc<Registry>,
     /// `None` unless `--monitors-dir` is set.
     pub(crate) directory_sync: Option<Arc<DirectorySync>>,

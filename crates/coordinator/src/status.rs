@@ -1,5 +1,8 @@
 //! The in-memory state of every monitor, built from the evidence that agents upload.
 
+pub(crate) mod detail;
 pub(crate) mod monitor_rows;
 pub(crate) mod monitor_states;
 pub(crate) mod operations;
+pub(crate) mod reader;
+pub(crate) mod summaries;

@@ -23,7 +23,7 @@ use url::Url;
 use crate::incidents::Incidents;
 use crate::monitors::maintenance::MaintenanceSchedule;
 use crate::resources::Resources;
-use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 use current::Current;
 pub(crate) use files::{File, Files};
 use history::Histories;
@@ -46,7 +46,7 @@ type SharedCache = Arc<tokio::sync::Mutex<Cache>>;
 pub(crate) struct Sources {
     pub(crate) store: DynStore,
     pub(crate) resources: Arc<Resources>,
-    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) status: StatusReader,
     pub(crate) maintenance: Arc<MaintenanceSchedule>,
     pub(crate) incidents: Arc<Incidents>,
 }

@@ -115,8 +115,7 @@ impl Query {
             }
         }
         matches.sort_unstable();
-        let pages = matches.len().div_ceil(PAGE_SIZE).max(1);
-        let skipped = (self.page.parse().unwrap_or(1).clamp(1, pages) - 1) * PAGE_SIZE;
+        let skipped = self.skipped(matches.len());
         let shown = matches.iter().skip(skipped).take(PAGE_SIZE);
         let names = shown.map(|(_, name)| (*name).to_owned()).collect();
         Selection {
@@ -125,6 +124,50 @@ impl Query {
             matched: matches.len(),
             skipped,
         }
+    }
+
+    /// Like [`Self::select`], but reads only the names up to the end of the page. `counts` has the
+    /// number of monitors by verdict and paused flag, and `names` returns their names in order.
+    /// Returns `None` if the query has words or labels, which need every monitor.
+    pub fn select_by_verdict<N: AsRef<str>, I: Iterator<Item = N>>(
+        &self,
+        counts: impl IntoIterator<Item = (Verdict, bool, usize)>,
+        names: impl Fn(Verdict, bool) -> I,
+    ) -> Option<Selection> {
+        if !self.q.is_empty() || !self.label.is_empty() {
+            return None;
+        }
+        let (mut selection, mut matching) = (Selection::default(), Vec::new());
+        for (verdict, paused, count) in counts {
+            let entry = Entry {
+                name: "",
+                url: "",
+                labels: &BTreeMap::new(),
+                verdict,
+                paused,
+            };
+            selection.counts[entry.group()] += count;
+            if self.matches(&entry) {
+                selection.matched += count;
+                matching.push((entry.group(), verdict, paused));
+            }
+        }
+        selection.skipped = self.skipped(selection.matched);
+        let mut first = Vec::new();
+        for (group, verdict, paused) in matching {
+            let names = names(verdict, paused).take(selection.skipped + PAGE_SIZE);
+            first.extend(names.map(|name| (group, name)));
+        }
+        first.sort_by(|a, b| (a.0, a.1.as_ref()).cmp(&(b.0, b.1.as_ref())));
+        let shown = first.iter().skip(selection.skipped).take(PAGE_SIZE);
+        selection.names = shown.map(|(_, name)| name.as_ref().to_owned()).collect();
+        Some(selection)
+    }
+
+    /// Returns how many of `matched` monitors are on earlier pages.
+    fn skipped(&self, matched: usize) -> usize {
+        let pages = matched.div_ceil(PAGE_SIZE).max(1);
+        (self.page.parse().unwrap_or(1).clamp(1, pages) - 1) * PAGE_SIZE
     }
 
     fn matches(&self, entry: &Entry<'_>) -> bool {

@@ -31,7 +31,7 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
         .filter(|view| view.has_reported)
         .map(|view| (view.id.clone(), view))
         .collect();
-    let states = &state.monitors.states;
+    let states = &state.monitors.status;
     let members = roster::members(&state.store).await?.into_iter();
     let members = members.filter(|member| listing.matches(&member.location.labels));
     let (members, next_cursor) = listing.page(members, |member| &member.location.agent);

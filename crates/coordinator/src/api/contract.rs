@@ -52,7 +52,7 @@ pub(super) async fn surface(
             "this tool list is not stored; see the contract's `surfaces` for those that are";
         Problem::new(StatusCode::NOT_FOUND, "no-such-surface", detail)
     };
-    let tracked = state.monitors.states.contract(&id).ok_or_else(unknown)?;
+    let tracked = contract_state(&state, &id).await?.ok_or_else(unknown)?;
     let known = tracked.entry(&fingerprint).ok_or_else(unknown)?;
     let found = contracts::load_tool_list(&state.store, &id, &fingerprint).await?;
     let lock = Lock {
@@ -110,8 +110,14 @@ async fn require_monitor(state: &AppState, id: &str) -> Result<(), Problem> {
     known.map(|_| ()).ok_or_else(|| Problem::no_monitor(id))
 }
 
+/// Returns a monitor's contract, or `None` if the monitor does not exist or does not watch it.
+async fn contract_state(state: &AppState, id: &str) -> Result<Option<Standing>, Problem> {
+    let detail = state.monitors.status.detail(&parse_id(id)?, None).await?;
+    Ok(detail.and_then(|detail| detail.contract))
+}
+
 async fn contract_response(state: &AppState, id: &str) -> Result<Response, Problem> {
-    let tracked = state.monitors.states.contract(id);
+    let tracked = contract_state(state, id).await?;
     let watched = tracked.is_some();
     let tracked = tracked.unwrap_or_default();
     let pin = tracked.pin().map(|pin| pin.fingerprint.as_str());

@@ -49,12 +49,12 @@ pub(super) async fn health(State(state): Shared) -> Json<Health> {
         status: "ok".to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         revision: telemetry::build::revision().map(str::to_owned),
-        monitors: state.monitors.states.len(),
+        monitors: state.monitors.status.summaries().len(),
         agents_connected: state.agents.fleet.connected(),
         monitors_withheld: state.agents.fleet.withheld(),
         last_evidence_at: state
             .monitors
-            .states
+            .status
             .last_evidence()
             .map(Time::from_unix_ms),
         monitors_dir: directory.map(|directory| MonitorsDirState {

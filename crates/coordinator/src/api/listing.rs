@@ -68,6 +68,16 @@ impl Listing {
         Ok(listing)
     }
 
+    /// Returns the ID after which the page starts.
+    pub(super) fn cursor(&self) -> Option<&str> {
+        self.cursor.as_deref()
+    }
+
+    /// Returns the maximum number of items on the page.
+    pub(super) const fn limit(&self) -> Option<usize> {
+        self.limit
+    }
+
     /// Returns whether `labels` satisfies every `label` parameter.
     pub(super) fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
         self.labels.iter().all(|(name, wanted)| {

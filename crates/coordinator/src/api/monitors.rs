@@ -238,7 +238,7 @@ pub(super) async fn load_and_warnings(
         return Ok((Some(load), Vec::new()));
     }
     if !dry_run {
-        return Ok((budgets.load(&monitor.id), warnings(state, monitor)));
+        return Ok((budgets.load(&monitor.id), warnings(state, monitor).await));
     }
     let agents = state.scheduling.assigner.preview(monitor).await?;
     let load = budgets.preview(&monitor.id, &monitor.spec, agents.len());

@@ -81,7 +81,7 @@ pub(super) async fn probe_monitor(
     let runner = &state.diagnostics.on_demand_runner;
     let (kind, detail) = if monitor.spec.is_paused() {
         ("paused", format!("monitor {id} is paused; resume it first"))
-    } else if runner.probe_monitor(caller.as_str(), &monitor)? {
+    } else if runner.probe_monitor(caller.as_str(), &monitor).await? {
         return Ok(StatusCode::ACCEPTED);
     } else {
         let detail = format!("no agent of monitor {id} is available; see `parallax agents`");

@@ -17,6 +17,7 @@ use store::StoreError;
 use super::convert;
 use super::unknown_monitor::UnknownMonitor;
 use crate::monitors::registry::RegistryError;
+use crate::status::reader::Unavailable;
 
 /// The default `Retry-After` value of a 503 response, in seconds.
 const DEFAULT_RETRY_SECONDS: u64 = 5;
@@ -155,6 +156,13 @@ impl From<StoreError> for Problem {
             "storage",
             error.to_string(),
         )
+    }
+}
+
+impl From<Unavailable> for Problem {
+    fn from(error: Unavailable) -> Self {
+        let status = StatusCode::SERVICE_UNAVAILABLE;
+        Self::new(status, "monitor-unavailable", error.to_string())
     }
 }
 

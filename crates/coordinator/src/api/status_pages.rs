@@ -57,7 +57,9 @@ fn warnings(state: &AppState, spec: &StatusPageSpec, is_served: bool) -> Vec<Str
     }
     for component in &spec.components {
         let monitors = component.monitors.iter();
-        for monitor in monitors.filter(|monitor| !state.monitors.states.has(monitor.as_str())) {
+        for monitor in
+            monitors.filter(|monitor| !state.monitors.status.summaries().has(monitor.as_str()))
+        {
             warnings.push(format!(
                 "component `{}` has no data for monitor `{monitor}`, which does not exist; create \
                  the monitor or remove it from the page",

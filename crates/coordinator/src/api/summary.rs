@@ -5,40 +5,40 @@ use api_types::summary::{MonitorSummary, Summary};
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
-use model::{Monitor, MonitorId};
-use store::Store as _;
 
 use super::Shared;
 use super::problem::Problem;
+use crate::status::summaries::Declaration;
 
 pub(super) async fn summary(State(state): Shared) -> Result<Response, Problem> {
     if !state.options.public_summary {
         let detail = "the public summary is disabled; start the coordinator with --public-summary";
         return Err(Problem::new(StatusCode::NOT_FOUND, "not-public", detail));
     }
-    let monitors = state.store.monitors().await?;
-    let verdicts = state.monitors.states.verdicts();
-    let monitors = monitors.iter().filter_map(|monitor| {
-        let (verdict, since) = *verdicts.get(monitor.id.as_str())?;
-        Some(MonitorSummary {
-            monitor: public_name(monitor),
-            verdict: verdict.into(),
-            paused: monitor.spec.is_paused(),
-            since: Time::from_unix_ms(since),
-        })
+    // The list can have 100,000 entries, so it is built outside the runtime's workers.
+    let status = state.monitors.status.clone();
+    let response = tokio::task::spawn_blocking(move || {
+        let monitors = status.summaries().rows().map(|row| MonitorSummary {
+            monitor: public_name(&row.monitor),
+            verdict: row.verdict().into(),
+            paused: row.monitor.is_paused,
+            since: Time::from_unix_ms(row.summary.since),
+        });
+        let summary = Summary {
+            as_of: telemetry::clock::wall().into(),
+            monitors: monitors.collect(),
+        };
+        axum::Json(summary).into_response()
     });
-    let summary = Summary {
-        as_of: telemetry::clock::wall().into(),
-        monitors: monitors.collect(),
-    };
-    Ok(axum::Json(summary).into_response())
+    let response = response.await;
+    response.map_err(|error| Problem::internal(error.to_string()))
 }
 
 /// Returns the name to publish. A name that was derived from the URL contains the host, so only its
 /// hash suffix is used.
-fn public_name(monitor: &Monitor) -> String {
-    let name = monitor.id.as_str();
-    if monitor.id != MonitorId::of_url(&monitor.spec.url) {
+fn public_name(monitor: &Declaration) -> String {
+    let name = &*monitor.name;
+    if !monitor.is_named_after_url {
         return name.to_owned();
     }
     let hash = name.rsplit('-').next().unwrap_or_default();
@@ -47,16 +47,23 @@ fn public_name(monitor: &Monitor) -> String {
 
 #[cfg(test)]
 mod tests {
+    use model::{Monitor, MonitorId, MonitorSpec};
+
     use super::*;
-    use model::MonitorSpec;
+    use crate::status::summaries::Summaries;
 
     #[test]
     fn public_name_hides_a_host_derived_from_the_url() {
         let url: model::TargetUrl = "https://mcp.example.com/mcp".parse().unwrap();
-        let monitor = |id: MonitorId| Monitor {
-            id,
-            generation: 1,
-            spec: MonitorSpec::new(url.clone()),
+        let monitor = |id: MonitorId| {
+            let (summaries, spec) = (Summaries::default(), MonitorSpec::new(url.clone()));
+            let monitor = Monitor {
+                id,
+                generation: 1,
+                spec,
+            };
+            summaries.declare(&monitor, 0);
+            summaries.get(monitor.id.as_str()).unwrap().monitor
         };
         let unnamed = public_name(&monitor(MonitorId::of_url(&url)));
         assert!(

@@ -1,15 +1,18 @@
 //! Suggests a similar name when a request names a monitor that does not exist.
 
 use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use axum::response::{IntoResponse as _, Response};
 
 use super::problem::Problem;
-use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 
 /// Maximum edit distance between a requested name and a suggestion.
 const MAX_EDITS: usize = 3;
+/// A longer name is not similar to any valid one.
+const MAX_NAME_BYTES: usize = 256;
 
 /// A response extension that holds the name of the monitor that was not found.
 #[derive(Debug, Clone)]
@@ -21,17 +24,24 @@ pub(super) struct UnknownMonitor(pub(super) String);
 /// for such a key.
 pub(super) async fn add_suggestion(
     mut response: Response,
-    states: &Arc<MonitorStates>,
+    status: &StatusReader,
     visible: Option<BTreeSet<String>>,
 ) -> Response {
     let Some(UnknownMonitor(name)) = response.extensions_mut().remove() else {
         return response;
     };
-    let states = Arc::clone(states);
-    // There can be 100,000 names to compare, so the search must not block the runtime.
+    let status = status.clone();
+    // Thousands of names can be similar, so the search must not block the runtime.
     let search = tokio::task::spawn_blocking(move || {
-        let is_visible = |other: &String| visible.as_ref().is_none_or(|set| set.contains(other));
-        let suggestion = closest(&name, states.verdicts().into_keys().filter(is_visible))?;
+        let summaries = status.summaries();
+        let suggestion = closest(&name, |from| match &visible {
+            None => summaries.first_name_from(from),
+            Some(visible) => {
+                let mut rest = visible.range::<str, _>((Bound::Included(from), Bound::Unbounded));
+                rest.find(|it| summaries.has(it))
+                    .map(|it| it.as_str().into())
+            }
+        })?;
         Some(Problem::no_monitor(&name).did_you_mean(&suggestion))
     });
     match search.await {
@@ -43,14 +53,50 @@ pub(super) async fn add_suggestion(
 /// Returns the candidate that is most similar to `name`, allowing one edit per three characters and
 /// at most [`MAX_EDITS`]. An edit inserts, deletes or replaces a character, or swaps two adjacent
 /// ones. Ties are resolved alphabetically.
-fn closest(name: &str, candidates: impl Iterator<Item = String>) -> Option<String> {
+///
+/// `first_from` returns the first candidate that is not less than its argument. The search skips
+/// all candidates that start with a prefix that needs too many edits.
+fn closest(name: &str, first_from: impl Fn(&str) -> Option<Arc<str>>) -> Option<Arc<str>> {
+    if name.len() > MAX_NAME_BYTES {
+        return None;
+    }
     let max_edits = (name.len() / 3).min(MAX_EDITS);
-    candidates
-        .filter(|candidate| candidate.len().abs_diff(name.len()) <= max_edits)
-        .map(|candidate| (strsim::osa_distance(name, &candidate), candidate))
-        .filter(|(edits, _)| (1..=max_edits).contains(edits))
-        .min()
-        .map(|(_, candidate)| candidate)
+    let wanted: Vec<char> = name.chars().collect();
+    (1..=max_edits).find_map(|limit| {
+        let mut from = String::new();
+        loop {
+            let candidate = first_from(&from)?;
+            let is_near = candidate.len().abs_diff(name.len()) <= max_edits;
+            from = match edit_distance(&wanted, &candidate, limit) {
+                Ok(edits) if is_near && (1..=limit).contains(&edits) => return Some(candidate),
+                Ok(_) => format!("{candidate}\0"),
+                Err(prefix) => format!("{prefix}{}", char::MAX),
+            };
+        }
+    })
+}
+
+/// Returns the optimal string alignment distance. Fails with a prefix of `candidate` if every name
+/// with that prefix is more than `limit` edits away.
+fn edit_distance<'a>(wanted: &[char], candidate: &'a str, limit: usize) -> Result<usize, &'a str> {
+    let mut last: Vec<usize> = (0..=wanted.len()).collect();
+    let (mut before_last, mut row, mut previous) = (last.clone(), last.clone(), None);
+    for (at, letter) in candidate.char_indices() {
+        row[0] = last[0] + 1;
+        for (index, other) in wanted.iter().enumerate() {
+            let replaced = last[index] + usize::from(letter != *other);
+            let mut edits = replaced.min(last[index + 1] + 1).min(row[index] + 1);
+            if index > 0 && previous == Some(*other) && letter == wanted[index - 1] {
+                edits = edits.min(before_last[index - 1] + 1);
+            }
+            row[index + 1] = edits;
+        }
+        if row.iter().all(|edits| *edits > limit) {
+            return Err(&candidate[..at + letter.len_utf8()]);
+        }
+        (before_last, last, row, previous) = (last, row, before_last, Some(letter));
+    }
+    Ok(last[wanted.len()])
 }
 
 #[cfg(test)]
@@ -60,6 +106,7 @@ mod tests {
 
     use super::*;
     use crate::base::clock::MonotonicClock;
+    use crate::status::monitor_states::MonitorStates;
 
     /// Returns the error that a key restricted to `visible` gets when `docs` and `billing` exist.
     async fn respond(problem: Problem, visible: Option<&[&str]>) -> api_types::Problem {
@@ -74,8 +121,9 @@ mod tests {
             };
             states.set(&monitor, now);
         }
+        let status = StatusReader::local(states);
         let visible = visible.map(|names| names.iter().map(|name| (*name).to_owned()).collect());
-        let response = add_suggestion(problem.into_response(), &states, visible).await;
+        let response = add_suggestion(problem.into_response(), &status, visible).await;
         assert_eq!(response.status(), StatusCode::NOT_FOUND);
         let body = axum::body::to_bytes(response.into_body(), 1000).await;
         serde_json::from_slice(&body.unwrap()).unwrap()
@@ -118,8 +166,38 @@ mod tests {
             ("dog", None),
             ("dc", None),
         ] {
-            let suggestion = closest(name, names.into_iter().map(str::to_owned));
+            let suggestion = closest(name, |from| {
+                names.into_iter().find(|it| *it >= from).map(Arc::from)
+            });
             assert_eq!(suggestion.as_deref(), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn agrees_with_a_full_comparison_but_visits_few_names() {
+        let names: Vec<String> = (0..10_000).map(|n| format!("srv-{n:04}")).collect();
+        for name in [
+            "srv-98x6",
+            "svr-9876",
+            "srv-0042",
+            "sv-9x876",
+            "billing",
+            "sérv-777",
+        ] {
+            let visited = std::cell::Cell::new(0);
+            let found = closest(name, |from| {
+                visited.set(visited.get() + 1);
+                let index = names.partition_point(|it| it.as_str() < from);
+                names.get(index).map(|it| it.as_str().into())
+            });
+            let all = names.iter().map(|it| (strsim::osa_distance(name, it), it));
+            let near = all.filter(|(edits, _)| (1..=name.len() / 3).contains(edits));
+            assert_eq!(
+                found.as_deref(),
+                near.min().map(|(_, it)| it.as_str()),
+                "{name}"
+            );
+            assert!(visited.get() < 2000, "{name}: {visited:?}");
         }
     }
 }

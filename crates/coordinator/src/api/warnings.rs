@@ -8,19 +8,32 @@ use crate::identity::roster::Location;
 use crate::monitors::warnings::agents::{self, Watcher};
 use crate::monitors::warnings::{for_spec, selection, unwatched};
 use crate::state::AppState;
+use crate::status::detail::MonitorDetail;
 
 /// Returns the warnings for a registered monitor, based on the agents assigned to it.
-pub(super) fn warnings(state: &AppState, monitor: &Monitor) -> Vec<FieldError> {
+pub(super) async fn warnings(state: &AppState, monitor: &Monitor) -> Vec<FieldError> {
+    if let Ok(Some(detail)) = state.monitors.status.detail(&monitor.id, None).await {
+        return from_detail(state, monitor, &detail);
+    }
+    // The caller may have stored a change already, so an unavailable replica must not fail it.
+    let witnesses = state.scheduling.assignments.witnesses(&monitor.id);
+    preview(state, monitor, witnesses)
+}
+
+/// Like [`warnings`], for a caller that has the monitor's detail.
+pub(super) fn from_detail(
+    state: &AppState,
+    monitor: &Monitor,
+    detail: &MonitorDetail,
+) -> Vec<FieldError> {
     if monitor.spec.is_paused() {
         return Vec::new();
     }
-    let (id, states) = (monitor.id.as_str(), &state.monitors.states);
-    let witnesses = states.witnesses(id).unwrap_or_default();
-    let mut probes = states.last_probes(id);
+    let witnesses = detail.witnesses.clone();
     let mut watchers = watchers(state, &witnesses);
     for watcher in &mut watchers {
         watcher.rejection = state.agents.fleet.reports.rejection(&watcher.name, monitor);
-        watcher.last_probe = probes.remove(&watcher.name);
+        watcher.last_probe = detail.last_probes.get(&watcher.name).cloned();
     }
     let mut warnings = collect(state, monitor, witnesses, &watchers);
     warnings.extend(blocked_token_request(state, monitor));
@@ -59,7 +72,7 @@ fn watchers(state: &AppState, witnesses: &[Witness]) -> Vec<Watcher> {
         name: agent.clone(),
         is_local: members.locations.get(agent).is_some_and(Location::is_local),
         is_connected: fleet.is_connected(agent),
-        fault: state.monitors.states.fault(agent).0,
+        fault: state.monitors.status.fault(agent).0,
         settings: fleet.reports.settings(agent),
         rejection: None,
         last_probe: None,
@@ -86,5 +99,5 @@ fn blocked_token_request(state: &AppState, monitor: &Monitor) -> Option<FieldErr
 /// Returns whether the monitor names a twin that exists.
 fn has_twin(state: &AppState, monitor: &Monitor) -> bool {
     let twin = monitor.spec.twin.as_ref();
-    twin.is_some_and(|twin| state.monitors.states.witnesses(twin.as_str()).is_some())
+    twin.is_some_and(|twin| state.monitors.status.summaries().has(twin.as_str()))
 }

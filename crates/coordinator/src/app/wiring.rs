@@ -47,6 +47,7 @@ use crate::state::{
     Scheduling,
 };
 use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 
 /// Builds the state of a coordinator from its store and settings.
 ///
@@ -120,6 +121,7 @@ struct Wiring<'a> {
     writes: WriteLock,
     roster_changes: ChangeSignal,
     states: Arc<MonitorStates>,
+    status: StatusReader,
     fleet: Arc<Fleet>,
     commands: Arc<Commands>,
     admission: Arc<Admission>,
@@ -131,6 +133,7 @@ impl<'a> Wiring<'a> {
     fn new(store: DynStore, config: &'a Config, shutdown: CancellationToken) -> Self {
         let started = tokio::time::Instant::now().into_std();
         let clock = MonotonicClock::new(started, telemetry::clock::wall());
+        let states = Arc::new(MonitorStates::new(clock));
         Self {
             config,
             store,
@@ -138,7 +141,8 @@ impl<'a> Wiring<'a> {
             started,
             writes: WriteLock::default(),
             roster_changes: ChangeSignal::default(),
-            states: Arc::new(MonitorStates::new(clock)),
+            status: StatusReader::local(states.clone()),
+            states,
             fleet: Arc::default(),
             commands: Arc::default(),
             admission: Arc::default(),
@@ -224,6 +228,7 @@ impl<'a> Wiring<'a> {
             })
         });
         Ok(Monitors {
+            status: self.status.clone(),
             states: self.states.clone(),
             registry,
             directory_sync,
@@ -276,7 +281,7 @@ impl<'a> Wiring<'a> {
         let upgrades = UpgradeAdvisor {
             store: self.store.clone(),
             fleet: self.fleet.clone(),
-            states: self.states.clone(),
+            status: self.status.clone(),
             assignments: self.assignments.clone(),
         };
         Agents {
@@ -301,7 +306,7 @@ impl<'a> Wiring<'a> {
             on_demand: on_demand.clone(),
             commands: self.commands.clone(),
             fleet: self.fleet.clone(),
-            states: self.states.clone(),
+            status: self.status.clone(),
             budgets: self.budgets.clone(),
             shutdown: self.shutdown.clone(),
         };
@@ -311,7 +316,7 @@ impl<'a> Wiring<'a> {
             on_demand: on_demand.clone(),
             commands: self.commands.clone(),
             fleet: self.fleet.clone(),
-            states: self.states.clone(),
+            status: self.status.clone(),
             budgets: self.budgets.clone(),
             writes: self.writes.clone(),
             shutdown: self.shutdown.clone(),

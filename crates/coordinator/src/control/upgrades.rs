@@ -11,7 +11,7 @@ use store::{DynStore, StoreError};
 use crate::fleet::connections::Fleet;
 use crate::identity::roster;
 use crate::scheduling::assignment::Assignments;
-use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 
 /// The outdated agents, and which of them can be taken offline now.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,7 +36,7 @@ fn version() -> String {
 pub(crate) struct UpgradeAdvisor {
     pub(crate) store: DynStore,
     pub(crate) fleet: Arc<Fleet>,
-    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) status: StatusReader,
     pub(crate) assignments: Arc<Assignments>,
 }
 
@@ -56,18 +56,27 @@ impl UpgradeAdvisor {
                 region: &member.location.region,
                 provider: &member.location.provider,
                 // An agent that is not eligible to vote can go offline without weakening a quorum.
-                is_alive: self.fleet.is_alive(agent, now) && self.states.fault(agent).0.is_none(),
+                is_alive: self.fleet.is_alive(agent, now) && self.status.fault(agent).0.is_none(),
             };
             (agent, candidate)
         });
         let candidates: BTreeMap<&str, Candidate<'_>> = candidates.collect();
+        let versions = self.fleet.failure_domains();
+        let is_outdated = |agent: &&str| {
+            let known = versions.get(*agent);
+            known.is_some_and(|known| known.version.as_ref().is_some_and(|own| *own != version))
+        };
+        let outdated: Vec<&str> = candidates.keys().copied().filter(is_outdated).collect();
         let mut monitors = BTreeSet::new();
-        for summary in self.states.verdict_summaries() {
-            let id = summary.monitor.parse().ok();
+        // The monitors matter only while an upgrade is in progress.
+        let rows = (!outdated.is_empty()).then(|| self.status.summaries().rows());
+        for row in rows.into_iter().flatten() {
+            let id = row.monitor.name.parse().ok();
             let watchers = id.and_then(|id| self.assignments.watchers(&id));
-            let quorum = usize::try_from(summary.quorum).unwrap_or(usize::MAX);
+            let quorum = usize::try_from(row.summary.quorum).unwrap_or(usize::MAX);
             // Most monitors have the same agents, so the set stays small.
             monitors.insert((watchers.unwrap_or_default(), quorum));
+            tokio::task::coop::consume_budget().await;
         }
         let monitors = monitors.iter().map(|(watchers, quorum)| Watched {
             agents: watchers
@@ -77,12 +86,6 @@ impl UpgradeAdvisor {
             quorum: *quorum,
         });
         let monitors: Vec<Watched<'_>> = monitors.collect();
-        let versions = self.fleet.failure_domains();
-        let is_outdated = |agent: &&str| {
-            let known = versions.get(*agent);
-            known.is_some_and(|known| known.version.as_ref().is_some_and(|own| *own != version))
-        };
-        let outdated: Vec<&str> = candidates.keys().copied().filter(is_outdated).collect();
         let advice = advise(&outdated, &monitors);
         let owned = |agents: &[&str]| agents.iter().map(|agent| (*agent).to_owned()).collect();
         Ok(Upgrades {

@@ -108,7 +108,8 @@ impl Deploys {
             timeline.add(probe.at_ms, Counted::of(&probe.outcome), 1);
         };
         probes::read(&self.store, &monitor.id, from_ms..end_ms, add).await?;
-        self.keep_current_regions(&monitor, &mut regions);
+        let witnesses = self.assigner.assignments.witnesses(&monitor.id);
+        self.keep_current_regions(&monitor, witnesses, &mut regions);
         let (state, detail) = judge(&regions, &window, max_pause_ms, check.availability);
         let detail = format!("{} over {}: {detail}", monitor.id, check.window);
         Ok((state, detail))
@@ -116,13 +117,17 @@ impl Deploys {
 
     /// Removes the regions that no longer have an agent for the monitor, and adds those that should
     /// have results.
-    fn keep_current_regions(&self, monitor: &Monitor, regions: &mut BTreeMap<String, Timeline>) {
+    fn keep_current_regions(
+        &self,
+        monitor: &Monitor,
+        witnesses: Vec<verdict::Witness>,
+        regions: &mut BTreeMap<String, Timeline>,
+    ) {
         let members = self.assigner.assignments.members();
         let selected = members.selected_by(&monitor.spec);
         let enrolled: BTreeSet<&str> = selected.map(|agent| agent.region.as_str()).collect();
         regions.retain(|region, _| enrolled.contains(region.as_str()));
-        let witnesses = self.assigner.states.witnesses(monitor.id.as_str());
-        let assigned = witnesses.into_iter().flatten().map(|agent| agent.region);
+        let assigned = witnesses.into_iter().map(|agent| agent.region);
         let filter = RegionFilter::new(&monitor.spec.regions);
         for region in assigned.chain(filter.named().iter().cloned()) {
             regions.entry(region).or_default();

@@ -12,6 +12,7 @@ use model::verdict::Verdict;
 use model::{Class, MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use store::{Store as _, StoreError};
+use verdict::Witness;
 use window::Distribution;
 
 use super::Deploys;
@@ -21,6 +22,7 @@ use super::runner::Progress;
 use crate::base::clock::{duration_ms, unix_ms};
 use crate::control::transitions;
 use crate::history::probes::{self, Stored, StoredProbe};
+use crate::status::detail::MonitorDetail;
 
 /// Length of the baseline before a deploy, in milliseconds.
 const BASELINE_MS: u64 = 3 * 3_600_000;
@@ -94,7 +96,7 @@ impl QueuedProbe {
 }
 
 impl Deploys {
-    /// Passes the probes that were stored since the last call to the core.
+    /// Queues the probes that were stored since the last call.
     pub(super) async fn read_probes(
         &self,
         progress: &mut Progress,
@@ -118,10 +120,16 @@ impl Deploys {
             .cursor
             .read(&self.store, &progress.monitor, now_ms, enqueue)
             .await?;
-        self.add_agents(progress);
-        let states = &self.assigner.states;
-        // Agents report the server's version only when it changes.
-        let latest = states.last_probes(progress.monitor.as_str());
+        Ok(())
+    }
+
+    /// Passes the queued probes that no longer wait for a self-test to the core.
+    pub(super) fn count_probes(
+        &self,
+        progress: &mut Progress,
+        detail: Option<&MonitorDetail>,
+        now_ms: u64,
+    ) {
         let mut waiting = BTreeSet::new();
         progress.queue.retain(|probe| {
             let agent = &probe.agent;
@@ -130,8 +138,9 @@ impl Deploys {
                 return true;
             };
             // A failed self-test has given the agent a fault by now.
-            let may_vote = states.fault(agent).0.is_none();
-            let responder = latest.get(agent).and_then(|last| last.responder.as_ref());
+            let may_vote = self.status.fault(agent).0.is_none();
+            // Agents report the server's version only when it changes.
+            let latest = detail.and_then(|detail| detail.last_probes.get(agent));
             let probe = Probe {
                 started: probe.started_ms,
                 result: if may_vote {
@@ -139,27 +148,22 @@ impl Deploys {
                 } else {
                     ProbeResult::Uncounted
                 },
-                version: responder.and_then(|it| Some(it.server.as_ref()?.version.as_str())),
+                version: latest.and_then(|latest| latest.server_version.as_deref()),
             };
             progress.core.handle_probe(agent, probe, now_ms);
             false
         });
-        Ok(())
     }
 
     /// Adds the assigned agents that are connected, may vote and are not excluded.
-    fn add_agents(&self, progress: &mut Progress) {
-        let (states, fleet) = (&self.assigner.states, &self.assigner.fleet);
-        for witness in states
-            .witnesses(progress.monitor.as_str())
-            .unwrap_or_default()
-        {
+    pub(super) fn add_agents(&self, progress: &mut Progress, witnesses: &[Witness]) {
+        for witness in witnesses.iter().cloned() {
             let name = witness.agent;
             let is_new = !progress.core.has_agent(&name);
             if is_new
                 && !progress.gate.excluded_agents.contains(&name)
-                && fleet.is_connected(&name)
-                && states.fault(&name).0.is_none()
+                && self.assigner.fleet.is_connected(&name)
+                && self.status.fault(&name).0.is_none()
             {
                 let baseline = progress.baseline.as_ref();
                 progress.core.add_agent(Agent {
@@ -174,16 +178,15 @@ impl Deploys {
 
     /// Reports the monitor's probe interval and agents. The interval changes whenever another gate
     /// on the same origin starts or ends.
-    pub(super) fn observe_schedule(&self, progress: &mut Progress) {
+    pub(super) fn observe_schedule(&self, progress: &mut Progress, witnesses: &[Witness]) {
         let (budgets, monitor) = (&self.assigner.budgets, &progress.monitor);
         let Some(interval) = budgets.gate_interval(monitor).or(budgets.interval(monitor)) else {
             return;
         };
-        let witnesses = self.assigner.states.witnesses(monitor.as_str());
         let assigned: Vec<Agent> = witnesses
-            .into_iter()
-            .flatten()
+            .iter()
             .filter(|witness| !progress.gate.excluded_agents.contains(&witness.agent))
+            .cloned()
             .map(|witness| Agent {
                 name: witness.agent,
                 region: witness.region,
@@ -233,6 +236,7 @@ impl Deploys {
     pub(super) async fn failing_regionally(
         &self,
         monitor: &MonitorId,
+        witnesses: &[Witness],
         deployed_ms: u64,
     ) -> Result<Vec<String>, StoreError> {
         let recent = transitions::recent(&self.store, monitor, MAX_TRANSITIONS).await?;
@@ -243,12 +247,7 @@ impl Deploys {
         let Some(change) = then.filter(|change| change.verdict == Verdict::Regional) else {
             return Ok(Vec::new());
         };
-        let witnesses = self
-            .assigner
-            .states
-            .witnesses(monitor.as_str())
-            .unwrap_or_default();
-        let failing = witnesses.into_iter().filter(|witness| {
+        let failing = witnesses.iter().filter(|witness| {
             let scopes = [
                 format!("region:{}", witness.region),
                 format!("provider:{}", witness.provider),
@@ -263,30 +262,31 @@ impl Deploys {
                     .iter()
                     .any(|vote| vote.agent == witness.agent)
         });
-        Ok(failing.map(|witness| witness.agent).collect())
+        Ok(failing.map(|witness| witness.agent.clone()).collect())
     }
 
     /// Reports an outage, breaking drift, or anything that ends the observation.
     pub(super) async fn observe_monitor(
         &self,
         progress: &mut Progress,
+        detail: Option<&MonitorDetail>,
         now_ms: u64,
     ) -> Result<(), StoreError> {
-        let (states, name) = (&self.assigner.states, progress.monitor.as_str());
         let monitor = self.store.monitor(&progress.monitor).await?;
-        let now = tokio::time::Instant::now().into_std();
-        let interruption = match (monitor, states.view(name, now)) {
+        let interruption = match (monitor, detail) {
             (None, _) | (_, None) => Some("The monitor was deleted."),
             (Some(monitor), _) if monitor.spec.is_paused() => Some("The monitor is paused."),
             (_, Some(view)) if view.verdict.verdict == Verdict::Maintenance => {
                 Some("The monitor is in maintenance.")
             }
-            (_, Some(view)) if view.assigned == 0 => Some("No agent is assigned to the monitor."),
+            (_, Some(view)) if view.witnesses.is_empty() => {
+                Some("No agent is assigned to the monitor.")
+            }
             _ if self.is_superseded(&progress.gate).await? => Some("A later deploy has started."),
             (_, Some(view)) => {
                 if view.verdict.verdict == Verdict::Outage {
                     // Verdicts use the monotonic clock, and gates the wall clock.
-                    let age_ms = states.clock.ms(now).saturating_sub(view.verdict.since);
+                    let age_ms = self.status.now().saturating_sub(view.verdict.since);
                     progress
                         .core
                         .handle_outage(now_ms.saturating_sub(age_ms), now_ms);
@@ -297,9 +297,9 @@ impl Deploys {
         if let Some(reason) = interruption {
             progress.core.interrupt(reason, now_ms);
         }
-        let contract = states.contract(name);
+        let contract = detail.and_then(|detail| detail.contract.as_ref());
         let breaking = contract.filter(|contract| contract.worst() == Some(ChangeClass::Breaking));
-        let Some(since_ms) = breaking.and_then(|contract| contract.drift_since_ms()) else {
+        let Some(since_ms) = breaking.and_then(contract::Standing::drift_since_ms) else {
             progress.was_compatible = true;
             return Ok(());
         };

@@ -26,8 +26,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// How often a gate's progress is stored, in milliseconds. Later probes are read again after a
 /// restart.
 const CHECKPOINT_INTERVAL_MS: u64 = 5000;
-/// How long a gate does not decide after a restart, in milliseconds. Agents need this time to
-/// reconnect and upload the results that they buffered.
+/// How long a gate does not decide after a restart or after its monitor was unavailable, in
+/// milliseconds. Agents need this time to reconnect and upload the results that they buffered.
 const RESTART_GRACE_MS: u64 = 15_000;
 
 /// Everything that is needed to continue a gate.
@@ -50,6 +50,9 @@ pub(super) struct Progress {
     pub(super) has_ended: bool,
     #[serde(skip)]
     stored_ms: u64,
+    /// The gate makes no decision before this time.
+    #[serde(skip)]
+    resume_ms: u64,
 }
 
 impl Progress {
@@ -66,6 +69,7 @@ impl Progress {
             queue: Vec::new(),
             has_ended: false,
             stored_ms: started_ms,
+            resume_ms: 0,
         }
     }
 
@@ -92,19 +96,17 @@ pub(super) struct RunningGate {
     pub(super) monitor: MonitorId,
     /// The probe interval in the rules, before the request caps.
     requested_interval: Duration,
-    /// The gate makes no decision before this time.
-    resume_ms: u64,
     pub(super) progress: Mutex<Progress>,
     /// The gate as clients see it: the latest evidence, with the stored decision.
     pub(super) view: watch::Sender<Gate>,
 }
 
 impl RunningGate {
-    pub(super) fn new(progress: Progress, resume_ms: u64) -> Self {
+    pub(super) fn new(mut progress: Progress, resume_ms: u64) -> Self {
+        progress.resume_ms = resume_ms;
         Self {
             monitor: progress.monitor.clone(),
             requested_interval: progress.core.spec().effective_interval(),
-            resume_ms,
             view: watch::Sender::new(progress.gate.clone()),
             progress: Mutex::new(progress),
         }
@@ -202,9 +204,19 @@ impl Deploys {
         }
         let now_ms = now_ms();
         self.read_probes(progress, now_ms).await?;
-        if now_ms >= running.resume_ms {
-            self.observe_monitor(progress, now_ms).await?;
-            self.observe_schedule(progress);
+        // The detail is read second, so that its server versions are as new as the probes.
+        let Ok(detail) = self.status.detail(&running.monitor, None).await else {
+            // An outage would go unseen. Afterwards, agents need time to upload their results.
+            progress.resume_ms = now_ms + RESTART_GRACE_MS;
+            return Ok(false);
+        };
+        let witnesses = detail.as_ref().map_or(&[][..], |detail| &detail.witnesses);
+        self.add_agents(progress, witnesses);
+        self.count_probes(progress, detail.as_ref(), now_ms);
+        if now_ms >= progress.resume_ms {
+            self.observe_monitor(progress, detail.as_ref(), now_ms)
+                .await?;
+            self.observe_schedule(progress, witnesses);
             progress.core.advance(now_ms);
         }
         progress.update_gate();

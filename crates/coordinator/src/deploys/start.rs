@@ -101,7 +101,10 @@ impl Deploys {
             .watchers(monitor)
             .unwrap_or_default();
         gate.agents = u32::try_from(agents.len()).unwrap_or(u32::MAX);
-        gate.excluded_agents = self.failing_regionally(monitor, deployed_ms).await?;
+        let witnesses = self.assigner.assignments.witnesses(monitor);
+        gate.excluded_agents = self
+            .failing_regionally(monitor, &witnesses, deployed_ms)
+            .await?;
         gate.last_promoted_version = self.last_promoted(&gate).await?;
         gate.rules = with_durations(rules.clone()).into();
         let (id, transaction) = self.gates.allocate().await?;
@@ -110,7 +113,7 @@ impl Deploys {
             history.monitor.take_if(|named| named == monitor);
         }
         let mut progress = Progress::new(monitor.clone(), gate, rules, deployed_ms);
-        self.observe_schedule(&mut progress);
+        self.observe_schedule(&mut progress, &witnesses);
         progress.update_gate();
         self.commit(progress.store(transaction)?).await?;
         let gate = progress.gate.clone();

@@ -33,7 +33,7 @@ use crate::diagnostics::on_demand::OnDemand;
 use crate::fleet::commands::Commands;
 use crate::fleet::connections::{Fleet, Identity};
 use crate::scheduling::request_budget::RequestBudgets;
-use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 use quota::Quota;
 pub(crate) use storage::{TransitionTraces, delete, load};
 
@@ -174,7 +174,7 @@ pub(crate) struct Tracer {
     pub(crate) on_demand: Arc<OnDemand>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) fleet: Arc<Fleet>,
-    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) status: StatusReader,
     pub(crate) budgets: Arc<RequestBudgets>,
     pub(crate) writes: WriteLock,
     pub(crate) shutdown: CancellationToken,

@@ -1,15 +1,16 @@
 //! Finds the problems that cause no verdict transition.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use api_types::deliveries::ChannelState;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use incident::{Condition, Details, Group, MINUTE, Ms, Signal, Subject};
 use jiff::Timestamp;
-use model::RegionState;
 use model::verdict::{Fault, Verdict};
 
 use super::Sources;
+use crate::status::summaries::{Summaries, Summary};
 
 /// How long contract drift must last to open an incident.
 const DRIFT_DELAY: Ms = 5 * MINUTE;
@@ -26,10 +27,10 @@ pub(super) struct Findings {
     /// The kinds that were scanned. A subject of such a kind without a signal has no problem.
     pub(super) kinds: Vec<IncidentKind>,
     pub(super) signals: BTreeMap<Subject, Signal>,
-    /// Each monitor's verdict and its start.
-    pub(super) verdicts: BTreeMap<String, (Verdict, Ms)>,
-    pub(super) generations: BTreeMap<String, u64>,
-    pub(super) paused: BTreeSet<String>,
+    /// The subjects of a scanned kind whose monitor has no current state.
+    pub(super) skipped: BTreeSet<Subject>,
+    /// Number of contracts, certificates and credentials that were examined.
+    pub(super) examined: usize,
 }
 
 fn warning(reason: &str, headline: String, summary: String, since: Ms) -> Condition {
@@ -56,9 +57,9 @@ impl Findings {
     /// Finds silent agents and disabled channels.
     pub(super) fn scan_mesh(&mut self, sources: &Sources, now: Ms) {
         self.kinds.push(IncidentKind::Mesh);
-        for agent in sources.fleet.views(sources.states.clock.instant(now)) {
+        for agent in sources.fleet.views(sources.status.clock().instant(now)) {
             let (id, region, provider) = (&agent.id, &agent.region, &agent.provider);
-            let (fault, since) = sources.states.fault(id);
+            let (fault, since) = sources.status.fault(id);
             let signal = if fault == Some(Fault::Silent) {
                 let summary = format!(
                     "The coordinator receives nothing from agent {id} (region {region}, provider \
@@ -114,11 +115,21 @@ impl Findings {
         }
     }
 
-    /// Finds monitors whose tools differ from their pinned contract.
-    pub(super) fn scan_contracts(&mut self, sources: &Sources, now: Ms) {
+    /// Finds monitors whose tools differ from their pinned contract. `known` are the subjects that
+    /// already have a problem.
+    pub(super) fn scan_contracts(
+        &mut self,
+        summaries: &Summaries,
+        known: &BTreeSet<Subject>,
+        now: Ms,
+    ) {
         self.kinds.push(IncidentKind::Contract);
-        for tools in sources.states.tools_summaries() {
-            let (name, Some(class)) = (tools.monitor, tools.drift) else {
+        let known = known.iter().filter(|it| it.kind == IncidentKind::Contract);
+        let mut names: BTreeSet<Arc<str>> = known.map(|it| it.name.as_str().into()).collect();
+        names.extend(summaries.drifting());
+        for name in names {
+            let summary = self.current(summaries, IncidentKind::Contract, &name);
+            let Some(class) = summary.filter(|it| it.is_drifting).map(|it| it.drift_class) else {
                 continue;
             };
             let class = class.map_or_else(String::new, |class| format!(" ({class})"));
@@ -131,44 +142,55 @@ impl Findings {
                 delay: DRIFT_DELAY,
                 ..warning("contract_drift", headline, summary, now)
             };
-            self.add(IncidentKind::Contract, name, Signal::Failing(condition));
+            self.add(IncidentKind::Contract, &*name, Signal::Failing(condition));
         }
     }
 
-    /// Finds certificates and credentials that expire soon. It needs `self.verdicts`.
-    pub(super) fn scan_expiries(&mut self, sources: &Sources, now: Ms) {
+    /// Finds certificates and credentials that expire soon. `credentials` has the expiry of each
+    /// monitor's credential in seconds, and `known` the subjects that already have a problem.
+    pub(super) fn scan_expiries(
+        &mut self,
+        summaries: &Summaries,
+        credentials: &BTreeMap<String, i64>,
+        known: &BTreeSet<Subject>,
+        now: Ms,
+    ) {
         self.kinds.push(IncidentKind::Expiry);
         let wall = telemetry::clock::wall();
-        let mut certificates: BTreeMap<String, i64> = BTreeMap::new();
-        let mut probed = BTreeSet::new();
-        // Without a current result, the certificate may have been renewed unseen.
-        let rows = sources.states.regions(sources.states.clock.instant(now));
-        for row in rows.filter(|row| row.state != RegionState::Unknown) {
-            if row.counters.has_probes() {
-                probed.insert(row.monitor.clone());
-            }
-            if let Some(at) = row.counters.certificate_expires_at() {
-                let earliest = certificates.entry(row.monitor).or_insert(i64::MAX);
-                *earliest = at.as_second().min(*earliest);
-            }
-        }
-        let credentials = sources.credentials.all(wall).into_iter();
-        let credentials: BTreeMap<String, i64> = credentials
-            .filter_map(|(id, at, ..)| Some((id.to_string(), at?)))
-            .collect();
-        for (name, (verdict, _)) in &self.verdicts {
-            let certificate = certificates.get(name).copied();
+        let known = known.iter().filter(|it| it.kind == IncidentKind::Expiry);
+        let mut names: BTreeSet<Arc<str>> = known.map(|it| it.name.as_str().into()).collect();
+        names.extend(summaries.expiring(wall.as_second() + CERTIFICATE_NOTICE));
+        names.extend(credentials.keys().map(|name| name.as_str().into()));
+        for name in names {
+            let Some(summary) = self.current(summaries, IncidentKind::Expiry, &name) else {
+                continue;
+            };
+            let certificate = summary.certificate_expires_at;
             // An edit or a restart can leave the verdict `up` until the next probe.
-            let is_reached = *verdict == Verdict::Up && probed.contains(name);
-            let signal = match expiry(certificate, credentials.get(name).copied(), wall, now) {
+            let is_reached = summary.verdict == Verdict::Up && summary.is_probed;
+            let signal = match expiry(certificate, credentials.get(&*name).copied(), wall, now) {
                 Some(condition) => Signal::Failing(condition),
                 // A server that cannot be reached shows no certificate.
                 None if certificate.is_none() && !is_reached => Signal::Unknown,
                 None => continue,
             };
-            let subject = Subject::new(IncidentKind::Expiry, name);
-            self.signals.insert(subject, signal);
+            self.add(IncidentKind::Expiry, &*name, signal);
         }
+    }
+
+    /// Returns a monitor's summary. If that is stale, skips the subject and returns `None`.
+    fn current(
+        &mut self,
+        summaries: &Summaries,
+        kind: IncidentKind,
+        name: &str,
+    ) -> Option<Summary> {
+        self.examined += 1;
+        let row = summaries.get(name)?;
+        if row.is_stale {
+            self.skipped.insert(Subject::new(kind, name));
+        }
+        (!row.is_stale).then_some(row.summary)
     }
 }
 
@@ -224,5 +246,39 @@ mod tests {
             let expected = expected.map(|text| format!("has a {text}"));
             assert_eq!(found.map(|found| found.details.headline), expected);
         }
+    }
+
+    #[test]
+    fn scans_examine_only_monitors_with_a_problem_and_skip_stale_ones() {
+        let summaries = Summaries::default();
+        let now = telemetry::clock::wall().as_second();
+        for number in 0..1000 {
+            let monitor = model::Monitor {
+                id: format!("m{number}").parse().unwrap(),
+                generation: 1,
+                spec: model::MonitorSpec::new("https://mcp.example.com/".parse().unwrap()),
+            };
+            summaries.declare(&monitor, 0);
+            let days = if number == 1 { 3 } else { 60 };
+            let summary = Summary {
+                is_drifting: number == 2,
+                certificate_expires_at: Some(now + days * 86_400),
+                ..Summary::unknown(0)
+            };
+            // The row of `m3` stays stale.
+            if number != 3 {
+                summaries.update(monitor.id.as_str(), summary);
+            }
+        }
+        let expiry = |name| Subject::new(IncidentKind::Expiry, name);
+        let contract = |name| Subject::new(IncidentKind::Contract, name);
+        let known = BTreeSet::from([expiry("m3"), contract("m3"), expiry("m4")]);
+        let mut findings = Findings::default();
+        findings.scan_contracts(&summaries, &known, 0);
+        findings.scan_expiries(&summaries, &BTreeMap::new(), &known, 0);
+        let found: BTreeSet<Subject> = findings.signals.into_keys().collect();
+        assert_eq!(found, [expiry("m1"), contract("m2")].into());
+        assert_eq!(findings.skipped, [expiry("m3"), contract("m3")].into());
+        assert_eq!(findings.examined, 5);
     }
 }

@@ -1,6 +1,6 @@
 //! The background work: timers, periodic scans and retention.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ use super::rows::{self, Summary};
 const TICK: Duration = Duration::from_secs(1);
 /// Number of ticks between scans.
 const SCAN_TICKS: u64 = 2;
-/// Reading the contracts and certificates copies the state of every monitor, so each full group of
-/// this many monitors adds one scan to the interval between such reads.
-const MONITORS_PER_SCAN: usize = 300;
+/// Each full group of this many contracts, certificates and credentials that a scan examines adds
+/// one scan to the interval until they are examined again.
+const EXAMINED_PER_SCAN: usize = 300;
 /// Number of ticks for which SLOs are not scanned after a start, while they are being evaluated.
 const SLO_WARMUP_TICKS: u64 = 30;
 /// How long after a start no delayed problem opens an incident. Its delay may have ended while the
@@ -38,8 +38,9 @@ impl Incidents {
     /// Runs the timers, scans and retention. Returns only after a permanent store error.
     pub(crate) async fn run(self: Arc<Self>) -> anyhow::Result<()> {
         let opens_from = self.now() + STARTUP_GRACE;
+        let mut examine_at = 0;
         for tick in 0.. {
-            match self.tick(tick, opens_from).await {
+            match self.tick(tick, opens_from, &mut examine_at).await {
                 Ok(()) => {}
                 Err(error) if error.is_retryable() => {
                     tracing::warn!(%error, "cannot update incidents; retrying");
@@ -52,12 +53,27 @@ impl Incidents {
         Ok(())
     }
 
-    async fn tick(self: &Arc<Self>, tick: u64, opens_from: Ms) -> Result<(), StoreError> {
+    /// `examine_at` is the tick from which contracts and expiries are due to be examined.
+    async fn tick(
+        self: &Arc<Self>,
+        tick: u64,
+        opens_from: Ms,
+        examine_at: &mut u64,
+    ) -> Result<(), StoreError> {
         let is_scan = tick % SCAN_TICKS == SCAN_TICKS - 1;
         let findings = if is_scan {
+            let is_due = tick >= *examine_at;
+            let known = self
+                .read(|engine| is_due.then(|| engine.subjects()))
+                .await?;
             let service = Arc::clone(self);
-            let scan = tokio::task::spawn_blocking(move || service.scan(tick));
-            Some(scan.await.map_err(StoreError::permanent)?)
+            let scan = tokio::task::spawn_blocking(move || service.scan(tick, known.as_ref()));
+            let findings = scan.await.map_err(StoreError::permanent)?;
+            if is_due {
+                *examine_at =
+                    tick + (findings.examined / EXAMINED_PER_SCAN + 1) as u64 * SCAN_TICKS;
+            }
+            Some(findings)
         } else {
             None
         };
@@ -67,7 +83,7 @@ impl Incidents {
         }
         let engine = &mut edit.loaded.engine;
         if let Some(findings) = findings {
-            self.refresh_monitors(engine, &findings.generations).await?;
+            self.refresh_monitors(engine).await?;
             self.apply_findings(engine, findings).await?;
             self.find_late_deploys(engine).await?;
         }
@@ -86,35 +102,32 @@ impl Incidents {
         Ok(())
     }
 
-    fn scan(&self, tick: u64) -> Findings {
+    /// Examines contracts and expiries only if `known` has the subjects that have a problem.
+    fn scan(&self, tick: u64, known: Option<&BTreeSet<Subject>>) -> Findings {
         let (sources, now) = (&self.sources, self.now());
-        let mut findings = Findings {
-            verdicts: sources.states.verdicts(),
-            generations: sources.states.generations(),
-            paused: sources.states.paused(),
-            ..Findings::default()
-        };
+        let mut findings = Findings::default();
         findings.scan_mesh(sources, now);
         if tick >= SLO_WARMUP_TICKS || !sources.slos.alerts().is_empty() {
             findings.scan_slos(sources, now);
         }
-        let scans_per_read = (findings.verdicts.len() / MONITORS_PER_SCAN + 1) as u64;
-        if (tick / SCAN_TICKS).is_multiple_of(scans_per_read) {
-            findings.scan_contracts(sources, now);
-            findings.scan_expiries(sources, now);
+        if let Some(known) = known {
+            let summaries = sources.status.summaries();
+            let credentials = sources.credentials.all(telemetry::clock::wall());
+            findings.examined += credentials.len();
+            let expiries = credentials.into_iter();
+            let expiries = expiries.filter_map(|(id, at, ..)| Some((id.to_string(), at?)));
+            findings.scan_contracts(summaries, known, now);
+            findings.scan_expiries(summaries, &expiries.collect(), known, now);
         }
         findings
     }
 
     /// Gives open incidents the current labels and contacts of the monitors that were edited.
-    async fn refresh_monitors(
-        &self,
-        engine: &mut Engine,
-        generations: &BTreeMap<String, u64>,
-    ) -> Result<(), StoreError> {
+    async fn refresh_monitors(&self, engine: &mut Engine) -> Result<(), StoreError> {
         let mut edited = Vec::new();
         for (id, name, known) in engine.generations() {
-            if generations.get(name).is_some_and(|it| *it != known) {
+            let row = self.sources.status.summaries().get(name);
+            if row.is_some_and(|row| row.monitor.generation != known) {
                 edited.push((id, name.to_owned()));
             }
         }
@@ -131,12 +144,13 @@ impl Incidents {
         engine: &mut Engine,
         mut findings: Findings,
     ) -> Result<(), StoreError> {
-        let (states, now) = (&self.sources.states, self.now());
-        let exists = |name: &str| findings.verdicts.contains_key(name) || states.has(name);
-        engine.handle_deletions(exists, now);
+        let (summaries, now) = (self.sources.status.summaries(), self.now());
+        engine.handle_deletions(|name| summaries.has(name), now);
         for subject in engine.subjects() {
             let is_anomaly = subject.kind == IncidentKind::Mesh && subject.monitor().is_some();
-            let is_scanned = findings.kinds.contains(&subject.kind) && !is_anomaly;
+            let is_scanned = findings.kinds.contains(&subject.kind)
+                && !is_anomaly
+                && !findings.skipped.contains(&subject);
             let absent = if is_scanned {
                 Signal::Clear
             } else {
@@ -150,15 +164,15 @@ impl Incidents {
             }
         }
         for (subject, signal) in std::mem::take(&mut findings.signals) {
-            let verdict = |name| findings.verdicts.get(name).map(|(verdict, _)| *verdict);
+            tokio::task::coop::consume_budget().await;
             let is_failing = matches!(signal, Signal::Failing(_));
-            let signal = match subject.monitor() {
-                Some(name) if !exists(name) => Signal::Deleted,
-                Some(name) if findings.paused.contains(name) => Signal::Paused,
-                Some(name) if is_failing && verdict(name) == Some(Verdict::Maintenance) => {
+            let signal = match subject.monitor().map(|name| summaries.get(name)) {
+                Some(None) => Signal::Deleted,
+                Some(Some(row)) if row.monitor.is_paused => Signal::Paused,
+                Some(Some(row)) if is_failing && row.summary.verdict == Verdict::Maintenance => {
                     Signal::Muted
                 }
-                Some(_) | None => signal,
+                Some(Some(_)) | None => signal,
             };
             if engine.is_news(&subject, &signal)
                 && let Some(observation) = self.observation(subject, signal, now).await?

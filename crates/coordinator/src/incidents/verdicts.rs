@@ -50,12 +50,14 @@ impl Incidents {
     /// Applies the latest stored transition of every monitor, in place of those that the feed no
     /// longer has or that predate this service.
     pub(super) async fn synchronise(&self, edit: &mut Edit<'_>) -> Result<(), StoreError> {
-        for name in self.sources.states.verdicts().into_keys() {
-            let Ok(id) = name.parse::<MonitorId>() else {
-                continue;
-            };
-            let recent = transitions::recent(&self.sources.store, &id, 1).await?;
-            let Some((_, mut transition)) = recent.into_iter().next() else {
+        let store = &self.sources.store;
+        let rows = self.sources.status.summaries().rows();
+        let ids = rows.filter_map(|row| row.monitor.name.parse::<MonitorId>().ok());
+        for id in ids {
+            tokio::task::coop::consume_budget().await;
+            let recent = transitions::recent(store, &id, 1).await?;
+            let (name, Some((_, mut transition))) = (id.to_string(), recent.into_iter().next())
+            else {
                 continue;
             };
             // The transition that paged may be an earlier one.

@@ -3,7 +3,7 @@
 //! The counts and the watermark are written in one transaction, so each stored probe is counted
 //! exactly once, whenever it arrives and whenever the coordinator stops.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use store::{EntryValue, EvidenceKey, History as _, Store as _, StoreError, Trans
 use tokio::time::Instant;
 use verdict::Ms;
 
-use super::definition::{self, MonitorIndex};
+use super::definition::{self, Definition, MonitorIndex};
 use super::periods::MAX_LEAD_IN;
 use super::scan::{DatedProbe, EvidenceRange, scan};
 use super::storage::{self, Backfill, Head, Watermark};
-use super::tally::Tally;
+use super::tally::{Selection, Tally};
 use super::votes::VoteHistory;
 use super::{Slos, Tracked, now_ms};
 
@@ -43,6 +43,10 @@ pub(crate) struct Counter {
     recent: Vec<DatedProbe>,
     /// Changes that are in memory but not yet in the store.
     writes: Vec<EntryValue>,
+    /// The version of the monitors' labels from which the SLOs' monitors were selected.
+    labels_version: Option<u64>,
+    /// The monitors of all SLOs. `None` if they have changed.
+    selection: Option<Arc<Selection>>,
 }
 
 impl Counter {
@@ -54,6 +58,8 @@ impl Counter {
             unsettled: VecDeque::new(),
             recent: Vec::new(),
             writes: Vec::new(),
+            labels_version: None,
+            selection: None,
         }
     }
 
@@ -76,13 +82,12 @@ impl Counter {
     async fn pass(&mut self, deadline: Instant) -> Result<(), StoreError> {
         // Changes from a failed pass are stored first, so that they cannot accumulate.
         self.commit().await?;
-        let states = &self.slos.sources.states;
-        let now = states.clock.ms(Instant::now().into_std());
-        for agent in self.votes.update(states, now) {
+        let status = &self.slos.sources.status;
+        for agent in self.votes.update(status, status.now()) {
             let changes = self.votes.agents.get(&agent);
             self.writes.push(storage::votes(&agent, changes));
         }
-        self.apply_definitions();
+        self.refresh_definitions().await?;
         if let Some(through) = self.settled() {
             self.count_new(through).await?;
         }
@@ -97,10 +102,44 @@ impl Counter {
         Ok(())
     }
 
-    /// Starts, updates and deletes SLOs so that they match their definitions.
-    fn apply_definitions(&mut self) {
-        let definitions = definition::all(&self.slos.sources.resources);
-        let index = MonitorIndex::new(&self.slos.sources.states, definitions.values());
+    /// Selects the monitors of the SLOs again if a definition or the monitors' labels have changed.
+    async fn refresh_definitions(&mut self) -> Result<(), StoreError> {
+        let sources = &self.slos.sources;
+        let definitions = definition::all(&sources.resources);
+        let version = Some(sources.status.summaries().labels_version());
+        let is_selected = definitions.is_empty() || self.labels_version == version;
+        if is_selected && self.is_tracking(&definitions) {
+            return Ok(());
+        }
+        let status = sources.status.clone();
+        let select = tokio::task::spawn_blocking(move || {
+            let index = MonitorIndex::new(status.summaries(), definitions.values());
+            let all = definitions.values();
+            let monitors = all.map(|it| index.select(&it.rules).into()).collect();
+            (definitions, monitors)
+        });
+        let (definitions, monitors) = select.await.map_err(StoreError::permanent)?;
+        self.apply_definitions(definitions, monitors);
+        (self.labels_version, self.selection) = (version, None);
+        Ok(())
+    }
+
+    /// Returns whether the tracked SLOs are exactly those of `definitions`.
+    fn is_tracking(&self, definitions: &BTreeMap<String, Definition>) -> bool {
+        let state = self.slos.state.lock();
+        let tracked = state.slos.iter();
+        let tracked = tracked.map(|(name, it)| (name, it.head.incarnation, &it.head.rules));
+        let defined = definitions.iter();
+        tracked.eq(defined.map(|(name, it)| (name, it.incarnation, &it.rules)))
+    }
+
+    /// Starts, updates and deletes SLOs so that they match their definitions. `monitors` has the
+    /// monitors that each definition selects.
+    fn apply_definitions(
+        &mut self,
+        definitions: BTreeMap<String, Definition>,
+        monitors: Vec<Arc<[String]>>,
+    ) {
         let mut state = self.slos.state.lock();
         state.slos.retain(|name, slo| {
             let defined = definitions.get(name);
@@ -116,7 +155,7 @@ impl Counter {
             hour: EvidenceKey::hour_of(now_ms()),
             through: state.watermark.position,
         };
-        for (name, definition) in definitions {
+        for ((name, definition), monitors) in definitions.into_iter().zip(monitors) {
             let slo = state.slos.entry(name.clone()).or_insert_with(|| {
                 let head = Head {
                     incarnation: definition.incarnation,
@@ -127,7 +166,7 @@ impl Counter {
                 self.writes.push(storage::head(&name, Some(&head)));
                 Tracked::new(head)
             });
-            slo.monitors = index.select(&definition.rules).into();
+            slo.monitors = monitors;
             if slo.head.rules != definition.rules {
                 slo.head.rules = definition.rules;
                 slo.head.changed_at = Some(now_ms());
@@ -150,10 +189,8 @@ impl Counter {
         let count = self.unsettled.partition_point(is_settled);
         let (at, through) = self.unsettled.drain(..count).next_back()?;
         // The transitions up to that time must be stored, because they decide the exclusions.
-        let at = sources.states.clock.ms(at.into_std());
-        let unstored = sources.states.oldest_unstored();
-        let is_waiting = unstored.is_some_and(|oldest| oldest.transition.at <= at);
-        (!is_waiting).then_some(through)
+        let at = sources.status.clock().ms(at.into_std());
+        (sources.status.stored_before() > at).then_some(through)
     }
 
     /// Counts the evidence between the watermark and `through`.
@@ -163,7 +200,11 @@ impl Counter {
             (Tally::new(state.slos.iter()), state.watermark)
         };
         let sources = &self.slos.sources;
-        let selection = tally.selection();
+        let selection = match self.selection.clone() {
+            Some(selection) => selection,
+            None => tally.selection().await?,
+        };
+        self.selection = Some(Arc::clone(&selection));
         let now = now_ms();
         let oldest_recent = now.saturating_sub(MAX_LEAD_IN);
         let capacity = MAX_RECENT.saturating_sub(self.recent.len());
@@ -175,28 +216,21 @@ impl Counter {
                 recent.push(dated);
             }
         };
-        if through.position > from.position && !selection.monitors().is_empty() {
+        if through.position > from.position && !selection.lanes.is_empty() {
             for hours in self.hours_between(from.at, now).await? {
                 let range = EvidenceRange {
                     hours,
                     after: from.position,
                     through: through.position,
                 };
-                scan(
-                    sources,
-                    &self.votes,
-                    selection.monitors(),
-                    &range,
-                    &mut visit,
-                )
-                .await?;
+                scan(sources, &self.votes, &selection, &range, &mut visit).await?;
             }
         }
         self.recent.extend(recent);
         // The first failures of an outage can be counted before it is declared.
         self.recent.retain(|dated| {
-            let current = sources.states.current_verdict(&dated.monitor);
-            let is_paged = current.is_some_and(|it| {
+            let current = sources.status.summaries().get(&dated.monitor);
+            let is_paged = current.map(|row| row.summary).is_some_and(|it| {
                 it.verdict == Verdict::Outage && dated.at.saturating_add(it.lead_in) >= it.since
             });
             if is_paged {
@@ -248,7 +282,7 @@ impl Counter {
             (Tally::new(due), step)
         };
         let sources = &self.slos.sources;
-        let selection = tally.selection();
+        let selection = tally.selection().await?;
         let range = EvidenceRange {
             hours: step.hour..=step.hour,
             after: 0,
@@ -257,14 +291,7 @@ impl Counter {
         let mut visit = |dated: DatedProbe| {
             tally.count(&selection, &dated);
         };
-        scan(
-            sources,
-            &self.votes,
-            selection.monitors(),
-            &range,
-            &mut visit,
-        )
-        .await?;
+        scan(sources, &self.votes, &selection, &range, &mut visit).await?;
         let stored = sources.store.evidence_bytes().await?.into_iter();
         // The store's list of hours can lack the last few minutes.
         let previous = EvidenceKey::hour_of(now_ms()).saturating_sub(1);

@@ -1,6 +1,7 @@
 //! The definitions of SLOs, and the monitors that they select.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use resource::{Resource, SloSpec};
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,7 @@ use slo::{Criteria, Objective};
 
 use crate::base::clock::duration_ms;
 use crate::resources::Resources;
-use crate::status::monitor_states::MonitorStates;
+use crate::status::summaries::Summaries;
 
 /// The current definition of an SLO.
 #[derive(Debug)]
@@ -59,39 +60,50 @@ pub(super) fn all(resources: &Resources) -> BTreeMap<String, Definition> {
 /// Finds the monitors of many SLOs with at most one scan of the monitors.
 #[derive(Debug)]
 pub(super) struct MonitorIndex<'a> {
-    states: &'a MonitorStates,
-    /// The monitors that have each label name and value that an SLO selects.
-    by_label: BTreeMap<(String, String), BTreeSet<String>>,
+    summaries: &'a Summaries,
+    /// The monitors that have each label name and value that an SLO selects, in name order.
+    by_label: BTreeMap<String, BTreeMap<String, Vec<Arc<str>>>>,
 }
 
 impl<'a> MonitorIndex<'a> {
     pub(super) fn new<'d>(
-        states: &'a MonitorStates,
+        summaries: &'a Summaries,
         definitions: impl Iterator<Item = &'d Definition>,
     ) -> Self {
-        let wanted = definitions.flat_map(|definition| definition.rules.labels.clone());
-        let mut by_label: BTreeMap<_, _> = wanted.map(|label| (label, BTreeSet::new())).collect();
+        let mut by_label: BTreeMap<String, BTreeMap<String, Vec<_>>> = BTreeMap::new();
+        for (name, value) in definitions.flat_map(|definition| definition.rules.labels.clone()) {
+            by_label.entry(name).or_default().insert(value, Vec::new());
+        }
         if !by_label.is_empty() {
-            for (monitor, labels) in states.labels() {
-                for label in labels {
-                    if let Some(monitors) = by_label.get_mut(&label) {
-                        monitors.insert(monitor.clone());
+            for row in summaries.rows() {
+                for (name, value) in row.monitor.labels.iter() {
+                    if let Some(monitors) = by_label.get_mut(name).and_then(|it| it.get_mut(value))
+                    {
+                        monitors.push(Arc::clone(&row.monitor.name));
                     }
                 }
             }
         }
-        Self { states, by_label }
+        Self {
+            summaries,
+            by_label,
+        }
     }
 
     /// Returns the existing monitors that `rules` select, in name order.
     pub(super) fn select(&self, rules: &Rules) -> Vec<String> {
-        let labels = rules.labels.clone().into_iter();
-        let sets: Vec<_> = labels.filter_map(|it| self.by_label.get(&it)).collect();
-        let Some(smallest) = sets.iter().min_by_key(|set| set.len()) else {
-            let exists = |monitor: &&String| self.states.current_verdict(monitor).is_some();
+        let labels = rules.labels.iter();
+        let lists = labels.filter_map(|(name, value)| self.by_label.get(name)?.get(value));
+        let lists: Vec<_> = lists.collect();
+        let Some(smallest) = lists.iter().min_by_key(|list| list.len()) else {
+            let exists = |monitor: &&String| self.summaries.has(monitor);
             return rules.monitors.iter().filter(exists).cloned().collect();
         };
-        let has_all = |monitor: &&String| sets.iter().all(|set| set.contains(*monitor));
-        smallest.iter().filter(has_all).cloned().collect()
+        let has_all = |name: &&Arc<str>| lists.iter().all(|it| it.binary_search(name).is_ok());
+        smallest
+            .iter()
+            .filter(has_all)
+            .map(ToString::to_string)
+            .collect()
     }
 }

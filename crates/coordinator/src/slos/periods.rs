@@ -9,7 +9,8 @@ use store::{DynStore, MAX_TRANSITIONS, StoreError};
 use verdict::{Ms, Transition};
 
 use crate::control::transitions;
-use crate::status::monitor_states::{CurrentVerdict, lead_in};
+use crate::status::monitor_states::lead_in;
+use crate::status::summaries::Summary;
 
 /// Failures belong to an outage for at most this long before it was declared.
 pub(super) const MAX_LEAD_IN: Ms = 600_000;
@@ -38,7 +39,7 @@ impl Periods {
         &mut self,
         store: &DynStore,
         monitor: &str,
-        current: CurrentVerdict,
+        current: Summary,
         origin: Origin<'_>,
     ) -> Result<Period, StoreError> {
         // These verdicts need no details, so a mass outage does not cause a read for each monitor.

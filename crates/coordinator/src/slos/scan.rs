@@ -1,9 +1,9 @@
 //! Reads the scheduled probes of selected monitors from the stored evidence.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use model::{MonitorId, Outcome};
+use model::Outcome;
 use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
@@ -13,6 +13,7 @@ use verdict::Ms;
 
 use super::Sources;
 use super::periods::{Origin, Periods};
+use super::tally::Selection;
 use super::votes::VoteHistory;
 use crate::base::gate_slots;
 use crate::history::rollups::TimestampResolver;
@@ -46,17 +47,11 @@ pub(super) struct EvidenceRange {
 pub(super) async fn scan(
     sources: &Sources,
     votes: &VoteHistory,
-    monitors: Vec<&str>,
+    monitors: &Selection,
     range: &EvidenceRange,
     visit: &mut (dyn FnMut(DatedProbe) + Send),
 ) -> Result<(), StoreError> {
-    let mut lanes: BTreeMap<u16, BTreeSet<&str>> = BTreeMap::new();
-    for monitor in monitors {
-        if let Ok(id) = monitor.parse::<MonitorId>() {
-            lanes.entry(id.lane()).or_default().insert(monitor);
-        }
-    }
-    for (lane, monitors) in lanes {
+    for &lane in &monitors.lanes {
         let mut scan = LaneScan {
             sources,
             votes,
@@ -82,7 +77,7 @@ pub(super) async fn scan(
 struct LaneScan<'a> {
     sources: &'a Sources,
     votes: &'a VoteHistory,
-    monitors: BTreeSet<&'a str>,
+    monitors: &'a Selection,
     timestamps: TimestampResolver<'a>,
     periods: Periods,
     /// Failed probes whose self-test has not been read yet, by agent, spool and sequence number.
@@ -131,8 +126,8 @@ impl LaneScan<'_> {
             if let Some(Kind::Attestation(test)) = &record.kind
                 && let Some(mut failure) = self.failures.remove(&key(test.of_seq))
             {
-                let states = &self.sources.states;
-                failure.probe.has_vote &= !states.is_failed_self_test(&from.agent, test);
+                let status = &self.sources.status;
+                failure.probe.has_vote &= !status.is_failed_self_test(&from.agent, test);
                 (self.visit)(failure);
             } else if let Some(Kind::Outcome(outcome)) = &record.kind
                 && is_counted
@@ -162,7 +157,11 @@ impl LaneScan<'_> {
         }
         let (Ok(outcome), Some(current), Some(at)) = (
             convert::outcome_from(record),
-            self.sources.states.current_verdict(monitor),
+            self.sources
+                .status
+                .summaries()
+                .get(monitor)
+                .map(|row| row.summary),
             self.started_at(from, boot, record).await?,
         ) else {
             return Ok(None);

@@ -3,24 +3,30 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use model::MonitorId;
 use slo::{Counts, Criteria, Level};
-use store::EntryValue;
+use store::{EntryValue, StoreError};
 use verdict::Ms;
 
 use super::scan::DatedProbe;
 use super::{MAX_LISTED_MONITORS, Tracked, storage};
 
-/// The SLOs that select each monitor, as indices into the list of a [`Tally`].
+/// The monitors that several SLOs select.
 #[derive(Debug, Default)]
-pub(super) struct Selection(HashMap<String, Vec<usize>>);
+pub(super) struct Selection {
+    /// The SLOs that select each monitor, as indices into the list of a [`Tally`].
+    slos: HashMap<String, Vec<usize>>,
+    /// The lanes of those monitors.
+    pub(super) lanes: BTreeSet<u16>,
+}
 
 impl Selection {
-    pub(super) fn monitors(&self) -> Vec<&str> {
-        self.0.keys().map(String::as_str).collect()
+    pub(super) fn contains(&self, monitor: &str) -> bool {
+        self.slos.contains_key(monitor)
     }
 
     fn slos_of(&self, monitor: &str) -> impl Iterator<Item = usize> {
-        self.0.get(monitor).into_iter().flatten().copied()
+        self.slos.get(monitor).into_iter().flatten().copied()
     }
 }
 
@@ -57,14 +63,21 @@ impl Tally {
         Self(empty.collect())
     }
 
-    pub(super) fn selection(&self) -> Selection {
-        let mut selection = Selection::default();
-        for (index, slo) in self.0.iter().enumerate() {
-            for monitor in slo.monitors.iter() {
-                selection.0.entry(monitor.clone()).or_default().push(index);
+    /// Builds the selection outside the runtime's workers, because it can have every monitor.
+    pub(super) async fn selection(&self) -> Result<Arc<Selection>, StoreError> {
+        let lists: Vec<_> = self.0.iter().map(|slo| Arc::clone(&slo.monitors)).collect();
+        let build = tokio::task::spawn_blocking(move || {
+            let mut slos: HashMap<String, Vec<usize>> = HashMap::new();
+            for (index, monitors) in lists.iter().enumerate() {
+                for monitor in monitors.iter() {
+                    slos.entry(monitor.clone()).or_default().push(index);
+                }
             }
-        }
-        selection
+            let ids = slos.keys().filter_map(|it| it.parse::<MonitorId>().ok());
+            let lanes = ids.map(|id| id.lane()).collect();
+            Arc::new(Selection { slos, lanes })
+        });
+        build.await.map_err(StoreError::permanent)
     }
 
     /// Counts a probe in every SLO that selects its monitor. Returns whether it is bad in any.

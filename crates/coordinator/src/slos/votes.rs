@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::verdict::Fault;
 use verdict::Ms;
 
-use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 
 /// Maximum number of changes that are retained for one agent.
 const MAX_CHANGES: usize = 256;
@@ -18,6 +18,7 @@ pub(super) type Changes = Vec<(Ms, bool)>;
 #[derive(Debug, Default)]
 pub(super) struct VoteHistory {
     pub(super) agents: BTreeMap<String, Changes>,
+    has_read_log: bool,
 }
 
 impl VoteHistory {
@@ -29,8 +30,12 @@ impl VoteHistory {
     }
 
     /// Applies the latest changes of agent health. Returns the agents whose history changed.
-    pub(super) fn update(&mut self, states: &MonitorStates, now: Ms) -> BTreeSet<String> {
-        let log = states.take_health_log().into_iter();
+    pub(super) fn update(&mut self, status: &StatusReader, now: Ms) -> BTreeSet<String> {
+        let mut log = status.take_health_log();
+        if !std::mem::replace(&mut self.has_read_log, true) {
+            // The log of a new leader starts with changes that the previous leader has recorded.
+            log.retain(|change| self.is_after_last_change(&change.agent, change.at));
+        }
         let mut changed = BTreeSet::new();
         for change in log {
             if self.record(&change.agent, change.fault, change.at) {
@@ -41,11 +46,16 @@ impl VoteHistory {
         let known = self.agents.keys();
         let faulty = known.filter(|agent| !self.had_vote(agent, Ms::MAX));
         for agent in faulty.cloned().collect::<Vec<_>>() {
-            if self.record(&agent, states.fault(&agent).0, now) {
+            if self.record(&agent, status.fault(&agent).0, now) {
                 changed.insert(agent);
             }
         }
         changed
+    }
+
+    fn is_after_last_change(&self, agent: &str, at: Ms) -> bool {
+        let last = self.agents.get(agent).and_then(|changes| changes.last());
+        last.is_none_or(|(changed_at, _)| *changed_at < at)
     }
 
     /// Records an agent's fault. Returns `true` if its eligibility changed.

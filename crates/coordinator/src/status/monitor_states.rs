@@ -19,6 +19,7 @@ mod pause;
 mod policy;
 mod probes;
 mod protocols;
+mod publish;
 mod recent;
 mod region;
 mod responder;
@@ -43,7 +44,7 @@ pub(crate) use backlog::{MAX_BACKLOG, UnstoredTransition};
 pub(crate) use contract::{ReceivedToolList, ToolListSource};
 pub(crate) use counters::{Exemplars, ProbeCounter};
 use disagreement::Disagreements;
-pub(crate) use eligibility::{CurrentVerdict, lead_in};
+pub(crate) use eligibility::lead_in;
 pub(crate) use lanes::ReplayedMonitor;
 use monitors::{MonitorEntry, Monitors};
 pub(crate) use pause::PAUSED_EXPLANATION;
@@ -58,6 +59,7 @@ use crate::base::{gate_slots, latencies};
 use crate::fleet::connections::Identity;
 use crate::fleet::regions::RegionFilter;
 use crate::status::operations::Operations;
+use crate::status::summaries::Summaries;
 
 /// The origin and timing of a record that is being applied.
 #[derive(Debug)]
@@ -84,6 +86,7 @@ pub(crate) struct MonitorStates {
     /// Durations of MCP operations and probe traces, for OTLP push targets.
     pub(crate) operations: Operations,
     state: Mutex<State>,
+    summaries: Arc<Summaries>,
     /// Wakes the evaluation loop when there is new output or an earlier deadline.
     evaluation_signal: Notify,
     /// Wakes the contracts task when a contract needs processing.
@@ -114,15 +117,23 @@ struct State {
     contracts: contract::Contracts,
     disagreements: Disagreements,
     ingest: ingest_lag::IngestLag,
+    summaries: Arc<Summaries>,
+    /// The latest time that a caller has passed in. Summaries are computed for this time.
+    latest: Ms,
 }
 
 impl MonitorStates {
     /// Creates a state with no monitors.
     pub(crate) fn new(clock: MonotonicClock) -> Self {
+        let summaries = Arc::<Summaries>::default();
         Self {
             clock,
             operations: Operations::default(),
-            state: Mutex::default(),
+            state: Mutex::new(State {
+                summaries: Arc::clone(&summaries),
+                ..State::default()
+            }),
+            summaries,
             evaluation_signal: Notify::new(),
             contract_signal: Notify::new(),
             backlog_signal: Notify::new(),
@@ -140,6 +151,8 @@ impl MonitorStates {
         let id = monitor.id.as_str();
         let mut guard = self.lock();
         let state = &mut *guard;
+        self.summaries.declare(monitor, at);
+        state.latest = state.latest.max(at);
         let known = state.monitors.get(id);
         let is_new = known.is_none();
         let interval = known.and_then(|entry| entry.interval);
@@ -191,6 +204,7 @@ impl MonitorStates {
             }
         }
         state.contracts.remove(monitor);
+        self.summaries.remove(monitor);
     }
 
     /// Returns the number of monitors.

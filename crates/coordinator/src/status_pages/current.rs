@@ -11,9 +11,12 @@ use status_page::{Change, Component, Incident, Maintenance, Region, State, Text}
 use store::StoreError;
 
 use super::{Sources, incidents};
+use crate::status::detail::DetailRequest;
 
 /// Maximum number of maintenance periods on a page. The earliest are shown.
 const MAX_MAINTENANCE: usize = 20;
+/// Number of monitors whose regions are read at once.
+const BATCH_SIZE: usize = 256;
 
 /// The parts of a page that can change at any moment. The page is rendered again when they do.
 #[derive(Debug, PartialEq, Eq)]
@@ -65,8 +68,7 @@ impl Current {
     }
 }
 
-/// Reads one component, and adds its monitors to `monitors`. The monitor states are locked for one
-/// monitor at a time.
+/// Reads one component, and adds its monitors to `monitors`.
 async fn read_component(
     sources: &Sources,
     page: &StatusPageSpec,
@@ -76,22 +78,34 @@ async fn read_component(
 ) -> Component {
     let (mut worst, mut since) = (State::Operational, None);
     let mut regions = BTreeMap::new();
-    for monitor in &spec.monitors {
+    for batch in spec.monitors.chunks(BATCH_SIZE) {
         tokio::task::coop::consume_budget().await;
-        let now = tokio::time::Instant::now().into_std();
-        let Some(view) = sources.states.view(monitor.as_str(), now) else {
-            worst = worst.max(State::NoData);
-            continue;
-        };
-        let state = public_state(view.verdict.verdict);
-        let at = Time::from_unix_ms(view.verdict.since).0;
-        monitors.insert(monitor.clone(), Change { at, state });
-        (worst, since) = (worst.max(state), since.max(Some(at)));
-        for region in &view.regions {
-            let mut names = page.regions.iter();
-            if let Some((_, name)) = names.find(|(id, _)| id.eq_ignore_ascii_case(&region.name)) {
-                let shown = regions.entry(Text::new(name)).or_insert(State::Operational);
-                *shown = region_state(state, region.state).max(*shown);
+        // Only a page that shows regions needs more than the summaries.
+        let requests = batch.iter().filter(|_| !page.regions.is_empty());
+        let requests = requests.map(|monitor| DetailRequest {
+            monitor: monitor.clone(),
+            twin: None,
+        });
+        let requests: Vec<_> = requests.collect();
+        let mut details = sources.status.details(&requests).await.into_iter();
+        for monitor in batch {
+            let detail = details.next().and_then(Result::ok).flatten();
+            let Some(row) = sources.status.summaries().get(monitor.as_str()) else {
+                worst = worst.max(State::NoData);
+                continue;
+            };
+            let state = public_state(row.verdict());
+            let at = Time::from_unix_ms(row.summary.since).0;
+            monitors.insert(monitor.clone(), Change { at, state });
+            (worst, since) = (worst.max(state), since.max(Some(at)));
+            for region in detail.iter().flat_map(|detail| &detail.regions) {
+                let mut names = page.regions.iter();
+                let is_same = |(id, _): &(&String, _)| id.eq_ignore_ascii_case(&region.region);
+                if let Some((_, name)) = names.find(is_same) {
+                    let own = region.state.known().map_or(RegionState::Unknown, |it| *it);
+                    let shown = regions.entry(Text::new(name)).or_insert(State::Operational);
+                    *shown = region_state(state, own).max(*shown);
+                }
             }
         }
     }

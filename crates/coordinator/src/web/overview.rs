@@ -1,8 +1,7 @@
 //! The overview. It selects from the in-memory state of all monitors, and reads the status and
 //! history of only the rows that it shows.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api_types::history::{History, HistorySummary};
@@ -10,28 +9,21 @@ use api_types::incidents::IncidentList;
 use axum::Extension;
 use pages::OverviewPage;
 use pages::overview::{Entry, Query, Row, Selection};
-use store::Store as _;
 
 use super::cache::Cache;
-use super::failure::Failure;
 use super::visit::{Page, Visit, offset};
+use crate::status::summaries::{Class, Summaries};
 
 /// After this time, a row's history is read again, but only for [`RELOADS_PER_PAGE`] rows at once.
 const HISTORY_REFRESH: Duration = Duration::from_secs(60);
 const RELOADS_PER_PAGE: usize = 5;
 /// Older history is never shown.
 const HISTORY_MAX_AGE: Duration = Duration::from_secs(30 * 60);
-/// How long a search can use the previous URL of a monitor.
-const URLS_MAX_AGE: Duration = Duration::from_secs(60);
-
-type Labels = BTreeMap<String, String>;
 
 #[derive(Debug, Default)]
 pub(super) struct Caches {
     /// The daily uptime of a monitor, by name.
     days: Cache<History, 1000>,
-    /// The URLs of all monitors, by name.
-    urls: Cache<BTreeMap<String, String>, 1>,
 }
 
 pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
@@ -42,16 +34,28 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         label: parameter("label"),
         page: parameter("page"),
     };
-    let (selection, labels) = select(&visit, &query).await?;
+    let status = &visit.state().monitors.status;
+    let selection = {
+        let (status, query) = (status.clone(), query.clone());
+        let allowed = visit.key.monitors.clone();
+        // A search reads every monitor, so it must not block the runtime.
+        let select = move || select(status.summaries(), &query, allowed.as_ref());
+        let selection = tokio::task::spawn_blocking(select).await;
+        selection.map_err(store::StoreError::permanent)?
+    };
     let reloads = due_for_reload(&visit.web.overview, &selection.names);
     let mut rows = Vec::new();
-    for (name, labels) in selection.names.iter().zip(labels) {
+    for name in &selection.names {
+        let labels = status
+            .summaries()
+            .get(name)
+            .map(|row| (*row.monitor.labels).clone());
         // The monitor may have been deleted meanwhile.
         if let Some(status) = visit.api.find(&format!("/monitors/{name}/status")).await? {
             let days = days(&visit, name, reloads.contains(&name)).await;
             rows.push(Row {
                 status,
-                labels,
+                labels: labels.unwrap_or_default(),
                 days,
             });
         }
@@ -70,50 +74,25 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
     })
 }
 
-/// Selects from the monitors that the key may read. Also returns the labels of the selected ones.
-async fn select(visit: &Visit, query: &Query) -> Result<(Selection, Vec<Labels>), Failure> {
-    let states = &visit.state().monitors.states;
-    let mut monitors = states.labels();
-    let urls = if query.q.is_empty() {
-        Arc::default()
-    } else {
-        urls(visit, monitors.len()).await?
+/// Selects from the monitors that the key may read, which are all unless `allowed` lists them.
+fn select(summaries: &Summaries, query: &Query, allowed: Option<&BTreeSet<String>>) -> Selection {
+    let counts = summaries.counts().into_iter();
+    let counts = counts.map(|(class, count)| (class.verdict, class.is_paused, count));
+    let names = |verdict, is_paused| summaries.names_in(Class { verdict, is_paused });
+    let rows: Vec<_> = match allowed {
+        Some(allowed) => allowed.iter().filter_map(|it| summaries.get(it)).collect(),
+        None => match query.select_by_verdict(counts, names) {
+            Some(selection) => return selection,
+            None => summaries.rows().collect(),
+        },
     };
-    if let Some(allowed) = &visit.key.monitors {
-        monitors.retain(|(name, _)| allowed.contains(name));
-    }
-    let (verdicts, paused) = (states.verdicts(), states.paused());
-    let selection = query.select(monitors.iter().filter_map(|(name, labels)| {
-        Some(Entry {
-            name,
-            url: urls.get(name).map_or("", String::as_str),
-            labels,
-            verdict: verdicts.get(name)?.0,
-            paused: paused.contains(name),
-        })
-    }));
-    let labels = selection.names.iter().map(|name| {
-        let index = monitors.binary_search_by(|(known, _)| known.cmp(name));
-        index
-            .map(|index| monitors[index].1.clone())
-            .unwrap_or_default()
-    });
-    let labels = labels.collect();
-    Ok((selection, labels))
-}
-
-/// Returns the URLs of all `count` monitors. Only the store has them, and only a search needs them.
-async fn urls(visit: &Visit, count: usize) -> Result<Arc<BTreeMap<String, String>>, Failure> {
-    let cache = &visit.web.overview.urls;
-    if let Some(urls) = cache
-        .get("", URLS_MAX_AGE)
-        .filter(|urls| urls.len() == count)
-    {
-        return Ok(urls);
-    }
-    let monitors = visit.state().store.monitors().await?.into_iter();
-    let urls = monitors.map(|monitor| (monitor.id.to_string(), monitor.spec.url.to_string()));
-    Ok(cache.insert("", urls.collect()))
+    query.select(rows.iter().map(|row| Entry {
+        name: &row.monitor.name,
+        url: &row.monitor.url,
+        labels: &row.monitor.labels,
+        verdict: row.verdict(),
+        paused: row.monitor.is_paused,
+    }))
 }
 
 /// Returns the rows whose cached history this page reads again. The oldest go first, so that rows
@@ -156,7 +135,10 @@ async fn days(visit: &Visit, name: &str, reload: bool) -> Option<History> {
 mod tests {
     use serde_json::json;
 
+    use model::verdict::Verdict;
+
     use super::*;
+    use crate::status::summaries::Summary;
 
     #[test]
     fn rows_without_results_take_turns_with_the_others() {
@@ -178,5 +160,36 @@ mod tests {
             caches.days.insert(name, empty.clone());
         }
         assert_eq!(due_for_reload(&caches, &names)[..2], ["m5", "m6"]);
+    }
+
+    #[test]
+    fn selection_from_the_counts_equals_that_from_all_rows() {
+        let (summaries, mut all) = (Summaries::default(), BTreeSet::new());
+        for (number, verdict) in Verdict::ALL.iter().cycle().take(400).enumerate() {
+            let monitor = model::Monitor {
+                id: format!("m{number}").parse().unwrap(),
+                generation: 1,
+                spec: model::MonitorSpec::new("https://mcp.example.com/".parse().unwrap()),
+            };
+            summaries.declare(&monitor, 0);
+            let summary = Summary {
+                verdict: *verdict,
+                ..Summary::unknown(0)
+            };
+            summaries.update(monitor.id.as_str(), summary);
+            all.insert(monitor.id.to_string());
+        }
+        for verdict in ["", "problems", "degraded", "partial", "paused", "other"] {
+            for page in ["", "2", "99"] {
+                let (verdict, page) = (verdict.to_owned(), page.to_owned());
+                let query = Query {
+                    verdict,
+                    page,
+                    ..Query::default()
+                };
+                let expected = select(&summaries, &query, Some(&all));
+                assert_eq!(select(&summaries, &query, None), expected, "{query:?}");
+            }
+        }
     }
 }

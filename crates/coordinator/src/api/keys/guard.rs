@@ -188,7 +188,7 @@ pub(in crate::api) async fn guard(
                     run_audited(Arc::clone(&state), change, request, next).await
                 }
             };
-            unknown_monitor::add_suggestion(response, &state.monitors.states, record.monitors).await
+            unknown_monitor::add_suggestion(response, &state.monitors.status, record.monitors).await
         }
     };
     let Some(limit) = limit else {

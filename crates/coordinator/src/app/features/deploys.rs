@@ -25,6 +25,7 @@ pub(super) async fn build(
         parts.store.clone(),
         Arc::clone(notifier),
         Arc::clone(&parts.scheduling.assigner),
+        parts.monitors.status.clone(),
         Arc::clone(&parts.evidence.rollups),
         prometheus,
     );

@@ -21,7 +21,7 @@ pub(super) async fn build(
 ) -> anyhow::Result<Arc<Incidents>> {
     let incidents = Incidents::load(Sources {
         store: parts.store.clone(),
-        states: parts.monitors.states.clone(),
+        status: parts.monitors.status.clone(),
         fleet: parts.agents.fleet.clone(),
         credentials: parts.monitors.credentials.clone(),
         notifier: notifier.clone(),

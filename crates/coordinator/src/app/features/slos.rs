@@ -13,7 +13,7 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Arc<Slos>> {
     let slos = Slos::load(Sources {
         store: parts.store.clone(),
         resources: parts.resources.clone(),
-        states: parts.monitors.states.clone(),
+        status: parts.monitors.status.clone(),
         budgets: parts.scheduling.budgets.clone(),
     });
     Ok(Arc::new(slos.await.context("loading the SLO counters")?))

@@ -10,7 +10,7 @@ pub(super) fn build(parts: &Parts<'_>, incidents: &Arc<Incidents>) -> Arc<Status
     let sources = Sources {
         store: parts.store.clone(),
         resources: Arc::clone(parts.resources),
-        states: Arc::clone(&parts.monitors.states),
+        status: parts.monitors.status.clone(),
         maintenance: Arc::clone(&parts.monitors.maintenance.schedule),
         incidents: Arc::clone(incidents),
     };

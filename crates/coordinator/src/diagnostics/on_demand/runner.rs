@@ -19,7 +19,7 @@ use crate::fleet::connections::Fleet;
 use crate::identity::roster::{self, Location};
 use crate::scheduling::planner;
 use crate::scheduling::request_budget::RequestBudgets;
-use crate::status::monitor_states::MonitorStates;
+use crate::status::reader::StatusReader;
 
 /// The part of a run's timeout that is reserved for delivering the agent's response.
 const DELIVERY_MARGIN: Duration = Duration::from_secs(1);
@@ -34,7 +34,7 @@ pub(crate) struct OnDemandRunner {
     pub(crate) on_demand: Arc<OnDemand>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) fleet: Arc<Fleet>,
-    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) status: StatusReader,
     pub(crate) budgets: Arc<RequestBudgets>,
     pub(crate) shutdown: CancellationToken,
 }
@@ -119,18 +119,16 @@ impl OnDemandRunner {
     /// Asks one of a monitor's agents in each region for a confirmation probe, within the quotas of
     /// a run. These agents already have the monitor's secrets, and their results count as votes.
     /// Returns `false` if no agent is available.
-    pub(crate) fn probe_monitor(
+    pub(crate) async fn probe_monitor(
         &self,
         key: &str,
         monitor: &Monitor,
     ) -> Result<bool, OnDemandError> {
+        let witnesses = self.status.witnesses(&monitor.id).await;
+        let mut witnesses = witnesses.map_err(StoreError::retryable)?;
         let (spec, now) = (&monitor.spec, tokio::time::Instant::now().into_std());
-        let mut witnesses = self
-            .states
-            .witnesses(monitor.id.as_str())
-            .unwrap_or_default();
         witnesses.retain(|witness| {
-            self.fleet.is_connected(&witness.agent) && self.states.fault(&witness.agent).0.is_none()
+            self.fleet.is_connected(&witness.agent) && self.status.fault(&witness.agent).0.is_none()
         });
         let agents = witnesses.into_iter().map(|it| (it.region, it.agent));
         let agents: BTreeMap<String, String> = agents.collect();
@@ -200,7 +198,7 @@ impl OnDemandRunner {
             Some(_) if !self.fleet.is_alive(agent, now) => {
                 Availability::Unavailable(Absence::NoAgent, "is not responding or is shutting down")
             }
-            Some(_) if self.states.fault(agent).0.is_some() => Availability::Unavailable(
+            Some(_) if self.status.fault(agent).0.is_some() => Availability::Unavailable(
                 Absence::NoAgent,
                 "is failing its self-test, so its results would be unreliable",
             ),

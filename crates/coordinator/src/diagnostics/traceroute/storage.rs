@@ -56,7 +56,7 @@ impl Tracer {
         pair: TransitionTraces,
     ) -> Result<(), StoreError> {
         let _writing = self.writes.lock().await;
-        if !self.states.has(monitor.as_str()) {
+        if !self.status.summaries().has(monitor.as_str()) {
             return Ok(());
         }
         append(&self.store, monitor, pair).await

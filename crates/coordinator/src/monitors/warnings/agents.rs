@@ -11,7 +11,7 @@ use url::Host;
 
 use super::{list, unwatched};
 use crate::fleet::reports::AgentSettings;
-use crate::status::monitor_states::LastProbe;
+use crate::status::detail::LatestProbe;
 
 /// The number of canaries with which a self-test counts fully.
 const FULL_SELF_TEST: usize = 3;
@@ -33,7 +33,7 @@ pub(crate) struct Watcher {
     pub(crate) settings: AgentSettings,
     /// Why the agent rejected the monitor.
     pub(crate) rejection: Option<String>,
-    pub(crate) last_probe: Option<LastProbe>,
+    pub(crate) last_probe: Option<LatestProbe>,
 }
 
 /// Returns the warnings about a monitor's agents, of which `independent` are independent witnesses.

@@ -71,6 +71,13 @@ impl Contract {
         self.standing.declare(pin, now)
     }
 
+    /// Returns `Some` if an agent sees a tool list other than the pinned one, with the most severe
+    /// class of change if that is known.
+    #[expect(clippy::option_option, reason = "the class can be unknown")]
+    pub(super) fn drift(&self) -> Option<Option<model::contract::ChangeClass>> {
+        (self.spec.watch && self.standing.is_drifting()).then(|| self.standing.worst())
+    }
+
     /// Sets the agents that are assigned to the monitor.
     pub(super) fn assign<'a>(&mut self, agents: impl Iterator<Item = &'a str>, now: Ms) {
         let agents = agents.map(str::to_owned).collect();
@@ -101,7 +108,7 @@ impl Contract {
             monitor: monitor.to_owned(),
             tools,
             changes: standing.changes(),
-            drift: standing.is_drifting().then(|| standing.worst()),
+            drift: self.drift(),
         })
     }
 
@@ -231,6 +238,7 @@ impl MonitorStates {
         // If a list is still missing, an earlier request for it may have gone unanswered.
         let is_due = is_new || !standing.wanted().is_empty();
         state.index_contract(&monitor);
+        state.publish(&monitor);
         if is_due {
             state.mark_contract(&monitor);
             drop(state);
@@ -298,6 +306,7 @@ impl MonitorStates {
         let contract = &mut state.monitors.get_mut(monitor)?.contract;
         let result = contract.spec.watch.then(|| change(&mut contract.standing));
         state.index_contract(monitor);
+        state.publish(monitor);
         result
     }
 

@@ -69,6 +69,7 @@ impl Deadlines {
 impl State {
     /// Queues changes of agent health, and starts a sweep for each of those agents.
     pub(super) fn collect_agent_changes(&mut self, now: Ms) {
+        self.latest = self.latest.max(now);
         let before = self.deadlines.health_changes;
         while let Some(change) = self.mesh.poll_change() {
             self.deadlines.health_changes += 1;

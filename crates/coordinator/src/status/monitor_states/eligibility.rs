@@ -1,25 +1,12 @@
 //! The facts about agents and verdicts that decide whether a stored probe counts towards an SLO.
 
-use model::verdict::Verdict;
 use rpc::v1;
-use verdict::evaluator::Standing;
 use verdict::{AgentChange, Attested, Ms, SelfTest};
 
 use super::{MonitorStates, State};
 
 /// Maximum number of changes of agent health that wait for [`MonitorStates::take_health_log`].
 const MAX_HEALTH_LOG: usize = 10_000;
-
-/// The current verdict of a monitor, without its evidence.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct CurrentVerdict {
-    pub(crate) verdict: Verdict,
-    pub(crate) since: Ms,
-    /// See [`lead_in`].
-    pub(crate) lead_in: Ms,
-    /// Number of independent witnesses among the monitor's agents.
-    pub(crate) independent: u32,
-}
 
 /// Returns how long before a verdict the failures that led to it may have started.
 pub(crate) const fn lead_in(evidence: &verdict::Evidence) -> Ms {
@@ -58,18 +45,5 @@ impl MonitorStates {
     pub(crate) fn is_failed_self_test(&self, agent: &str, record: &v1::Attestation) -> bool {
         let attested = self.lock().mesh.examine(agent, &self_test(record));
         matches!(attested, Attested::Bad(_))
-    }
-
-    /// Returns a monitor's verdict, or `None` if the monitor does not exist.
-    pub(crate) fn current_verdict(&self, monitor: &str) -> Option<CurrentVerdict> {
-        let state = self.lock();
-        let evaluator = &state.monitors.get(monitor)?.evaluator;
-        let standing: &Standing = evaluator.standing();
-        Some(CurrentVerdict {
-            verdict: standing.verdict,
-            since: standing.since,
-            lead_in: lead_in(&standing.evidence),
-            independent: evaluator.panel().usual(),
-        })
     }
 }

@@ -19,8 +19,6 @@ pub(crate) struct MonitorView {
     pub(crate) verdict: Standing,
     pub(crate) suspicion: Option<Suspicion>,
     pub(crate) regions: Vec<RegionView>,
-    /// Number of agents that are assigned to the monitor.
-    pub(crate) assigned: usize,
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
 }
@@ -58,6 +56,7 @@ impl State {
     /// change to the evaluator.
     pub(super) fn collect_output(&mut self, monitor: &str) {
         self.queue_transitions(monitor);
+        self.publish(monitor);
         let Some(entry) = self.monitors.get_mut(monitor) else {
             return;
         };
@@ -152,7 +151,6 @@ impl MonitorStates {
             verdict: evaluator.view(&state.mesh, at),
             suspicion: evaluator.suspicion(),
             regions: views.into_iter().map(view).collect(),
-            assigned: panel.witnesses().len(),
             independent: panel.usual(),
             quorum: evaluator.quorum(),
         };

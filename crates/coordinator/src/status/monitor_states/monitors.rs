@@ -12,6 +12,7 @@ use verdict::{Evaluator, Ms};
 use super::interner::Interner;
 use super::{Region, SmallMap, backlog, contract};
 use crate::fleet::regions::RegionFilter;
+use crate::status::summaries::Summary;
 
 /// Maximum number of regions that are tracked for one monitor.
 const MAX_REGIONS: usize = 256;
@@ -41,6 +42,8 @@ pub(super) struct MonitorEntry {
     pub(super) health_changes: u64,
     pub(super) contract: contract::Contract,
     pub(super) backlog: backlog::MonitorBacklog,
+    /// The summary that the table has.
+    pub(super) published: Option<Summary>,
 }
 
 impl MonitorEntry {
@@ -62,6 +65,7 @@ impl MonitorEntry {
             health_changes: 0,
             contract: contract::Contract::default(),
             backlog: backlog::MonitorBacklog::default(),
+            published: None,
         }
     }
 

@@ -76,6 +76,7 @@ impl MonitorStates {
             && evaluator.poll_timeout() == entry.due;
         state.record_lag(context, record.total_us, &self.clock);
         if !is_unchanged {
+            state.latest = state.latest.max(now);
             state.collect_output(monitor);
             self.unlock_and_wake(guard);
         }

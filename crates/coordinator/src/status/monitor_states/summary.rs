@@ -1,11 +1,9 @@
 //! Summaries of the verdicts of all monitors.
 
-use std::collections::BTreeMap;
-
 use model::verdict::{Flag, Verdict};
-use verdict::{Ms, Suspicion};
+use verdict::Suspicion;
 
-use super::{LastProbe, MonitorStates, Region};
+use super::MonitorStates;
 
 /// The `rule` in the evidence of an outage that no quorum has confirmed.
 const RULE_WITHOUT_QUORUM: &str = "1b";
@@ -27,32 +25,6 @@ pub(crate) struct VerdictSummary {
 }
 
 impl MonitorStates {
-    /// Returns each monitor's verdict and the time at which it began.
-    pub(crate) fn verdicts(&self) -> BTreeMap<String, (Verdict, Ms)> {
-        let verdicts = self.scan(|monitor, entry, _| {
-            let standing = entry.evaluator.standing();
-            (monitor.to_owned(), (standing.verdict, standing.since))
-        });
-        verdicts.collect()
-    }
-
-    /// Returns each monitor's generation.
-    pub(crate) fn generations(&self) -> BTreeMap<String, u64> {
-        self.scan(|monitor, entry, _| (monitor.to_owned(), entry.generation))
-            .collect()
-    }
-
-    /// Returns each agent's latest probe of the current generation of a monitor.
-    pub(crate) fn last_probes(&self, monitor: &str) -> BTreeMap<String, LastProbe> {
-        let state = self.lock();
-        let entry = state.monitors.get(monitor).into_iter();
-        let regions = entry.flat_map(|entry| entry.regions.values());
-        let mut probes: Vec<_> = regions.flat_map(Region::last_probes).collect();
-        // An agent that was enrolled again in another region also has an older probe.
-        probes.sort_by_key(|(_, probe)| probe.observed);
-        probes.into_iter().collect()
-    }
-
     /// Returns a summary for each monitor, in name order.
     pub(crate) fn verdict_summaries(&self) -> Vec<VerdictSummary> {
         let summaries = self.scan(|monitor, entry, _| {

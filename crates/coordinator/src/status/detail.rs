@@ -1,0 +1,172 @@
+//! Everything that the API and the gates read about one monitor, as one value that a replica can
+//! send to another.
+
+mod encoding;
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use api_types::Time;
+use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
+use model::{MonitorId, Outcome};
+use serde::{Deserialize, Serialize};
+use verdict::evaluator::Standing;
+use verdict::{Ms, Witness};
+
+use super::monitor_states::{LastProbe, MonitorStates, Percentiles, RegionView};
+
+/// Names the monitor whose detail is requested.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct DetailRequest {
+    pub(crate) monitor: MonitorId,
+    /// The twin to compare the monitor with, if the reader needs the comparison.
+    pub(crate) twin: Option<MonitorId>,
+}
+
+/// A snapshot of one monitor.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct MonitorDetail {
+    #[serde(with = "encoding::VerdictFields")]
+    pub(crate) verdict: Standing,
+    /// Since when a failure is suspected, and how many independent witnesses see it.
+    pub(crate) suspicion: Option<(Ms, u32)>,
+    pub(crate) independent: u32,
+    pub(crate) quorum: u32,
+    pub(crate) regions: Vec<RegionStatus>,
+    /// The agents that are assigned to the monitor.
+    #[serde(with = "encoding::witnesses")]
+    pub(crate) witnesses: Vec<Witness>,
+    /// Each agent's latest probe of the monitor's current generation.
+    pub(crate) last_probes: BTreeMap<String, LatestProbe>,
+    /// `None` if the monitor does not watch its contract.
+    #[serde(with = "encoding::contract_state")]
+    pub(crate) contract: Option<contract::Standing>,
+    /// The comparison with the requested twin, and its explanation for users.
+    pub(crate) twin: Option<(Twin, Option<String>)>,
+}
+
+/// The parts of an agent's latest probe that warnings and gates use.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct LatestProbe {
+    pub(crate) outcome: Outcome,
+    pub(crate) detail: Option<String>,
+    /// When the probe started. It is serialised as an age.
+    #[serde(with = "encoding::age")]
+    pub(crate) observed: Instant,
+    pub(crate) server_version: Option<String>,
+}
+
+impl MonitorDetail {
+    /// Reads a monitor that this process evaluates. Returns `None` if there is no such monitor.
+    pub(crate) fn read(
+        states: &MonitorStates,
+        monitor: &str,
+        twin: Option<&MonitorId>,
+        now: Instant,
+    ) -> Option<Self> {
+        let view = states.view(monitor, now)?;
+        let probes = view.regions.iter().flat_map(|region| &region.last_probes);
+        let mut probes: Vec<_> = probes.collect();
+        // An agent that was enrolled again in another region also has an older probe.
+        probes.sort_by_key(|(_, probe)| probe.observed);
+        let probes = probes.into_iter();
+        Some(Self {
+            last_probes: probes
+                .map(|(agent, probe)| (agent.clone(), LatestProbe::of(probe)))
+                .collect(),
+            witnesses: states.witnesses(monitor)?,
+            contract: states.contract(monitor),
+            twin: twin.map(|twin| states.twin(twin, &view.verdict, now)),
+            suspicion: view.suspicion.map(|it| (it.since, it.failing)),
+            independent: view.independent,
+            quorum: view.quorum,
+            regions: view.regions.into_iter().map(region).collect(),
+            verdict: view.verdict,
+        })
+    }
+}
+
+/// Returns the detail for each request, in order. Yields to other tasks between monitors.
+pub(crate) async fn answer(
+    states: &MonitorStates,
+    requests: &[DetailRequest],
+) -> Vec<Option<MonitorDetail>> {
+    let mut details = Vec::with_capacity(requests.len());
+    for DetailRequest { monitor, twin } in requests {
+        if details.len() % 16 == 15 {
+            tokio::task::yield_now().await;
+        }
+        let now = tokio::time::Instant::now().into_std();
+        details.push(MonitorDetail::read(
+            states,
+            monitor.as_str(),
+            twin.as_ref(),
+            now,
+        ));
+    }
+    details
+}
+
+impl LatestProbe {
+    fn of(probe: &LastProbe) -> Self {
+        let server = probe.responder.as_ref().and_then(|it| it.server.as_ref());
+        Self {
+            outcome: probe.outcome.clone(),
+            detail: probe.detail.clone(),
+            observed: probe.observed,
+            server_version: server.map(|server| server.version.clone()),
+        }
+    }
+}
+
+fn region(view: RegionView) -> RegionStatus {
+    RegionStatus {
+        region: view.name,
+        state: view.state.into(),
+        reason: view.reason.map(str::to_owned),
+        since: view.since.map(Time::from_unix_ms),
+        last_probe_at: view.last_probe_at.map(Time),
+        latency: view.percentiles.map(latency),
+        certificate_ends_at: view.certificate_expires_at.map(Time),
+        agents: view
+            .last_probes
+            .into_iter()
+            .map(|(agent, probe)| last_probe(agent, probe))
+            .collect(),
+    }
+}
+
+fn last_probe(agent: String, probe: LastProbe) -> wire::LastProbe {
+    let responder = probe.responder.unwrap_or_default();
+    wire::LastProbe {
+        agent,
+        outcome: probe.outcome.into(),
+        probe_at: probe.started_at.into(),
+        era: probe.era,
+        protocol_version: probe.protocol_version,
+        spoke_before: probe.previous_protocol.map(|previous| PreviousProtocol {
+            era: previous.era,
+            protocol_version: previous.protocol_version,
+            until: previous.until.into(),
+        }),
+        detail: probe.detail,
+        server: responder.server,
+        instance: responder.instance,
+        edge: responder.edge.map(Into::into),
+    }
+}
+
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "milliseconds are only for display"
+)]
+fn latency(percentiles: Percentiles) -> Latency {
+    let millis = |us: u64| us as f64 / 1000.0;
+    Latency {
+        p50_ms: millis(percentiles.p50_us),
+        p95_ms: millis(percentiles.p95_us),
+        p99_ms: millis(percentiles.p99_us),
+        samples: percentiles.samples,
+        window_seconds: percentiles.window.as_secs(),
+    }
+}

@@ -1,0 +1,50 @@
+//! Copies each monitor's state to the table of summaries.
+
+use std::sync::Arc;
+
+use model::RegionState;
+
+use super::{MonitorStates, State, lead_in};
+use crate::status::summaries::{Summaries, Summary};
+
+impl State {
+    /// Updates a monitor's summary if it has changed. Call this after a change to the monitor's
+    /// verdict, region states, certificates or contract.
+    pub(super) fn publish(&mut self, monitor: &str) {
+        let Some(entry) = self.monitors.get_mut(monitor) else {
+            return;
+        };
+        let (evaluator, drift) = (&entry.evaluator, entry.contract.drift());
+        let standing = evaluator.standing();
+        let mut summary = Summary {
+            verdict: standing.verdict,
+            since: standing.since,
+            lead_in: lead_in(&standing.evidence),
+            independent: evaluator.panel().usual(),
+            quorum: evaluator.quorum(),
+            is_drifting: drift.is_some(),
+            drift_class: drift.flatten(),
+            is_probed: false,
+            certificate_expires_at: None,
+        };
+        // Without a current result, the certificate may have been renewed unseen.
+        let views = evaluator.regions(&self.mesh, self.latest);
+        let current = views.iter().filter(|it| it.state != RegionState::Unknown);
+        for region in current.filter_map(|view| entry.regions.get(view.region.as_str())) {
+            summary.is_probed |= region.has_probes();
+            let expiry = region.certificate_expires_at().map(|at| at.as_second());
+            let known = summary.certificate_expires_at;
+            summary.certificate_expires_at = expiry.into_iter().chain(known).min();
+        }
+        if entry.published.replace(summary) != Some(summary) {
+            self.summaries.update(monitor, summary);
+        }
+    }
+}
+
+impl MonitorStates {
+    /// Returns the summaries of the monitors that this process evaluates.
+    pub(crate) const fn summaries(&self) -> &Arc<Summaries> {
+        &self.summaries
+    }
+}

@@ -1,0 +1,170 @@
+//! The handle through which the control plane reads the state of monitors and agents.
+//!
+//! In a cluster, a monitor's evaluator runs on the replica that owns its shard. Reads of many
+//! monitors therefore use the table of summaries, and a read of one monitor's detail can fail.
+//! Every replica tracks the health of all agents, so those reads are always local.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Instant;
+
+use api_types::agents::Disagreement;
+use futures_util::future::BoxFuture;
+use model::MonitorId;
+use model::verdict::Fault;
+use rpc::v1;
+use verdict::{AgentChange, Ms, Witness};
+
+use super::detail::{self, DetailRequest, MonitorDetail};
+use super::monitor_states::MonitorStates;
+use super::summaries::Summaries;
+use crate::base::clock::MonotonicClock;
+
+/// The replica that evaluates a monitor did not return its state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the coordinator that evaluates this monitor is not available; try again in a few seconds")]
+pub(crate) struct Unavailable;
+
+/// A monitor's detail, or `None` if the monitor does not exist.
+pub(crate) type DetailResult = Result<Option<MonitorDetail>, Unavailable>;
+
+/// Reads from the replicas that evaluate the monitors.
+pub(crate) trait RemoteDetails: Debug + Send + Sync {
+    /// Returns one result for each request, in order. It must apply a timeout.
+    fn details<'a>(&'a self, requests: &'a [DetailRequest]) -> BoxFuture<'a, Vec<DetailResult>>;
+
+    /// Returns the earliest [`StatusReader::stored_before`] that the owners of all shards have
+    /// reported together with their summaries, or 0 until each has reported.
+    fn stored_before(&self) -> Ms;
+
+    /// Returns when the last outcome arrived at any replica, or `None` if none has.
+    fn last_evidence(&self) -> Option<Ms>;
+}
+
+/// Reads the state of monitors and agents. Clones share that state.
+#[derive(Debug, Clone)]
+pub(crate) struct StatusReader {
+    states: Arc<MonitorStates>,
+    summaries: Arc<Summaries>,
+    remote: Option<Arc<dyn RemoteDetails>>,
+}
+
+impl StatusReader {
+    /// Creates a reader of the monitors that this process evaluates.
+    pub(crate) fn local(states: Arc<MonitorStates>) -> Self {
+        Self {
+            summaries: Arc::clone(states.summaries()),
+            states,
+            remote: None,
+        }
+    }
+
+    /// Creates a reader for a cluster's leader. Every monitor must be declared in `summaries`.
+    pub(crate) const fn remote(
+        states: Arc<MonitorStates>,
+        summaries: Arc<Summaries>,
+        remote: Arc<dyn RemoteDetails>,
+    ) -> Self {
+        Self {
+            states,
+            summaries,
+            remote: Some(remote),
+        }
+    }
+
+    /// Returns the rows of all monitors.
+    pub(crate) fn summaries(&self) -> &Summaries {
+        &self.summaries
+    }
+
+    /// Returns the clock that verdicts use.
+    pub(crate) fn clock(&self) -> MonotonicClock {
+        self.states.clock
+    }
+
+    /// Returns the current time on that clock.
+    pub(crate) fn now(&self) -> Ms {
+        self.clock().ms(tokio::time::Instant::now().into_std())
+    }
+
+    /// Returns a monitor's detail, with a comparison with `twin` if that is given.
+    pub(crate) async fn detail(
+        &self,
+        monitor: &MonitorId,
+        twin: Option<&MonitorId>,
+    ) -> DetailResult {
+        let request = DetailRequest {
+            monitor: monitor.clone(),
+            twin: twin.cloned(),
+        };
+        let mut results = self.details(&[request]).await;
+        results.pop().unwrap_or(Err(Unavailable))
+    }
+
+    /// Returns one result for each request, in order.
+    pub(crate) async fn details(&self, requests: &[DetailRequest]) -> Vec<DetailResult> {
+        let Some(remote) = self.remote.as_ref().filter(|_| !requests.is_empty()) else {
+            let details = detail::answer(&self.states, requests).await;
+            return details.into_iter().map(Ok).collect();
+        };
+        let mut results = remote.details(requests).await.into_iter();
+        // The table decides whether a monitor exists, because its owner learns of changes later.
+        let result = |request: &DetailRequest| {
+            let found = results.next().and_then(Result::ok).flatten();
+            let exists = self.summaries.has(request.monitor.as_str());
+            exists.then(|| found.ok_or(Unavailable)).transpose()
+        };
+        requests.iter().map(result).collect()
+    }
+
+    /// Returns the agents that are assigned to a monitor. A monitor that does not exist has none.
+    pub(crate) async fn witnesses(&self, monitor: &MonitorId) -> Result<Vec<Witness>, Unavailable> {
+        let detail = self.detail(monitor, None).await?;
+        Ok(detail.map(|detail| detail.witnesses).unwrap_or_default())
+    }
+
+    /// Returns a time before which every transition of every monitor is stored.
+    pub(crate) fn stored_before(&self) -> Ms {
+        if let Some(remote) = &self.remote {
+            return remote.stored_before();
+        }
+        let now = self.now();
+        let oldest = self.states.oldest_unstored();
+        oldest.map_or(now, |oldest| oldest.transition.at)
+    }
+
+    /// Returns when the last outcome arrived, or `None` if none has.
+    pub(crate) fn last_evidence(&self) -> Option<Ms> {
+        let remote = self.remote.as_ref().and_then(|it| it.last_evidence());
+        self.states.last_evidence().max(remote)
+    }
+
+    /// Returns the fault that makes an agent ineligible to vote, if any, and the time at which its
+    /// health last changed.
+    pub(crate) fn fault(&self, agent: &str) -> (Option<Fault>, Option<Ms>) {
+        self.states.fault(agent)
+    }
+
+    /// Like [`Self::fault`], but also returns faults that do not affect the agent's vote.
+    pub(crate) fn reported_fault(&self, agent: &str) -> (Option<Fault>, Option<Ms>) {
+        self.states.reported_fault(agent)
+    }
+
+    /// Returns how often other agents contradict an agent, for the monitors in this process.
+    pub(crate) fn disagreement(&self, agent: &str, now: Instant) -> Option<Disagreement> {
+        self.states.disagreement(agent, now)
+    }
+
+    /// Returns the changes of agent health since the previous call, oldest first.
+    pub(crate) fn take_health_log(&self) -> Vec<AgentChange> {
+        self.states.take_health_log()
+    }
+
+    /// Returns whether a self-test shows that the agent itself was faulty.
+    pub(crate) fn is_failed_self_test(&self, agent: &str, record: &v1::Attestation) -> bool {
+        self.states.is_failed_self_test(agent, record)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,190 @@
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use contract::Sighting;
+use futures_util::FutureExt as _;
+use model::verdict::Verdict;
+use model::{Monitor, MonitorSpec, Outcome};
+use verdict::Place;
+
+use super::*;
+use crate::fleet::connections::Identity;
+use crate::status::monitor_states::RecordContext;
+
+/// An owner whose answers pass through JSON.
+#[derive(Debug)]
+struct Owner {
+    states: Arc<MonitorStates>,
+    is_down: AtomicBool,
+}
+
+impl RemoteDetails for Owner {
+    fn details<'a>(&'a self, requests: &'a [DetailRequest]) -> BoxFuture<'a, Vec<DetailResult>> {
+        let details = async move {
+            if self.is_down.load(Ordering::Relaxed) {
+                return requests.iter().map(|_| Err(Unavailable)).collect();
+            }
+            let json = serde_json::to_vec(&detail::answer(&self.states, requests).await).unwrap();
+            let details: Vec<Option<MonitorDetail>> = serde_json::from_slice(&json).unwrap();
+            details.into_iter().map(Ok).collect()
+        };
+        details.boxed()
+    }
+
+    fn stored_before(&self) -> Ms {
+        0
+    }
+
+    fn last_evidence(&self) -> Option<Ms> {
+        self.states.last_evidence()
+    }
+}
+
+fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
+}
+
+fn states() -> Arc<MonitorStates> {
+    let clock = MonotonicClock::new(now(), telemetry::clock::wall());
+    Arc::new(MonitorStates::new(clock))
+}
+
+fn monitor(name: &str) -> Monitor {
+    Monitor {
+        id: name.parse().unwrap(),
+        generation: 1,
+        spec: MonitorSpec::new("https://mcp.example.com/mcp".parse().unwrap()),
+    }
+}
+
+/// Reports a successful probe of `docs` that saw a certificate that expires at `expiry`.
+fn report(states: &MonitorStates, agent: &str, seq: u64, expiry: i64) {
+    let identity = Identity {
+        agent: agent.into(),
+        region: agent.into(),
+        provider: agent.into(),
+        is_private: false,
+    };
+    let context = RecordContext {
+        identity: &identity,
+        boot_id: "boot",
+        seq,
+        received: now(),
+        observed: now(),
+        started_at: telemetry::clock::wall(),
+        is_live: true,
+        is_replayed: false,
+    };
+    let mut record = v1::ProbeOutcome {
+        monitor_id: "docs".into(),
+        generation: 1,
+        started_at_us: seq,
+        total_us: 20_000,
+        ..Default::default()
+    };
+    record.answerer.get_or_insert_default().certificate_ends_at = expiry;
+    rpc::convert::outcome_into(&Outcome::Ok, &mut record);
+    states.apply_outcome(&context, &record).unwrap();
+    states.handle_timeout(now());
+}
+
+/// Returns the states of an owner whose monitor `docs` is up for three agents.
+fn owner_states() -> Arc<MonitorStates> {
+    let (states, agents) = (states(), ["a", "b", "c"]);
+    states.set(&monitor("docs"), now());
+    let witnesses = agents.iter().zip(0..).map(|(agent, index)| Witness {
+        agent: (*agent).to_owned(),
+        region: (*agent).to_owned(),
+        provider: (*agent).to_owned(),
+        place: Some(Place {
+            latitude: 30_000 * index,
+            longitude: -5,
+        }),
+        ..Witness::default()
+    });
+    states.assign("docs", witnesses.collect(), now());
+    for agent in agents {
+        states.apply_hello(agent, &[], now());
+        report(&states, agent, 1, 5000);
+    }
+    states
+}
+
+/// Returns an owner of `docs`, and the reader of a leader that has declared `names`.
+fn cluster(names: &[&str]) -> (Arc<Owner>, StatusReader) {
+    let owner = Arc::new(Owner {
+        states: owner_states(),
+        is_down: AtomicBool::new(false),
+    });
+    let summaries = Arc::<Summaries>::default();
+    for name in names {
+        summaries.declare(&monitor(name), 0);
+    }
+    let leader = StatusReader::remote(states(), summaries, owner.clone());
+    (owner, leader)
+}
+
+#[tokio::test]
+async fn summary_changes_with_the_certificate_but_not_with_every_result() {
+    let states = owner_states();
+    let changes = states.summaries().subscribe();
+    let summary = changes.drain(9)[0].1;
+    assert_eq!((summary.verdict, summary.is_probed), (Verdict::Up, true));
+    assert_eq!(summary.certificate_expires_at, Some(5000));
+
+    report(&states, "a", 2, 5000);
+    assert_eq!(changes.drain(9), []);
+    report(&states, "b", 2, 4000);
+    assert_eq!(changes.drain(9)[0].1.certificate_expires_at, Some(4000));
+    states.remove("docs");
+    assert!(!states.summaries().has("docs"));
+}
+
+#[tokio::test]
+async fn remote_detail_equals_the_local_one() {
+    let (owner, leader) = cluster(&["docs"]);
+    // The sighting of an agent that is not assigned must not count on either side.
+    owner.states.change_contract("docs", |contract| {
+        for agent in ["a", "gone"] {
+            let sighting = Sighting {
+                fingerprint: None,
+                unfit: Some("too_large".to_owned()),
+                region: agent.to_owned(),
+                credential: String::new(),
+                generation: 1,
+                at_ms: 1,
+                since_ms: 1,
+                judged: None,
+                is_live: true,
+            };
+            contract.handle_sighting(agent, sighting, None, 1);
+        }
+    });
+    let (id, twin) = (monitor("docs").id, monitor("inside").id);
+    let local = StatusReader::local(owner.states.clone());
+    let local = local.detail(&id, Some(&twin)).await.unwrap().unwrap();
+    let remote = leader.detail(&id, Some(&twin)).await.unwrap().unwrap();
+    assert_eq!(remote.verdict.verdict, Verdict::Up);
+    assert_eq!(remote.verdict.evidence.ok, local.verdict.evidence.ok);
+    assert_eq!(remote.witnesses, local.witnesses);
+    assert_eq!(remote.twin, local.twin);
+    assert_eq!(remote.regions[0].agents, local.regions[0].agents);
+    assert!(remote.last_probes["a"].observed >= local.last_probes["a"].observed);
+    let (remote, local) = (remote.contract.unwrap(), local.contract.unwrap());
+    let agents = |contract: &contract::Standing| contract.groups()[0].agents.len();
+    assert_eq!((agents(&remote), agents(&local)), (1, 1));
+}
+
+#[tokio::test]
+async fn declared_monitor_is_unavailable_until_its_owner_answers() {
+    let (owner, leader) = cluster(&["docs", "new"]);
+    let exists = async |name| {
+        let detail = leader.detail(&monitor(name).id, None).await;
+        detail.map(|detail| detail.is_some())
+    };
+    assert_eq!(exists("docs").await, Ok(true));
+    assert_eq!(exists("new").await, Err(Unavailable));
+    assert_eq!(exists("other").await, Ok(false));
+    owner.is_down.store(true, Ordering::Relaxed);
+    assert_eq!(exists("docs").await, Err(Unavailable));
+    assert_eq!(exists("other").await, Ok(false));
+}

@@ -1,0 +1,113 @@
+//! The rows and their indexes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+
+use verdict::Ms;
+
+use super::changes::DirtySet;
+use super::{Class, Declaration, Labels, Row, Summary};
+
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    pub(super) rows: BTreeMap<Arc<str>, Row>,
+    pub(super) by_class: BTreeMap<Class, BTreeSet<Arc<str>>>,
+    pub(super) drifting: BTreeSet<Arc<str>>,
+    /// The monitors that have a certificate, by its expiry.
+    pub(super) by_expiry: BTreeSet<(i64, Arc<str>)>,
+    /// Each distinct set of labels, and the number of monitors that have it.
+    pub(super) labels: BTreeMap<Arc<Labels>, usize>,
+    pub(super) version: u64,
+    pub(super) labels_version: u64,
+    pub(super) subscribers: Vec<Weak<DirtySet>>,
+}
+
+impl Table {
+    pub(super) fn declare(&mut self, mut monitor: Declaration, now: Ms) {
+        let before = self.rows.get(&monitor.name).cloned();
+        if let Some(before) = &before {
+            if *before.monitor == monitor {
+                return;
+            }
+            monitor.name = Arc::clone(&before.monitor.name);
+            self.unindex(before);
+            self.release_labels(&before.monitor.labels);
+        }
+        let known = before.as_ref().map(|row| &row.monitor.labels);
+        self.labels_version += u64::from(known != Some(&monitor.labels));
+        let shared = self.labels.entry(monitor.labels);
+        monitor.labels = Arc::clone(shared.key());
+        *shared.or_default() += 1;
+        let row = Row {
+            monitor: Arc::new(monitor),
+            summary: before
+                .as_ref()
+                .map_or(Summary::unknown(now), |row| row.summary),
+            is_stale: before.is_none_or(|row| row.is_stale),
+        };
+        self.index(&row);
+        self.rows.insert(Arc::clone(&row.monitor.name), row);
+        self.version += 1;
+    }
+
+    pub(super) fn remove(&mut self, monitor: &str) {
+        if let Some(row) = self.rows.remove(monitor) {
+            self.unindex(&row);
+            self.release_labels(&row.monitor.labels);
+            self.version += 1;
+            self.labels_version += 1;
+        }
+    }
+
+    pub(super) fn set_summary(&mut self, monitor: &str, summary: Summary, is_stale: bool) {
+        let Some(row) = self.rows.get_mut(monitor) else {
+            return;
+        };
+        if row.summary == summary && row.is_stale == is_stale {
+            return;
+        }
+        let before = row.clone();
+        (row.summary, row.is_stale) = (summary, is_stale);
+        let after = row.clone();
+        self.unindex(&before);
+        self.index(&after);
+        self.version += 1;
+        self.subscribers.retain(|subscriber| {
+            let dirty = subscriber.upgrade();
+            dirty
+                .map(|dirty| dirty.insert(&after.monitor.name))
+                .is_some()
+        });
+    }
+
+    fn index(&mut self, row: &Row) {
+        let name = || Arc::clone(&row.monitor.name);
+        self.by_class.entry(row.class()).or_default().insert(name());
+        if row.summary.is_drifting {
+            self.drifting.insert(name());
+        }
+        if let Some(at) = row.summary.certificate_expires_at {
+            self.by_expiry.insert((at, name()));
+        }
+    }
+
+    fn unindex(&mut self, row: &Row) {
+        let name = &row.monitor.name;
+        if let Some(names) = self.by_class.get_mut(&row.class()) {
+            names.remove(name);
+        }
+        self.drifting.remove(name);
+        if let Some(at) = row.summary.certificate_expires_at {
+            self.by_expiry.remove(&(at, Arc::clone(name)));
+        }
+    }
+
+    fn release_labels(&mut self, labels: &Arc<Labels>) {
+        if let Some(users) = self.labels.get_mut(labels) {
+            *users -= 1;
+            if *users == 0 {
+                self.labels.remove(labels);
+            }
+        }
+    }
+}
