@@ -94,10 +94,12 @@ pub(super) async fn measure(mesh: &Mesh, name: &str) -> anyhow::Result<Figures> 
         let spans = pages.iter().filter_map(span);
         let delays = spans.map(|(from, to)| to.duration_since(from).max(RESOLUTION));
         let delays: Vec<Duration> = delays.map(SignedDuration::unsigned_abs).collect();
-        match failing.len() - delays.len() {
-            0 => percentiles(delays),
-            missing => format!("{}, **stopped without {missing}**", percentiles(delays)),
+        let (measured, all) = (delays.len(), failing.len());
+        let figure = percentiles(delays);
+        if measured == all {
+            return figure;
         }
+        format!("{figure} for only {measured} of {all} monitors")
     };
     let figures = [
         figure(&|page| Some((page.first_failure, page.verdict))),
