@@ -101,17 +101,18 @@ impl EvaluationLoop {
         let Ok(id) = monitor.parse::<MonitorId>() else {
             return;
         };
-        let Some((origin, monitors)) = self.budgets.origin_of(&id) else {
+        let Some(origin) = self.budgets.origin(&id) else {
             return; // The monitor has just been deleted.
         };
         // All monitors of the origin pause, so each must get a slot before the next pause. The
         // limit is harmless: a monitor that is probed less than hourly misses few slots.
-        let intervals = monitors.iter().filter_map(|id| self.budgets.interval(id));
-        let interval = intervals.max().unwrap_or_default().min(MAX_QUIET_PERIOD);
+        let interval = self.budgets.longest_interval(&origin);
+        let interval = interval.unwrap_or_default().min(MAX_QUIET_PERIOD);
         let now = Instant::now().into_std();
         if !pauses.try_start(&origin, Duration::from_millis(pause), interval, now) {
             return;
         }
+        let (_, monitors) = self.budgets.origin_of(&id).unwrap_or_default();
         let mut monitors_by_agent: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for monitor in &monitors {
             for agent in self.assignments.watchers(monitor).into_iter().flatten() {
