@@ -2,8 +2,11 @@
 
 mod acks;
 mod enrolment;
-mod evidence;
+pub(crate) mod evidence;
+pub(crate) mod intake;
+pub(crate) mod relay;
 mod schedule;
+mod session;
 
 use std::sync::Arc;
 
@@ -20,10 +23,11 @@ use tonic::{Code, Request, Status};
 
 use crate::base::clock::unix_ms;
 use crate::base::log_cap::capped;
-use crate::fleet::connections::Identity;
+use crate::fleet::connections::{Fleet, Identity};
 use crate::identity::roster::{self, Member, RosterError};
 use crate::identity::tls::{Accepted, AgentCertificate, Peer, StreamGuard};
 use crate::state::AppState;
+use intake::{HasMembership, Intake};
 
 /// Serves agents until `shutdown` is cancelled.
 pub(crate) async fn serve(
@@ -33,9 +37,12 @@ pub(crate) async fn serve(
 ) -> Result<(), tonic::transport::Error> {
     let enrolment = EnrolmentServiceServer::new(enrolment::Enrolment::new(Arc::clone(&state)))
         .max_decoding_message_size(limits::MAX_ENROLMENT_BYTES);
-    let evidence = EvidenceServiceServer::new(evidence::Evidence(Arc::clone(&state)))
-        .max_decoding_message_size(limits::MAX_FRAME_BYTES)
-        .max_encoding_message_size(limits::MAX_MESSAGE_BYTES);
+    let evidence = EvidenceServiceServer::new(evidence::Evidence {
+        intake: Intake::of(&state),
+        replicas: None,
+    })
+    .max_decoding_message_size(limits::MAX_FRAME_BYTES)
+    .max_encoding_message_size(limits::MAX_MESSAGE_BYTES);
     let schedule = ScheduleServiceServer::new(schedule::Schedule(state))
         .max_decoding_message_size(limits::MAX_MESSAGE_BYTES)
         .max_encoding_message_size(limits::MAX_MESSAGE_BYTES);
@@ -76,12 +83,12 @@ fn client_certificate<T>(request: &Request<T>) -> Result<AgentCertificate, Statu
 
 /// Returns the agent certificate of a request, and rejects an expired one.
 fn unexpired_certificate<T>(
-    state: &AppState,
+    state: &impl HasMembership,
     request: &Request<T>,
 ) -> Result<AgentCertificate, Status> {
     let certificate = client_certificate(request)?;
     if certificate.remaining(telemetry::clock::wall()).is_zero() {
-        capped!(warn, state.agents.log_caps, certificate.agent.0, "the agent's certificate has expired", ended_at = %certificate.expires_at);
+        capped!(warn, state.membership().log_caps, certificate.agent.0, "the agent's certificate has expired", ended_at = %certificate.expires_at);
         return Err(Status::unauthenticated(
             "certificate: has expired; renew it",
         ));
@@ -93,38 +100,39 @@ fn unexpired_certificate<T>(
 /// certificate is older than one that the agent presented before, the agent is locked out on all of
 /// its connections.
 async fn admit(
-    state: &AppState,
+    state: &impl HasMembership,
     certificate: &AgentCertificate,
 ) -> Result<(Member, Vec<u8>), Status> {
-    if state.agents.fleet.is_blocked(&certificate.agent.0) {
+    let members = state.membership();
+    if members.fleet.is_blocked(&certificate.agent.0) {
         return Err(roster_status(RosterError::Revoked(
             certificate.agent.0.clone(),
         )));
     }
     let now = unix_ms(telemetry::clock::wall());
-    let admitted = roster::authenticate(&state.store, certificate, now).await;
+    let admitted = roster::authenticate(members.store, certificate, now).await;
     if let Err(RosterError::Locked(agent)) = &admitted
-        && let Ok(Some(member)) = roster::find(&state.store, agent).await
+        && let Ok(Some(member)) = roster::find(members.store, agent).await
     {
-        state
-            .agents
-            .announcements
-            .announce(&member, &state.agents.roster_changes);
+        members.announcements.announce(&member, members.changes);
     }
     admitted.map_err(|error| {
         let address = certificate.address.map(tracing::field::display);
-        capped!(warn, state.agents.log_caps, certificate.agent.0, "rejected an agent", address, reason = %error);
+        capped!(warn, members.log_caps, certificate.agent.0, "rejected an agent", address, reason = %error);
         roster_status(error)
     })
 }
 
 /// Rejects a certificate that no longer belongs to an active member.
-async fn check_membership(state: &AppState, certificate: &AgentCertificate) -> Result<(), Status> {
+async fn check_membership(
+    state: &impl HasMembership,
+    certificate: &AgentCertificate,
+) -> Result<(), Status> {
     let (agent, key) = &certificate.agent;
-    if state.agents.fleet.is_blocked(agent) {
+    if state.membership().fleet.is_blocked(agent) {
         return Err(roster_status(RosterError::Revoked(agent.clone())));
     }
-    let member = roster::active_member(&state.store, agent, key).await;
+    let member = roster::active_member(state.membership().store, agent, key).await;
     member.map(|_| ()).map_err(roster_status)
 }
 
@@ -156,8 +164,11 @@ fn roster_status(error: RosterError) -> Status {
 
 /// Waits until the agent is no longer an active member or its certificate expires. Returns the
 /// status with which to close its stream.
-async fn wait_until_unauthorized(state: &AppState, certificate: &AgentCertificate) -> Status {
-    let mut changes = state.agents.roster_changes.subscribe();
+async fn wait_until_unauthorized(
+    state: &impl HasMembership,
+    certificate: &AgentCertificate,
+) -> Status {
+    let mut changes = state.membership().changes.subscribe();
     let expiry = tokio::time::sleep(certificate.remaining(telemetry::clock::wall()));
     tokio::pin!(expiry);
     loop {
@@ -177,35 +188,46 @@ async fn wait_until_unauthorized(state: &AppState, certificate: &AgentCertificat
 
 /// Marks an agent as connected for the lifetime of a stream.
 struct Presence {
-    state: Arc<AppState>,
+    fleet: Arc<Fleet>,
     agent: String,
-    /// Prevents the connection from being closed as idle.
-    _stream: StreamGuard,
+    /// Prevents the agent's connection from being closed as idle.
+    _stream: Option<StreamGuard>,
 }
 
 impl Presence {
     fn begin(
-        state: &Arc<AppState>,
+        state: &impl HasMembership,
         certificate: &AgentCertificate,
         identity: &Identity,
         version: &str,
     ) -> Result<Self, Status> {
+        let stream = Some(certificate.streams.open());
+        Self::new(state.membership().fleet, stream, identity, version)
+    }
+
+    /// `stream` is `None` if the agent is connected through a relay.
+    fn new(
+        fleet: &Arc<Fleet>,
+        stream: Option<StreamGuard>,
+        identity: &Identity,
+        version: &str,
+    ) -> Result<Self, Status> {
         let now = tokio::time::Instant::now().into_std();
-        if !state.agents.fleet.stream_opened(identity, version, now) {
+        if !fleet.stream_opened(identity, version, now) {
             return Err(Status::resource_exhausted(
                 "the coordinator has reached its maximum number of agents",
             ));
         }
         Ok(Self {
-            state: Arc::clone(state),
+            fleet: Arc::clone(fleet),
             agent: identity.agent.clone(),
-            _stream: certificate.streams.open(),
+            _stream: stream,
         })
     }
 }
 
 impl Drop for Presence {
     fn drop(&mut self) {
-        self.state.agents.fleet.stream_closed(&self.agent);
+        self.fleet.stream_closed(&self.agent);
     }
 }

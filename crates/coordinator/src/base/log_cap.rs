@@ -2,6 +2,7 @@
 //! cannot fill the disk or bury other lines.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -42,8 +43,9 @@ impl LogCap {
 
 /// A separate limit for each agent and message, so that one flood does not suppress other lines.
 /// The map is bounded, because agent names come from certificates that the mesh's CA has signed.
-#[derive(Debug, Default)]
-pub(crate) struct AgentLogCaps(Mutex<BTreeMap<(String, &'static str), LogCap>>);
+/// Clones share the limits.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct AgentLogCaps(Arc<Mutex<BTreeMap<(String, &'static str), LogCap>>>);
 
 impl AgentLogCaps {
     /// Like [`LogCap::take`], for lines with this message about this agent.

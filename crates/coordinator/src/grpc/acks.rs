@@ -9,12 +9,33 @@ use store::Position;
 use tokio::sync::{mpsc, watch};
 use tonic::Status;
 
-use super::evidence::{Sender, send};
 use crate::ingest::ledger::wait_for_stall_state;
 
 /// Maximum number of unacknowledged records: the agent's flow-control credit, plus the frame that
 /// uses it up.
 const MAX_IN_FLIGHT: usize = limits::CREDIT_RECORDS as usize + 2 * limits::FRAME_RECORDS;
+
+/// Fails if `in_flight` unacknowledged records exceed the agent's credit.
+pub(super) fn check_credit(in_flight: usize) -> Result<(), Status> {
+    if in_flight > MAX_IN_FLIGHT {
+        return Err(Status::resource_exhausted(
+            "credit_records: the agent has more unacknowledged records than the coordinator allows",
+        ));
+    }
+    Ok(())
+}
+
+/// A response that can carry an acknowledgement.
+pub(super) trait FromAck: Send + 'static {
+    fn from_ack(ack: v1::ReportAck) -> Self;
+}
+
+impl FromAck for Result<v1::ReportResponse, Status> {
+    fn from_ack(ack: v1::ReportAck) -> Self {
+        let message = Some(v1::report_response::Message::Ack(ack));
+        Ok(v1::ReportResponse { message })
+    }
+}
 
 /// The acknowledgement for one frame.
 #[derive(Debug)]
@@ -37,7 +58,7 @@ impl Acks {
     pub(super) fn spawn(
         durable: watch::Receiver<Position>,
         stalled: watch::Receiver<bool>,
-        sender: Sender,
+        sender: mpsc::Sender<impl FromAck>,
     ) -> Self {
         let (queue, pending) = mpsc::channel(MAX_IN_FLIGHT);
         let in_flight = Arc::new(AtomicUsize::default());
@@ -56,11 +77,7 @@ impl Acks {
     pub(super) fn reserve(&self, records: usize) -> Result<usize, Status> {
         let size = records.max(1);
         let before = self.in_flight.fetch_add(size, Ordering::Relaxed);
-        if before + size > MAX_IN_FLIGHT {
-            return Err(Status::resource_exhausted(
-                "credit_records: the agent has more unacknowledged records than the coordinator allows",
-            ));
-        }
+        check_credit(before + size)?;
         Ok(size)
     }
 
@@ -79,11 +96,11 @@ impl Acks {
 /// Acknowledges frames in order, each once its records are durable. While the store is stalled, it
 /// sends empty acknowledgements that only return credit. Agents then keep uploading results for
 /// verdict evaluation, but also keep them in their spools.
-async fn send_acks(
+async fn send_acks<T: FromAck>(
     mut pending: mpsc::Receiver<(usize, PendingAck)>,
     mut durable: watch::Receiver<Position>,
     mut stalled: watch::Receiver<bool>,
-    sender: &Sender,
+    sender: &mpsc::Sender<T>,
     in_flight: &AtomicUsize,
 ) -> Result<(), Status> {
     while let Some((size, pending_ack)) = pending.recv().await {
@@ -105,11 +122,8 @@ async fn send_acks(
             }
         };
         in_flight.fetch_sub(size, Ordering::Relaxed);
-        send(
-            sender,
-            v1::report_response::Message::Ack(v1::ReportAck { lanes }),
-        )
-        .await?;
+        let sent = sender.send(T::from_ack(v1::ReportAck { lanes })).await;
+        sent.map_err(|_| Status::cancelled("the agent disconnected"))?;
     }
     Ok(())
 }
@@ -167,7 +181,7 @@ mod tests {
     async fn rejects_an_agent_that_exceeds_its_credit() {
         let (_store, durable) = watch::channel(0);
         let (_stall, stalled) = watch::channel(false);
-        let acks = Acks::spawn(durable, stalled, mpsc::channel(8).0);
+        let acks = Acks::spawn(durable, stalled, mpsc::channel::<Result<_, _>>(8).0);
         let frames = limits::CREDIT_RECORDS as usize / limits::FRAME_RECORDS;
         for _ in 0..frames {
             assert!(

@@ -3,15 +3,18 @@
 //! while locked must not trigger further ones.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use crate::base::sync::ChangeSignal;
 use crate::identity::roster::Member;
 
-/// The enrolment time and lock time that were last announced for each member.
-#[derive(Debug, Default)]
-pub(crate) struct RosterAnnouncements(Mutex<BTreeMap<String, (u64, Option<u64>)>>);
+/// The enrolment time and lock time that were last announced for each member. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RosterAnnouncements(Arc<Mutex<BTreeMap<String, Announced>>>);
+
+type Announced = (u64, Option<u64>);
 
 impl RosterAnnouncements {
     /// Notifies `changes`, unless the member's current state was already announced. Any later
