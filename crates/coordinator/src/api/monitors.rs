@@ -19,6 +19,7 @@ use crate::access::audit::{Target, Unchanged};
 use crate::deploys::first_new_query;
 use crate::monitors::ownership::{self, Ownership};
 use crate::monitors::registry::{self, PutOptions, RegistryError};
+use crate::scheduling::assignment::PAGE_SIZE;
 use crate::state::AppState;
 
 /// The query parameters of the requests that register a monitor.
@@ -41,25 +42,34 @@ pub(super) fn parse_request(request: MonitorRequest) -> Result<(MonitorId, Monit
 }
 
 pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Response, Problem> {
-    let file_managed = registry::file_managed(&state.store).await?;
-    let sources = ownership::sources(&state.store).await?;
-    let source = |monitor: &Monitor| sources.get(monitor.id.as_str());
-    let matching = state.store.monitors().await?.into_iter().filter(|monitor| {
-        let wanted = listing.source.as_ref();
-        listing.matches(&monitor.spec.labels) && (wanted.is_none() || wanted == source(monitor))
-    });
-    let (page, next_cursor) = listing.page(matching, |monitor| monitor.id.as_str());
-    let monitors = page.into_iter().map(|monitor| {
-        let managed_by = if file_managed.contains(monitor.id.as_str()) {
-            ManagedBy::File
-        } else {
-            ManagedBy::Api
-        };
-        let source = source(&monitor).cloned();
-        list_entry(monitor, managed_by, source)
-    });
+    let (cursor, limit) = (listing.cursor(), listing.limit().unwrap_or(usize::MAX));
+    // A client may send a cursor that is not a valid ID. The scan then starts at the beginning.
+    let mut after: Option<MonitorId> = cursor.and_then(|cursor| cursor.parse().ok());
+    // One more than the limit shows whether another page follows.
+    let mut page_size = limit.saturating_add(1).min(PAGE_SIZE);
+    let mut matching = Vec::new();
+    loop {
+        let page = ownership::page(&state.store, after.as_ref(), page_size).await?;
+        after = page
+            .get(page_size - 1)
+            .map(|(monitor, ..)| monitor.id.clone());
+        let page = page.into_iter().filter(|(monitor, _, source)| {
+            Some(monitor.id.as_str()) > cursor
+                && listing.matches(&monitor.spec.labels)
+                && (listing.source.is_none() || listing.source == *source)
+        });
+        matching.extend(
+            page.map(|(monitor, managed_by, source)| list_entry(monitor, managed_by, source)),
+        );
+        if after.is_none() || matching.len() > limit {
+            break;
+        }
+        page_size = PAGE_SIZE;
+        tokio::task::yield_now().await;
+    }
+    let (monitors, next_cursor) = listing.page(matching.into_iter(), |monitor| monitor.id.as_str());
     let list = MonitorList {
-        monitors: monitors.collect(),
+        monitors,
         next_cursor,
     };
     Ok(listing.respond(&list, list.next_cursor.as_deref()))

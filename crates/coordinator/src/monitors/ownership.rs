@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use model::MonitorId;
+use api_types::monitors::ManagedBy;
+use model::{Monitor, MonitorId};
 use serde::{Deserialize, Serialize};
-use store::{Collection, DynStore, Store as _, StoreError, Transaction};
+use store::{Collection, DynStore, Kind, Store as _, StoreError, Transaction};
 
 /// The stored records, by monitor ID. A monitor with the default values has no record.
 const OWNERSHIP: Collection = Collection::named("monitor-ownership");
@@ -43,11 +44,46 @@ impl Ownership {
     }
 }
 
-/// Returns the source of every monitor that has one, by monitor ID.
-pub(crate) async fn sources(store: &DynStore) -> Result<BTreeMap<String, String>, StoreError> {
-    let mut sources = BTreeMap::new();
-    for (id, bytes) in store.entries_page(OWNERSHIP, "", None, usize::MAX).await? {
-        sources.extend(Ownership::decode(&bytes)?.source.map(|source| (id, source)));
+/// Returns up to `limit` monitors with IDs above `after`, each with what manages it and its source.
+pub(crate) async fn page(
+    store: &DynStore,
+    after: Option<&MonitorId>,
+    limit: usize,
+) -> Result<Vec<(Monitor, ManagedBy, Option<String>)>, StoreError> {
+    let monitors = store.monitors_page(after, limit).await?;
+    let marks = entries_of(store, Kind::Managed.into(), after, &monitors).await?;
+    let records = entries_of(store, OWNERSHIP, after, &monitors).await?;
+    let page = monitors.into_iter().map(|monitor| {
+        let managed_by = if marks.contains_key(monitor.id.as_str()) {
+            ManagedBy::File
+        } else {
+            ManagedBy::Api
+        };
+        let record = records.get(monitor.id.as_str());
+        let record = record.map(|bytes| Ownership::decode(bytes)).transpose()?;
+        Ok((monitor, managed_by, record.and_then(|record| record.source)))
+    });
+    page.collect()
+}
+
+/// Returns at least the entries of a collection from `after` to the last of `monitors`.
+async fn entries_of(
+    store: &DynStore,
+    collection: Collection,
+    after: Option<&MonitorId>,
+    monitors: &[Monitor],
+) -> Result<BTreeMap<String, Vec<u8>>, StoreError> {
+    let mut entries = BTreeMap::new();
+    let mut after = after.map(MonitorId::to_string);
+    let last = monitors.last().map(|monitor| monitor.id.as_str());
+    while after.as_deref() < last {
+        let page = store.entries_page(collection, "", after.as_deref(), monitors.len());
+        let page = page.await?;
+        after = page.get(monitors.len() - 1).map(|(id, _)| id.clone());
+        entries.extend(page);
+        if after.is_none() {
+            break;
+        }
     }
-    Ok(sources)
+    Ok(entries)
 }
