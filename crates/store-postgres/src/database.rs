@@ -3,12 +3,13 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use deadpool_postgres::{
     Connect, Manager, ManagerConfig, Object, Pool, PoolError, QueueMode, Runtime, TimeoutType,
 };
-use futures_util::future::{join_all, join3};
+use futures_util::future::{join3, maybe_done};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio_postgres::{AsyncMessage, Client, Config, Row};
@@ -41,7 +42,7 @@ pub(crate) struct Database {
     /// The name and the pool of each host.
     hosts: Vec<(String, Pool)>,
     /// The index of the host that last accepted a connection.
-    primary: AtomicUsize,
+    primary: Arc<AtomicUsize>,
     timeout: Duration,
     /// Notified when one of the connections receives a `NOTIFY`.
     pub(crate) notifications: Arc<Notify>,
@@ -74,10 +75,19 @@ impl Database {
         }
         Ok(Self {
             hosts,
-            primary: AtomicUsize::new(0),
+            primary: Arc::default(),
             timeout,
             notifications: connector.notifications,
         })
+    }
+
+    /// Makes these pools use the host that `other` has found, and the reverse. A caller that gives
+    /// up before an unreachable host has timed out would otherwise never try the next one.
+    pub(crate) fn following(self, other: &Self) -> Self {
+        Self {
+            primary: Arc::clone(&other.primary),
+            ..self
+        }
     }
 
     /// Takes a connection from the pool, trying the hosts in turn.
@@ -178,7 +188,7 @@ impl Connection {
             .collect();
         let pipeline = join3(
             script(client, before),
-            join_all(queries),
+            join_in_order(queries),
             script(client, after),
         );
         let result = match tokio::time::timeout(self.timeout, pipeline).await {
@@ -207,6 +217,22 @@ impl Drop for Connection {
             drop(Object::take(client));
         }
     }
+}
+
+/// Like `join_all`, but the first poll is certain to reach every future, in order.
+async fn join_in_order<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
+    let mut all: Vec<_> = futures.into_iter().map(maybe_done).map(Box::pin).collect();
+    std::future::poll_fn(|cx| {
+        let polls = all.iter_mut().map(|future| future.as_mut().poll(cx));
+        match polls.filter(Poll::is_pending).count() {
+            0 => Poll::Ready(()),
+            _ => Poll::Pending,
+        }
+    })
+    .await;
+    all.iter_mut()
+        .filter_map(|future| future.as_mut().take_output())
+        .collect()
 }
 
 async fn script(client: &Client, text: Option<&str>) -> Result<(), tokio_postgres::Error> {

@@ -113,11 +113,12 @@ impl PostgresStore {
         );
         let start = database.read(start).await?;
         let position = start.number(0)?;
-        let notifications = Database::new(url, 1, HEARTBEAT_TIMEOUT)?;
+        let notifications = Database::new(url, 1, HEARTBEAT_TIMEOUT)?.following(&database);
+        let renewals = Database::new(url, 1, HEARTBEAT_TIMEOUT)?.following(&database);
         let shared = Arc::new(Shared {
             options,
             database,
-            renewals: Database::new(url, 1, HEARTBEAT_TIMEOUT)?,
+            renewals,
             keyring,
             queue: Queue::new(position),
             partitions: Partitions::default(),

@@ -85,6 +85,14 @@ impl Store for PostgresStore {
     }
 
     async fn ordinal(&self, monitor: &MonitorId, agent: &str) -> Result<u32, StoreError> {
+        // Most calls are for a known agent, and a read is much cheaper than a commit.
+        let mut known = ordinals::read(self, from_ref(monitor))
+            .await?
+            .into_iter()
+            .flatten();
+        if let Some((_, ordinal)) = known.find(|(name, _)| name == agent) {
+            return Ok(ordinal);
+        }
         let pair = [(monitor.clone(), agent.to_owned())];
         Ok(ordinals::assign(self, &pair)
             .await?
