@@ -268,6 +268,16 @@ BEGIN
     END IF;
 END $$;
 
+-- Returns what every replica polls. A function caches its plan, unlike an unnamed statement.
+CREATE FUNCTION parallax.poll(OUT clock bigint, OUT feed_head bigint, OUT cluster bigint, OUT trust bigint)
+LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT parallax.now_us(), head,
+        (SELECT value FROM parallax.counters WHERE name = 'cluster'),
+        (SELECT value FROM parallax.counters WHERE name = 'trust')
+    INTO clock, feed_head, cluster, trust FROM parallax.feed_state;
+END $$;
+
 -- Evidence and rollups. `part` numbers the time partitions since the Unix epoch.
 
 -- A chunk of one lane's batches. `position` and `received_ms` are the highest in the chunk.
@@ -350,6 +360,9 @@ CREATE FUNCTION parallax.advance_rollups(
     of_hour bigint, of_level text, of_lane int, previous bigint, through bigint
 ) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
+    -- The commit need not wait for the disk. If a crash loses it, the progress is lost with the
+    -- rollups, and the same evidence is rolled up again.
+    SET LOCAL synchronous_commit = off;
     UPDATE parallax.rollup_progress SET position = through
     WHERE hour = of_hour AND level = of_level AND lane = of_lane AND position = previous;
     IF NOT FOUND AND previous = 0 THEN

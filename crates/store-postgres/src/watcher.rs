@@ -15,7 +15,7 @@ use crate::error::SqlError;
 use crate::postgres_store::Shared;
 use crate::sql::{Columns as _, sql};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(750);
 /// Limits the rate of polls during a burst of notifications.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -37,10 +37,7 @@ async fn follow(shared: &Shared, database: &Database) -> Result<Infallible, SqlE
     // Both channels fire after a reconnection, because a restored database can repeat a value.
     let (mut cluster, mut trust) = (None, None);
     loop {
-        let poll = sql("SELECT parallax.now_us(), head,
-                 (SELECT value FROM parallax.counters WHERE name = 'cluster'),
-                 (SELECT value FROM parallax.counters WHERE name = 'trust')
-             FROM parallax.feed_state");
+        let poll = sql("SELECT * FROM parallax.poll()");
         let rows = connection.read(poll).await?;
         shared.queue.follow_clock(rows.number(0)?);
         raise(&shared.feed_head, rows.number(1)?);
