@@ -185,11 +185,8 @@ async fn secrets_are_encrypted_and_bound_to_their_rows() {
     assert_eq!(store.entry(Kind::Token, "nul\0").await, Ok(None));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn verifies_the_server_as_sslmode_requires() {
-    let Some(mut server) = Server::start_or_skip() else {
-        return;
-    };
+/// Gives the server a certificate for 127.0.0.1. Returns the paths of its CA, another CA and its key.
+fn enable_tls(server: &mut Server) -> [String; 3] {
     let new_ca = || {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -205,13 +202,22 @@ async fn verifies_the_server_as_sslmode_requires() {
         .unwrap();
     let write = |name, pem: String| server.write_file(name, &pem).unwrap().display().to_string();
     write("data/server.crt", certificate.pem());
-    let not_a_certificate = write("data/server.key", key.serialize_pem());
+    let key_file = write("data/server.key", key.serialize_pem());
     let (trusted, other) = (
         write("ca.pem", ca.pem()),
         write("other.pem", new_ca().pem()),
     );
     server.configure("ssl = on").unwrap();
     server.restart().unwrap();
+    [trusted, other, key_file]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn verifies_the_server_as_sslmode_requires() {
+    let Some(mut server) = Server::start_or_skip() else {
+        return;
+    };
+    let [trusted, other, not_a_certificate] = enable_tls(&mut server);
     let table = [
         ("127.0.0.1", "sslmode=disable".to_owned(), Ok(false)),
         ("127.0.0.1", String::new(), Ok(true)),
