@@ -31,6 +31,26 @@ pub struct Health {
     pub push: Vec<PushTarget>,
 }
 
+/// The role of one replica in its cluster.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ReplicaHealth {
+    /// Identifies the replica's process, as in its log.
+    pub replica: String,
+    /// Whether the replica is a member of the cluster. It is `false` while the replica cannot reach
+    /// the database.
+    pub has_lease: bool,
+    /// Whether the replica is the leader.
+    pub is_leader: bool,
+    /// Number of shards whose monitors the replica evaluates. A cluster has 256.
+    pub shards: usize,
+    /// Number of live replicas, or 0 if `has_lease` is `false`.
+    pub replicas: usize,
+    /// When the replica lost its lease. Absent while it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale_since: Option<Time>,
+}
+
 /// The state of a destination that metrics are pushed to.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PushTarget {

@@ -17,6 +17,7 @@ mod deploys;
 mod egress;
 mod enrolment;
 mod evidence;
+pub(crate) mod front;
 #[cfg(any(test, feature = "fuzzing"))]
 mod fuzzing;
 mod headers;
@@ -65,7 +66,7 @@ use hyper_util::service::TowerToHyperService;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::access::callers::ShedReason;
+use crate::access::callers::{Access, ShedReason};
 use crate::base::client_addr::rate_limit_key;
 use crate::identity::tls::Accepted;
 use crate::state::AppState;
@@ -118,6 +119,7 @@ pub(crate) async fn serve(
         ui,
         "no such resource; API paths start with /api/v1",
     );
+    let access = &state.clients.access;
     let metrics = async {
         let Some(scrapers) = scrapers else { return };
         let mut operations = routes::operations(open_metrics);
@@ -128,14 +130,14 @@ pub(crate) async fn serve(
             Router::new(),
             "this port serves only /metrics; the API is on the --http-listen address",
         );
-        serve_listener(&state, metrics, scrapers, &shutdown).await;
+        serve_listener(access, metrics, scrapers, &shutdown).await;
     };
-    tokio::join!(serve_listener(&state, api, incoming, &shutdown), metrics);
+    tokio::join!(serve_listener(access, api, incoming, &shutdown), metrics);
 }
 
 /// Serves the connections of one listener.
 async fn serve_listener(
-    state: &AppState,
+    access: &Access,
     router: Router,
     mut incoming: mpsc::Receiver<Accepted>,
     shutdown: &CancellationToken,
@@ -166,11 +168,11 @@ async fn serve_listener(
         };
         let peer = connection.address().ip();
         // A trusted proxy connects on behalf of all clients, so it is exempt from the limit.
-        let permit = if state.clients.access.is_proxy(peer) {
+        let permit = if access.is_proxy(peer) {
             None
         } else {
             let Some(permit) = connections.admit(rate_limit_key(peer)) else {
-                state.clients.access.record_shed(ShedReason::Connections);
+                access.record_shed(ShedReason::Connections);
                 continue;
             };
             Some(permit)
@@ -180,8 +182,10 @@ async fn serve_listener(
             address: peer,
             close: close.clone(),
         };
+        let upstream = front::Upstream::default();
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(peer.clone());
+            request.extensions_mut().insert(upstream.clone());
             inner.call(request)
         });
         let io = TokioIo::new(PrefaceTimeout::new(connection, HEAD_TIMEOUT));

@@ -2,6 +2,7 @@
 
 mod background;
 pub(crate) mod config;
+mod data_plane;
 mod features;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
@@ -9,6 +10,7 @@ pub(crate) mod heartbeat;
 pub(crate) mod listeners;
 pub(crate) mod local_agent;
 mod next_steps;
+pub(crate) mod replica;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 mod wiring;
@@ -24,11 +26,15 @@ use tokio_util::sync::CancellationToken;
 use crate::base::tasks::Supervisor;
 use crate::control::feed::FeedConsumers;
 use crate::control::replay;
+use crate::identity::ca::CaManager;
 use crate::identity::certificates::Certificates;
 use crate::identity::roster;
+use crate::ingest::ledger::Ledger;
+use crate::monitors::contracts;
 use crate::state::AppState;
-use background::Background;
+use background::{ControlTasks, DataTasks};
 use config::{Config, Storage};
+use data_plane::DataPlane;
 use listeners::{Bound, Incoming, Listeners};
 use local_agent::LocalAgent;
 
@@ -95,17 +101,11 @@ async fn run_supervised(
 ) -> anyhow::Result<()> {
     let Listeners { sockets, addresses } = Listeners::bind(config).await?;
     let store = open_store(config)?;
-    // Without a dialer, only requests to authorization servers and OIDC issuers fail.
-    let dialer = config.dialer();
-    let issuer_dialer = dialer.as_ref().ok().cloned();
-    let state = wiring::build(
-        store,
-        config,
-        addresses.grpc,
-        issuer_dialer,
-        shutdown.clone(),
-    );
-    let state = Arc::new(state.await?);
+    let ledger = Ledger::open(&store).await;
+    let ledger = ledger.context("taking ownership of the shards")?;
+    let push_targets = data_plane::push_targets(config)?;
+    let (data, requests) = DataPlane::new(store, ledger, config, push_targets, shutdown.clone());
+    let state = build_state(config, &data, addresses).await?;
 
     let mut listener_tasks = supervisor.group();
     let certificates = Certificates::start(
@@ -117,9 +117,9 @@ async fn run_supervised(
     )?;
     let incoming = sockets.accept(&certificates, &shutdown, &mut listener_tasks);
     restore(&state).await?;
-    let mut consumer_tasks = supervisor.group();
+    let mut tasks = supervisor.group();
     let consumers = features::add_consumers(&state, consumers);
-    consumers.start(&state.store, &mut consumer_tasks).await?;
+    consumers.start(&state.store, &mut tasks).await?;
     let is_new =
         state.monitors.states.len() == 0 && roster::members(&state.store).await?.is_empty();
     let has_local_agent = local_agent.is_some();
@@ -136,12 +136,19 @@ async fn run_supervised(
     // The caller may have dropped the receiver because it does not need the addresses.
     let _ = bound.send(addresses);
 
-    let background = Background::start(&state, config, dialer, supervisor)?;
+    tasks.spawn(
+        "agent-requests",
+        state.agents.requests.clone().run(requests),
+    );
+    tasks.spawn("history-cleanup", data.cleanup(&data.store).run());
+    let control_tasks = ControlTasks::start(&state, &data, None, config, supervisor)?;
+    let data_tasks = DataTasks::start(&data, config, supervisor);
+    drop(data);
     let served = serve(&state, incoming, config, supervisor).await;
     shutdown.cancel();
     // Consumers receive the transitions that are stored during shutdown after the next start.
-    consumer_tasks.abort().await;
-    background.stop().await;
+    tasks.abort().await;
+    tokio::join!(control_tasks.stop(), data_tasks.stop());
     agent_task.join().await;
     release(state).await;
     // This frees the ports.
@@ -149,7 +156,29 @@ async fn run_supervised(
     served.and_then(|()| supervisor.result())
 }
 
-/// Opens the configured store. This is the only place that names a storage backend.
+/// Builds the control plane of a single coordinator, and loads the monitors into its data plane.
+async fn build_state(
+    config: &Config,
+    data: &DataPlane,
+    addresses: Bound,
+) -> anyhow::Result<Arc<AppState>> {
+    let ca = CaManager::open(&data.store, telemetry::clock::wall().into()).await;
+    let inputs = wiring::Inputs {
+        config,
+        data,
+        store: data.store.clone(),
+        ca: Arc::new(ca.context("opening the certificate authority")?),
+        owners: None,
+        grpc: addresses.grpc,
+        shutdown: data.shutdown.clone(),
+    };
+    let state = wiring::build(inputs).await?;
+    let restored = contracts::restore(&data.store, &data.states).await;
+    restored.context("reading the contracts")?;
+    Ok(Arc::new(state))
+}
+
+/// Opens the store of a single coordinator.
 fn open_store(config: &Config) -> anyhow::Result<DynStore> {
     match &config.storage {
         Storage::Memory(store) => {
@@ -179,21 +208,17 @@ fn open_store(config: &Config) -> anyhow::Result<DynStore> {
 /// Restores assignments, recent evidence and maintenance, so that evaluation can start.
 async fn restore(state: &AppState) -> anyhow::Result<()> {
     let monitors = &state.monitors;
-    let push_targets = &state.metrics.push_targets;
-    if push_targets.has_protocol(push::Protocol::OtlpTraces) {
-        monitors.states.operations.enable_traces();
-    }
-    if push_targets.has_protocol(push::Protocol::Otlp) {
-        monitors.states.operations.enable();
-    }
     let assigner = &state.scheduling.assigner;
     assigner
         .restore()
         .await
         .context("restoring agent assignments")?;
-    replay::replay(&state.store, &monitors.states, &state.evidence.admission)
-        .await
-        .context("replaying recent evidence")?;
+    // A replica replays each shard when it takes it over.
+    if !state.options.is_replica {
+        replay::replay(&state.store, &monitors.states, &state.evidence.admission)
+            .await
+            .context("replaying recent evidence")?;
+    }
     monitors
         .maintenance
         .restore()

@@ -5,6 +5,7 @@ pub(crate) mod evaluation;
 pub(crate) mod feed;
 pub(crate) mod liveness;
 pub(crate) mod replay;
+pub(crate) mod requests;
 pub(crate) mod revocation;
 pub(crate) mod transitions;
 pub(crate) mod upgrades;

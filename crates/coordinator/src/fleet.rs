@@ -7,3 +7,4 @@ pub(crate) mod failure_domains;
 pub(crate) mod peering;
 pub(crate) mod regions;
 pub(crate) mod reports;
+pub(crate) mod requests;

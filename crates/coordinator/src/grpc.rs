@@ -3,6 +3,7 @@
 mod acks;
 mod enrolment;
 pub(crate) mod evidence;
+pub(crate) mod front;
 pub(crate) mod intake;
 pub(crate) mod relay;
 mod schedule;
@@ -18,6 +19,7 @@ use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::{Code, Request, Status};
 
@@ -37,23 +39,36 @@ pub(crate) async fn serve(
 ) -> Result<(), tonic::transport::Error> {
     let enrolment = EnrolmentServiceServer::new(enrolment::Enrolment::new(Arc::clone(&state)))
         .max_decoding_message_size(limits::MAX_ENROLMENT_BYTES);
-    let evidence = EvidenceServiceServer::new(evidence::Evidence {
+    let evidence = evidence_service(evidence::Evidence {
         intake: Intake::of(&state),
         replicas: None,
-    })
-    .max_decoding_message_size(limits::MAX_FRAME_BYTES)
-    .max_encoding_message_size(limits::MAX_MESSAGE_BYTES);
+    });
     let schedule = ScheduleServiceServer::new(schedule::Schedule(state))
         .max_decoding_message_size(limits::MAX_MESSAGE_BYTES)
         .max_encoding_message_size(limits::MAX_MESSAGE_BYTES);
+    let routes = Routes::new(enrolment)
+        .add_service(evidence)
+        .add_service(schedule);
+    serve_routes(routes, incoming, shutdown).await
+}
+
+fn evidence_service(evidence: evidence::Evidence) -> EvidenceServiceServer<evidence::Evidence> {
+    EvidenceServiceServer::new(evidence)
+        .max_decoding_message_size(limits::MAX_FRAME_BYTES)
+        .max_encoding_message_size(limits::MAX_MESSAGE_BYTES)
+}
+
+async fn serve_routes(
+    routes: Routes,
+    incoming: mpsc::Receiver<Accepted>,
+    shutdown: CancellationToken,
+) -> Result<(), tonic::transport::Error> {
     let incoming = ReceiverStream::new(incoming).map(Ok::<_, std::io::Error>);
     Server::builder()
         .max_concurrent_streams(limits::MAX_STREAMS)
         .http2_keepalive_interval(Some(limits::KEEPALIVE))
         .http2_keepalive_timeout(Some(limits::KEEPALIVE_TIMEOUT))
-        .add_service(enrolment)
-        .add_service(evidence)
-        .add_service(schedule)
+        .add_routes(routes)
         .serve_with_incoming_shutdown(incoming, shutdown.cancelled_owned())
         .await
 }

@@ -10,10 +10,10 @@
 //! ```
 //!
 //! The top-level modules are layers. Each may import only those before it in this list, which
-//! `tests/repo/layers.rs` enforces: `base`, `access`, `identity`, `fleet`, `status`, `ingest`,
-//! `scheduling`, `credentials`, `diagnostics`, `resources`, `monitors`, `history`, `control`,
-//! `notifications`, `deploys`, `slos`, `incidents`, `status_pages`, `metrics`, `state`, `grpc`,
-//! `api`, `web`, `app`.
+//! `tests/repo/layers.rs` enforces: `base`, `access`, `identity`, `cluster`, `fleet`, `status`,
+//! `ingest`, `scheduling`, `credentials`, `diagnostics`, `resources`, `monitors`, `history`,
+//! `control`, `notifications`, `deploys`, `slos`, `incidents`, `status_pages`, `metrics`,
+//! `replica`, `state`, `grpc`, `api`, `web`, `app`.
 //!
 //! Invariants:
 //! - A record is counted in the monitor states once, when the ledger applies it. It is acknowledged
@@ -29,6 +29,7 @@ mod access;
 mod api;
 mod app;
 mod base;
+mod cluster;
 mod control;
 mod credentials;
 mod deploys;
@@ -42,6 +43,7 @@ mod ingest;
 mod metrics;
 mod monitors;
 mod notifications;
+mod replica;
 mod resources;
 mod scheduling;
 mod slos;
@@ -58,6 +60,8 @@ pub use app::fuzzing;
 pub use app::heartbeat::Heartbeat;
 pub use app::listeners::Bound;
 pub use app::local_agent::LocalAgent;
+pub use app::replica::run_replica;
+pub use app::replica::settings::Cluster;
 #[cfg(any(test, feature = "simulation"))]
 pub use app::simulation;
 pub use app::{run, run_with_consumers, run_with_local_agent};

@@ -26,6 +26,7 @@ mod peers;
 mod protocols;
 pub(crate) mod push;
 mod push_targets;
+pub(crate) mod replica;
 mod requests;
 mod scrape;
 mod series_limits;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use store::DynStore;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::access::audit::AuditLog;
@@ -16,6 +16,7 @@ use crate::access::sessions::Sessions;
 use crate::base::log_cap::AgentLogCaps;
 use crate::base::sync::ChangeSignal;
 use crate::control::ca_rotation::CaRotation;
+use crate::control::requests::RequestHandler;
 use crate::control::revocation::Revocations;
 use crate::control::upgrades::UpgradeAdvisor;
 use crate::credentials::Credentials;
@@ -34,7 +35,7 @@ use crate::ingest::admission::Admission;
 use crate::ingest::ledger::Ledger;
 use crate::metrics::Exporter;
 use crate::metrics::push::PushTargets;
-use crate::monitors::contracts::Contracts;
+use crate::monitors::contracts::{Approvals, Contracts};
 use crate::monitors::directory::{DirectorySync, MonitorDirectory};
 use crate::monitors::maintenance::Maintenance;
 use crate::monitors::registry::Registry;
@@ -77,6 +78,8 @@ pub(crate) struct HandlerOptions {
     pub(crate) endpoint: Option<String>,
     /// How long a new agent certificate is valid.
     pub(crate) certificate_lifetime: Duration,
+    /// Whether this is the control plane of a cluster.
+    pub(crate) is_replica: bool,
 }
 
 /// Authentication, rate limiting and auditing of API clients.
@@ -92,6 +95,9 @@ pub(crate) struct Clients {
 pub(crate) struct Agents {
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) commands: Arc<Commands>,
+    pub(crate) requests: Arc<RequestHandler>,
+    /// The addresses of a cluster's replicas. It is empty for a single coordinator.
+    pub(crate) endpoints: watch::Sender<rpc::v1::EndpointMap>,
     pub(crate) peering: Arc<Peering>,
     pub(crate) ca: Arc<CaManager>,
     pub(crate) ca_rotation: CaRotation,
@@ -115,6 +121,7 @@ pub(crate) struct Monitors {
     pub(crate) directory_sync: Option<Arc<DirectorySync>>,
     pub(crate) maintenance: Arc<Maintenance>,
     pub(crate) contracts: Arc<Contracts>,
+    pub(crate) approvals: Arc<dyn Approvals>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) auth_checks: AuthChecks,
 }

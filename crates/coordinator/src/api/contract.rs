@@ -81,12 +81,13 @@ pub(super) async fn approve(
         )]));
     }
     require_monitor(&state, &id).await?;
-    let comment = approval.comment.as_deref();
-    state
-        .monitors
-        .contracts
-        .approve(&monitor, &approval.fingerprint, &actor, comment)
-        .await?;
+    let approval = contracts::Approval {
+        monitor,
+        fingerprint: approval.fingerprint,
+        actor,
+        comment: approval.comment,
+    };
+    state.monitors.approvals.approve(approval).await?;
     contract_response(&state, &id).await
 }
 

@@ -47,7 +47,7 @@ pub(super) async fn list(
         cursor = cursor.max(Cursor::parse_after(after)?);
     }
     let last = EvidenceKey::hour_of(now);
-    let mut timestamps = TimestampResolver::new(&state.store, &state.scheduling.budgets);
+    let mut timestamps = TimestampResolver::new(&state.store, &*state.scheduling.budgets);
     let mut records = Vec::new();
     let mut batches = 0;
     while cursor.hour <= last && records.len() < MAX_RECORDS && batches < MAX_BATCHES {

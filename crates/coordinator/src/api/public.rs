@@ -80,7 +80,7 @@ pub(crate) async fn serve(
             .enable_all()
             .build();
         let result = runtime.map(|runtime| {
-            let serving = serve_listener(&state, router, incoming, &state.shutdown);
+            let serving = serve_listener(&state.clients.access, router, incoming, &state.shutdown);
             runtime.block_on(aborted.run_until_cancelled(serving));
         });
         drop(state);

@@ -72,6 +72,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(access::agent_trust());
     all.extend(access::keys_and_audit());
     all.extend(coordinator(open_metrics));
+    all.push(super::front::health_operation());
     all
 }
 

@@ -18,6 +18,10 @@ use super::{Shared, load_shedding};
 use crate::metrics::{Exporter, MetricsDetail};
 
 pub(super) async fn metrics(State(state): Shared, request: Request) -> Response {
+    // The replica that received the request serves its own metrics, now that the key is accepted.
+    if state.options.is_replica {
+        return StatusCode::NO_CONTENT.into_response();
+    }
     serve(Arc::clone(&state.metrics.exporter), request).await
 }
 

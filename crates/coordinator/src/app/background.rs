@@ -3,65 +3,131 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use dial::{Dialer, SetupError};
 use store::Store as _;
 use tokio_util::sync::CancellationToken;
 
 use super::config::Config;
+use super::data_plane::DataPlane;
 use super::heartbeat::HeartbeatSender;
 use crate::access::flush::AccessFlusher;
 use crate::access::keys;
 use crate::base::tasks::{Supervisor, TaskGroup};
 use crate::control::evaluation::EvaluationLoop;
-use crate::control::liveness::Liveness;
 use crate::control::revocation::Revocations;
 use crate::control::transitions::TransitionWriter;
 use crate::credentials::renewer;
 use crate::fleet::peering::PeerManager;
-use crate::history::cleanup::Cleanup;
-use crate::metrics::MetricsDetail;
 use crate::metrics::push::Pusher;
+use crate::replica::owners::Owners;
 use crate::state::AppState;
 
-/// The running background tasks.
-pub(super) struct Background {
+/// The running tasks of a data plane.
+pub(super) struct DataTasks {
     /// Tasks that can be stopped at any await point.
     abortable: TaskGroup,
-    /// Tasks that finish their work after the shutdown signal. The credential renewer stores the
-    /// tokens that it has already requested, the transition writer stores its backlog, and the
-    /// pusher sends its last samples.
+    /// Tasks that finish their work after the shutdown signal. The transition writer stores its
+    /// backlog, and the pusher sends its last samples.
     draining: TaskGroup,
     evaluation: Arc<EvaluationLoop>,
     /// Stops the transition writer. It is cancelled only after evaluation has stopped.
     stop_writer: CancellationToken,
+}
+
+impl DataTasks {
+    /// Starts the tasks.
+    pub(super) fn start(data: &DataPlane, config: &Config, supervisor: &Supervisor) -> Self {
+        let mut abortable = supervisor.group();
+        let evaluation = Arc::new(EvaluationLoop {
+            states: data.states.clone(),
+            fleet: data.fleet.clone(),
+            requests: data.requests.clone(),
+            liveness: data.liveness.clone(),
+        });
+        abortable.spawn("evaluation", evaluation.clone().run());
+        abortable.spawn("contracts", data.contracts.clone().run());
+        let (ledger, durable) = (data.ledger.clone(), data.store.durable());
+        let shutdown = data.shutdown.clone();
+        abortable.spawn("store-watch", async move {
+            ledger.watch_store(durable).await;
+            // The store has closed. The owner of these tasks reports that with a specific error.
+            shutdown.cancelled().await;
+        });
+
+        let mut draining = supervisor.group();
+        let writer = TransitionWriter {
+            store: data.store.clone(),
+            ledger: data.ledger.clone(),
+            states: data.states.clone(),
+        };
+        let stop_writer = CancellationToken::new();
+        draining.spawn_fallible("transition-writer", writer.run(stop_writer.clone()));
+        if !config.pushing.targets.is_empty() {
+            let pusher = Arc::new(Pusher {
+                interval: config.pushing.interval,
+                detail: config.push_detail,
+                exporter: data.exporter.clone(),
+                shutdown: data.shutdown.clone(),
+            });
+            draining.spawn("metrics-push", pusher.run(supervisor.clone()));
+        }
+        Self {
+            abortable,
+            draining,
+            evaluation,
+            stop_writer,
+        }
+    }
+
+    /// Stops the tasks in order. The shutdown token must already be cancelled.
+    pub(super) async fn stop(mut self) {
+        self.abortable.abort().await;
+        self.evaluation.announce_transitions();
+        self.stop_writer.cancel();
+        self.draining.join().await;
+    }
+
+    /// Stops the tasks at once, because their writes would be fenced.
+    pub(super) async fn abort(mut self) {
+        self.abortable.abort().await;
+        self.draining.abort().await;
+    }
+}
+
+/// The running tasks of a control plane.
+pub(super) struct ControlTasks {
+    /// Tasks that can be stopped at any await point.
+    abortable: TaskGroup,
+    /// The credential renewer, which stores the tokens that it has already requested.
+    draining: TaskGroup,
     revocations: Arc<Revocations>,
 }
 
-impl Background {
-    /// Starts the tasks. `dialer` connects to authorization servers.
+impl ControlTasks {
+    /// Starts the tasks. `owners` is given in a cluster.
     pub(super) fn start(
         state: &AppState,
+        data: &DataPlane,
+        owners: Option<Arc<Owners>>,
         config: &Config,
-        dialer: Result<Dialer, SetupError>,
         supervisor: &Supervisor,
     ) -> anyhow::Result<Self> {
         let mut abortable = supervisor.group();
-        let liveness = Arc::new(Liveness::default());
         if let Some(heartbeat) = config.heartbeat.clone() {
             let sender = Arc::new(HeartbeatSender {
                 heartbeat,
                 dialer: config.dialer().context("heartbeat-url")?,
-                store: state.store.clone(),
-                ledger: state.evidence.ledger.clone(),
-                liveness: liveness.clone(),
+                store: data.store.clone(),
+                ledger: data.ledger.clone(),
+                liveness: data.liveness.clone(),
+                owners,
             });
             abortable.spawn("heartbeat", sender.run());
         }
-        let evaluation = evaluation_loop(state, liveness);
-        abortable.spawn("evaluation", evaluation.clone().run());
         spawn_agent_tasks(state, &mut abortable);
-        spawn_monitor_tasks(state, &mut abortable);
-        spawn_storage_tasks(state, &mut abortable);
+        abortable.spawn("maintenance", state.monitors.maintenance.clone().run());
+        if let Some(directory_sync) = state.monitors.directory_sync.clone() {
+            abortable.spawn("monitors-dir", directory_sync.run());
+        }
         super::features::spawn(state, &mut abortable);
         if let Some(path) = config.admin_key_file.clone() {
             let watch =
@@ -70,45 +136,31 @@ impl Background {
         }
 
         let mut draining = supervisor.group();
-        let writer = TransitionWriter {
-            store: state.store.clone(),
-            ledger: state.evidence.ledger.clone(),
-            states: state.monitors.states.clone(),
-        };
-        let stop_writer = CancellationToken::new();
-        draining.spawn_fallible("transition-writer", writer.run(stop_writer.clone()));
         let renewer = renewer::run(
             state.store.clone(),
             state.monitors.credentials.clone(),
-            dialer,
+            config.dialer(),
             state.shutdown.clone(),
         );
         draining.spawn("credential-renewer", renewer);
-        if !config.pushing.targets.is_empty() {
-            let pusher = Arc::new(Pusher {
-                interval: config.pushing.interval,
-                detail: MetricsDetail::Full,
-                exporter: state.metrics.exporter.clone(),
-                shutdown: state.shutdown.clone(),
-            });
-            draining.spawn("metrics-push", pusher.run(supervisor.clone()));
-        }
         Ok(Self {
             abortable,
             draining,
-            evaluation,
-            stop_writer,
             revocations: state.agents.revocations.clone(),
         })
     }
 
-    /// Stops the tasks. The shutdown token must already be cancelled.
+    /// Stops the tasks in order. The shutdown token must already be cancelled.
     pub(super) async fn stop(mut self) {
         self.abortable.abort().await;
-        self.evaluation.announce_transitions();
-        self.stop_writer.cancel();
         self.revocations.retry_before_exit().await;
         self.draining.join().await;
+    }
+
+    /// Stops the tasks at once, because their writes would be fenced.
+    pub(super) async fn abort(&mut self) {
+        self.abortable.abort().await;
+        self.draining.abort().await;
     }
 }
 
@@ -124,19 +176,6 @@ pub(super) fn spawn_access_flush(state: &AppState, tasks: &mut TaskGroup) {
     tasks.spawn("access-flush", flusher.run());
 }
 
-fn evaluation_loop(state: &AppState, liveness: Arc<Liveness>) -> Arc<EvaluationLoop> {
-    Arc::new(EvaluationLoop {
-        states: state.monitors.states.clone(),
-        fleet: state.agents.fleet.clone(),
-        commands: state.agents.commands.clone(),
-        assignments: state.scheduling.assignments.clone(),
-        budgets: state.scheduling.budgets.clone(),
-        on_demand: state.diagnostics.on_demand.clone(),
-        tracer: state.diagnostics.tracer.clone(),
-        liveness,
-    })
-}
-
 fn spawn_agent_tasks(state: &AppState, tasks: &mut TaskGroup) {
     tasks.spawn("assignment", state.scheduling.assigner.clone().run());
     tasks.spawn("revocation-retry", state.agents.revocations.clone().run());
@@ -147,30 +186,4 @@ fn spawn_agent_tasks(state: &AppState, tasks: &mut TaskGroup) {
         roster_changes: state.agents.roster_changes.clone(),
     });
     tasks.spawn("peering", peers.run());
-}
-
-fn spawn_monitor_tasks(state: &AppState, tasks: &mut TaskGroup) {
-    tasks.spawn("maintenance", state.monitors.maintenance.clone().run());
-    tasks.spawn("contracts", state.monitors.contracts.clone().run());
-    if let Some(directory_sync) = state.monitors.directory_sync.clone() {
-        tasks.spawn("monitors-dir", directory_sync.run());
-    }
-}
-
-fn spawn_storage_tasks(state: &AppState, tasks: &mut TaskGroup) {
-    let cleanup = Arc::new(Cleanup {
-        store: state.store.clone(),
-        rollups: state.evidence.rollups.clone(),
-        budgets: state.scheduling.budgets.clone(),
-        ledger: state.evidence.ledger.clone(),
-        admission: state.evidence.admission.clone(),
-    });
-    tasks.spawn("history-cleanup", cleanup.run());
-    let (ledger, durable) = (state.evidence.ledger.clone(), state.store.durable());
-    let shutdown = state.shutdown.clone();
-    tasks.spawn("store-watch", async move {
-        ledger.watch_store(durable).await;
-        // The store has closed. `app::serve` reports that with a more specific error.
-        shutdown.cancelled().await;
-    });
 }

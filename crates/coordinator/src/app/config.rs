@@ -8,9 +8,11 @@ use ipnet::IpNet;
 use url::Url;
 
 use crate::access::audit::AuditOutput;
+use crate::access::callers::AccessOptions;
 use crate::access::oidc_rules::Pipelines;
 use crate::app::heartbeat::Heartbeat;
 use crate::history::retention::{Retention, RetentionError};
+use crate::metrics::MetricsDetail;
 use crate::metrics::push::Pushing;
 
 /// The settings of a coordinator. Validate them with [`Config::check`].
@@ -70,6 +72,8 @@ pub struct Config {
     pub heartbeat: Option<Heartbeat>,
     /// Targets to which metrics are pushed.
     pub pushing: Pushing,
+    /// The series that are pushed.
+    pub push_detail: MetricsDetail,
     /// URL at which operators reach the API and web UI. Links in notifications start with it.
     pub external_url: Option<Url>,
     /// URL at which visitors reach the public listener. Links to status pages start with it.
@@ -204,11 +208,28 @@ impl Config {
             secrets_key_file: None,
             heartbeat: None,
             pushing: Pushing::default(),
+            push_detail: MetricsDetail::default(),
             external_url: None,
             public_url: None,
             public_listen: None,
             prometheus_url: None,
             prometheus_token_file: None,
+        }
+    }
+
+    /// Returns the `host:port` at which agents reach the listener that is bound to `grpc`.
+    pub(crate) fn agent_endpoint(&self, grpc: SocketAddr) -> Option<String> {
+        let listen_address = (!grpc.ip().is_unspecified()).then(|| grpc.to_string());
+        self.endpoint.clone().or(listen_address)
+    }
+
+    /// Returns the settings of the API's access control. `dialer` fetches the keys of OIDC issuers.
+    pub(crate) fn access_options(&self, dialer: Option<Dialer>) -> AccessOptions {
+        AccessOptions {
+            trusted_proxies: self.trusted_proxies.clone(),
+            key_requests_per_minute: self.key_requests_per_minute,
+            pipelines: self.pipelines.clone(),
+            dialer,
         }
     }
 

@@ -19,6 +19,7 @@ use url::Url;
 use crate::app::config::ConfigError;
 use crate::control::liveness::Liveness;
 use crate::ingest::ledger::Ledger;
+use crate::replica::owners::Owners;
 
 /// How long appended evidence may take to become durable before a heartbeat is skipped.
 const DURABLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -61,9 +62,21 @@ pub(crate) struct HeartbeatSender {
     pub(crate) store: DynStore,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) liveness: Arc<Liveness>,
+    /// The replicas, in a cluster.
+    pub(crate) owners: Option<Arc<Owners>>,
 }
 
 impl HeartbeatSender {
+    /// Returns whether every shard of a cluster is being evaluated. Waits for shards that are moving.
+    async fn are_shards_served(&self) -> bool {
+        let served = async {
+            while self.owners.as_ref().is_some_and(|it| it.unserved() > 0) {
+                tokio::time::sleep(DURABLE_TIMEOUT / 20).await;
+            }
+        };
+        tokio::time::timeout(DURABLE_TIMEOUT, served).await.is_ok()
+    }
+
     /// Sends heartbeats until the task is aborted.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut was_delivered = true;
@@ -72,7 +85,8 @@ impl HeartbeatSender {
         loop {
             ticks.tick().await;
             let appended = self.ledger.appended();
-            let is_evaluating = self.liveness.is_alive(Instant::now());
+            let is_evaluating =
+                self.liveness.is_alive(Instant::now()) && self.are_shards_served().await;
             let result = match health_problem(is_evaluating, self.store.durable(), appended).await {
                 Some(health_problem) => Err(health_problem.to_owned()),
                 None => send(&self.dialer, &self.heartbeat.url).await,

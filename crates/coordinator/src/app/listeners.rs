@@ -66,7 +66,7 @@ impl Listeners {
     }
 }
 
-async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
+pub(super) async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
     TcpListener::bind(address)
         .await
         .with_context(|| format!("cannot listen on {address} (is the port in use?)"))
@@ -81,6 +81,11 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
+    /// Returns the address of the listener for status pages, if there is one.
+    pub(super) fn public_address(&self) -> Option<SocketAddr> {
+        self.public.as_ref().map(|(_, address)| *address)
+    }
+
     /// Accepts connections until `shutdown` is cancelled. Each socket has its own connection limit.
     pub(crate) fn accept(
         self,
@@ -113,17 +118,17 @@ impl Sockets {
 
 /// The queues of accepted connections.
 pub(crate) struct Incoming {
-    grpc: mpsc::Receiver<tls::Accepted>,
-    http: mpsc::Receiver<tls::Accepted>,
-    metrics: Option<mpsc::Receiver<tls::Accepted>>,
-    public: Option<Public>,
+    pub(super) grpc: mpsc::Receiver<tls::Accepted>,
+    pub(super) http: mpsc::Receiver<tls::Accepted>,
+    pub(super) metrics: Option<mpsc::Receiver<tls::Accepted>>,
+    pub(super) public: Option<Public>,
 }
 
 /// The listener for status pages. Its address is not in [`Bound`], which other crates construct.
-struct Public {
-    connections: mpsc::Receiver<tls::Accepted>,
-    address: SocketAddr,
-    has_tls: bool,
+pub(super) struct Public {
+    pub(super) connections: mpsc::Receiver<tls::Accepted>,
+    pub(super) address: SocketAddr,
+    pub(super) has_tls: bool,
 }
 
 /// Serves agents, the API, metrics and status pages until the shutdown token is cancelled. The
@@ -134,6 +139,20 @@ pub(crate) async fn serve(
     incoming: Incoming,
     open_metrics: bool,
     mut servers: TaskGroup,
+) {
+    spawn_servers(state, incoming, open_metrics, &mut servers);
+    telemetry::service::ready();
+    state.shutdown.cancelled().await;
+    tracing::info!("shutting down");
+    finish(servers, SHUTDOWN_TIMEOUT).await;
+}
+
+/// Starts the servers in `servers`. They run until the shutdown token is cancelled.
+pub(super) fn spawn_servers(
+    state: &Arc<AppState>,
+    incoming: Incoming,
+    open_metrics: bool,
+    servers: &mut TaskGroup,
 ) {
     let shutdown = &state.shutdown;
     let grpc = grpc::serve(Arc::clone(state), incoming.grpc, shutdown.clone());
@@ -156,16 +175,14 @@ pub(crate) async fn serve(
         shutdown.clone(),
     );
     servers.spawn("http-server", http);
-    telemetry::service::ready();
-    shutdown.cancelled().await;
-    tracing::info!("shutting down");
-    if tokio::time::timeout(SHUTDOWN_TIMEOUT, servers.join())
-        .await
-        .is_err()
-    {
+}
+
+/// Waits for servers that are shutting down, for at most `timeout`.
+pub(super) async fn finish(mut servers: TaskGroup, timeout: Duration) {
+    if tokio::time::timeout(timeout, servers.join()).await.is_err() {
         tracing::warn!(
             "some streams were still open {} s after the shutdown began",
-            SHUTDOWN_TIMEOUT.as_secs()
+            timeout.as_secs()
         );
         servers.detach();
     }

@@ -1,24 +1,24 @@
-//! Creates the services of a coordinator and connects them to each other.
+//! Creates the services of a control plane and connects them to each other.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use dial::Dialer;
 use store::DynStore;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::config::{Config, Storage};
+use super::config::Config;
+use super::data_plane::DataPlane;
 use super::features::{self, Parts};
 use crate::access::audit::AuditLog;
-use crate::access::callers::{Access, AccessOptions};
+use crate::access::callers::Access;
 use crate::access::keys::{self, ApiKeys};
-use crate::base::clock::{MonotonicClock, unix_ms};
 use crate::base::log_cap::AgentLogCaps;
 use crate::base::sync::{ChangeSignal, WriteLock};
 use crate::control::ca_rotation::CaRotation;
+use crate::control::requests::RequestHandler;
 use crate::control::revocation::Revocations;
 use crate::control::upgrades::UpgradeAdvisor;
 use crate::credentials::Credentials;
@@ -27,20 +27,17 @@ use crate::diagnostics::on_demand::{OnDemand, OnDemandRunner};
 use crate::diagnostics::traceroute::{Tracer, Traceroutes};
 use crate::fleet::commands::Commands;
 use crate::fleet::connections::Fleet;
-use crate::history::rollups::Rollups;
 use crate::identity::announcements::RosterAnnouncements;
 use crate::identity::ca::CaManager;
-use crate::ingest::admission::Admission;
-use crate::ingest::ledger::Ledger;
-use crate::metrics::push::PushTargets;
-use crate::metrics::{ControlPlane, DataPlane, Exporter};
-use crate::monitors::contracts::{self, ComparisonCache, Contracts};
+use crate::metrics::ControlPlane;
+use crate::monitors::contracts::Approvals;
 use crate::monitors::directory::{DirectorySync, MonitorDirectory};
 use crate::monitors::maintenance::{Maintenance, MaintenanceSchedule};
 use crate::monitors::registry::{self, Registry};
+use crate::replica::owners::Owners;
 use crate::resources::Resources;
 use crate::scheduling::assignment::{Assigner, Assignments};
-use crate::scheduling::placement::Placement;
+use crate::scheduling::placement::{Placement, RemoteOwners};
 use crate::scheduling::request_budget::RequestBudgets;
 use crate::state::{
     Agents, AppState, Clients, Diagnostics, Evidence, Features, HandlerOptions, Metrics, Monitors,
@@ -49,36 +46,36 @@ use crate::state::{
 use crate::status::monitor_states::MonitorStates;
 use crate::status::reader::StatusReader;
 
-/// Builds the state of a coordinator from its store and settings.
-///
-/// `grpc` is the address of the agent listener. `dialer` fetches the keys of OIDC issuers.
-pub(super) async fn build(
-    store: DynStore,
-    config: &Config,
-    grpc: SocketAddr,
-    dialer: Option<Dialer>,
-    shutdown: CancellationToken,
-) -> anyhow::Result<AppState> {
-    let ledger = Ledger::open(&store)
-        .await
-        .context("taking ownership of the shards")?;
-    let wiring = Wiring::new(store, config, shutdown);
+/// What a control plane is built on.
+pub(super) struct Inputs<'a> {
+    pub(super) config: &'a Config,
+    pub(super) data: &'a DataPlane,
+    /// The store for the control plane's own writes.
+    pub(super) store: DynStore,
+    pub(super) ca: Arc<CaManager>,
+    /// The replicas that evaluate the monitors. `None` if `data` evaluates them all.
+    pub(super) owners: Option<Arc<Owners>>,
+    /// The address of the agent listener.
+    pub(super) grpc: SocketAddr,
+    pub(super) shutdown: CancellationToken,
+}
+
+/// Builds the control plane, and loads the stored monitors, resources and incidents.
+pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
+    let (config, data, grpc, ca) = (inputs.config, inputs.data, inputs.grpc, inputs.ca.clone());
+    let wiring = Wiring::new(inputs);
     let scheduling = wiring.scheduling();
     let resources = Resources::open(&wiring.store, config.monitors_dir.is_some()).await;
     let resources = Arc::new(resources.context("reading the channels, routes, SLOs and pages")?);
     let monitors = wiring.monitors(&scheduling, &resources).await?;
-    let now = telemetry::clock::wall();
-    let ca = CaManager::open(&wiring.store, now.into())
-        .await
-        .context("opening the certificate authority")?;
-    let clients = wiring.clients(dialer).await?;
-    let agents = wiring.agents(Arc::new(ca), &clients);
-    let evidence = Evidence {
-        ledger: Arc::new(ledger),
-        admission: wiring.admission.clone(),
-        rollups: Arc::new(Rollups::new(config.retention, unix_ms(now))),
-    };
+    let clients = wiring.clients().await?;
     let diagnostics = wiring.diagnostics();
+    let agents = wiring.agents(ca, &clients, &scheduling, &diagnostics);
+    let evidence = Evidence {
+        ledger: data.ledger.clone(),
+        admission: data.admission.clone(),
+        rollups: data.rollups.clone(),
+    };
     let parts = Parts {
         config,
         store: &wiring.store,
@@ -89,12 +86,12 @@ pub(super) async fn build(
         evidence: &evidence,
     };
     let features = features::build(&parts).await?;
-    let metrics = wiring.metrics(&parts, &clients, &diagnostics, &features)?;
-    let listen_address = (!grpc.ip().is_unspecified()).then(|| grpc.to_string());
+    let metrics = wiring.metrics(&parts, &clients, &diagnostics, &features);
     Ok(AppState {
         options: HandlerOptions {
             public_summary: config.public_summary,
-            endpoint: config.endpoint.clone().or(listen_address),
+            endpoint: config.agent_endpoint(grpc),
+            is_replica: wiring.owners.is_some(),
             certificate_lifetime: wiring.certificate_lifetime(),
         },
         store: wiring.store,
@@ -115,6 +112,8 @@ pub(super) async fn build(
 /// The components that services of more than one group need. It is dropped after startup.
 struct Wiring<'a> {
     config: &'a Config,
+    data: &'a DataPlane,
+    owners: Option<Arc<Owners>>,
     store: DynStore,
     shutdown: CancellationToken,
     started: Instant,
@@ -124,28 +123,33 @@ struct Wiring<'a> {
     status: StatusReader,
     fleet: Arc<Fleet>,
     commands: Arc<Commands>,
-    admission: Arc<Admission>,
     assignments: Arc<Assignments>,
     budgets: Arc<RequestBudgets>,
 }
 
 impl<'a> Wiring<'a> {
-    fn new(store: DynStore, config: &'a Config, shutdown: CancellationToken) -> Self {
-        let started = tokio::time::Instant::now().into_std();
-        let clock = MonotonicClock::new(started, telemetry::clock::wall());
-        let states = Arc::new(MonitorStates::new(clock));
+    fn new(inputs: Inputs<'a>) -> Self {
+        let (config, data) = (inputs.config, inputs.data);
+        let states = data.states.clone();
+        let status = match &inputs.owners {
+            Some(owners) => {
+                StatusReader::remote(states.clone(), owners.summaries.clone(), owners.clone())
+            }
+            None => StatusReader::local(states.clone()),
+        };
         Self {
             config,
-            store,
-            shutdown,
-            started,
-            writes: WriteLock::default(),
-            roster_changes: ChangeSignal::default(),
-            status: StatusReader::local(states.clone()),
+            data,
+            owners: inputs.owners,
+            store: inputs.store,
+            shutdown: inputs.shutdown,
+            started: tokio::time::Instant::now().into_std(),
+            writes: data.writes.clone(),
+            roster_changes: data.roster_changes.clone(),
+            status,
             states,
-            fleet: Arc::default(),
+            fleet: data.fleet.clone(),
             commands: Arc::default(),
-            admission: Arc::default(),
             assignments: Arc::default(),
             budgets: Arc::new(RequestBudgets::new(config.max_requests_per_minute)),
         }
@@ -156,7 +160,12 @@ impl<'a> Wiring<'a> {
     }
 
     fn scheduling(&self) -> Scheduling {
-        let placement = Arc::new(Placement::new(self.states.clone(), self.admission.clone()));
+        let placement = Placement::new(self.states.clone(), self.data.admission.clone());
+        let owners = self
+            .owners
+            .clone()
+            .map(|owners| owners as Arc<dyn RemoteOwners>);
+        let placement = Arc::new(placement.with_owners(owners));
         let assigner = Assigner {
             store: self.store.clone(),
             assignments: self.assignments.clone(),
@@ -177,7 +186,7 @@ impl<'a> Wiring<'a> {
         }
     }
 
-    /// Creates the monitor services, and loads the stored monitors and contracts into them.
+    /// Creates the monitor services, and loads the stored monitors into them.
     async fn monitors(
         &self,
         scheduling: &Scheduling,
@@ -188,9 +197,6 @@ impl<'a> Wiring<'a> {
         registry::load(&self.store, &scheduling.placement, &credentials, &schedule)
             .await
             .context("reading the monitors")?;
-        contracts::restore(&self.store, &self.states)
-            .await
-            .context("reading the contracts")?;
         let maintenance = Arc::new(Maintenance {
             store: self.store.clone(),
             schedule: Arc::new(schedule),
@@ -206,13 +212,10 @@ impl<'a> Wiring<'a> {
             writes: self.writes.clone(),
             has_directory: self.config.monitors_dir.is_some(),
         });
-        let contracts = Arc::new(Contracts {
-            store: self.store.clone(),
-            states: self.states.clone(),
-            commands: self.commands.clone(),
-            writes: self.writes.clone(),
-            comparisons: ComparisonCache::default(),
-        });
+        let approvals: Arc<dyn Approvals> = match &self.owners {
+            Some(owners) => owners.clone(),
+            None => self.data.contracts.clone(),
+        };
         let auth_checks = AuthChecks {
             store: self.store.clone(),
             credentials: credentials.clone(),
@@ -233,23 +236,20 @@ impl<'a> Wiring<'a> {
             registry,
             directory_sync,
             maintenance,
-            contracts,
+            contracts: self.data.contracts.clone(),
+            approvals,
             credentials,
             auth_checks,
         })
     }
 
     /// Opens the audit log, loads the admin key and creates the API's access control.
-    async fn clients(&self, dialer: Option<Dialer>) -> anyhow::Result<Clients> {
+    async fn clients(&self) -> anyhow::Result<Clients> {
         let config = self.config;
         let audit = AuditLog::open(&self.store, config.audit.clone()).await?;
         keys::load_admin_key(&self.store, config.admin_key_file.as_deref()).await?;
-        let access = Arc::new(Access::new(AccessOptions {
-            trusted_proxies: config.trusted_proxies.clone(),
-            key_requests_per_minute: config.key_requests_per_minute,
-            pipelines: config.pipelines.clone(),
-            dialer,
-        }));
+        // Without a dialer, only requests to OIDC issuers fail.
+        let access = Arc::new(Access::new(config.access_options(config.dialer().ok())));
         let keys = Arc::new(ApiKeys {
             store: self.store.clone(),
             access: access.clone(),
@@ -261,7 +261,13 @@ impl<'a> Wiring<'a> {
         })
     }
 
-    fn agents(&self, ca: Arc<CaManager>, clients: &Clients) -> Agents {
+    fn agents(
+        &self,
+        ca: Arc<CaManager>,
+        clients: &Clients,
+        scheduling: &Scheduling,
+        diagnostics: &Diagnostics,
+    ) -> Agents {
         let ca_rotation = CaRotation {
             store: self.store.clone(),
             ca: ca.clone(),
@@ -272,7 +278,7 @@ impl<'a> Wiring<'a> {
         };
         let revocations = Arc::new(Revocations {
             store: self.store.clone(),
-            states: self.states.clone(),
+            placement: scheduling.placement.clone(),
             fleet: self.fleet.clone(),
             keys: clients.keys.clone(),
             writes: self.writes.clone(),
@@ -284,7 +290,17 @@ impl<'a> Wiring<'a> {
             status: self.status.clone(),
             assignments: self.assignments.clone(),
         };
+        let requests = Arc::new(RequestHandler {
+            commands: self.commands.clone(),
+            assignments: self.assignments.clone(),
+            budgets: self.budgets.clone(),
+            on_demand: diagnostics.on_demand.clone(),
+            tracer: diagnostics.tracer.clone(),
+            pauses: Default::default(),
+        });
         Agents {
+            requests,
+            endpoints: Default::default(),
             fleet: self.fleet.clone(),
             commands: self.commands.clone(),
             peering: Arc::default(),
@@ -329,37 +345,17 @@ impl<'a> Wiring<'a> {
         }
     }
 
-    /// Opens the queues of the push targets, and creates the exporter.
+    /// Adds the control plane's metrics to the exporter.
     fn metrics(
         &self,
         parts: &Parts<'_>,
         clients: &Clients,
         diagnostics: &Diagnostics,
         features: &Features,
-    ) -> anyhow::Result<Metrics> {
-        let (agents, monitors, evidence) = (parts.agents, parts.monitors, parts.evidence);
-        let config = self.config;
-        let data_dir = match &config.storage {
-            Storage::Embedded { folder, .. } => Some(folder.as_path()),
-            Storage::Memory(_) => None,
-        };
-        let push_targets = PushTargets::open(&config.pushing, data_dir, config.http_listen)?;
-        let push_targets = Arc::new(push_targets);
+    ) -> Metrics {
+        let (agents, monitors) = (parts.agents, parts.monitors);
         let directory_sync = monitors.directory_sync.as_ref();
-        let data = DataPlane {
-            states: self.states.clone(),
-            ledger: evidence.ledger.clone(),
-            admission: self.admission.clone(),
-            rollups: evidence.rollups.clone(),
-            fleet: self.fleet.clone(),
-        };
-        let max_series = config.max_exported_series;
-        let exporter = Arc::new(Exporter::new(
-            data,
-            push_targets.clone(),
-            max_series,
-            self.started,
-        ));
+        let exporter = self.data.exporter.clone();
         exporter.attach(ControlPlane {
             started: self.started,
             access: clients.access.clone(),
@@ -377,9 +373,9 @@ impl<'a> Wiring<'a> {
             slos: features.slos.clone(),
             incidents: features.incidents.clone(),
         });
-        Ok(Metrics {
+        Metrics {
             exporter,
-            push_targets,
-        })
+            push_targets: self.data.push_targets.clone(),
+        }
     }
 }

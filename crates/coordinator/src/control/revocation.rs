@@ -11,7 +11,7 @@ use crate::base::clock::unix_ms;
 use crate::base::sync::{ChangeSignal, WriteLock};
 use crate::fleet::connections::Fleet;
 use crate::identity::roster::{self, RosterError};
-use crate::status::monitor_states::MonitorStates;
+use crate::scheduling::placement::{Placement, Update};
 
 /// How often unstored revocations are retried. Also the time limit of the last attempt at shutdown.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -20,7 +20,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Revocations {
     pub(crate) store: DynStore,
-    pub(crate) states: Arc<MonitorStates>,
+    pub(crate) placement: Arc<Placement>,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) keys: Arc<ApiKeys>,
     pub(crate) writes: WriteLock,
@@ -38,8 +38,7 @@ impl Revocations {
         if matches!(revoked, Ok(false)) {
             return revoked;
         }
-        let now = tokio::time::Instant::now().into_std();
-        self.states.remove_agent(agent, now);
+        self.placement.send(Update::RemoveAgent(agent.to_owned()));
         self.fleet.remove(agent);
         self.roster_changes.notify();
         revoked

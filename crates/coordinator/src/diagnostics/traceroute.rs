@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use verdict::Transition;
 use verdict::evaluator::Standing;
 
+pub(crate) use self::selection::may_be_network_problem;
 use crate::base::sync::WriteLock;
 use crate::diagnostics::on_demand::OnDemand;
 use crate::fleet::commands::Commands;
@@ -187,7 +188,7 @@ impl Tracer {
         let Some(monitor) = monitor
             .parse::<MonitorId>()
             .ok()
-            .filter(|_| selection::may_be_network_problem(change))
+            .filter(|_| may_be_network_problem(change))
         else {
             return;
         };

@@ -19,7 +19,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(2 * rpc::limits::HEARTBEAT
 const EVICTABLE_AFTER: Duration = Duration::from_secs(24 * 3600);
 
 /// An agent's name and location, taken from the roster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Identity {
     pub(crate) agent: String,
     pub(crate) region: String,

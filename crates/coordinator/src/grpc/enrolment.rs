@@ -89,7 +89,8 @@ impl EnrolmentService for Enrolment {
             authorities: trusted_roots(&roots),
             region: location.region,
             provider: location.provider,
-            endpoints: None,
+            endpoints: Some(state.agents.endpoints.borrow().clone())
+                .filter(|map| !map.endpoints.is_empty()),
         }))
     }
 

@@ -32,6 +32,7 @@ const QUEUE_CAPACITY: usize = 64;
 const RECONNECT_DELAY_MS: Range<u32> = 500..10_000;
 
 /// Serves report streams.
+#[derive(Clone)]
 pub(crate) struct Evidence {
     pub(crate) intake: Arc<Intake>,
     /// The cluster to which streams are relayed. `None` for a single coordinator.

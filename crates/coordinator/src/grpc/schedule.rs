@@ -28,6 +28,7 @@ use crate::fleet::connections::Identity;
 use crate::fleet::failure_domains;
 use crate::grpc::schedule::encryption::EncryptingSender;
 use crate::identity::tls::AgentCertificate;
+use crate::scheduling::placement::Update;
 use crate::state::AppState;
 use sent_schedule::SentSchedule;
 
@@ -170,6 +171,8 @@ async fn run_stream(
 ) -> Result<(), Status> {
     let mut renewals = state.monitors.credentials.subscribe();
     let mut renewal_revision = *renewals.borrow_and_update();
+    let mut endpoints = state.agents.endpoints.subscribe();
+    send_endpoints(&mut endpoints, sender).await?;
     let mut revision = sent.subscription.revision();
     let mut is_in_snapshot = start_snapshot(&mut sent, revision, sender).await?;
     let mut next_delta_at = None;
@@ -191,6 +194,7 @@ async fn run_stream(
                 let superseded = || Status::aborted("a newer stream of this agent has taken over");
                 sender.send(command.ok_or_else(superseded)?).await?;
             }
+            Ok(()) = endpoints.changed() => send_endpoints(&mut endpoints, sender).await?,
             _ = retry.tick(), if sent.has_withheld() => sent.retry_withheld(),
             changed = renewals.changed() => {
                 changed.map_err(|_| Status::unavailable("shutting down"))?;
@@ -327,6 +331,20 @@ async fn send_deltas(
     Ok(())
 }
 
+/// Sends the addresses of a cluster's replicas. A single coordinator has none to send.
+async fn send_endpoints(
+    endpoints: &mut tokio::sync::watch::Receiver<v1::EndpointMap>,
+    sender: &EncryptingSender,
+) -> Result<(), Status> {
+    let map = endpoints.borrow_and_update().clone();
+    if map.endpoints.is_empty() {
+        return Ok(());
+    }
+    sender
+        .send(v1::watch_response::Message::Endpoints(map))
+        .await
+}
+
 async fn handle_request(
     state: &AppState,
     identity: &Identity,
@@ -341,10 +359,18 @@ async fn handle_request(
     state.monitors.states.record_activity(&identity.agent, now);
     match request.message {
         Some(Message::WallLook(look)) => state.monitors.auth_checks.record(identity, look).await,
-        Some(Message::Slow(slow)) => state
-            .monitors
-            .states
-            .apply_slow_probe(identity, boot_id, &slow, now),
+        Some(Message::Slow(slow)) => {
+            if let Ok(id) = slow.monitor_id.parse() {
+                state.scheduling.placement.send(Update::SlowProbe {
+                    id,
+                    identity: identity.clone(),
+                    boot_id: boot_id.to_owned(),
+                    generation: slow.generation,
+                    started_at_us: slow.started_at_us,
+                    sent_at_us: slow.sent_at_us,
+                });
+            }
+        }
         Some(Message::OnDemand(result)) => state
             .diagnostics
             .on_demand

@@ -15,7 +15,7 @@ use crate::history::rollups::{Rollups, Sources};
 use crate::identity::roster;
 use crate::ingest::admission::Admission;
 use crate::ingest::ledger::Ledger;
-use crate::scheduling::request_budget::RequestBudgets;
+use crate::status::monitor_states::MonitorStates;
 
 /// How often expired data is deleted.
 const DELETE_INTERVAL: Duration = Duration::from_secs(600);
@@ -27,7 +27,7 @@ const ROLLUP_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) struct Cleanup {
     pub(crate) store: DynStore,
     pub(crate) rollups: Arc<Rollups>,
-    pub(crate) budgets: Arc<RequestBudgets>,
+    pub(crate) states: Arc<MonitorStates>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) admission: Arc<Admission>,
 }
@@ -66,7 +66,7 @@ impl Cleanup {
     async fn roll_up(&self) {
         let sources = Sources {
             store: &self.store,
-            budgets: &self.budgets,
+            intervals: &*self.states,
             admission: &self.admission,
         };
         let lanes = (0..LANES).filter(|lane| self.ledger.owns(*lane)).collect();

@@ -16,10 +16,9 @@ use window::Level;
 use crate::history::aging;
 use crate::history::retention::Retention;
 use crate::ingest::admission::Admission;
-use crate::scheduling::request_budget::RequestBudgets;
 use aggregation::Aggregator;
 pub(crate) use aggregation::missed_reason;
-pub(crate) use timestamps::{TimestampResolver, by_age};
+pub(crate) use timestamps::{Intervals, TimestampResolver, by_age};
 
 /// Number of evidence batches read at a time.
 const PAGE_SIZE: usize = 256;
@@ -32,7 +31,7 @@ const RESCAN_HOURS: u32 = 2;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sources<'a> {
     pub(crate) store: &'a DynStore,
-    pub(crate) budgets: &'a RequestBudgets,
+    pub(crate) intervals: &'a dyn Intervals,
     /// Knows nearly all existing monitors, which saves a store call for each.
     pub(crate) admission: &'a Admission,
 }
@@ -134,7 +133,7 @@ impl Rollups {
     pub(crate) async fn pass(
         &self,
         store: &DynStore,
-        budgets: &RequestBudgets,
+        intervals: &dyn Intervals,
         now_ms: u64,
     ) -> Result<(), StoreError> {
         let admission = &Admission::default();
@@ -142,7 +141,7 @@ impl Rollups {
         self.pass_over(
             Sources {
                 store,
-                budgets,
+                intervals,
                 admission,
             },
             lanes,

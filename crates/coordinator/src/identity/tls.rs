@@ -12,15 +12,16 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use api_types::Time;
 use listen::tls::InForce;
 use listen::{Acceptor, WriteTimeout};
 use peer::{KeyHash, key_of};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
@@ -49,6 +50,14 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Tcp = WriteTimeout<TcpStream>;
 
+/// A byte stream in both directions.
+pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
+
+/// An authenticated connection between two replicas of a cluster.
+pub(crate) type Tunnel = Box<dyn Duplex>;
+
 /// The client's identity, as established by the TLS handshake.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Peer {
@@ -57,7 +66,7 @@ pub(crate) struct Peer {
 }
 
 /// A verified agent certificate. It may have expired.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct AgentCertificate {
     /// The agent's name, and the SHA-256 hash of its public key.
     pub(crate) agent: (String, KeyHash),
@@ -68,11 +77,21 @@ pub(crate) struct AgentCertificate {
     /// Whether the chain includes the previous root, which the agent trusts until its next renewal.
     pub(crate) has_previous_root: bool,
     /// When the certificate expires.
+    #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
     pub(crate) expires_at: jiff::Timestamp,
     /// The client's address. It is set after the handshake.
     pub(crate) address: Option<SocketAddr>,
     /// The authenticated streams on this connection.
+    #[serde(skip)]
     pub(crate) streams: Streams,
+}
+
+fn write_time<S: Serializer>(time: &jiff::Timestamp, output: S) -> Result<S::Ok, S::Error> {
+    Time(*time).serialize(output)
+}
+
+fn read_time<'de, D: Deserializer<'de>>(input: D) -> Result<jiff::Timestamp, D::Error> {
+    Ok(Time::deserialize(input)?.0)
 }
 
 impl AgentCertificate {
@@ -84,17 +103,33 @@ impl AgentCertificate {
 
 /// An accepted connection whose TLS handshake, if any, is complete.
 pub(crate) struct Accepted {
-    io: Either<Tcp, TlsStream<Tcp>>,
+    io: Either<Tcp, Box<dyn Duplex>>,
     address: SocketAddr,
     peer: Peer,
     /// Completes when the connection must be closed. It is not polled again after that.
     close_signal: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     is_closed: bool,
     /// Counts towards [`MAX_CONNECTIONS`] until the connection is dropped.
-    _permit: OwnedSemaphorePermit,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Accepted {
+    /// Wraps a client's connection that a replica has accepted, verified and limited.
+    pub(crate) fn forwarded(
+        tunnel: Tunnel,
+        address: SocketAddr,
+        certificate: Option<AgentCertificate>,
+    ) -> Self {
+        Self {
+            io: Either::Right(tunnel),
+            address,
+            peer: Peer { certificate },
+            close_signal: None,
+            is_closed: false,
+            _permit: None,
+        }
+    }
+
     /// Returns the client's address.
     pub(crate) const fn address(&self) -> SocketAddr {
         self.address
@@ -283,7 +318,7 @@ async fn handshake(
         peer: Peer::default(),
         close_signal: None,
         is_closed: false,
-        _permit: permit,
+        _permit: Some(permit),
     };
     let Some(tls) = &state.tls else {
         return Ok(connection);
@@ -310,7 +345,7 @@ async fn handshake(
         let connection_permit = permits.acquire(client(certificate.as_ref(), address));
         connection.close_signal = Some(Box::pin(wait_for_close(connection_permit, streams)));
     }
-    connection.io = Either::Right(stream);
+    connection.io = Either::Right(Box::new(stream));
     connection.peer = Peer { certificate };
     Ok(connection)
 }

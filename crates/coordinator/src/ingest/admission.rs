@@ -65,6 +65,8 @@ pub(crate) struct Admission {
     names: AgentNames,
     /// Whether startup has finished. Agents that are assigned after that are new to their monitors.
     is_started: AtomicBool,
+    /// The lanes that are being taken over from another replica, which is like a restart for them.
+    takeovers: Mutex<std::collections::BTreeSet<u16>>,
     rejected: [AtomicU64; 4],
 }
 
@@ -86,6 +88,7 @@ impl Default for Admission {
         Self {
             lanes: (0..LANES).map(|_| Mutex::default()).collect(),
             names: AgentNames::default(),
+            takeovers: Mutex::default(),
             is_started: AtomicBool::default(),
             rejected: Default::default(),
         }
@@ -106,11 +109,9 @@ impl Admission {
         let interval = duration_ms(interval).max(1);
         let mut lane = self.lane_of(monitor);
         // Agents that are assigned during startup may have a backlog from before the restart.
-        let initial_budget = if self.is_started.load(Ordering::SeqCst) {
-            interval
-        } else {
-            MAX_BACKLOG_MS
-        };
+        let is_started = self.is_started.load(Ordering::SeqCst)
+            && !self.takeovers.lock().contains(&monitor.lane());
+        let initial_budget = if is_started { interval } else { MAX_BACKLOG_MS };
         let entry = lane
             .entry(monitor.to_string())
             .or_insert_with(|| MonitorAdmission {
@@ -159,6 +160,17 @@ impl Admission {
     /// Records that all assignments from before the restart have been restored.
     pub(crate) fn finish_startup(&self) {
         self.is_started.store(true, Ordering::SeqCst);
+    }
+
+    /// Accepts a backlog from the agents that are assigned to a lane's monitors from now until
+    /// [`Self::finish_takeover`].
+    pub(crate) fn begin_takeover(&self, lane: u16) {
+        self.takeovers.lock().insert(lane);
+    }
+
+    /// Records that all assignments of a lane have been restored.
+    pub(crate) fn finish_takeover(&self, lane: u16) {
+        self.takeovers.lock().remove(&lane);
     }
 
     /// Removes the state of a deleted monitor.

@@ -12,16 +12,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use contract::{Lock, NotPinned, Standing, Surface};
+use futures_util::future::BoxFuture;
 use model::contract::{ChangeClass, Drift};
 use model::monitor::{ContractPin, FieldError};
 use model::{MonitorId, MonitorSpec};
-use rpc::v1;
+use serde::{Deserialize, Serialize};
 use store::{DynStore, Store as _, StoreError};
 use tokio::time::Instant;
 
 use crate::base::clock::unix_ms;
 use crate::base::sync::WriteLock;
-use crate::fleet::commands::Commands;
+use crate::fleet::requests::{Request, Requests};
 use crate::status::monitor_states::{MonitorStates, ReceivedToolList, ToolListSource};
 pub(crate) use cache::ComparisonCache;
 use storage::NewToolList;
@@ -46,6 +47,27 @@ pub(crate) enum ApprovalError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
+}
+
+/// A user's approval of a tool list.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Approval {
+    pub(crate) monitor: MonitorId,
+    pub(crate) fingerprint: String,
+    pub(crate) actor: String,
+    pub(crate) comment: Option<String>,
+}
+
+/// Records approvals wherever the monitor is evaluated.
+pub(crate) trait Approvals: std::fmt::Debug + Send + Sync {
+    /// Pins the approved tool list, as [`Contracts::approve`] does.
+    fn approve(&self, approval: Approval) -> BoxFuture<'_, Result<(), ApprovalError>>;
+}
+
+impl Approvals for Contracts {
+    fn approve(&self, approval: Approval) -> BoxFuture<'_, Result<(), ApprovalError>> {
+        Box::pin(async move { Self::approve(self, &approval).await })
+    }
 }
 
 /// Validates the lock file that a spec pins, if any. The field's type is checked elsewhere.
@@ -80,7 +102,7 @@ fn parse_lock(pin: &ContractPin) -> Option<Result<Lock, contract::LockError>> {
 pub(crate) struct Contracts {
     pub(crate) store: DynStore,
     pub(crate) states: Arc<MonitorStates>,
-    pub(crate) commands: Arc<Commands>,
+    pub(crate) requests: Requests,
     pub(crate) writes: WriteLock,
     pub(crate) comparisons: ComparisonCache,
 }
@@ -188,12 +210,12 @@ impl Contracts {
         }
         for monitor in watched {
             if let Some((fingerprint, agent)) = self.states.next_tool_list_request(monitor, now) {
-                let request = v1::SurfaceRequest {
-                    monitor_id: monitor.to_owned(),
-                    // The fingerprint was encoded from a digest, so decoding cannot fail.
-                    fingerprint: contract::digest_of(&fingerprint).unwrap_or_default(),
-                };
-                self.commands.request_tool_list(&agent, request);
+                let monitor = monitor.to_owned();
+                self.requests.send(Request::ToolList {
+                    agent,
+                    monitor,
+                    fingerprint,
+                });
             }
         }
         if !failed.is_empty() {
@@ -310,16 +332,16 @@ impl Contracts {
     }
 
     /// Pins an approved tool list. The approval is stored before this returns.
-    pub(crate) async fn approve(
-        &self,
-        id: &MonitorId,
-        fingerprint: &str,
-        actor: &str,
-        comment: Option<&str>,
-    ) -> Result<(), ApprovalError> {
+    pub(crate) async fn approve(&self, approval: &Approval) -> Result<(), ApprovalError> {
+        let Approval {
+            monitor: id,
+            fingerprint,
+            actor,
+            comment,
+        } = approval;
         let now = unix_ms(telemetry::clock::wall());
         let approved = self.states.change_contract(id.as_str(), |contract_state| {
-            contract_state.approve(fingerprint, actor, comment, now)
+            contract_state.approve(fingerprint, actor, comment.as_deref(), now)
         });
         approved.ok_or(ApprovalError::NotWatched)??;
         let actor = model::text::line(actor, 64);

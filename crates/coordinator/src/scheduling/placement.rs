@@ -5,19 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Monitor, MonitorId};
+use model::{Monitor, MonitorId, MonitorSpec};
 use parking_lot::Mutex;
+use rpc::v1;
+use serde::{Deserialize, Deserializer, Serialize};
 use store::{DynStore, StoreError};
 use verdict::Witness;
 
+use crate::fleet::connections::Identity;
 use crate::ingest::admission::{Admission, PreviousInterval};
+use crate::status::detail::encoding;
 use crate::status::monitor_states::MonitorStates;
 
 /// One decision. The updates of a monitor must be applied in the order in which they were sent.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Update {
-    /// A monitor was created or changed.
-    Spec(Box<Monitor>),
+    /// A monitor was created or changed. Its secrets are redacted when it is serialised.
+    Spec(#[serde(deserialize_with = "deserialize_monitor")] Box<Monitor>),
     /// The agents that were ever sent the monitor, and its earlier interval. It precedes
     /// [`Self::Agents`] when a monitor is loaded, so that the results that these agents still have
     /// buffered are accepted.
@@ -30,6 +34,7 @@ pub(crate) enum Update {
     /// The assigned agents, and the shortest interval at which they may probe.
     Agents {
         id: MonitorId,
+        #[serde(with = "encoding::witnesses")]
         witnesses: Vec<Witness>,
         interval: Duration,
     },
@@ -41,6 +46,17 @@ pub(crate) enum Update {
     Remove(MonitorId),
     /// An agent's quarantine began or ended.
     Quarantine { agent: String, is_quarantined: bool },
+    /// An agent was revoked.
+    RemoveAgent(String),
+    /// An agent reported on its watch stream that a probe is taking unusually long.
+    SlowProbe {
+        id: MonitorId,
+        identity: Identity,
+        boot_id: String,
+        generation: u64,
+        started_at_us: u64,
+        sent_at_us: u64,
+    },
     /// All stored monitors have been loaded.
     Started,
 }
@@ -54,10 +70,36 @@ impl Update {
             | Self::Agents { id, .. }
             | Self::Interval { id, .. }
             | Self::Maintenance { id, .. }
+            | Self::SlowProbe { id, .. }
             | Self::Remove(id) => Some(id),
-            Self::Quarantine { .. } | Self::Started => None,
+            Self::Quarantine { .. } | Self::RemoveAgent(_) | Self::Started => None,
         }
     }
+}
+
+fn deserialize_monitor<'de, D: Deserializer<'de>>(input: D) -> Result<Box<Monitor>, D::Error> {
+    #[derive(Deserialize)]
+    struct Fields {
+        id: MonitorId,
+        generation: u64,
+        spec: MonitorSpec,
+    }
+    let Fields {
+        id,
+        generation,
+        spec,
+    } = Fields::deserialize(input)?;
+    Ok(Box::new(Monitor {
+        id,
+        generation,
+        spec,
+    }))
+}
+
+/// The replicas of a cluster, which apply the updates of the shards that they own.
+pub(crate) trait RemoteOwners: std::fmt::Debug + Send + Sync {
+    /// Queues an update for the replicas that it concerns.
+    fn send(&self, update: Update);
 }
 
 /// Delivers and applies [`Update`]s.
@@ -65,6 +107,8 @@ impl Update {
 pub(crate) struct Placement {
     states: Arc<MonitorStates>,
     admission: Arc<Admission>,
+    /// `None` if updates are applied in this process.
+    owners: Option<Arc<dyn RemoteOwners>>,
     declared: Mutex<Declared>,
     /// The earlier intervals that [`Self::flush`] must store.
     unstored: Mutex<BTreeMap<MonitorId, PreviousInterval>>,
@@ -83,9 +127,15 @@ impl Placement {
         Self {
             states,
             admission,
+            owners: None,
             declared: Mutex::default(),
             unstored: Mutex::default(),
         }
+    }
+
+    /// Makes the placement send its updates to the replicas of a cluster, if `owners` is given.
+    pub(crate) fn with_owners(self, owners: Option<Arc<dyn RemoteOwners>>) -> Self {
+        Self { owners, ..self }
     }
 
     /// Sends an update from the control plane.
@@ -123,7 +173,10 @@ impl Placement {
     }
 
     fn deliver(&self, update: Update) {
-        self.apply(update);
+        match &self.owners {
+            Some(owners) => owners.send(update),
+            None => self.apply(update),
+        }
     }
 
     /// Applies an update in this process. Call [`Self::flush`] after a batch of updates.
@@ -167,12 +220,30 @@ impl Placement {
                 agent,
                 is_quarantined,
             } => states.quarantine(&agent, is_quarantined, now),
+            Update::RemoveAgent(agent) => states.remove_agent(&agent, now),
+            Update::SlowProbe {
+                id,
+                identity,
+                boot_id,
+                generation,
+                started_at_us,
+                sent_at_us,
+            } => {
+                let monitor_id = id.to_string();
+                let report = v1::SlowProbe {
+                    monitor_id,
+                    generation,
+                    started_at_us,
+                    sent_at_us,
+                };
+                states.apply_slow_probe(&identity, &boot_id, &report, now);
+            }
             Update::Started => admission.finish_startup(),
         }
     }
 
     /// Stores the earlier interval of each monitor whose interval grew. After an error, the next
-    /// call retries. It must not run concurrently with itself or with an [`Update::Agents`].
+    /// call retries. It must not run concurrently with itself.
     pub(crate) async fn flush(&self, store: &DynStore) -> Result<(), StoreError> {
         loop {
             let unstored = self
@@ -184,8 +255,12 @@ impl Placement {
                 return Ok(());
             };
             PreviousInterval::write(Some(previous), store, &id).await?;
-            self.admission.mark_persisted(&id);
-            self.unstored.lock().remove(&id);
+            let mut unstored = self.unstored.lock();
+            // The interval may have changed again during the write.
+            if unstored.get(&id) == Some(&previous) {
+                unstored.remove(&id);
+                self.admission.mark_persisted(&id);
+            }
         }
     }
 }
@@ -201,10 +276,12 @@ impl Declared {
                 agent,
                 is_quarantined,
             } => set_member(&mut self.quarantined, agent, *is_quarantined),
+            Update::RemoveAgent(agent) => set_member(&mut self.quarantined, agent, false),
             Update::Spec(_)
             | Update::History { .. }
             | Update::Agents { .. }
             | Update::Interval { .. }
+            | Update::SlowProbe { .. }
             | Update::Started => {}
         }
     }

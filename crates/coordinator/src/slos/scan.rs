@@ -56,7 +56,7 @@ pub(super) async fn scan(
             sources,
             votes,
             monitors,
-            timestamps: TimestampResolver::new(&sources.store, &sources.budgets),
+            timestamps: TimestampResolver::new(&sources.store, &*sources.budgets),
             periods: Periods::default(),
             failures: BTreeMap::new(),
             visit: &mut *visit,

@@ -1,7 +1,7 @@
 //! Everything that the API and the gates read about one monitor, as one value that a replica can
 //! send to another.
 
-mod encoding;
+pub(crate) mod encoding;
 
 use std::collections::BTreeMap;
 use std::time::Instant;

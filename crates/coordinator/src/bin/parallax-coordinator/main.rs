@@ -1,5 +1,6 @@
 //! The `parallax-coordinator` binary: parses the settings and runs the coordinator.
 
+mod cluster;
 mod config_file;
 mod flags;
 mod local_agent;
@@ -13,7 +14,8 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use local_agent::LocalAgentArgs;
 use parallax_coordinator::{
-    Config, Durability, Heartbeat, Pushing, Retention, Storage, run, run_with_local_agent,
+    Config, Durability, Heartbeat, MetricsDetail, Pushing, Retention, Storage, run, run_replica,
+    run_with_local_agent,
 };
 use settings::{Asked, Settings};
 use telemetry::daemon;
@@ -93,6 +95,8 @@ struct Cli {
     /// missing
     #[arg(long, env = "PARALLAX_SECRETS_KEY_FILE", value_name = "FILE")]
     secrets_key_file: Option<OsString>,
+    #[command(flatten)]
+    cluster: cluster::ClusterArgs,
     /// Store nothing on disk. All data is lost at exit
     #[arg(long)]
     in_memory: bool,
@@ -148,7 +152,8 @@ struct Cli {
     #[arg(long, env = "PARALLAX_AUDIT_FILE", value_name = "FILE")]
     audit_file: Option<OsString>,
     /// Maximum number of per-monitor series in /metrics. Monitors are exported in name order, and
-    /// those beyond the limit are omitted
+    /// those beyond the limit are omitted. At the standard detail level they keep the series of the
+    /// paging alerts, and the minimal level has no limit
     #[arg(long, env = "PARALLAX_MAX_EXPORTED_SERIES", value_name = "N",
         default_value_t = Config::MAX_EXPORTED_SERIES)]
     max_exported_series: u64,
@@ -200,6 +205,10 @@ struct Cli {
     #[arg(long, env = "PARALLAX_PUSH_MAX_HOURS", value_name = "HOURS",
         default_value_t = Pushing::HOURS)]
     push_max_hours: u64,
+    /// Series to push: `minimal` for the paging alerts, `standard` for all alerts and most dashboard
+    /// panels, or `full`
+    #[arg(long, env = "PARALLAX_PUSH_DETAIL", value_name = "LEVEL", default_value_t = MetricsDetail::Full)]
+    push_detail: MetricsDetail,
     /// Log format: `text`, or `json` for one object per line
     #[arg(
         long,
@@ -256,55 +265,74 @@ fn main() -> ExitCode {
         return settings::tell_health(NAME, health);
     }
     let log_format = settings.cli.log_format;
-    let checked =
-        config(&settings).and_then(|config| Ok((settings.cli.local.check(&config)?, config)));
+    let checked = config(&settings).and_then(|config| {
+        let cluster = settings.cli.cluster.check(&config)?;
+        match (settings.cli.local.check(&config)?, cluster) {
+            (Some(_), Some(_)) => Err("local-agent: cannot be used with a database; run parallax-agent as a process of its own".to_owned()),
+            (local_agent, cluster) => Ok((local_agent, cluster, config)),
+        }
+    });
     if settings.asked == Asked::Settings {
         return settings.show(NAME, checked.map(|_| ()));
     }
     if let Err(status) = daemon::begin(NAME, log_format) {
         return status;
     }
-    let (local_agent, config) = match checked {
+    let (local_agent, cluster, config) = match checked {
         Ok(checked) => checked,
         Err(problem) => return daemon::refuse(NAME, &problem),
     };
     daemon::run(async |shutdown| {
         let (bound, _) = tokio::sync::oneshot::channel();
-        match local_agent {
-            Some(agent) => run_with_local_agent(config, agent, shutdown, bound).await,
-            None => run(config, shutdown, bound).await,
+        match (local_agent, cluster) {
+            (_, Some(cluster)) => run_replica(config, cluster, shutdown, bound).await,
+            (Some(agent), None) => run_with_local_agent(config, agent, shutdown, bound).await,
+            (None, None) => run(config, shutdown, bound).await,
         }
     })
 }
 
-/// Builds and validates the coordinator's configuration.
-fn config(settings: &Settings<Cli>) -> Result<Config, String> {
-    let cli = settings.cli.clone();
-    let data_dir = cli.data_dir.filter(|folder| !folder.is_empty());
-    if data_dir.is_some() && cli.in_memory {
-        return Err("in-memory: cannot be used with data-dir; set only one".to_owned());
+/// Selects the store. Returns it with the admin key file that it implies.
+fn storage(cli: &Cli) -> Result<(Storage, Option<PathBuf>), String> {
+    let data_dir = cli.data_dir.clone().filter(|folder| !folder.is_empty());
+    let has_database = cli.cluster.database.url()?.is_some();
+    if cli.in_memory && (data_dir.is_some() || has_database) {
+        let other = if has_database {
+            "database-url"
+        } else {
+            "data-dir"
+        };
+        return Err(format!(
+            "in-memory: cannot be used with {other}; set only one"
+        ));
     }
     let folder = data_dir.map(PathBuf::from).or_else(daemon::state_directory);
     let folder = folder.or_else(|| cli.local.default_data_dir());
     let default_key = folder.as_ref().map(|folder| folder.join("admin.key"));
-    let storage = match folder {
-        _ if cli.in_memory => {
+    let durability = match cli.durability {
+        DurabilityArg::Process => Durability::Process,
+        DurabilityArg::Power => Durability::Power,
+    };
+    let storage = match folder.filter(|_| !cli.in_memory) {
+        Some(folder) => Storage::Embedded { folder, durability },
+        // A replica does not use this store.
+        None if cli.in_memory || has_database => {
             let now_us = telemetry::clock::wall().as_microsecond();
             let seed = u64::try_from(now_us).unwrap_or_default();
             Storage::Memory(store::MemoryStore::new(seed))
         }
-        Some(folder) => Storage::Embedded {
-            folder,
-            durability: match cli.durability {
-                DurabilityArg::Process => Durability::Process,
-                DurabilityArg::Power => Durability::Power,
-            },
-        },
         None => {
             let fix = "set a directory, or use --in-memory to lose all data at exit";
             return Err(format!("data-dir: is not set; {fix}"));
         }
     };
+    Ok((storage, default_key.filter(|_| !has_database)))
+}
+
+/// Builds and validates the coordinator's configuration.
+fn config(settings: &Settings<Cli>) -> Result<Config, String> {
+    let cli = settings.cli.clone();
+    let (storage, default_key) = storage(&cli)?;
     let admin_key_file = cli.admin_key_file.filter(|path| !path.is_empty());
     let admin_key_file = admin_key_file.map(PathBuf::from);
     if cli.in_memory && admin_key_file.is_none() {
@@ -337,6 +365,7 @@ fn config(settings: &Settings<Cli>) -> Result<Config, String> {
     config.audit = flags::audit(cli.audit_output, cli.audit_file)?;
     config.pipelines = config_file::pipelines(settings)?;
     config.pushing = config_file::pushing(settings)?;
+    config.push_detail = cli.push_detail;
     for network in cli.allow.iter().filter(|text| !text.is_empty()) {
         let network = network.parse();
         config

@@ -10,7 +10,7 @@ use crate::fleet::connections::Identity;
 
 /// Returns whether a network problem could explain a transition: either some agents cannot reach a
 /// target that others can, or an outage looks like a broken network path.
-pub(super) fn may_be_network_problem(change: &Transition) -> bool {
+pub(crate) fn may_be_network_problem(change: &Transition) -> bool {
     let begins = change.previous != change.verdict;
     let mut failing = change.evidence.failing.iter();
     match change.verdict {

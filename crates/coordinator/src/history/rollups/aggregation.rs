@@ -61,7 +61,7 @@ impl<'a> Aggregator<'a> {
             sources,
             level,
             oldest,
-            timestamps: TimestampResolver::new(sources.store, sources.budgets),
+            timestamps: TimestampResolver::new(sources.store, sources.intervals),
             names: HashMap::default(),
             monitors: Vec::new(),
             definitions: BTreeMap::new(),

@@ -325,7 +325,7 @@ async fn rolls_up_a_lane_only_once_it_is_owned() {
     store_batch(&store, DAY_START, 0, vec![ok]).await;
     let sources = Sources {
         store: &store,
-        budgets: &budgets,
+        intervals: &budgets,
         admission: &Admission::default(),
     };
     let lane = docs().lane();

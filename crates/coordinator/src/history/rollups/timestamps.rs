@@ -9,6 +9,25 @@ use store::{DynStore, Provenance, Store as _, StoreError};
 
 use crate::base::clock::duration_ms;
 use crate::scheduling::request_budget::RequestBudgets;
+use crate::status::monitor_states::MonitorStates;
+
+/// A source of effective probe intervals. A replica that is not the leader has no budgets.
+pub(crate) trait Intervals: std::fmt::Debug + Send + Sync {
+    /// Returns a monitor's interval after throttling, if it is known.
+    fn interval(&self, monitor: &MonitorId) -> Option<Duration>;
+}
+
+impl Intervals for RequestBudgets {
+    fn interval(&self, monitor: &MonitorId) -> Option<Duration> {
+        Self::interval(self, monitor)
+    }
+}
+
+impl Intervals for MonitorStates {
+    fn interval(&self, monitor: &MonitorId) -> Option<Duration> {
+        Self::interval(self, monitor.as_str())
+    }
+}
 
 /// Maximum age of a record that is dated by its slot, in milliseconds. An agent stops probing after
 /// seven days without a coordinator. A slot number from a different interval rarely maps to a time
@@ -25,17 +44,17 @@ const MAX_AGE_EARLIER_RUN_MS: u64 = 90 * 86_400_000;
 #[derive(Debug)]
 pub(crate) struct TimestampResolver<'a> {
     store: &'a DynStore,
-    budgets: &'a RequestBudgets,
+    intervals: &'a dyn Intervals,
     /// The phase and interval of the slots, by monitor and agent. A throttled monitor has two
     /// candidates, because it may not have been throttled when the record was written.
     schedules: BTreeMap<(MonitorId, String), Vec<(Duration, Duration)>>,
 }
 
 impl<'a> TimestampResolver<'a> {
-    pub(crate) const fn new(store: &'a DynStore, budgets: &'a RequestBudgets) -> Self {
+    pub(crate) const fn new(store: &'a DynStore, intervals: &'a dyn Intervals) -> Self {
         Self {
             store,
-            budgets,
+            intervals,
             schedules: BTreeMap::new(),
         }
     }
@@ -87,7 +106,7 @@ impl<'a> TimestampResolver<'a> {
         if !self.schedules.contains_key(&at) {
             let ordinal = self.store.ordinal(&monitor.id, &from.agent).await?;
             let configured = monitor.spec.interval.duration();
-            let effective = self.budgets.interval(&monitor.id).unwrap_or(configured);
+            let effective = self.intervals.interval(&monitor.id).unwrap_or(configured);
             let schedule_for = |interval| {
                 let phase = schedule::slot::phase(monitor.id.as_str(), ordinal, interval);
                 (phase, interval)

@@ -120,6 +120,23 @@ impl CaManager {
         Ok(Self(watch::Sender::new(Arc::new(roots))))
     }
 
+    /// Activates the stored roots if another replica has rotated them.
+    pub(crate) async fn reload(&self, store: &DynStore) -> Result<(), CaError> {
+        let before = self.roots();
+        let stored = store.entry(Kind::Authority, ENTRY_ID).await?;
+        let roots = Roots::from_stored(&decode(&stored.unwrap_or_default())?)?;
+        self.0.send_if_modified(|active| {
+            // A rotation in this process during the read is newer than what was read.
+            let is_new =
+                Arc::ptr_eq(active, &before) && !active.certificates().eq(roots.certificates());
+            if is_new {
+                *active = Arc::new(roots);
+            }
+            is_new
+        });
+        Ok(())
+    }
+
     /// Returns the active roots.
     pub(crate) fn roots(&self) -> Arc<Roots> {
         Arc::clone(&self.0.borrow())

@@ -36,6 +36,7 @@ impl PreviousInterval {
     }
 
     /// Loads a monitor's previous interval.
+    #[cfg(test)]
     pub(crate) async fn read(
         store: &DynStore,
         monitor: &MonitorId,

@@ -55,6 +55,15 @@ impl Ledger {
     /// Starts applying the records of lanes, each under its fencing token. Their monitors must
     /// already be assigned, because records of unknown monitors are acknowledged and dropped.
     pub(crate) async fn acquire(&self, lanes: &[(u16, u64)]) {
+        self.set_fences(lanes).await;
+        for shard in lanes.iter().filter_map(|(lane, _)| self.shard(*lane)) {
+            shard.is_owned.store(true, Ordering::SeqCst);
+        }
+        self.acquisitions.send_modify(|count| *count += 1);
+    }
+
+    /// Records the fencing tokens of lanes whose records are not applied yet.
+    pub(crate) async fn set_fences(&self, lanes: &[(u16, u64)]) {
         for (lane, fence) in lanes {
             let Some(shard) = self.shard(*lane) else {
                 continue;
@@ -64,9 +73,7 @@ impl Ledger {
             if shard.fence.swap(*fence, Ordering::SeqCst) != *fence {
                 *spools = Spools::default();
             }
-            shard.is_owned.store(true, Ordering::SeqCst);
         }
-        self.acquisitions.send_modify(|count| *count += 1);
     }
 
     /// Stops applying the records of `lanes`, and waits until all appended records are durable. The

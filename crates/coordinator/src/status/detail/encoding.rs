@@ -34,7 +34,7 @@ pub(super) mod age {
     }
 }
 
-pub(super) mod witnesses {
+pub(crate) mod witnesses {
     use verdict::{Place, Witness};
 
     use super::{Deserialize, Deserializer, Serialize, Serializer};

@@ -67,16 +67,26 @@ impl MonitorStates {
         let monitors = self.in_lanes(lanes, describe).await;
         for batch in monitors.chunks(BATCH_SIZE) {
             for monitor in batch {
-                let state = &mut *self.lock();
-                if let Some(entry) = state.monitors.get_mut(&monitor.name) {
-                    entry.is_replaying = true;
-                    entry.evaluator.begin_reading();
-                    state.collect_output(&monitor.name);
-                }
+                self.suspend(&monitor.name);
             }
             tokio::task::yield_now().await;
         }
         monitors
+    }
+
+    /// Stops a monitor's verdict from changing until [`Self::end_replay`].
+    pub(crate) fn suspend(&self, monitor: &str) {
+        let state = &mut *self.lock();
+        if let Some(entry) = state.monitors.get_mut(monitor) {
+            entry.is_replaying = true;
+            entry.evaluator.begin_reading();
+            state.collect_output(monitor);
+        }
+    }
+
+    /// Returns a monitor's effective interval, once the scheduler has set it.
+    pub(crate) fn interval(&self, monitor: &str) -> Option<std::time::Duration> {
+        self.lock().monitors.get(monitor)?.interval
     }
 
     /// Ends the replay and restores the verdict from `past`, the stored transitions, newest first.

@@ -1,0 +1,94 @@
+//! The settings of a coordinator that is one replica of a cluster.
+
+use std::ffi::OsString;
+use std::net::SocketAddr;
+
+use clap::Args;
+use parallax_coordinator::{Cluster, Config};
+use store_postgres::DatabaseUrl;
+
+#[derive(Debug, Clone, Args)]
+pub(super) struct DatabaseArgs {
+    /// PostgreSQL database to use instead of the embedded store, such as
+    /// `postgres://parallax@db.example.com/parallax`. All coordinators that use the same database
+    /// form a cluster. Requires --secrets-key-file and --admin-key-file
+    #[arg(
+        long,
+        env = "PARALLAX_DATABASE_URL",
+        value_name = "URL",
+        hide_env_values = true
+    )]
+    database_url: Option<String>,
+    /// File containing the value of --database-url, so that its password does not appear in the
+    /// process list
+    #[arg(long, env = "PARALLAX_DATABASE_URL_FILE", value_name = "FILE")]
+    database_url_file: Option<OsString>,
+}
+
+impl DatabaseArgs {
+    /// Parses the URL. Returns `None` if neither flag is set.
+    pub(super) fn url(&self) -> Result<Option<DatabaseUrl>, String> {
+        let url = self.database_url.clone().filter(|url| !url.is_empty());
+        let file = self
+            .database_url_file
+            .as_ref()
+            .filter(|path| !path.is_empty());
+        let (setting, text) = match (url, file) {
+            (None, None) => return Ok(None),
+            (Some(url), None) => ("database-url".to_owned(), url),
+            (None, Some(path)) => {
+                let setting = format!("database-url-file: {}", path.display());
+                let text =
+                    input::file::secret(path).map_err(|error| format!("{setting}: {error}"))?;
+                (setting, text)
+            }
+            (Some(_), Some(_)) => {
+                return Err(
+                    "database-url-file: cannot be used with database-url; set only one".to_owned(),
+                );
+            }
+        };
+        let url = text
+            .parse()
+            .map_err(|error| format!("{setting}: {error}"))?;
+        Ok(Some(url))
+    }
+}
+
+#[derive(Debug, Clone, Args)]
+pub(super) struct ClusterArgs {
+    #[command(flatten)]
+    pub(super) database: DatabaseArgs,
+    /// Do not create or upgrade the database schema at start-up. Run `parallax-coordinator migrate`
+    /// instead
+    #[arg(long, env = "PARALLAX_NO_MIGRATE")]
+    no_migrate: bool,
+    /// Address on which to accept connections from the other replicas, which use mutual TLS. Only
+    /// used with a database
+    #[arg(
+        long,
+        env = "PARALLAX_CLUSTER_LISTEN",
+        value_name = "ADDR",
+        default_value = "127.0.0.1:7445"
+    )]
+    cluster_listen: SocketAddr,
+    /// Address at which the other replicas reach this one. Defaults to the --cluster-listen address
+    #[arg(long, env = "PARALLAX_CLUSTER_ADVERTISE", value_name = "HOST:PORT")]
+    cluster_advertise: Option<String>,
+}
+
+impl ClusterArgs {
+    /// Validates the settings. Returns `None` if no database is set.
+    pub(super) fn check(&self, config: &Config) -> Result<Option<Cluster>, String> {
+        let Some(url) = self.database.url()? else {
+            return Ok(None);
+        };
+        let mut cluster = Cluster::new(url, self.cluster_listen);
+        cluster.advertise = self
+            .cluster_advertise
+            .clone()
+            .filter(|text| !text.is_empty());
+        cluster.migrate = !self.no_migrate;
+        cluster.check(config).map(Some)
+    }
+}

@@ -1,0 +1,180 @@
+//! The leader's end of a link to one data plane.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout};
+use verdict::Ms;
+
+use super::{Owners, Route};
+use crate::cluster::messages::Messages;
+use crate::control::requests::RequestHandler;
+use crate::replica::protocol::{self, Call, MAX_BATCH, Reply, ToLeader, ToOwner};
+use crate::scheduling::assignment::Assigner;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The queue of messages for one replica, and the calls that wait for its reply.
+#[derive(Debug)]
+pub(super) struct Link {
+    pub(super) replica: String,
+    /// Changes cannot wait, so this has no limit. A replica that stops reading is disconnected.
+    queue: mpsc::UnboundedSender<ToOwner>,
+    calls: Mutex<BTreeMap<u64, oneshot::Sender<Reply>>>,
+    next_call: AtomicU64,
+}
+
+impl Link {
+    /// Queues a message. It is dropped if the link has ended.
+    pub(super) fn send(&self, message: ToOwner) {
+        let _ = self.queue.send(message);
+    }
+
+    /// Makes a call. Returns `None` if there is no reply in time.
+    pub(super) async fn call(&self, call: Call) -> Option<Reply> {
+        let number = self.next_call.fetch_add(1, Ordering::Relaxed);
+        let (sender, reply) = oneshot::channel();
+        self.calls.lock().insert(number, sender);
+        self.queue.send(ToOwner::Call(number, call)).ok()?;
+        // A late reply or the end of the link removes the entry.
+        timeout(CALL_TIMEOUT, reply).await.ok()?.ok()
+    }
+}
+
+impl Owners {
+    /// Serves the link from a replica's data plane until it ends.
+    pub(crate) async fn serve_link(
+        &self,
+        replica: String,
+        (sender, receiver): Messages,
+        assigner: &Assigner,
+        requests: &RequestHandler,
+    ) {
+        #[expect(clippy::disallowed_methods, reason = "see `Link::queue`")]
+        let (queue, queued) = mpsc::unbounded_channel();
+        let link = Arc::new(Link {
+            replica,
+            queue,
+            calls: Mutex::default(),
+            next_call: AtomicU64::default(),
+        });
+        self.links
+            .lock()
+            .insert(link.replica.clone(), Arc::clone(&link));
+        let (subscribed, subscriptions) = mpsc::channel(model::monitor::LANES.into());
+        tokio::select! {
+            () = write(queued, sender) => {}
+            () = self.read(&link, receiver, subscribed, requests) => {}
+            () = send_monitors(&link, subscriptions, assigner) => {}
+        }
+        for route in self.routes.lock().iter_mut() {
+            route.link.take_if(|known| Arc::ptr_eq(known, &link));
+        }
+        self.links
+            .lock()
+            .retain(|_, known| !Arc::ptr_eq(known, &link));
+        link.calls.lock().clear();
+    }
+
+    async fn read(
+        &self,
+        link: &Arc<Link>,
+        mut receiver: mpsc::Receiver<Bytes>,
+        subscribed: mpsc::Sender<(u64, Vec<u16>)>,
+        requests: &RequestHandler,
+    ) {
+        while let Some(bytes) = receiver.recv().await {
+            for message in protocol::decode(&bytes) {
+                match message {
+                    ToLeader::Subscribe { number, shards } => {
+                        let mut routes = self.routes.lock();
+                        for shard in &shards {
+                            if let Some(route) = routes.get_mut(usize::from(*shard)) {
+                                route.link = Some(Arc::clone(link));
+                            }
+                        }
+                        if subscribed.try_send((number, shards)).is_err() {
+                            return;
+                        }
+                    }
+                    ToLeader::Summaries(summaries) => {
+                        for (id, summary) in summaries {
+                            if self
+                                .link_of(id.lane())
+                                .is_some_and(|it| Arc::ptr_eq(&it, link))
+                            {
+                                self.summaries.update(id.as_str(), summary);
+                            }
+                        }
+                    }
+                    ToLeader::Progress {
+                        shards,
+                        stored_before,
+                        last_evidence,
+                    } => {
+                        self.record_progress(link, &shards, stored_before);
+                        self.last_evidence
+                            .fetch_max(last_evidence.unwrap_or_default(), Ordering::Relaxed);
+                    }
+                    ToLeader::Request(request) => requests.handle(request),
+                    ToLeader::Reply(number, reply) => {
+                        if let Some(caller) = link.calls.lock().remove(&number) {
+                            let _ = caller.send(reply);
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    fn record_progress(&self, link: &Arc<Link>, shards: &[u16], stored_before: Ms) {
+        let is_routed =
+            |route: &&mut Route| route.link.as_ref().is_some_and(|it| Arc::ptr_eq(it, link));
+        let mut routes = self.routes.lock();
+        let mut was_stale = false;
+        for shard in shards {
+            if let Some(route) = routes.get_mut(usize::from(*shard)).filter(is_routed) {
+                route.reported = Some(Instant::now());
+                if std::mem::take(&mut route.is_stale) {
+                    was_stale = true;
+                } else {
+                    route.stored_before = stored_before;
+                }
+            }
+        }
+        if was_stale {
+            link.send(ToOwner::ResendSummaries);
+        }
+    }
+}
+
+async fn write(mut queued: mpsc::UnboundedReceiver<ToOwner>, sender: mpsc::Sender<Bytes>) {
+    let mut batch = Vec::new();
+    while queued.recv_many(&mut batch, MAX_BATCH).await > 0 {
+        if sender.send(protocol::encode(&batch)).await.is_err() {
+            return;
+        }
+        batch.clear();
+    }
+}
+
+/// Sends the monitors of each subscription. Returns if the store fails, so that the replica
+/// connects and subscribes again.
+async fn send_monitors(
+    link: &Link,
+    mut subscriptions: mpsc::Receiver<(u64, Vec<u16>)>,
+    assigner: &Assigner,
+) {
+    while let Some((number, shards)) = subscriptions.recv().await {
+        if let Err(error) = assigner.resend(|shard| shards.contains(&shard)).await {
+            tracing::warn!(replica = link.replica, %error, "cannot send monitors to a replica; retrying");
+            return;
+        }
+        link.send(ToOwner::Complete(number));
+    }
+}
