@@ -325,7 +325,7 @@ impl Dialer {
         }
         let (io, tls, session) = if endpoint.is_https() {
             watch(Progress::Phase(Phase::Tls));
-            let handshake = self.handshake(stream, address, endpoint, mode).await;
+            let handshake = Box::pin(self.handshake(stream, address, endpoint, mode)).await;
             let (stream, tls, session) = handshake.map_err(to)?;
             (Io::Tls(stream), Some(tls), Some(session))
         } else {

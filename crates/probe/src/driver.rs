@@ -40,12 +40,23 @@ pub async fn run(
 }
 
 /// Runs one probe like [`run`], and also returns the tool list.
-pub async fn survey(dialer: &Dialer, mut job: Job, cancel: &CancellationToken) -> Survey {
-    let Some(authorizer) = job.authorizer.clone() else {
-        return attempt(dialer, job, Access::default(), cancel).await;
-    };
+pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Survey {
+    // The futures of optional work are boxed in this module. Every probe would otherwise allocate
+    // and copy the space that they need.
+    match job.authorizer.clone() {
+        None => attempt(dialer, job, Access::default(), cancel).await,
+        Some(authorizer) => Box::pin(survey_with_token(dialer, job, &authorizer, cancel)).await,
+    }
+}
+
+async fn survey_with_token(
+    dialer: &Dialer,
+    mut job: Job,
+    authorizer: &Authorizer,
+    cancel: &CancellationToken,
+) -> Survey {
     let original_job = job.clone();
-    let authorized = authorize(dialer, &mut job, &authorizer, cancel).await;
+    let authorized = authorize(dialer, &mut job, authorizer, cancel).await;
     let access = match authorized {
         Ok(access) => access,
         Err(ended) => return report::without_token(job, ended),
@@ -58,7 +69,7 @@ pub async fn survey(dialer: &Dialer, mut job: Job, cancel: &CancellationToken) -
     // The token may have expired early or been revoked. Retry once with a new one.
     authorizer.reject();
     let mut job = original_job;
-    match authorize(dialer, &mut job, &authorizer, cancel).await {
+    match authorize(dialer, &mut job, authorizer, cancel).await {
         Ok(access) => attempt(dialer, job, access, cancel).await,
         Err(ended) => report::without_token(job, ended),
     }
@@ -94,28 +105,23 @@ async fn attempt(dialer: &Dialer, job: Job, access: Access, cancel: &Cancellatio
     let (mut probed, comparison) = match endpoint {
         Some(endpoint) if job.network.alt_svc && HAS_HTTP3 && endpoint.proxy().is_none() => {
             let began = now();
-            let mut probed =
-                run_sequence(dialer, job.clone(), Some(endpoint.clone()), cancel).await;
+            let mut probed = run_sequence(dialer, &job, Some(endpoint.clone()), cancel).await;
             let took = now().saturating_duration_since(began);
-            probed.http3 = http3_probe::probe(dialer, &job, &endpoint, &probed, took, cancel).await;
+            let http3 = http3_probe::probe(dialer, &job, &endpoint, &probed, took, cancel);
+            probed.http3 = Box::pin(http3).await;
             (probed, None)
         }
         // A proxy resolves the name itself, so the addresses are unknown when one is used.
         Some(endpoint) if job.network.all_addresses && endpoint.proxy().is_none() => {
-            let probed = run_sequence(dialer, job.clone(), Some(endpoint.clone()), cancel).await;
-            let comparison = addresses::probe_each(dialer, &job, &endpoint, cancel).await;
+            let probed = run_sequence(dialer, &job, Some(endpoint.clone()), cancel).await;
+            let comparison = Box::pin(addresses::probe_each(dialer, &job, &endpoint, cancel)).await;
             (probed, Some(comparison))
         }
-        endpoint => (
-            run_sequence(dialer, job.clone(), endpoint, cancel).await,
-            None,
-        ),
+        endpoint => (run_sequence(dialer, &job, endpoint, cancel).await, None),
     };
     probed.access = access;
-    tokio::select! {
-        biased;
-        () = cancel.cancelled() => {}
-        () = access::examine(dialer, &job, &mut probed) => {}
+    if probed.challenges.is_some() {
+        Box::pin(cancel.run_until_cancelled(access::examine(dialer, &job, &mut probed))).await;
     }
     let certificate = dialer
         .certificate()
@@ -138,10 +144,10 @@ fn endpoint(job: &Job, url: &TargetUrl) -> Option<Endpoint> {
 /// Returns the connection pool for `https` on the target's host, if the target is `http` on the
 /// default port. Clients follow a redirect from one to the other.
 fn https_link(dialer: &Dialer, job: &Job) -> Option<Link> {
-    let mut url = job.plan.url.as_url().clone();
-    if job.plan.url.is_https() || url.port().is_some() {
+    if job.plan.url.is_https() || job.plan.url.as_url().port().is_some() {
         return None;
     }
+    let mut url = job.plan.url.as_url().clone();
     url.set_scheme("https").ok()?;
     let endpoint = endpoint(job, &url.as_str().parse().ok()?)?;
     let dialer = dialer.clone();
@@ -157,7 +163,7 @@ fn https_link(dialer: &Dialer, job: &Job) -> Option<Link> {
 /// Runs one sequence against one endpoint.
 pub(crate) async fn run_sequence(
     dialer: &Dialer,
-    job: Job,
+    job: &Job,
     endpoint: Option<Endpoint>,
     cancel: &CancellationToken,
 ) -> Probed {
@@ -166,7 +172,7 @@ pub(crate) async fn run_sequence(
     plan.is_proxied = endpoint.as_ref().is_some_and(|to| to.proxy().is_some());
     let wall = job.wall.duration_since(jiff::Timestamp::UNIX_EPOCH);
     plan.wall = Duration::try_from(wall).ok();
-    let mut secrets = redact::secrets(&job);
+    let mut secrets = redact::secrets(job);
     let mut headers = job.headers.clone();
     headers
         .entry(USER_AGENT)
@@ -178,11 +184,12 @@ pub(crate) async fn run_sequence(
     let (mut health, mut challenges) = (None, None);
     if let Some(endpoint) = endpoint {
         let link = Link::new(dialer.clone(), endpoint, job.origin, job.alpn, &job.network);
-        let mut driver = EventLoop::new(link, https_link(dialer, &job), headers);
+        let mut driver = EventLoop::new(link, https_link(dialer, job), headers);
         // The health check runs concurrently, so it does not use up the sequence's time.
         let health_check = async {
+            job.health.as_ref()?;
             tokio::select! {
-                report = health::check(dialer, &job, &secrets) => report,
+                report = Box::pin(health::check(dialer, job, &secrets)) => report,
                 () = cancel.cancelled() => None,
             }
         };
@@ -195,7 +202,7 @@ pub(crate) async fn run_sequence(
         elapsed = ended.saturating_duration_since(started);
         received_bytes = driver.link.meter.read();
         if job.network.tls_resumption && !cancel.is_cancelled() {
-            driver.link.try_resumption(RESUMPTION_TIMEOUT).await;
+            Box::pin(driver.link.try_resumption(RESUMPTION_TIMEOUT)).await;
         }
         facts = driver.link.close().await;
         challenges = driver.challenges.take();

@@ -196,7 +196,7 @@ async fn send_with_retry(
                 detail: format!("cannot build the request: {error}"),
             })?;
         if let Sender::H3(connection) = &mut sender {
-            match send_h3(connection, outgoing, request, sink).await {
+            match Box::pin(send_h3(connection, outgoing, request, sink)).await {
                 Ok(response) => return reject_upgrade(sender, response),
                 Err(failed) if failed.is_unsent && !retried => retried = true,
                 Err(failed) => return Err(failed.fault),

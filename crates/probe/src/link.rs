@@ -157,7 +157,7 @@ impl Link {
         };
         for sender in idle {
             if let Sender::H3(sender) = sender {
-                sender.close(READY_TIMEOUT).await;
+                Box::pin(sender.close(READY_TIMEOUT)).await;
             }
         }
         drivers.shutdown().await;
@@ -175,7 +175,8 @@ impl Link {
                 return Ok((sender, true));
             }
         }
-        Ok((self.open(phase).await?, false))
+        // Boxed, because an exchange on an open connection does not need this large future.
+        Ok((Box::pin(self.open(phase)).await?, false))
     }
 
     /// Adds a connection that can take another request to the pool.
@@ -211,7 +212,7 @@ impl Link {
             Progress::Connected(address) => self.state().observer.connected(address),
         };
         if self.alpn == Alpn::Http3 {
-            let sender = h3::open(self, &known, &watch, phase).await?;
+            let sender = Box::pin(h3::open(self, &known, &watch, phase)).await?;
             self.checkin(Sender::H3(sender.clone()));
             return Ok(Sender::H3(sender));
         }
