@@ -1,6 +1,7 @@
 //! The agent's side: collects samples into windows and encodes them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Instant;
 
 use hdrhistogram::Histogram;
@@ -48,50 +49,139 @@ pub struct Closed {
     pub latencies: Latencies,
 }
 
+/// A [`Series`] without its monitor.
+type Key = (Option<Step>, Option<Phase>, bool);
+
+/// The samples of a monitor grow by this many at a time, because doubling would waste memory.
+const SAMPLES_GROWTH: usize = 12;
+
 #[derive(Debug)]
 struct OpenWindow {
-    values: Vec<u64>,
+    key: Key,
+    /// Number of samples, at most [`MAX_SAMPLES`].
+    count: u16,
     first_seq: u64,
     end_seq: u64,
     /// The time at which the window closes if it has not filled up.
     due: Instant,
 }
 
+/// The open windows of one monitor. An agent has about a dozen for each monitor, so they share two
+/// allocations.
+#[derive(Debug, Default)]
+struct MonitorWindows {
+    /// The windows, sorted by key.
+    open: Vec<OpenWindow>,
+    /// The samples of all windows in microseconds, in the order of `open`.
+    samples: Vec<u32>,
+    /// Whether a window has already closed.
+    is_established: bool,
+}
+
+impl MonitorWindows {
+    /// Returns the earliest time at which a window is due.
+    fn due(&self) -> Option<Instant> {
+        self.open.iter().map(|open| open.due).min()
+    }
+
+    /// Returns the position in `samples` at which the window at `index` starts.
+    fn start(&self, index: usize) -> usize {
+        let before = self.open[..index].iter();
+        before.map(|open| usize::from(open.count)).sum()
+    }
+
+    /// Adds a sample. Returns the index of its window.
+    fn add(&mut self, key: Key, us: u32, seq: u64, now: Instant) -> usize {
+        let found = self.open.binary_search_by_key(&key, |open| open.key);
+        let index = found.unwrap_or_else(|index| {
+            let age = if self.is_established {
+                MAX_AGE
+            } else {
+                FIRST_AGE
+            };
+            let open = OpenWindow {
+                key,
+                count: 0,
+                first_seq: seq,
+                end_seq: 0,
+                due: now + age,
+            };
+            self.open.reserve_exact(1);
+            self.open.insert(index, open);
+            index
+        });
+        if self.samples.len() == self.samples.capacity() {
+            self.samples.reserve_exact(SAMPLES_GROWTH);
+        }
+        self.samples.insert(self.start(index + 1), us);
+        let open = &mut self.open[index];
+        open.count += 1;
+        open.end_seq = open.end_seq.max(seq + 1);
+        index
+    }
+
+    fn close(&mut self, monitor: &str, index: usize) -> Closed {
+        let samples = self.start(index)..self.start(index + 1);
+        let values: Vec<u64> = self.samples.drain(samples).map(u64::from).collect();
+        let open = self.open.remove(index);
+        let (step, phase, warm) = open.key;
+        self.is_established = true;
+        Closed {
+            series: Series {
+                monitor: monitor.to_owned(),
+                step,
+                phase,
+                warm,
+            },
+            first_seq: open.first_seq,
+            end_seq: open.end_seq,
+            sum_us: values.iter().sum(),
+            count: values.len() as u64,
+            latencies: encode(values),
+        }
+    }
+}
+
 /// Manages the open windows of an agent.
 #[derive(Debug, Default)]
 pub struct Recorder {
-    open: BTreeMap<Series, OpenWindow>,
-    /// The open series ordered by deadline, so that a timeout does not have to scan all of them.
-    due: BTreeSet<(Instant, Series)>,
-    /// Monitors for which a window has already closed.
-    established: BTreeSet<String>,
+    monitors: BTreeMap<Arc<str>, MonitorWindows>,
+    /// The monitors with open windows, ordered by their earliest deadline, so that a timeout does
+    /// not have to scan all of them.
+    due: BTreeSet<(Instant, Arc<str>)>,
     closed: VecDeque<Closed>,
 }
 
 impl Recorder {
     /// Records a latency of `us` microseconds from the outcome with sequence number `seq`.
     pub fn record(&mut self, series: &Series, us: u64, seq: u64, now: Instant) {
-        let value = us.clamp(LOWEST_US, HIGHEST_US);
-        if let Some(open) = self.open.get_mut(series) {
-            open.values.push(value);
-            open.end_seq = open.end_seq.max(seq + 1);
-        } else {
-            let is_first = !self.established.contains(&series.monitor);
-            let open = OpenWindow {
-                values: vec![value],
-                first_seq: seq,
-                end_seq: seq + 1,
-                due: now + if is_first { FIRST_AGE } else { MAX_AGE },
-            };
-            self.due.insert((open.due, series.clone()));
-            self.open.insert(series.clone(), open);
+        // `HIGHEST_US` fits in 32 bits.
+        let us = u32::try_from(us.clamp(LOWEST_US, HIGHEST_US)).unwrap_or(u32::MAX);
+        let monitor = series.monitor.as_str();
+        let windows = match self.monitors.get_mut(monitor) {
+            Some(windows) => windows,
+            None => self.monitors.entry(monitor.into()).or_default(),
+        };
+        let before = windows.due();
+        let index = windows.add((series.step, series.phase, series.warm), us, seq, now);
+        if usize::from(windows.open[index].count) >= MAX_SAMPLES {
+            self.closed.push_back(windows.close(monitor, index));
         }
-        if self
-            .open
-            .get(series)
-            .is_some_and(|open| open.values.len() >= MAX_SAMPLES)
-        {
-            self.close(series);
+        if windows.due() != before {
+            self.reschedule(monitor, before);
+        }
+    }
+
+    /// Moves a monitor from the deadline `before` to its current one.
+    fn reschedule(&mut self, monitor: &str, before: Option<Instant>) {
+        let Some((monitor, windows)) = self.monitors.get_key_value(monitor) else {
+            return;
+        };
+        if let Some(before) = before {
+            self.due.remove(&(before, Arc::clone(monitor)));
+        }
+        if let Some(due) = windows.due() {
+            self.due.insert((due, Arc::clone(monitor)));
         }
     }
 
@@ -103,38 +193,29 @@ impl Recorder {
 
     /// Closes the windows that are due at `now`.
     pub fn handle_timeout(&mut self, now: Instant) {
-        while let Some((due, series)) = self.due.first().cloned() {
-            if due > now {
-                return;
-            }
-            self.close(&series);
+        while self.poll_timeout().is_some_and(|due| due <= now) {
+            self.close_earliest();
         }
     }
 
     /// Closes the windows of a monitor that was removed, or changed so that its new samples are not
     /// comparable. Its next windows close after [`FIRST_AGE`].
     pub fn close_monitor(&mut self, monitor: &str) {
-        let first = Series {
-            monitor: monitor.to_owned(),
-            step: None,
-            phase: None,
-            warm: false,
+        let Some((monitor, mut windows)) = self.monitors.remove_entry(monitor) else {
+            return;
         };
-        let candidates = self.open.range(first..).map(|(series, _)| series);
-        let to_close: Vec<Series> = candidates
-            .take_while(|series| series.monitor == monitor)
-            .cloned()
-            .collect();
-        for series in to_close {
-            self.close(&series);
+        if let Some(due) = windows.due() {
+            self.due.remove(&(due, Arc::clone(&monitor)));
         }
-        self.established.remove(monitor);
+        while !windows.open.is_empty() {
+            self.closed.push_back(windows.close(&monitor, 0));
+        }
     }
 
     /// Closes all windows. The agent calls this before it stops.
     pub fn close_all(&mut self) {
-        while let Some((_, series)) = self.due.first().cloned() {
-            self.close(&series);
+        while !self.due.is_empty() {
+            self.close_earliest();
         }
     }
 
@@ -143,25 +224,20 @@ impl Recorder {
         self.closed.pop_front()
     }
 
-    fn close(&mut self, series: &Series) {
-        if let Some(open) = self.open.remove(series) {
-            self.due.remove(&(open.due, series.clone()));
-            if !self.established.contains(&series.monitor) {
-                self.established.insert(series.monitor.clone());
-            }
-            self.closed.push_back(close(series.clone(), open));
+    /// Closes the windows that have the earliest deadline and belong to one monitor.
+    fn close_earliest(&mut self) {
+        let Some((due, monitor)) = self.due.pop_first() else {
+            return;
+        };
+        let Some(windows) = self.monitors.get_mut(&monitor) else {
+            return;
+        };
+        while let Some(index) = windows.open.iter().position(|open| open.due == due) {
+            self.closed.push_back(windows.close(&monitor, index));
         }
-    }
-}
-
-fn close(series: Series, open: OpenWindow) -> Closed {
-    Closed {
-        series,
-        first_seq: open.first_seq,
-        end_seq: open.end_seq,
-        sum_us: open.values.iter().sum(),
-        count: open.values.len() as u64,
-        latencies: encode(open.values),
+        if let Some(next) = windows.due() {
+            self.due.insert((next, monitor));
+        }
     }
 }
 
@@ -247,6 +323,35 @@ mod tests {
             recorder.close_monitor("a");
             assert_eq!(recorder.poll_closed().unwrap().count, 1);
         }
+    }
+
+    #[test]
+    fn interleaved_series_of_a_monitor_keep_their_own_samples_and_deadlines() {
+        let (start, mut recorder) = (start(), Recorder::default());
+        let (cold, second) = (series("a"), Duration::from_secs(1));
+        let warm = Series {
+            warm: true,
+            ..series("a")
+        };
+        recorder.record(&warm, 10, 0, start);
+        for seq in 1..3 {
+            recorder.record(&cold, seq, seq, start + second);
+            recorder.record(&warm, 10 + seq, seq, start + second);
+        }
+        let expected = [(warm, vec![10, 11, 12]), (cold, vec![1, 2])];
+        for ((series, values), opened) in expected.into_iter().zip([start, start + second]) {
+            assert_eq!(recorder.poll_timeout(), Some(opened + FIRST_AGE));
+            recorder.handle_timeout(opened + FIRST_AGE);
+            let closed = recorder.poll_closed().unwrap();
+            assert_eq!(
+                (closed.series, closed.latencies),
+                (series, Latencies::Sparse(values))
+            );
+        }
+        assert_eq!(
+            (recorder.poll_timeout(), recorder.poll_closed()),
+            (None, None)
+        );
     }
 
     proptest! {
