@@ -44,7 +44,7 @@ pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Su
     // The futures of optional work are boxed in this module. Every probe would otherwise allocate
     // and copy the space that they need.
     match job.authorizer.clone() {
-        None => attempt(dialer, job, Access::default(), cancel).await,
+        None => attempt(dialer, &job, Access::default(), cancel).await,
         Some(authorizer) => Box::pin(survey_with_token(dialer, job, &authorizer, cancel)).await,
     }
 }
@@ -62,7 +62,7 @@ async fn survey_with_token(
         Err(ended) => return report::without_token(job, ended),
     };
     let may_be_stale = access.may_be_stale;
-    let survey = attempt(dialer, job, access, cancel).await;
+    let survey = attempt(dialer, &job, access, cancel).await;
     if !(may_be_stale && is_token_rejected(&survey.report)) {
         return survey;
     }
@@ -70,7 +70,7 @@ async fn survey_with_token(
     authorizer.reject();
     let mut job = original_job;
     match authorize(dialer, &mut job, authorizer, cancel).await {
-        Ok(access) => attempt(dialer, job, access, cancel).await,
+        Ok(access) => attempt(dialer, &job, access, cancel).await,
         Err(ended) => report::without_token(job, ended),
     }
 }
@@ -100,35 +100,36 @@ fn is_token_rejected(report: &Report) -> bool {
 }
 
 /// Runs the probe and its optional extra probes, all with the job's current credential.
-async fn attempt(dialer: &Dialer, job: Job, access: Access, cancel: &CancellationToken) -> Survey {
-    let endpoint = endpoint(&job, &job.plan.url);
-    let (mut probed, comparison) = match endpoint {
-        Some(endpoint) if job.network.alt_svc && HAS_HTTP3 && endpoint.proxy().is_none() => {
-            let began = now();
-            let mut probed = run_sequence(dialer, &job, Some(endpoint.clone()), cancel).await;
+async fn attempt(dialer: &Dialer, job: &Job, access: Access, cancel: &CancellationToken) -> Survey {
+    let endpoint = endpoint(job, &job.plan.url);
+    // A proxy resolves the name itself, so the addresses are unknown when one is used.
+    let direct = endpoint.as_ref().filter(|to| to.proxy().is_none());
+    let has_extra_probes = (job.network.alt_svc && HAS_HTTP3) || job.network.all_addresses;
+    let direct = direct.filter(|_| has_extra_probes).cloned();
+    let began = now();
+    let mut probed = Box::pin(run_sequence(dialer, job, endpoint, cancel)).await;
+    let mut comparison = None;
+    match &direct {
+        Some(endpoint) if job.network.alt_svc && HAS_HTTP3 => {
             let took = now().saturating_duration_since(began);
-            let http3 = http3_probe::probe(dialer, &job, &endpoint, &probed, took, cancel);
+            let http3 = http3_probe::probe(dialer, job, endpoint, &probed, took, cancel);
             probed.http3 = Box::pin(http3).await;
-            (probed, None)
         }
-        // A proxy resolves the name itself, so the addresses are unknown when one is used.
-        Some(endpoint) if job.network.all_addresses && endpoint.proxy().is_none() => {
-            let probed = run_sequence(dialer, &job, Some(endpoint.clone()), cancel).await;
-            let comparison = Box::pin(addresses::probe_each(dialer, &job, &endpoint, cancel)).await;
-            (probed, Some(comparison))
+        Some(endpoint) => {
+            comparison = Some(Box::pin(addresses::probe_each(dialer, job, endpoint, cancel)).await);
         }
-        endpoint => (run_sequence(dialer, &job, endpoint, cancel).await, None),
-    };
+        None => {}
+    }
     probed.access = access;
     if probed.challenges.is_some() {
-        Box::pin(cancel.run_until_cancelled(access::examine(dialer, &job, &mut probed))).await;
+        Box::pin(cancel.run_until_cancelled(access::examine(dialer, job, &mut probed))).await;
     }
     let certificate = dialer
         .certificate()
         .filter(|_| probed.facts.has_sent_certificate());
     let findings = probed.sequence.findings_mut();
-    access::check(&job, certificate, &mut probed.access, findings);
-    report::assemble(probed, comparison)
+    access::check(job, certificate, &mut probed.access, findings);
+    report::assemble(*probed, comparison)
 }
 
 /// Returns the endpoint to connect to, or `None` if the URL has no host, which a valid target URL
@@ -166,7 +167,7 @@ pub(crate) async fn run_sequence(
     job: &Job,
     endpoint: Option<Endpoint>,
     cancel: &CancellationToken,
-) -> Probed {
+) -> Box<Probed> {
     let started = now();
     let mut plan = job.plan.clone();
     plan.is_proxied = endpoint.as_ref().is_some_and(|to| to.proxy().is_some());
@@ -177,7 +178,7 @@ pub(crate) async fn run_sequence(
     headers
         .entry(USER_AGENT)
         .or_insert_with(|| job.contact.user_agent());
-    let mut sequence = Sequence::new(plan.clone(), started);
+    let mut sequence = Box::new(Sequence::new(plan.clone(), started));
     let mut facts = Facts::default();
     let mut elapsed = Duration::ZERO;
     let mut received_bytes = 0;
@@ -209,7 +210,7 @@ pub(crate) async fn run_sequence(
         secrets.extend(std::mem::take(&mut driver.cookie_secrets));
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
     }
-    Probed {
+    Box::new(Probed {
         plan,
         sequence,
         facts,
@@ -221,5 +222,5 @@ pub(crate) async fn run_sequence(
         secrets,
         wall: job.wall,
         elapsed,
-    }
+    })
 }

@@ -37,7 +37,7 @@ pub struct Survey {
 /// A finished sequence and the data collected alongside it.
 pub(crate) struct Probed {
     pub(crate) plan: Plan,
-    pub(crate) sequence: Sequence,
+    pub(crate) sequence: Box<Sequence>,
     pub(crate) facts: Facts,
     pub(crate) received_bytes: u64,
     pub(crate) health: Option<HealthReport>,
@@ -84,7 +84,7 @@ pub(crate) fn without_token(job: Job, ended: NotStarted) -> Survey {
     let probed = Probed {
         secrets: redact::secrets(&job),
         plan: job.plan,
-        sequence,
+        sequence: Box::new(sequence),
         facts: Facts::default(),
         received_bytes: 0,
         health: None,
@@ -171,7 +171,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
 
 /// Evaluates the checks on data that was collected outside the sequence.
 fn examine(probed: &mut Probed, comparison: &Comparison) {
-    let sequence = &mut probed.sequence;
+    let sequence = &mut *probed.sequence;
     if let Some(connection) = &probed.facts.connection {
         let days = probed.plan.expect.certificate_days;
         check_certificates(connection, days, probed.wall, sequence);
