@@ -12,7 +12,7 @@ mod sent;
 mod simulated;
 
 use std::path::Path;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc::{self, TryRecvError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -172,13 +172,24 @@ impl Disk {
     /// it, because the disk may be stuck.
     pub(crate) fn finish(mut self) -> Option<JoinHandle<()>> {
         self.requests = None;
+        self.wake();
         self.thread.take()
+    }
+
+    /// Ends the thread's wait for more requests in [`collect`].
+    fn wake(&self) {
+        if let Some(thread) = &self.thread {
+            thread.thread().unpark();
+        }
     }
 
     fn request(&self, request: Request, urgent: bool) {
         if let Some(requests) = &self.requests {
             // If the thread has exited, it has already reported why.
             let _ = requests.send((request, urgent));
+        }
+        if urgent {
+            self.wake();
         }
     }
 }
@@ -390,23 +401,26 @@ fn apply(
 
 /// Collects the requests that arrive within [`GROUP_COMMIT_DELAY`]. Stops waiting as soon as one of
 /// them is urgent.
+///
+/// The thread is parked instead of blocking on the channel, so that only urgent requests wake it.
 fn collect(first: (Request, bool), requests: &mpsc::Receiver<(Request, bool)>) -> Vec<Request> {
-    let deadline = tokio::time::Instant::now().into_std() + GROUP_COMMIT_DELAY;
+    let deadline = tokio::time::Instant::now() + GROUP_COMMIT_DELAY;
     let (request, mut urgent) = first;
     let mut group = vec![request];
     while group.len() < MAX_GROUP_SIZE {
-        let now = tokio::time::Instant::now().into_std();
-        let wait = if urgent {
-            Duration::ZERO
-        } else {
-            deadline.saturating_duration_since(now)
-        };
-        match requests.recv_timeout(wait) {
+        match requests.try_recv() {
             Ok((request, is_urgent)) => {
                 group.push(request);
                 urgent |= is_urgent;
             }
-            Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
+            Err(TryRecvError::Empty) => {
+                let wait = deadline.saturating_duration_since(tokio::time::Instant::now());
+                if urgent || wait.is_zero() {
+                    break;
+                }
+                std::thread::park_timeout(wait);
+            }
+            Err(TryRecvError::Disconnected) => break,
         }
     }
     group

@@ -8,6 +8,7 @@ mod read;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use http::HeaderMap;
 use mcp::{ClientInfo, Plan, ToolCall};
@@ -23,7 +24,7 @@ pub const DEFAULT_MODULE: &str = "mcp";
 /// One probe configuration.
 #[derive(Debug, Clone)]
 pub(crate) struct Module {
-    spec: MonitorSpec,
+    spec: Arc<MonitorSpec>,
     headers: HeaderMap,
     connect: ConnectOptions,
     /// The origins that the module may be used for. If empty, any origin is allowed.
@@ -87,7 +88,7 @@ impl Module {
     /// Returns the built-in module, which probes like `parallax probe URL`.
     fn default_module() -> Self {
         Self {
-            spec: MonitorSpec::new(read::placeholder_url()),
+            spec: MonitorSpec::new(read::placeholder_url()).into(),
             headers: HeaderMap::new(),
             connect: ConnectOptions::default(),
             targets: Vec::new(),
@@ -117,7 +118,7 @@ impl Module {
     }
 
     /// Returns the health page to fetch in addition to the MCP steps.
-    pub(crate) const fn health(&self) -> Option<&HealthSpec> {
+    pub(crate) fn health(&self) -> Option<&HealthSpec> {
         self.spec.health.as_ref()
     }
 

@@ -13,8 +13,13 @@ use std::time::Instant;
 use contract::{Surface, ToolListError};
 use mcp::Listing;
 use rpc::{limits, v1};
+use tokio::sync::Semaphore;
 
 use cache::Cache;
+
+/// Limits how many lists are converted at once. Each conversion occupies a thread with its own
+/// heap, and an agent that has just started converts the list of every monitor.
+static CONVERSIONS: Semaphore = Semaphore::const_new(2);
 
 /// How a probe's tool list compares with the previous one.
 #[derive(Debug)]
@@ -54,6 +59,7 @@ impl ListComparer {
         if self.last == Some(raw_hash) {
             return Some(ListChange::Unchanged);
         }
+        let _permit = CONVERSIONS.acquire().await;
         // A large list takes a while, so keep it off the threads that start probes.
         let canonical = tokio::task::spawn_blocking(move || canonicalize(&listing)).await;
         match canonical {

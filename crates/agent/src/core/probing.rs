@@ -31,7 +31,7 @@ pub(super) struct FinishedProbe {
     cause: Cause,
     started: Instant,
     trace: Option<TraceId>,
-    report: Report,
+    report: Box<Report>,
     era: Option<EraRecord>,
     /// How the tool list compares with the previous one, if the monitor tracks its contract.
     change: Option<ListChange>,
@@ -152,7 +152,8 @@ impl Core {
             .is_traced
             .then(|| TraceId::new(fastrand::u128(..)));
         plan.trace = trace;
-        let job = probe::Job {
+        // Tokio copies a task and its result several times, so their large parts are boxed.
+        let job = Box::new(probe::Job {
             plan,
             headers: item.spec.headers.clone(),
             // The target comes from the API, so private addresses are reachable only if this host's
@@ -174,7 +175,7 @@ impl Core {
             examines_walls: false,
             wall: telemetry::clock::wall(),
             contact: self.config.contact.clone(),
-        };
+        });
         let began = now();
         let slow_at = self
             .slow_detector
@@ -189,15 +190,21 @@ impl Core {
         let comparer = self.tool_lists.comparer(&item.monitor);
         let task = self.probes.spawn(async move {
             let started = now();
-            let survey = probe::survey(&dialer, job, &cancel).await;
+            let survey = Box::pin(probe::survey(&dialer, *job, &cancel));
+            let probe::Survey {
+                report,
+                era,
+                listing,
+            } = survey.await;
+            let report = Box::new(report);
             FinishedProbe {
                 item,
                 cause,
                 started,
                 trace,
-                report: survey.report,
-                era: survey.era,
-                change: comparer.compare(survey.listing).await,
+                report,
+                era,
+                change: comparer.compare(listing).await,
             }
         });
         self.metrics.started(running.cause());

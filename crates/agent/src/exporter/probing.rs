@@ -48,7 +48,7 @@ impl Eras {
         let era = detected.filter(|_| plan_era == EraPolicy::Auto);
         match (outcome, era) {
             (Outcome::Ok | Outcome::Degraded { .. }, Some(era)) => {
-                self.count += 1;
+                self.count += usize::from(self.cache.lookup(endpoint, now()).is_none());
                 if self.count > MAX_CACHED_ERAS {
                     *self = Self::default();
                 }
@@ -164,18 +164,20 @@ async fn run(
     fit_timeouts(&mut plan, time_limit);
     let (limit, era) = (plan.total_timeout, plan.era);
     plan.known = exporter.eras.lock().cache.lookup(&endpoint, now());
-    let job = job(exporter, &module, plan);
+    let job = Box::new(job(exporter, &module, plan));
     let cancel = exporter.stopping.child_token();
     // Cancel the probe if the scraper disconnects.
     let cancel_on_drop = cancel.clone().drop_guard();
     let task = exporter.running.spawn({
+        // The future is copied several times on its way to the runtime, so its large parts are
+        // boxed.
         let dialer = module.connect().dialer(&exporter.dialer);
         let (exporter, endpoint) = (Arc::clone(exporter), endpoint.clone());
         async move {
             let _permit = permit;
             let counter = ProbeCounter::begin(&exporter);
             let began = now();
-            let (report, detected_era) = probe::run(&dialer, job, &cancel).await;
+            let (report, detected_era) = Box::pin(probe::run(&dialer, *job, &cancel)).await;
             let took_us = micros(now().saturating_duration_since(began));
             counter.end(&report.outcome);
             let cache_until = reservation.settle(&report, now());
@@ -183,7 +185,12 @@ async fn run(
                 .eras
                 .lock()
                 .update(&endpoint, era, &report.outcome, detected_era);
-            (report, took_us, cache_until)
+            let result = ProbeResult {
+                report,
+                limit,
+                took_us,
+            };
+            (Arc::new(result), cache_until)
         }
     });
     let ended = match time_limit {
@@ -197,18 +204,13 @@ async fn run(
             "the probe did not finish cleaning up within the scrape timeout; raise scrape_timeout";
         return Err(NotRun::unavailable(message));
     };
-    let (report, took_us, cache_until) = ended.map_err(|_| {
+    let (result, cache_until) = ended.map_err(|_| {
         let message = "internal error in the agent";
         NotRun::Refused(StatusCode::INTERNAL_SERVER_ERROR, message)
     })?;
-    if is_cancelled(&report) {
+    if is_cancelled(&result.report) {
         return Err(NotRun::unavailable("this agent is shutting down"));
     }
-    let result = Arc::new(ProbeResult {
-        report,
-        limit,
-        took_us,
-    });
     exporter
         .cache
         .lock()

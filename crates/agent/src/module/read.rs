@@ -142,7 +142,7 @@ impl ModuleParser<'_> {
         let connect = item::connect::read(Some(&network));
         Ok(Module {
             connect: connect.map_err(|error| self.error_at(error.field, error.problem))?,
-            spec,
+            spec: spec.into(),
             headers,
             targets,
             files: std::mem::take(&mut self.files),
