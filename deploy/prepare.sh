@@ -3,6 +3,9 @@
 # names a further requirement as COMMAND:PACKAGE.
 set -euo pipefail
 
+# Debian does not put the PostgreSQL server on the PATH.
+for programs in /usr/lib/postgresql/*/bin; do PATH=$PATH:$programs; done
+
 missing=()
 for need in make:make cc:gcc c++:g++ git:git ccache:ccache "$@"; do
   command -v "${need%%:*}" >/dev/null || missing+=("${need##*:}")

@@ -21,6 +21,7 @@ use anyhow::Context as _;
 use tokio_util::sync::CancellationToken;
 
 use crate::mesh::api::Api;
+use crate::mesh::cluster::REPLICAS;
 use crate::mesh::folder::Folder;
 use crate::mesh::monitoring::{ALERTMANAGER, PROMETHEUS};
 use crate::mesh::plan::{Addresses, COORDINATOR, WORLD};
@@ -53,8 +54,12 @@ pub struct Options {
 ///
 /// # Errors
 /// Fails if no mesh is running in the directory, a check fails, or `shutdown` is cancelled.
-pub async fn run(options: Options, shutdown: CancellationToken) -> anyhow::Result<()> {
+pub async fn run(mut options: Options, shutdown: CancellationToken) -> anyhow::Result<()> {
     let folder = Folder::open(&options.folder)?;
+    let mut replicas = REPLICAS.into_iter();
+    let replica = replicas.find(|name| Process::find(&folder, name).is_some());
+    // The agents of a cluster do not connect through the world, so it cannot cut their connections.
+    options.link_silence &= replica.is_none();
     let address = |given: Option<SocketAddr>, name: &str, flag: &str, default: &str| {
         let process = Process::find(&folder, name);
         let process = process.with_context(|| {
@@ -64,7 +69,8 @@ pub async fn run(options: Options, shutdown: CancellationToken) -> anyhow::Resul
         let started = process.flag(flag).unwrap_or(default).parse();
         given.map_or_else(|| started.context(flag.to_owned()), Ok)
     };
-    let http = address(options.http, COORDINATOR, "--http-listen", Addresses::HTTP)?;
+    let coordinator = replica.unwrap_or(COORDINATOR);
+    let http = address(options.http, coordinator, "--http-listen", Addresses::HTTP)?;
     let control = address(options.control, WORLD, "--control", Addresses::CONTROL)?;
     let api = |scope: &str| {
         let missing = || format!("{scope}.key is missing; run `parallax-testbed up` again");

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+use crate::mesh::cluster::REPLICAS;
 use crate::mesh::folder::Folder;
 use crate::mesh::monitoring::{ALERTMANAGER, PROMETHEUS};
 use crate::mesh::plan::{COORDINATOR, WORLD};
+use crate::mesh::postgres::POSTGRES;
 use crate::mesh::process::Process;
 use crate::mesh::progress::{done, line};
 use crate::mesh::wait_for;
@@ -55,7 +57,13 @@ pub(crate) async fn stop_all(folder: &Folder, fleet: &Fleet) -> anyhow::Result<u
     let agents: Vec<&str> = fleet.agents.iter().map(|agent| agent.name).collect();
     let mut stopped = 0;
     let monitoring = [PROMETHEUS, ALERTMANAGER];
-    for names in [&monitoring, agents.as_slice(), &[COORDINATOR], &[WORLD]] {
+    for names in [
+        &monitoring,
+        agents.as_slice(),
+        &[COORDINATOR],
+        &REPLICAS,
+        &[POSTGRES, WORLD],
+    ] {
         stopped += stop(folder, names).await?;
     }
     Ok(stopped)
@@ -69,8 +77,13 @@ pub(crate) async fn stop(folder: &Folder, names: &[&str]) -> anyhow::Result<usiz
     let running: Vec<(&str, Process)> = found
         .filter_map(|(name, process)| process.map(|process| (name, process)))
         .collect();
-    for (_, process) in &running {
-        process.signal(Signal::TERM)?;
+    for (name, process) in &running {
+        // After `SIGTERM`, PostgreSQL would wait for its clients, such as a user's `psql`.
+        process.signal(if *name == POSTGRES {
+            Signal::INT
+        } else {
+            Signal::TERM
+        })?;
     }
     if !wait_for_exit(&running, SHUTDOWN_TIMEOUT).await? {
         for (name, process) in &running {

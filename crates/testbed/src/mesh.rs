@@ -2,9 +2,11 @@
 
 pub(crate) mod api;
 pub(crate) mod client;
+pub(crate) mod cluster;
 pub(crate) mod folder;
 pub(crate) mod monitoring;
 pub(crate) mod plan;
+pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod progress;
 pub(crate) mod prometheus;

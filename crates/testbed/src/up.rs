@@ -1,10 +1,11 @@
 //! The `up` command starts a complete mesh and its simulated targets in the background.
 //!
 //! The command is idempotent. It leaves a complete mesh running, restarts a partial one, and
-//! registers the monitors again.
+//! registers the monitors again. If only some replicas of a cluster have exited, it starts just those.
 
 mod observe;
 pub(crate) mod register;
+mod replicas;
 mod resources;
 mod start;
 
@@ -13,12 +14,15 @@ use std::path::PathBuf;
 use tokio::time::Instant;
 
 use crate::mesh::api::{Api, UP};
+use crate::mesh::cluster::REPLICAS;
 use crate::mesh::folder::Folder;
 use crate::mesh::plan::{COORDINATOR, Plan, WORLD, local_url};
+use crate::mesh::postgres::POSTGRES;
 use crate::mesh::process::Process;
 use crate::mesh::progress::{done, line, seconds};
 use crate::world::layout::{CANARIES, LOCAL, Target};
 
+pub use crate::mesh::cluster::Cluster;
 pub use crate::mesh::plan::Addresses;
 pub use observe::Observe;
 use resources::{CHANNEL, SLO, STATUS_PAGE};
@@ -42,6 +46,8 @@ pub struct Options {
 enum Running {
     Everything,
     Nothing,
+    /// Everything except some replicas of a cluster.
+    AllButReplicas,
     /// Some processes have exited or are outdated. The text describes which.
     Partial(String),
 }
@@ -52,9 +58,20 @@ enum Running {
 /// Fails if a port is in use, a process does not start, or the monitors are not up in time. The
 /// error for a process includes the end of its log.
 pub async fn run(options: Options) -> anyhow::Result<()> {
+    run_with(options, None).await
+}
+
+/// Like [`run`], but with PostgreSQL and several replicas if `cluster` is given.
+///
+/// # Errors
+/// Fails like [`run`], or if PostgreSQL is not installed.
+pub async fn run_with(options: Options, cluster: Option<Cluster>) -> anyhow::Result<()> {
     let folder = Folder::make(&options.folder)?;
     let binaries = options.binaries.as_deref();
-    let plan = Plan::new(&folder, &LOCAL, options.addresses, binaries)?;
+    let mut plan = Plan::new(&folder, &LOCAL, options.addresses, binaries)?;
+    if let Some(cluster) = cluster {
+        plan.use_cluster(cluster)?;
+    }
     match find_running(&plan)? {
         Running::Everything => {
             done(
@@ -63,6 +80,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
             );
         }
         Running::Nothing => start(&plan).await?,
+        Running::AllButReplicas => replicas::start_missing(&plan).await?,
         Running::Partial(reason) => {
             line(&format!(" · Restarting the mesh because {reason}"));
             crate::down::stop_all(&folder, plan.fleet).await?;
@@ -90,6 +108,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     register::user_verdicts(&api, &user_monitors).await?;
     let login_link = api.login_link().await?;
     print_next_steps(&plan, &login_link, options.targets.is_empty());
+    replicas::print_failover_steps(&plan).await;
     Ok(())
 }
 
@@ -107,8 +126,17 @@ fn find_running(plan: &Plan<'_>) -> anyhow::Result<Running> {
             }
         }
     }
-    Ok(if dead.len() == plan.names().count() {
+    let is_running = |name: &str| Process::find(plan.folder, name).is_some();
+    let mut coordinators = [COORDINATOR, POSTGRES].into_iter().chain(REPLICAS);
+    let has_surplus =
+        coordinators.any(|name| is_running(name) && plan.names().all(|it| it != name));
+    let is_only_replicas = changed.is_empty() && dead.iter().all(|name| REPLICAS.contains(name));
+    Ok(if has_surplus {
+        Running::Partial("the number of replicas changed".to_owned())
+    } else if dead.len() == plan.names().count() {
         Running::Nothing
+    } else if !dead.is_empty() && is_only_replicas {
+        Running::AllButReplicas
     } else if !dead.is_empty() {
         Running::Partial(format!("these processes have exited: {}", dead.join(", ")))
     } else if !changed.is_empty() {
@@ -119,11 +147,11 @@ fn find_running(plan: &Plan<'_>) -> anyhow::Result<Running> {
     })
 }
 
-/// Starts the world, the coordinator and the agents.
+/// Starts the world, the coordinator or cluster, and the agents.
 pub(crate) async fn start(plan: &Plan<'_>) -> anyhow::Result<()> {
     let Addresses { http, grpc, .. } = plan.addresses;
     let (agents, targets) = (plan.fleet.agents, plan.fleet.targets);
-    start::ports_are_free(plan.addresses)?;
+    start::ports_are_free(plan)?;
     let started_at = Instant::now();
     start::world(plan).await?;
     let text = format!(
@@ -135,10 +163,15 @@ pub(crate) async fn start(plan: &Plan<'_>) -> anyhow::Result<()> {
         WORLD,
         &format!("{text} ({})", seconds(started_at.elapsed())),
     );
-    start::coordinator(plan).await?;
-    let store = plan.folder.display("coordinator");
-    let text = format!("API http://{http}, gRPC {grpc} (mTLS), data in {store}");
-    done(COORDINATOR, &text);
+    if let Some(postgres) = &plan.postgres {
+        replicas::start_database(plan, postgres).await?;
+        replicas::start_missing(plan).await?;
+    } else {
+        start::coordinator(plan, COORDINATOR, http).await?;
+        let store = plan.folder.display("coordinator");
+        let text = format!("API http://{http}, gRPC {grpc} (mTLS), data in {store}");
+        done(COORDINATOR, &text);
+    }
     start::agents(plan, &api(plan)?).await?;
     let all = agents.len();
     // Each region and each provider has two agents.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use parallax_testbed::demo::{self, StepName};
-use parallax_testbed::up::{self, Addresses, Observe};
+use parallax_testbed::up::{self, Addresses, Cluster, Observe};
 use parallax_testbed::world::layout::{APART, LOCAL, Ports};
 use parallax_testbed::{down, world};
 use tokio_util::sync::CancellationToken;
@@ -45,6 +45,18 @@ pub(crate) struct Up {
     /// Whether to also run Prometheus and Alertmanager with the rules in deploy/
     #[arg(long, value_enum, default_value = "auto", value_name = "WHEN")]
     observe: Observe,
+    /// Run the coordinator as a cluster of this many replicas, 1 to 9, on a private PostgreSQL
+    /// server. Each replica's ports are 100 above the previous one's
+    #[arg(long, value_name = "REPLICAS", value_parser = clap::value_parser!(u8).range(1..=9))]
+    cluster: Option<u8>,
+    /// Port of the cluster's PostgreSQL server on 127.0.0.1
+    #[arg(
+        long,
+        default_value_t = 7432,
+        value_name = "PORT",
+        requires = "cluster"
+    )]
+    postgres_port: u16,
     #[command(flatten)]
     addresses: Addresses,
 }
@@ -74,7 +86,7 @@ pub(crate) struct Demo {
     #[arg(long, value_enum, value_name = "STEP")]
     only: Option<StepName>,
     /// In the `egress` step, also cut the agents' connections to the coordinator (adds about a
-    /// minute)
+    /// minute). Ignored for a cluster, whose agents connect to the replicas directly
     #[arg(long)]
     link_silence: bool,
 }
@@ -102,10 +114,14 @@ impl Up {
             addresses: self.addresses,
             observe: self.observe,
         };
+        let cluster = self.cluster.map(|replicas| Cluster {
+            replicas: replicas.into(),
+            postgres_port: self.postgres_port,
+        });
         let interrupted =
             "interrupted; some processes may still be running; run `up` or `down` again";
         tokio::select! {
-            result = up::run(options) => result,
+            result = up::run_with(options, cluster) => result,
             () = shutdown.cancelled() => Err(anyhow::anyhow!(interrupted)),
         }
     }

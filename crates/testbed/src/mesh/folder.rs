@@ -7,12 +7,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 
+use super::postgres::{self, POSTGRES};
+
 /// A marker file that identifies a directory created by the testbed.
 const MARKER: &str = "made-by-parallax-testbed";
 const LOCK: &str = "lock";
-const FOLDERS: [&str; 7] = [
+const FOLDERS: [&str; 8] = [
     "agents",
     "alertmanager",
+    "cluster",
     "coordinator",
     "logs",
     "pids",
@@ -140,7 +143,10 @@ impl Folder {
             }
             _ => Ok(()),
         };
-        for name in FOLDERS {
+        if let Some(path) = postgres::linked_home(&self.path(POSTGRES)) {
+            ignore_missing(fs::remove_dir_all(&path), &path)?;
+        }
+        for name in FOLDERS.into_iter().chain([POSTGRES]) {
             let path = self.path(name);
             ignore_missing(fs::remove_dir_all(&path), &path)?;
         }
@@ -156,6 +162,14 @@ impl Folder {
 pub(crate) fn argument(path: &Path) -> anyhow::Result<String> {
     let text = path.to_str().map(str::to_owned);
     text.with_context(|| format!("{} is not UTF-8; use another folder", path.display()))
+}
+
+/// Returns `BYTES` random bytes in hexadecimal, for a key, a password or a file name.
+pub(crate) fn random_hex<const BYTES: usize>() -> anyhow::Result<String> {
+    let mut bytes = [0; BYTES];
+    let filled = aws_lc_rs::rand::fill(&mut bytes).ok();
+    filled.context("the random number generator failed")?;
+    Ok(bytes.map(|byte| format!("{byte:02x}")).concat())
 }
 
 #[cfg(test)]

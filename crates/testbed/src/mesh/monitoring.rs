@@ -130,9 +130,9 @@ pub(crate) fn configure(plan: &Plan<'_>) -> anyhow::Result<bool> {
 }
 
 fn prometheus_config(plan: &Plan<'_>) -> anyhow::Result<String> {
-    let Addresses {
-        http, alertmanager, ..
-    } = plan.addresses;
+    let alertmanager = plan.addresses.alertmanager;
+    let coordinators = plan.coordinators().into_iter();
+    let targets: Vec<String> = coordinators.map(|it| format!("\"{}\"", it.http)).collect();
     replace_all(
         PROMETHEUS_CONFIG,
         &[
@@ -147,7 +147,7 @@ fn prometheus_config(plan: &Plan<'_>) -> anyhow::Result<String> {
                 "/etc/prometheus/parallax",
                 plan.folder.argument("prometheus")?,
             ),
-            ("127.0.0.1:7080", http.to_string()),
+            ("\"127.0.0.1:7080\"", targets.join(", ")),
             ("127.0.0.1:9093", alertmanager.to_string()),
         ],
     )

@@ -6,11 +6,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 
+use super::cluster::{Cluster, DATABASE_URL, Replica, SECRETS_KEY};
 use super::folder::{Folder, argument};
+use super::postgres::{POSTGRES, Postgres};
 use crate::world::layout::{self, Agent, Fleet, Ports};
 
 pub(crate) const WORLD: &str = "world";
 pub(crate) const COORDINATOR: &str = "coordinator";
+/// The file in which the coordinator, or a cluster's first leader, generates the admin key.
+pub(crate) const ADMIN_KEY: &str = "coordinator/admin.key";
 
 /// The listen addresses of a mesh.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
@@ -73,6 +77,10 @@ pub(crate) struct Plan<'a> {
     pub(crate) folder: &'a Folder,
     pub(crate) fleet: &'static Fleet,
     pub(crate) addresses: Addresses,
+    /// The replicas of a cluster. Empty for a single coordinator.
+    pub(crate) replicas: Vec<Replica>,
+    /// The database of a cluster.
+    pub(crate) postgres: Option<Postgres>,
     binaries: PathBuf,
 }
 
@@ -104,14 +112,41 @@ impl<'a> Plan<'a> {
             folder,
             fleet,
             addresses,
+            replicas: Vec::new(),
+            postgres: None,
             binaries,
         })
     }
 
+    /// Replaces the single coordinator with PostgreSQL and the replicas of `cluster`.
+    pub(crate) fn use_cluster(&mut self, cluster: Cluster) -> anyhow::Result<()> {
+        self.replicas = cluster.layout(self.addresses)?;
+        self.postgres = Some(Postgres::prepare(self.folder, cluster.postgres())?);
+        Ok(())
+    }
+
+    /// Returns the addresses of the single coordinator, or of each replica.
+    pub(crate) fn coordinators(&self) -> Vec<Addresses> {
+        let single = self.replicas.is_empty().then_some(self.addresses);
+        let replicas = self.replicas.iter().map(|replica| replica.addresses);
+        replicas.chain(single).collect()
+    }
+
+    /// Returns the address to which `agent` connects first. The agents of a cluster are spread over
+    /// the replicas. They bypass the world's proxies, because they learn each replica's address.
+    pub(crate) fn endpoint(&self, agent: &Agent) -> SocketAddr {
+        let mut replicas = self.replicas.iter().cycle();
+        let home = replicas.nth(usize::from(agent.number) - 1);
+        let proxy = agent.link(self.addresses.grpc.port());
+        home.map_or(proxy, |replica| replica.addresses.grpc)
+    }
+
     /// Returns the names of all processes in start order.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+        let store = self.postgres.as_ref().map_or(COORDINATOR, |_| POSTGRES);
+        let replicas = self.replicas.iter().map(|replica| replica.name);
         let agents = self.fleet.agents.iter().map(|agent| agent.name);
-        [WORLD, COORDINATOR].into_iter().chain(agents)
+        [WORLD, store].into_iter().chain(replicas).chain(agents)
     }
 
     /// Returns the path of a binary for display.
@@ -121,9 +156,13 @@ impl<'a> Plan<'a> {
 
     /// Returns the command of the process `name`.
     pub(crate) fn command(&self, name: &str) -> anyhow::Result<Vec<String>> {
-        match name {
-            WORLD => self.world(),
-            COORDINATOR => self.coordinator(),
+        if let Some(replica) = self.replicas.iter().find(|replica| replica.name == name) {
+            return self.replica(replica);
+        }
+        match (name, &self.postgres) {
+            (WORLD, _) => self.world(),
+            (COORDINATOR, _) => self.coordinator(COORDINATOR, self.addresses),
+            (POSTGRES, Some(postgres)) => postgres.command(),
             _ => {
                 let agent = self.fleet.agent(name);
                 self.agent(agent.with_context(|| format!("unknown agent {name}"))?)
@@ -152,23 +191,31 @@ impl<'a> Plan<'a> {
         Ok(command)
     }
 
-    fn coordinator(&self) -> anyhow::Result<Vec<String>> {
-        let Addresses {
-            http,
-            grpc,
-            control,
-            ..
-        } = self.addresses;
+    fn replica(&self, replica: &Replica) -> anyhow::Result<Vec<String>> {
+        let data_dir = format!("cluster/{}", replica.name);
+        let mut command = self.coordinator(&data_dir, replica.addresses)?;
+        command.extend(["--cluster-listen".to_owned(), replica.cluster.to_string()]);
+        for (flag, file) in [
+            ("--database-url-file", DATABASE_URL),
+            ("--secrets-key-file", SECRETS_KEY),
+            ("--admin-key-file", ADMIN_KEY),
+        ] {
+            command.extend([flag.to_owned(), self.folder.argument(file)?]);
+        }
+        Ok(command)
+    }
+
+    /// Returns the command of a coordinator that listens on `own`. Its links use the mesh's main
+    /// addresses, so that they are the same on every replica.
+    fn coordinator(&self, data_dir: &str, own: Addresses) -> anyhow::Result<Vec<String>> {
+        let Addresses { http, control, .. } = self.addresses;
         let public = self.addresses.public();
         let mut command = self.program("parallax-coordinator")?;
-        command.extend([
-            "--data-dir".to_owned(),
-            self.folder.argument("coordinator")?,
-        ]);
-        command.extend(["--grpc-listen".to_owned(), grpc.to_string()]);
-        command.extend(["--http-listen".to_owned(), http.to_string()]);
+        command.extend(["--data-dir".to_owned(), self.folder.argument(data_dir)?]);
+        command.extend(["--grpc-listen".to_owned(), own.grpc.to_string()]);
+        command.extend(["--http-listen".to_owned(), own.http.to_string()]);
         command.extend(["--external-url".to_owned(), local_url(http)]);
-        command.extend(["--public-listen".to_owned(), public.to_string()]);
+        command.extend(["--public-listen".to_owned(), own.public().to_string()]);
         command.extend(["--public-url".to_owned(), local_url(public)]);
         // Notifications go to a receiver in the world. No other private address is allowed.
         let prefix = if control.is_ipv4() { 32 } else { 128 };
@@ -193,7 +240,7 @@ impl<'a> Plan<'a> {
             let peers = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
             command.extend(["--peer-listen".to_owned(), peers.to_string()]);
         }
-        let link = agent.link(grpc.port()).to_string();
+        let link = self.endpoint(agent).to_string();
         command.extend(["--token-file".to_owned(), inside("tokens")?]);
         command.extend(["--state-dir".to_owned(), inside("agents")?]);
         command.extend([

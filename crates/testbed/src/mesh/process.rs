@@ -114,6 +114,10 @@ impl Process {
         }
     }
 
+    pub(crate) const fn pid(&self) -> u32 {
+        self.pid
+    }
+
     /// Returns `true` if the process is running and its pid has not been reused.
     pub(crate) fn is_alive(&self) -> bool {
         let is_same_process = |stat: Stat| !stat.is_dead && stat.started == self.started;

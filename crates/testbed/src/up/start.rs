@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-use super::Addresses;
 use crate::mesh::api::Api;
 use crate::mesh::folder::Folder;
-use crate::mesh::plan::{COORDINATOR, Plan, WORLD};
+use crate::mesh::plan::{ADMIN_KEY, Plan, WORLD};
 use crate::mesh::process::Process;
 use crate::mesh::wait_for;
 use crate::mesh::world::World;
@@ -17,19 +16,22 @@ use crate::mesh::world::World;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Checks the main ports before anything starts. The world checks its other ports itself.
-pub(super) fn ports_are_free(addresses: Addresses) -> anyhow::Result<()> {
-    let Addresses {
-        http,
-        grpc,
-        control,
-        ..
-    } = addresses;
-    let table: [(SocketAddr, &str); 4] = [
-        (http, "--http"),
-        (addresses.public(), "--http"),
-        (grpc, "--grpc"),
-        (control, "--control"),
-    ];
+pub(super) fn ports_are_free(plan: &Plan<'_>) -> anyhow::Result<()> {
+    let mut table = Vec::new();
+    for own in plan.coordinators() {
+        table.extend([
+            (own.http, "--http"),
+            (own.public(), "--http"),
+            (own.grpc, "--grpc"),
+        ]);
+    }
+    table.push((plan.addresses.control, "--control"));
+    table.extend(plan.replicas.iter().map(|it| (it.cluster, "--grpc")));
+    table.extend(
+        plan.postgres
+            .iter()
+            .map(|it| (it.address, "--postgres-port")),
+    );
     for (address, flag) in table {
         TcpListener::bind(address).map_err(|error| {
             let hint = "stop the process that uses this address";
@@ -46,12 +48,15 @@ pub(super) async fn world(plan: &Plan<'_>) -> anyhow::Result<()> {
     ready(plan.folder, WORLD, &process, async || world.is_open().await).await
 }
 
-/// Starts the coordinator.
-pub(super) async fn coordinator(plan: &Plan<'_>) -> anyhow::Result<()> {
+/// Starts the coordinator or replica `name`, whose API listens on `http`.
+pub(super) async fn coordinator(
+    plan: &Plan<'_>,
+    name: &str,
+    http: SocketAddr,
+) -> anyhow::Result<()> {
     let folder = plan.folder;
-    let process = Process::start(folder, COORDINATOR, &plan.command(COORDINATOR)?)?;
-    let http = plan.addresses.http;
-    ready(folder, COORDINATOR, &process, async || {
+    let process = Process::start(folder, name, &plan.command(name)?)?;
+    ready(folder, name, &process, async || {
         let Ok(key) = admin_key(folder) else {
             return false;
         };
@@ -66,9 +71,7 @@ pub(super) async fn agents(plan: &Plan<'_>, api: &Api) -> anyhow::Result<()> {
     let mut processes = Vec::new();
     for agent in plan.fleet.agents {
         // A new token lets the agent enrol whatever state it has stored.
-        let token = api
-            .token(agent, agent.link(plan.addresses.grpc.port()))
-            .await?;
+        let token = api.token(agent, plan.endpoint(agent)).await?;
         folder.write_private(&format!("tokens/{}", agent.name), &token)?;
         let process = Process::start(folder, agent.name, &plan.command(agent.name)?)?;
         processes.push((agent.name, process));
@@ -100,7 +103,7 @@ pub(super) async fn agents(plan: &Plan<'_>, api: &Api) -> anyhow::Result<()> {
 
 /// Reads the admin key that the coordinator generated.
 pub(super) fn admin_key(folder: &Folder) -> anyhow::Result<String> {
-    let path = folder.path("coordinator/admin.key");
+    let path = folder.path(ADMIN_KEY);
     let key = std::fs::read_to_string(&path);
     let key = key.with_context(|| format!("reading {}", path.display()))?;
     Ok(key.trim().to_owned())
