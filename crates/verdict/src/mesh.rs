@@ -16,15 +16,18 @@ use model::verdict::Fault;
 
 use crate::Ms;
 use crate::witness::Witness;
+use digest::{AgentDigest, Attestation};
 use hosting::Hostings;
 use minority::Stances;
 
+mod digest;
 mod hosting;
 mod minority;
 mod quarantine;
 mod self_test;
 mod silence;
 
+pub use digest::Digest;
 pub use minority::Stance;
 
 /// An agent is silent after three missed heartbeats of 15 s, plus 2 s for delivery.
@@ -105,10 +108,14 @@ struct Member {
     stances: Stances,
     /// Failures that are waiting for self-tests, as (hosting provider, arrival time).
     pending_failures: VecDeque<(String, Ms)>,
+    /// The latest self-test that followed a failure.
+    attestation: Option<Attestation>,
+    /// The latest such self-test that was bad, until the agent has recovered.
+    failed_test: Option<(Ms, Fault)>,
 }
 
 impl Member {
-    const fn new(now: Ms) -> Self {
+    fn new(now: Ms) -> Self {
         Self {
             canaries: Vec::new(),
             received: now,
@@ -120,8 +127,10 @@ impl Member {
             is_quarantined: false,
             test_fault: None,
             since: now,
-            stances: Stances::new(),
+            stances: Stances::default(),
             pending_failures: VecDeque::new(),
+            attestation: None,
+            failed_test: None,
         }
     }
 
@@ -146,6 +155,8 @@ pub struct Mesh {
     dead_canaries: BTreeSet<String>,
     changes: VecDeque<AgentChange>,
     hostings: Hostings,
+    /// What other meshes know about each agent, by the source of the [`Digest`].
+    others: BTreeMap<String, BTreeMap<String, AgentDigest>>,
     /// Interned witnesses, shared by all panels.
     witnesses: BTreeMap<String, Arc<Witness>>,
     /// Incremented whenever the set of agents that may vote changes.
@@ -189,10 +200,7 @@ impl Mesh {
             self.receiving_since = now;
         }
         self.last_received = now.max(self.last_received);
-        if !self.members.contains_key(agent) {
-            self.members.insert(agent.to_owned(), Member::new(now));
-            self.version += 1;
-        }
+        self.ensure_member(agent, now);
         self.update_member(agent, now, |member| {
             member.received = now.max(member.received);
             member.is_silent = false;
@@ -252,6 +260,13 @@ impl Mesh {
         self.update_canary_reachability(agent, test, now);
         if let Some(member) = self.members.get_mut(agent) {
             member.pending_failures.clear();
+            member.attestation = Some(Attestation {
+                at: now,
+                reaches_canaries: member.reaches_canaries,
+            });
+            if let Attested::Bad(fault) = attested {
+                member.failed_test = Some((now, fault));
+            }
         }
         if let Attested::Bad(fault) = attested {
             self.record_bad_test(agent, fault, now);
@@ -302,7 +317,7 @@ impl Mesh {
             let elsewhere = |(other, time): &(String, Ms)| {
                 other != hosting && now.saturating_sub(*time) <= SELF_TEST_TIMEOUT
             };
-            member.fault().is_none() && !member.pending_failures.iter().any(elsewhere)
+            member.fault().is_none() && !self.pending_failures(agent, member).any(elsewhere)
         })
     }
 
@@ -332,6 +347,14 @@ impl Mesh {
         self.members.get(agent).map(|member| member.since)
     }
 
+    fn ensure_member(&mut self, agent: &str, now: Ms) {
+        if !self.members.contains_key(agent) {
+            self.members.insert(agent.to_owned(), Member::new(now));
+            self.version += 1;
+            self.merge_stances(agent, now);
+        }
+    }
+
     fn record_bad_test(&mut self, agent: &str, fault: Fault, now: Ms) {
         self.update_member(agent, now, |member| {
             member.good_in_a_row = 0;
@@ -343,7 +366,7 @@ impl Mesh {
         self.update_member(agent, now, |member| {
             member.good_in_a_row += 1;
             if member.good_in_a_row >= 2 {
-                member.test_fault = None;
+                (member.test_fault, member.failed_test) = (None, None);
             }
         });
     }

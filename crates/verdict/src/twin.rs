@@ -3,11 +3,12 @@
 
 use model::verdict::{Side, Verdict};
 use model::{Class, Reason, RegionState};
+use serde::{Deserialize, Serialize};
 
 use crate::evaluator::{RegionView, Standing};
 
 /// The state of the server as seen from one side.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sight {
     /// The server responds.
     Well,

@@ -125,11 +125,16 @@ impl Evaluator {
     /// Returns whether the target responded to any probe that started at or after `since`.
     #[must_use]
     pub fn is_answered_since(&self, since: Ms) -> bool {
-        let is_answered = |index: usize| {
-            let protocol = &self.ballots.votes(index)[0];
-            !protocol.observation.is_fail() && protocol.began() >= since
-        };
-        (0..self.ballots.len()).any(is_answered)
+        self.answered_at().is_some_and(|at| at >= since)
+    }
+
+    /// Returns when the latest probe started to which the target responded, among the agents'
+    /// current votes.
+    #[must_use]
+    pub fn answered_at(&self) -> Option<Ms> {
+        let votes = (0..self.ballots.len()).map(|index| &self.ballots.votes(index)[0]);
+        let answered = votes.filter(|vote| !vote.observation.is_fail());
+        answered.map(|vote| vote.began()).max()
     }
 
     /// Changes the probe interval. Existing votes are kept.

@@ -1,7 +1,9 @@
 //! Detects failures that many targets share: an incident at one hosting provider, or a mesh anomaly
 //! in which targets and canaries fail together.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use serde::{Deserialize, Serialize};
 
 use super::{MIN_AGENTS_FOR_MESH_FAULT, Mesh, SelfTest};
 use crate::Ms;
@@ -14,6 +16,11 @@ const ANOMALY_WINDOW: Ms = 60_000;
 const MIN_ANOMALY_HOSTINGS: usize = 2;
 /// Number of targets at one hosting provider that must fail to form a group.
 const MIN_GROUP_TARGETS: u32 = 2;
+/// Maximum number of hosting providers that a digest names. Those that sort after them form no
+/// group.
+const MAX_DIGEST_HOSTINGS: usize = 2048;
+/// A digest rounds the start of each failure down to a multiple of this.
+const DIGEST_PRECISION: Ms = 1000;
 
 /// Target counts for one hosting provider.
 #[derive(Debug, Default)]
@@ -30,12 +37,39 @@ pub(super) struct Hostings {
     known: BTreeMap<String, Hosting>,
     targets: usize,
     failing: usize,
-    /// Number of hosting providers with at least one failing target.
-    affected: usize,
+    /// The hosting providers with at least one failing target.
+    affected: BTreeSet<String>,
     /// When targets recently started to fail.
     began: VecDeque<Ms>,
     /// Start of the current mesh anomaly.
     anomaly: Option<Ms>,
+    /// The counts of other meshes, by source.
+    others: BTreeMap<String, HostingDigest>,
+}
+
+/// The target counts of one mesh, without the hosting providers at which nothing fails.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct HostingDigest {
+    targets: usize,
+    failing: usize,
+    /// Number of failing targets at each hosting provider, and since when any has been failing.
+    affected: BTreeMap<String, (u32, Ms)>,
+    /// Number of targets at each hosting provider that is affected in any mesh.
+    sizes: BTreeMap<String, u32>,
+    /// How many targets recently started to fail, as (time, count).
+    began: Vec<(Ms, usize)>,
+    anomaly: Option<Ms>,
+}
+
+/// Returns whether there are at least `count` different names. It stops once it has seen them.
+pub(super) fn has_distinct<'a>(mut names: impl Iterator<Item = &'a String>, count: usize) -> bool {
+    let mut seen = BTreeSet::new();
+    names.any(|name| seen.insert(name) && seen.len() >= count)
+}
+
+const fn is_old(began: Ms, now: Ms) -> bool {
+    now.saturating_sub(began) > ANOMALY_WINDOW
 }
 
 impl Hostings {
@@ -61,25 +95,110 @@ impl Hostings {
             |all: usize, was: u32, is: u32| (all + is as usize).saturating_sub(was as usize);
         self.targets = count(self.targets, targets, known.targets);
         self.failing = count(self.failing, failing, known.failing);
-        let affected = u32::from(known.failing > 0);
-        self.affected = count(self.affected, u32::from(was_affected), affected);
+        if known.failing > 0 && !was_affected {
+            self.affected.insert(hosting.to_owned());
+        } else if known.failing == 0 && was_affected {
+            self.affected.remove(hosting);
+        }
         if known.targets == 0 {
             self.known.remove(hosting);
         }
     }
 
+    /// Returns the number of targets in all meshes.
+    fn all_targets(&self) -> usize {
+        self.targets + self.others.values().map(|it| it.targets).sum::<usize>()
+    }
+
     /// Returns whether at least half of all targets are failing, at several hosting providers.
-    const fn is_widespread(&self) -> bool {
-        self.failing * 2 >= self.targets && self.affected >= MIN_ANOMALY_HOSTINGS
+    fn is_widespread(&self) -> bool {
+        let failing = self.failing + self.others.values().map(|it| it.failing).sum::<usize>();
+        let others = self.others.values().flat_map(|it| it.affected.keys());
+        failing * 2 >= self.all_targets()
+            && has_distinct(self.affected.iter().chain(others), MIN_ANOMALY_HOSTINGS)
+    }
+
+    /// Drops the starts of failures that are older than [`ANOMALY_WINDOW`].
+    fn expire(&mut self, now: Ms) {
+        let limit = self.all_targets();
+        while self.began.front().is_some_and(|at| is_old(*at, now)) || self.began.len() > limit {
+            self.began.pop_front();
+        }
     }
 
     /// Returns whether at least half of all targets started to fail within [`ANOMALY_WINDOW`].
-    fn is_sudden(&mut self, now: Ms) -> bool {
-        let is_old = |time: &Ms| now.saturating_sub(*time) > ANOMALY_WINDOW;
-        while self.began.front().is_some_and(is_old) || self.began.len() > self.targets {
-            self.began.pop_front();
+    fn is_sudden(&self, now: Ms) -> bool {
+        let others = self.others.values().flat_map(|it| &it.began);
+        let recent = others.filter(|(at, _)| !is_old(*at, now));
+        let others: usize = recent.map(|(_, count)| count).sum();
+        (self.began.len() + others) * 2 >= self.all_targets()
+    }
+
+    /// Returns the counts of all meshes for a hosting provider, or `None` if nothing fails there or
+    /// a mesh has not reported its number of targets yet.
+    fn total(&self, hosting: &str) -> Option<Group> {
+        let own = self.known.get(hosting);
+        let sizes = self.others.values().map(|it| it.sizes.get(hosting));
+        let targets = own.map_or(0, |it| it.targets) + sizes.sum::<Option<u32>>()?;
+        let own = own
+            .filter(|it| it.failing > 0)
+            .map(|it| (it.failing, it.since));
+        let others = self
+            .others
+            .values()
+            .filter_map(|it| it.affected.get(hosting));
+        let parts = others.copied().chain(own);
+        let (failing, since) = parts.reduce(|a, b| (a.0 + b.0, a.1.min(b.1)))?;
+        Some(Group {
+            hosting: hosting.to_owned(),
+            failing,
+            targets,
+            since,
+        })
+    }
+
+    pub(super) fn digest(&self, now: Ms) -> HostingDigest {
+        let own = self.affected.iter().take(MAX_DIGEST_HOSTINGS);
+        let others = self.others.values().flat_map(|it| it.affected.keys());
+        let named: BTreeSet<&String> = own.clone().chain(others).collect();
+        let size = |name: &String| {
+            (
+                name.clone(),
+                self.known.get(name).map_or(0, |it| it.targets),
+            )
+        };
+        let failing = |name: &String| {
+            let known = self.known.get(name)?;
+            Some((name.clone(), (known.failing, known.since)))
+        };
+        let mut began: Vec<(Ms, usize)> = Vec::new();
+        for at in self.began.iter().map(|at| at - at % DIGEST_PRECISION) {
+            // As in `expire`, an entry lasts as long as any entry before it.
+            match began.last_mut() {
+                Some((last, count)) if *last >= at => *count += 1,
+                None if is_old(at, now) => {}
+                Some(_) | None => began.push((at, 1)),
+            }
         }
-        self.began.len() * 2 >= self.targets
+        HostingDigest {
+            targets: self.targets,
+            failing: self.failing,
+            affected: own.filter_map(failing).collect(),
+            sizes: named
+                .into_iter()
+                .take(MAX_DIGEST_HOSTINGS)
+                .map(size)
+                .collect(),
+            began,
+            anomaly: self.anomaly,
+        }
+    }
+
+    pub(super) fn set_digest(&mut self, source: &str, digest: Option<HostingDigest>) {
+        match digest {
+            Some(digest) => self.others.insert(source.to_owned(), digest),
+            None => self.others.remove(source),
+        };
     }
 }
 
@@ -115,26 +234,22 @@ impl Mesh {
     /// half of its targets fail and there is no mesh anomaly.
     #[must_use]
     pub fn group(&self, hosting: &str) -> Option<Group> {
-        let known = self.hostings.known.get(hosting)?;
-        let is_shared = known.failing >= MIN_GROUP_TARGETS && known.failing * 2 >= known.targets;
-        let is_reported = is_shared && !hosting.is_empty() && self.anomaly().is_none();
-        is_reported.then(|| Group {
-            hosting: hosting.to_owned(),
-            failing: known.failing,
-            targets: known.targets,
-            since: known.since,
-        })
+        let group = self.hostings.total(hosting)?;
+        let is_shared = group.failing >= MIN_GROUP_TARGETS && group.failing * 2 >= group.targets;
+        (is_shared && !hosting.is_empty() && self.anomaly().is_none()).then_some(group)
     }
 
     /// Starts or ends the mesh anomaly.
     pub(super) fn update_anomaly(&mut self, now: Ms) {
-        let is_anomalous = self.hostings.is_widespread() && self.canaries_are_failing();
-        let since = self.hostings.anomaly;
-        let begins = self.hostings.is_sudden(now) && since.is_none() && is_anomalous;
-        self.hostings.anomaly = if begins {
-            Some(now)
+        self.hostings.expire(now);
+        let hostings = &self.hostings;
+        self.hostings.anomaly = if hostings.is_widespread() && self.canaries_are_failing() {
+            // Another mesh may have seen a beginning that this one has missed.
+            let elsewhere = hostings.others.values().filter_map(|it| it.anomaly).min();
+            let since = hostings.anomaly.or(elsewhere);
+            since.or_else(|| hostings.is_sudden(now).then_some(now))
         } else {
-            since.filter(|_| is_anomalous)
+            None
         };
     }
 

@@ -1,8 +1,11 @@
 //! Detects an agent that passes its self-tests but disagrees with all other agents on many targets.
 //! The problem is then probably the agent's.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
+use super::hosting::has_distinct;
 use crate::Ms;
 
 /// Number of targets that must fail for this agent alone.
@@ -43,17 +46,61 @@ pub(super) struct Stances {
     failing_by_hosting: BTreeMap<String, usize>,
     /// Outages in which only this agent succeeded, as (time, target, hosting provider).
     missed_outages: Vec<(Ms, String, String)>,
+    /// When a target last started to fail for this agent alone.
+    failed_alone_at: Ms,
+    /// The agent's stances on the targets of other meshes.
+    others: StanceDigest,
+}
+
+/// The parts of [`Stances`] that decide whether an agent is in the minority.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct StanceDigest {
+    targets: usize,
+    failing: usize,
+    /// Up to [`MIN_HOSTINGS`] of the failing targets' hosting providers from each mesh.
+    failing_hostings: Vec<String>,
+    /// Missed outages, as (time, hosting provider).
+    missed_outages: Vec<(Ms, String)>,
+    failed_alone_at: Ms,
+}
+
+impl StanceDigest {
+    pub(super) fn add(mut self, other: &Self) -> Self {
+        self.targets += other.targets;
+        self.failing += other.failing;
+        self.failing_hostings
+            .extend_from_slice(&other.failing_hostings);
+        self.missed_outages.extend_from_slice(&other.missed_outages);
+        self.failed_alone_at = self.failed_alone_at.max(other.failed_alone_at);
+        self
+    }
 }
 
 impl Stances {
-    pub(super) const fn new() -> Self {
-        Self {
-            targets: 0,
-            alone: BTreeMap::new(),
-            failing: 0,
-            failing_by_hosting: BTreeMap::new(),
-            missed_outages: Vec::new(),
+    pub(super) fn digest(&self) -> StanceDigest {
+        let hostings = self.failing_by_hosting.keys().take(MIN_HOSTINGS);
+        let missed = self.missed_outages.iter();
+        StanceDigest {
+            targets: self.targets,
+            failing: self.failing,
+            failing_hostings: hostings.cloned().collect(),
+            missed_outages: missed
+                .map(|(at, _, hosting)| (*at, hosting.clone()))
+                .collect(),
+            failed_alone_at: self.failed_alone_at,
         }
+    }
+
+    /// Replaces the stances on the targets of other meshes. As in [`Self::record`], a failure that
+    /// the agent alone detects cancels the outages that it missed before.
+    pub(super) fn set_others(&mut self, mut others: StanceDigest, now: Ms) {
+        self.missed_outages
+            .retain(|(at, ..)| *at >= others.failed_alone_at);
+        let cancelled = others.failed_alone_at.max(self.failed_alone_at);
+        others.missed_outages.retain(|(at, _)| *at >= cancelled);
+        self.others = others;
+        self.expire(now);
     }
 
     pub(super) fn record(&mut self, target: &str, hosting: &str, stance: Stance, now: Ms) {
@@ -92,22 +139,31 @@ impl Stances {
                 .or_default() += 1;
             // The agent is evidently able to detect failures.
             self.missed_outages.clear();
+            self.others.missed_outages.clear();
+            self.failed_alone_at = now;
         }
     }
 
     /// Drops missed outages that are older than the window.
     pub(super) fn expire(&mut self, now: Ms) {
-        self.missed_outages
-            .retain(|(time, ..)| now.saturating_sub(*time) <= MISSED_OUTAGE_WINDOW);
+        let is_recent = |time: &Ms| now.saturating_sub(*time) <= MISSED_OUTAGE_WINDOW;
+        self.missed_outages.retain(|(time, ..)| is_recent(time));
+        self.others
+            .missed_outages
+            .retain(|(time, _)| is_recent(time));
     }
 
     pub(super) fn is_minority(&self) -> bool {
-        let is_failing = self.failing >= MIN_TARGETS
-            && self.failing * 100 >= MIN_PERCENT * self.targets
-            && self.failing_by_hosting.len() >= MIN_HOSTINGS;
+        let others = &self.others;
+        let failing = self.failing + others.failing;
+        let hostings = self.failing_by_hosting.keys();
+        let is_failing = failing >= MIN_TARGETS
+            && failing * 100 >= MIN_PERCENT * (self.targets + others.targets)
+            && has_distinct(hostings.chain(&others.failing_hostings), MIN_HOSTINGS);
         let hostings = self.missed_outages.iter().map(|(_, _, hosting)| hosting);
-        let misses_outages = self.missed_outages.len() >= MIN_MISSED_OUTAGES
-            && hostings.collect::<BTreeSet<_>>().len() >= MIN_HOSTINGS;
+        let hostings = hostings.chain(others.missed_outages.iter().map(|(_, hosting)| hosting));
+        let missed = self.missed_outages.len() + others.missed_outages.len();
+        let misses_outages = missed >= MIN_MISSED_OUTAGES && has_distinct(hostings, MIN_HOSTINGS);
         is_failing || misses_outages
     }
 }
