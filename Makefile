@@ -45,7 +45,7 @@ BIN = $(TARGET_DIR)/$(PROFILE)
 .PHONY: help up demo down build where env prepare rocksdb tools real \
   check test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest deny build-tests nextest nextest-long \
   generate captures screenshots release packages installs containers \
-  live fuzz simulate soak-verdict alert-latency kill-cycles mixed flood page-load away push-away bench
+  live fuzz simulate soak-verdict alert-latency kill-cycles mixed cluster-faults flood page-load away push-away bench
 
 define HELP
 Run a mesh on this machine
@@ -81,6 +81,7 @@ Stress tests (each run adds to the results of earlier runs)
   make soak-verdict  Replay simulated years of monitoring through the verdict engine. SOAK_SECONDS=600
   make kill-cycles   Kill agents and the coordinator under load, and count the results. KILL_CYCLES=40
   make mixed         Run kill cycles with binaries of another revision. REVISION=HEAD~1
+  make cluster-faults  Inject seven faults into three replicas on PostgreSQL. CLUSTER_RUNS=5
   make flood         Flood every listener of a coordinator at once. FLOOD_SECONDS=60
   make page-load     Measure the web pages with many monitors. PAGE_SECONDS=20 PAGE_MONITORS=10000
   make alert-latency Measure the time from a paging transition to its notification. ALERT_INCIDENTS=300
@@ -276,7 +277,7 @@ bench: rocksdb
 
 # --- Stress tests
 
-live simulate alert-latency kill-cycles mixed flood page-load away push-away: PROFILE = stress
+live simulate alert-latency kill-cycles mixed cluster-faults flood page-load away push-away: PROFILE = stress
 
 LIVE_RUNS ?= 10
 LIVE_FAULTS ?=
@@ -323,6 +324,16 @@ MIXED_KILLS ?= 20
 mixed: build
 	$(BUILD_SCENARIO) kill-cycles
 	@CARGO="$(CARGO)" BIN=$(BIN) tests/mixed.sh $(REVISION) $(MIXED_KILLS) $(KILL_MONITORS)
+
+# Continues until CLUSTER_DIR/ledger.jsonl has CLUSTER_RUNS passed runs of each fault.
+CLUSTER_DIR ?= $(CACHE)/cluster-faults
+CLUSTER_RUNS ?= 5
+# Further options, such as `--faults kill,freeze` or `--agent-bin DIRECTORY`.
+CLUSTER_ARGS ?=
+cluster-faults: build
+	@deploy/prepare.sh pg_ctlcluster:postgresql
+	$(BUILD_SCENARIO) cluster-faults
+	@$(BIN)/cluster-faults $(CLUSTER_DIR) --runs $(CLUSTER_RUNS) $(CLUSTER_ARGS)
 
 # Each run adds a line to FLOOD_DIR/ledger.jsonl. It measures FLOOD_SECONDS without the flood first.
 FLOOD_DIR ?= $(CACHE)/flood

@@ -6,6 +6,7 @@ mod backup;
 mod bad_inputs;
 mod browser;
 mod channels;
+mod cluster;
 mod compatibility;
 mod crash;
 mod demo;

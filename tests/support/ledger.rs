@@ -32,7 +32,8 @@ impl Ledger {
             .append(true)
             .open(&self.0)
             .unwrap();
-        writeln!(file, "{row}").unwrap();
+        // One write, because several processes may share the file.
+        file.write_all(format!("{row}\n").as_bytes()).unwrap();
     }
 
     /// Returns all runs, oldest first.

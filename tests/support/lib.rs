@@ -6,6 +6,8 @@
 pub mod alerting;
 pub mod browser;
 #[cfg(feature = "rocksdb")]
+pub mod cluster;
+#[cfg(feature = "rocksdb")]
 pub mod disk_delay;
 pub mod flooding;
 pub mod http_client;

@@ -21,7 +21,7 @@ pub const INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of runs that an agent may need to upload its spool on a busy machine.
 const MAX_DRAIN_ATTEMPTS: usize = 20;
 /// What an agent logs when it stops with records left in its spool.
-const UNSENT_RECORDS_MESSAGE: &str = "unsent records remain on disk";
+pub(crate) const UNSENT_RECORDS_MESSAGE: &str = "unsent records remain on disk";
 
 /// The settings and workload of one agent.
 #[derive(Debug, Clone)]

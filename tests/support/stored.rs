@@ -1,4 +1,4 @@
-//! Reads the evidence in a stopped coordinator's data directory.
+//! Reads the evidence in a coordinator's store.
 //!
 //! - A *spool* is an agent's buffer of records that wait to be uploaded. Its *epoch* distinguishes
 //!   it from the agent's earlier spools, whose sequence numbers are unrelated.
@@ -10,7 +10,7 @@ use std::path::Path;
 
 use prost::Message as _;
 use rpc::v1;
-use store::Store as _;
+use store::Store;
 use store_rocksdb::{Durability, Options, RocksStore};
 
 /// Agent, spool epoch and lane.
@@ -40,6 +40,9 @@ pub struct StoredEvidence {
     pub outcomes: BTreeMap<Slot, Outcome>,
     /// Number of confirmation probes by agent and monitor. These probes have no slot.
     pub confirmations: BTreeMap<(String, String), u64>,
+    /// For each monitor, when its successful outcomes were received, including those of
+    /// confirmation probes. In milliseconds since the Unix epoch.
+    pub successes_received_ms: BTreeMap<String, Vec<u64>>,
     /// The outcomes of each lane.
     pub sequences: BTreeMap<Lane, Outcomes>,
     /// Latency windows for whole probes, each with its lane.
@@ -61,7 +64,11 @@ impl StoredEvidence {
             seed: 0,
             secrets_key: None,
         };
-        let store = RocksStore::open(folder, &options).unwrap();
+        Self::read_from(&RocksStore::open(folder, &options).unwrap()).await
+    }
+
+    /// Like [`Self::read`], for any store.
+    pub async fn read_from(store: &impl Store) -> Self {
         let mut stored = Self::default();
         let mut after = None;
         let mut spools = BTreeSet::new();
@@ -96,6 +103,10 @@ impl StoredEvidence {
                 let lane_outcomes = self.sequences.entry(lane.clone()).or_default();
                 let previous = lane_outcomes.insert(seq, (outcome.monitor_id.clone(), is_ok));
                 assert!(previous.is_none(), "{lane:?} {seq} is stored twice");
+                if is_ok {
+                    let times = self.successes_received_ms.entry(outcome.monitor_id.clone());
+                    times.or_default().push(received_ms);
+                }
                 if !outcome.confirmation_id.is_empty() {
                     let key = (lane.0.clone(), outcome.monitor_id);
                     *self.confirmations.entry(key).or_default() += 1;

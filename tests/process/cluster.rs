@@ -1,0 +1,317 @@
+//! Three coordinators on a real PostgreSQL server.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use store_postgres::testing::{self, PASSWORD};
+use support::cluster::faults::{self, Fault};
+use support::cluster::{Binaries, Cluster, REPLICAS, STALE_HEADER, try_fetch, until, until_found};
+use support::http_client::Response;
+use support::process::binary;
+use support::receiver::Receiver;
+use testbed::server::{Dialect, Options, Server};
+
+/// Number of monitors. It is large enough that the other replicas own two that the leader does not.
+const MONITORS: usize = 16;
+const AGENTS: [&str; REPLICAS] = ["ap", "eu", "us"];
+/// The shortest interval that the coordinator accepts.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn killing_the_leader_loses_no_result_and_no_page() {
+    let Some(postgres) = testing::Server::start_or_skip() else {
+        return;
+    };
+    let (folder, binaries) = (tempfile::tempdir().unwrap(), Binaries::default());
+    let measured = faults::run(folder.path(), &binaries, postgres, Fault::Kill, true).await;
+    println!("{measured:?}");
+}
+
+fn set_tool(server: &Server, name: &str) {
+    let tool = json!({ "name": name, "inputSchema": { "type": "object" } });
+    server.script(|script| script.tools = Some(vec![tool]));
+}
+
+/// Reads a route until `condition` holds, and returns the response.
+async fn until_read(
+    cluster: &Cluster,
+    replica: usize,
+    route: &str,
+    condition: impl Fn(&Value) -> bool,
+) -> Value {
+    let what = format!("{route} is as expected on replica {replica}");
+    let read = async || Some(cluster.get(replica, route).await).filter(&condition);
+    until_found(&what, read).await
+}
+
+async fn statuses_are_the_same_everywhere(cluster: &Cluster, names: &[String]) {
+    for name in names {
+        let route = format!("monitors/{name}/status");
+        let first = until_read(cluster, 0, &route, |status| status["verdict"] == "up").await;
+        for replica in 1..REPLICAS {
+            let other = cluster.get(replica, &route).await;
+            for field in ["verdict", "since", "generation", "url"] {
+                assert_eq!(first[field], other[field], "{first:#}\n{other:#}");
+            }
+        }
+    }
+}
+
+/// Returns the monitors of each replica.
+async fn metrics_have_each_monitor_once(cluster: &Cluster, names: &[String]) -> Vec<Vec<String>> {
+    let mut owned = Vec::new();
+    for replica in 0..REPLICAS {
+        owned.push(cluster.exported_monitors(replica).await);
+    }
+    let mut exported = owned.concat();
+    exported.sort();
+    assert_eq!(exported, names, "{owned:?}");
+    owned
+}
+
+async fn status_page(cluster: &Cluster, replica: usize) -> Option<Response> {
+    let response = try_fetch(cluster.request(replica, "GET", "/status/main/")).await;
+    response.filter(|page| page.status == 200 && page.body.contains("Example status"))
+}
+
+async fn session_and_status_page_work_everywhere(cluster: &Cluster, monitor: &str) {
+    let components = json!([{ "name": "Docs", "monitors": [monitor] }]);
+    let page = json!({ "title": "Example status", "components": components });
+    cluster.call(1, "PUT", "status-pages/main", &page).await;
+    let login = cluster.request(2, "POST", "/ui/login");
+    let login = login.header("content-type", "application/x-www-form-urlencoded");
+    let login = Response::fetch(login.body(format!("key={}", cluster.key()))).await;
+    assert_eq!(login.status, 303, "{login:?}");
+    let cookie = login.header("set-cookie").unwrap().split(';').next();
+    for replica in 0..REPLICAS {
+        let request = || cluster.request(replica, "GET", &format!("/ui/monitors/{monitor}"));
+        assert_eq!(Response::fetch(request()).await.status, 303);
+        let page = Response::fetch(request().header("cookie", cookie.unwrap())).await;
+        assert!(
+            page.status == 200 && page.body.contains(monitor),
+            "{page:?}"
+        );
+        let read = async || status_page(cluster, replica).await;
+        let page = until_found("the status page is served", read).await;
+        assert_eq!(page.header(STALE_HEADER), None);
+    }
+}
+
+async fn changed_contract_is_approved(cluster: &Cluster, monitor: &str, server: &Server) {
+    let route = format!("monitors/{monitor}/contract");
+    until_read(cluster, 0, &route, |contract| !contract["pin"].is_null()).await;
+    set_tool(server, "renamed");
+    let changed = |contract: &Value| {
+        let mut seen = contract["seen"].as_array()?.iter();
+        let other = seen.find(|seen| seen["pinned"] == false)?;
+        Some(other["fingerprint"].clone())
+    };
+    let contract = until_read(cluster, 1, &route, |contract| changed(contract).is_some()).await;
+    let approval = json!({ "fingerprint": changed(&contract) });
+    let approve = format!("{route}/approve");
+    cluster.call(2, "POST", &approve, &approval).await;
+    for replica in 0..REPLICAS {
+        let pin = &cluster.get(replica, &route).await["pin"];
+        assert_eq!(pin["fingerprint"], approval["fingerprint"], "{pin:#}");
+    }
+}
+
+async fn gate_promotes(cluster: &Cluster, monitor: &str) {
+    let request = json!({
+        "monitor": monitor, "interval": "1s", "warmup": "1s", "for": "10s", "timeout": "100s",
+        "max_p95": "5s",
+    });
+    let gate = cluster.call(0, "POST", "gates", &request).await;
+    let route = format!("gates/{}", gate["id"]);
+    for replica in 0..REPLICAS {
+        let gate = until_read(cluster, replica, &route, |it| it["decision"] != "pending").await;
+        assert_eq!(gate["decision"], "promote", "{gate:#}");
+    }
+}
+
+async fn revoked_key_is_rejected_everywhere(cluster: &Cluster) {
+    let request = json!({ "name": "reader", "scope": "read" });
+    let created = cluster.call(0, "POST", "keys", &request).await;
+    let expect = async |status: u16| {
+        for replica in 0..REPLICAS {
+            for path in ["/api/v1/monitors", "/metrics"] {
+                let request = cluster.request(replica, "GET", path);
+                let request = request.bearer_auth(created["key"].as_str().unwrap());
+                let response = Response::fetch(request).await;
+                assert_eq!(response.status, status, "{path} on replica {replica}");
+            }
+        }
+    };
+    expect(200).await;
+    let route = format!("keys/{}", created["id"].as_str().unwrap());
+    cluster.call(1, "DELETE", &route, &Value::Null).await;
+    expect(401).await;
+}
+
+async fn revoked_agent_is_rejected_everywhere(cluster: &mut Cluster, agent: &str) {
+    let (route, mut logged) = (format!("agents/{agent}/revoke"), cluster.log(agent).len());
+    cluster.call(1, "POST", &route, &Value::Null).await;
+    let is_rejected = async || cluster.log(agent)[logged..].contains("revoked");
+    until("the running agent is rejected", is_rejected).await;
+    for replica in 0..REPLICAS {
+        cluster.kill_agent(agent);
+        logged = cluster.log(agent).len();
+        cluster.start_agent(agent, replica, true);
+        let is_rejected = async || cluster.log(agent)[logged..].contains("revoked");
+        until("the restarted agent is rejected", is_rejected).await;
+        assert!(!cluster.log(agent)[logged..].contains("link up"));
+    }
+}
+
+async fn start(folder: &std::path::Path, postgres: &testing::Server, args: &[&str]) -> Cluster {
+    let (urls, key_file) = (std::array::from_fn(|_| postgres.url()), postgres.key_file());
+    Cluster::start(folder, &Binaries::default(), urls, &key_file, args).await
+}
+
+async fn add_monitor(cluster: &Cluster, replica: usize, name: &str) -> Server {
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    set_tool(&server, "search");
+    let spec = json!({
+        "url": server.url(), "interval": "10s", "step_timeout": "5s", "total_timeout": "8s",
+    });
+    let route = format!("monitors/{name}");
+    cluster.call(replica, "PUT", &route, &spec).await;
+    server
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_replica_serves_the_same_product() {
+    let Some(postgres) = testing::Server::start_or_skip() else {
+        return;
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = start(folder.path(), &postgres, &[]).await;
+    let leader = cluster.until_balanced().await;
+    let names: Vec<String> = (0..MONITORS).map(|n| format!("m-{n:02}")).collect();
+    let mut servers = Vec::new();
+    for (number, name) in names.iter().enumerate() {
+        servers.push(add_monitor(&cluster, number % REPLICAS, name).await);
+    }
+    for (replica, name) in AGENTS.into_iter().enumerate() {
+        cluster.add_agent(name, replica).await;
+    }
+    statuses_are_the_same_everywhere(&cluster, &names).await;
+    let mut owned = metrics_have_each_monitor_once(&cluster, &names).await;
+    owned.remove(leader);
+    let remote = owned.concat();
+    let server = &servers[names.binary_search(&remote[0]).unwrap()];
+    session_and_status_page_work_everywhere(&cluster, &remote[0]).await;
+    revoked_key_is_rejected_everywhere(&cluster).await;
+    tokio::join!(
+        changed_contract_is_approved(&cluster, &remote[0], server),
+        gate_promotes(&cluster, &remote[1]),
+    );
+    revoked_agent_is_rejected_everywhere(&mut cluster, AGENTS[0]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_the_database_pages_are_stale_and_heartbeats_stop_until_it_returns() {
+    let Some(mut postgres) = testing::Server::start_or_skip() else {
+        return;
+    };
+    let (folder, heartbeats) = (tempfile::tempdir().unwrap(), Receiver::start().await);
+    let url = format!("http://{}/ping", heartbeats.address);
+    let interval = HEARTBEAT_INTERVAL.as_secs().to_string();
+    let args = ["--heartbeat-url", &url, "--heartbeat-interval", &interval];
+    let mut cluster = start(folder.path(), &postgres, &args).await;
+    let _server = add_monitor(&cluster, 0, "docs").await;
+    cluster.add_agent("eu", 1).await;
+    cluster.add_agent("us", 2).await;
+    statuses_are_the_same_everywhere(&cluster, &["docs".to_owned()]).await;
+    session_and_status_page_work_everywhere(&cluster, "docs").await;
+    let count = || heartbeats.requests().len();
+    until("a heartbeat arrives", async || count() > 0).await;
+    let until_pages = async |is_stale: bool| {
+        for replica in 0..REPLICAS {
+            let what = format!("replica {replica} serves the page with is_stale = {is_stale}");
+            until(&what, async || {
+                let page = status_page(&cluster, replica).await;
+                page.is_some_and(|page| page.header(STALE_HEADER).is_some() == is_stale)
+            })
+            .await;
+        }
+    };
+
+    postgres.stop().unwrap();
+    until_pages(true).await;
+    let before = count();
+    tokio::time::sleep(HEARTBEAT_INTERVAL + Duration::from_secs(1)).await;
+    assert_eq!(count(), before, "a heartbeat was sent without the database");
+    until_pages(true).await;
+
+    let restarted = telemetry::clock::wall();
+    postgres.restart().unwrap();
+    until_pages(false).await;
+    until("heartbeats resume", async || count() > before).await;
+    let is_new = |region: &Value| {
+        let at = region["last_probe_at"].as_str();
+        at.is_some_and(|at| at.parse::<jiff::Timestamp>().unwrap() > restarted)
+    };
+    until_read(&cluster, 0, "monitors/docs/status", |status| {
+        let mut regions = status["regions"].as_array().unwrap().iter();
+        status["verdict"] == "up" && regions.all(is_new)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn wrong_database_settings_give_clear_errors() {
+    let Some(postgres) = testing::Server::start_or_skip() else {
+        return;
+    };
+    let (url, key, folder) = (
+        postgres.url(),
+        postgres.key_file(),
+        tempfile::tempdir().unwrap(),
+    );
+    let options = store_postgres::Options::default();
+    let parsed = url.parse().unwrap();
+    let store = store_postgres::PostgresStore::connect(&parsed, &key, options).await;
+    drop(store.unwrap());
+    let other_key = folder.path().join("other.key");
+    std::fs::write(&other_key, "ab".repeat(32)).unwrap();
+    let private = std::os::unix::fs::PermissionsExt::from_mode(0o600);
+    std::fs::set_permissions(&other_key, private).unwrap();
+    let absent_key = folder.path().join("absent.key");
+    let wrong_password = url.replace(PASSWORD, "wrong");
+    let cases = [
+        (
+            "mysql://127.0.0.1/parallax",
+            Some(&key),
+            "invalid PostgreSQL URL",
+        ),
+        (&wrong_password, Some(&key), "password"),
+        (&format!("{url}_absent"), Some(&key), "parallax_absent"),
+        (
+            &url,
+            Some(&other_key),
+            "the key file that the database was set up with",
+        ),
+        (&url, Some(&absent_key), "absent.key"),
+        (&url, None, "secrets-key-file: is not set"),
+    ];
+    for (url, key, expected) in cases {
+        let mut command = tokio::process::Command::new(binary("parallax-coordinator"));
+        command.current_dir(folder.path()).kill_on_drop(true);
+        command.args(["--database-url", url, "--admin-key-file", "admin.key"]);
+        for listener in ["--http-listen", "--grpc-listen", "--cluster-listen"] {
+            command.args([listener, "127.0.0.1:0"]);
+        }
+        if let Some(key) = key {
+            command.arg("--secrets-key-file").arg(key);
+        }
+        let output = tokio::time::timeout(Duration::from_secs(60), command.output()).await;
+        let output = output.expect(expected).unwrap();
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success(), "{message}");
+        assert!(message.contains(expected), "{expected}: {message}");
+        assert!(!message.contains(PASSWORD), "{message}");
+    }
+    let replicas = postgres.sql("parallax", "SELECT count(*) FROM parallax.replicas");
+    assert_eq!(replicas.unwrap(), "0");
+}
