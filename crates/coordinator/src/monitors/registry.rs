@@ -172,7 +172,7 @@ impl Registry {
         Ok(summary)
     }
 
-    /// Returns the monitors of `wanted` that differ from the stored ones, in their original order.
+    /// Returns the monitors of `wanted` that are not yet stored and applied, in their original order.
     async fn outdated<'a>(
         &self,
         wanted: &'a [(MonitorId, MonitorSpec)],
@@ -181,7 +181,7 @@ impl Registry {
         let mut after = None;
         loop {
             let page = self.store.monitors_page(after.as_ref(), PAGE_SIZE).await?;
-            for Monitor { id, spec, .. } in &page {
+            for Monitor { id, spec, .. } in page.iter().filter(|it| self.is_applied(it)) {
                 if outdated
                     .get(id)
                     .is_some_and(|wanted| normalised(wanted) == *spec)
@@ -216,7 +216,7 @@ impl Registry {
                 Ownership::default().write(&self.store, id).await?;
             }
             let put = self.store.put_monitor(id, normalised(spec)).await?;
-            if put.changed {
+            if !self.is_applied(&put.monitor) {
                 self.update_state(&put.monitor);
                 summary.created += usize::from(put.created);
                 summary.changed += usize::from(!put.created);
@@ -233,6 +233,12 @@ impl Registry {
             ManagedBy::File if self.has_directory => Err(RegistryError::InFile(id.clone())),
             ManagedBy::File | ManagedBy::Api => Ok(()),
         }
+    }
+
+    /// Returns whether the in-memory state has this version of a stored monitor. A write that timed
+    /// out may still have been stored, and the store then reports its retry as unchanged.
+    fn is_applied(&self, monitor: &Monitor) -> bool {
+        self.assigner.assignments.is_current(monitor)
     }
 
     /// Updates the in-memory state of a created or changed monitor.
@@ -334,3 +340,6 @@ async fn unmark(store: &DynStore, id: &MonitorId) -> Result<(), StoreError> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

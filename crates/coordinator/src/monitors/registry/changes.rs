@@ -165,7 +165,7 @@ impl Registry {
         // Write the ownership first, so that a new monitor never has that of a deleted one.
         ownership.write(&self.store, &monitor.id).await?;
         let put = self.store.put_monitor(&monitor.id, monitor.spec).await?;
-        if put.changed {
+        if !self.is_applied(&put.monitor) {
             self.update_state(&put.monitor);
             self.assigner
                 .assign(std::slice::from_ref(&put.monitor))

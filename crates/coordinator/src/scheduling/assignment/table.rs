@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use model::MonitorId;
+use model::{Monitor, MonitorId};
 use parking_lot::{Mutex, MutexGuard};
 use verdict::Witness;
 
@@ -72,6 +72,13 @@ impl Assignments {
     /// Returns whether a monitor exists.
     pub(crate) fn contains(&self, monitor: &MonitorId) -> bool {
         self.lock().monitors.contains_key(monitor)
+    }
+
+    /// Returns whether the schedules have this generation of a monitor.
+    pub(crate) fn is_current(&self, monitor: &Monitor) -> bool {
+        let index = self.lock();
+        let entry = index.monitors.get(&monitor.id);
+        entry.is_some_and(|entry| entry.definition.generation == monitor.generation)
     }
 
     /// Returns the agents assigned to a monitor.
@@ -267,7 +274,7 @@ impl Entry {
 impl Assignments {
     /// Assigns `agents` to a monitor with a default spec.
     pub(crate) fn set_for_test(&self, id: &MonitorId, agents: &[String]) {
-        let monitor = model::Monitor {
+        let monitor = Monitor {
             id: id.clone(),
             generation: 1,
             spec: model::MonitorSpec::new("https://a/mcp".parse().unwrap()),
