@@ -13,7 +13,7 @@ use super::load::warm_up;
 use super::{DECIDING_TO_VERDICT, DECIDING_TO_WEBHOOK, FIRST_TO_VERDICT, Mesh};
 use crate::deployment::agent_name;
 use crate::process::wait_until;
-use crate::table::{Row, Table, percentiles, phase, progress};
+use crate::table::{Row, Table, percentiles, phase, progress, time};
 use crate::workload::{Workload, monitor_path};
 
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -95,7 +95,9 @@ pub(super) async fn measure(mesh: &Mesh, name: &str) -> anyhow::Result<Figures> 
         let delays = spans.map(|(from, to)| to.duration_since(from).max(RESOLUTION));
         let delays: Vec<Duration> = delays.map(SignedDuration::unsigned_abs).collect();
         let (measured, all) = (delays.len(), failing.len());
-        let figure = percentiles(delays);
+        // The target applies to every monitor, and p99 hides ten of a thousand.
+        let slowest = delays.iter().max().map(|it| format!(", max {}", time(*it)));
+        let figure = percentiles(delays) + &slowest.unwrap_or_default();
         if measured == all {
             return figure;
         }
