@@ -16,6 +16,7 @@ export KUBECONFIG=$work/none HELM_CONFIG_HOME=$work HELM_CACHE_HOME=$work
 fail() { echo "lint-kubernetes: $*" >&2 && exit 1; }
 quietly() { "$@" >"$work/output" 2>&1 || fail "$* failed: $(<"$work/output")"; }
 output_has() { grep -qF -- "$1" "$work/output" || fail "expected \"$1\" in: $(head -c 2000 "$work/output")"; }
+output_lacks() { ! grep -F -- "$1" "$work/output" || fail "did not expect \"$1\""; }
 
 # rejects CHART VALUES MESSAGE
 rejects() {
@@ -64,6 +65,38 @@ rejects "$chart" tls.enabled=false "agent.enrolment.api: agents enrol over HTTPS
 rejects "$chart" expose.agents.passthrough.enabled=true "coordinator.endpoint: is required"
 rejects "$chart" expose.kind=Gateway,expose.api.host=mesh.example.com "expose.api.parentRefs: is required"
 rejects "$chart" "agent.namePrefix=$(printf %050d 0)x" "exceeds 64 characters"
+
+quietly helm template mesh "$chart"
+for text in "kind: Deployment" -migrate PARALLAX_DATABASE 7445; do output_lacks "$text"; done
+database=database.urlSecret.name=db
+quietly helm template mesh "$chart" --set $database,agent.replicas=0
+# shellcheck disable=SC2016 # Kubernetes expands the variable.
+for text in "kind: "{Deployment,PodDisruptionBudget} "replicas: 3" "args: [migrate," PARALLAX_NO_MIGRATE '$(POD_IP):7445' \
+  topology.kubernetes.io/zone "port: cluster" preStop; do output_has "$text"; done
+for text in "kind: HorizontalPodAutoscaler" 20Gi; do output_lacks "$text"; done
+quietly helm template mesh "$chart" --set $database,database.migration=replicas,coordinator.replicas=5 --kube-version 1.29.0
+output_has "replicas: 5"
+for text in -migrate PARALLAX_NO_MIGRATE preStop; do output_lacks "$text"; done
+quietly helm template mesh "$chart" --set $database,database.migration=manual
+output_has PARALLAX_NO_MIGRATE
+output_lacks -migrate
+quietly helm template mesh "$chart" --values deploy/helm/parallax/examples/cluster.yaml
+for text in "kind: HorizontalPodAutoscaler" "port: 5432" "secretName: \"parallax-database-ca\""; do output_has "$text"; done
+output_lacks "replicas: 3"
+
+autoscaling=$database,coordinator.autoscaling.enabled=true
+rejects "$chart" coordinator.replicas=3 "coordinator.replicas: the embedded store supports only one replica"
+rejects "$chart" coordinator.autoscaling.enabled=true "coordinator.autoscaling: the embedded store supports only one replica"
+rejects "$chart" database.tlsSecret=ca "database.tlsSecret: no database is set"
+rejects "$chart" database.url=postgres://db "'url' not allowed"
+rejects "$chart" $database,database.migration=never /database/migration
+rejects "$chart" $database,coordinator.replicas=0 /coordinator/replicas
+rejects "$chart" $database,coordinator.podDisruptionBudget.maxUnavailable=0 /coordinator/podDisruptionBudget/maxUnavailable
+rejects "$chart" "$database,coordinator.extraEnv[0].name=PARALLAX_DATABASE_URL" "cannot be used with database.urlSecret"
+rejects "$chart" $database,coordinator.enabled=false,agent.replicas=1,agent.enrolment.tokenSecret.name=token "only a coordinator uses the database"
+rejects "$chart" $autoscaling,coordinator.replicas=3 "cannot be used with coordinator.autoscaling"
+rejects "$chart" $autoscaling,coordinator.autoscaling.minReplicas=7 "minReplicas: exceeds maxReplicas"
+rejects "$chart" $autoscaling,coordinator.autoscaling.targetCpu=70% /coordinator/autoscaling/targetCpu
 
 cp -r deploy/helm/{example,parallax-hooks} "$work"
 quietly helm dependency update --skip-refresh "$work/example"

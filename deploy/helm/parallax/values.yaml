@@ -35,9 +35,32 @@ tls:
   # More names for the generated certificate. Delete the Secret and upgrade to apply a change.
   extraHosts: []
 
+# With a PostgreSQL database, the coordinator runs as several replicas instead of one Pod with a volume.
+database:
+  # A Secret with the URL, such as postgres://parallax:PASSWORD@db.example.com/parallax. It must exist
+  # before the release does. The chart does not install PostgreSQL.
+  urlSecret: {name: "", key: url}
+  # A Secret that is mounted at /etc/parallax/database-tls, for the files that the URL names in
+  # `sslrootcert`, `sslcert` and `sslkey`.
+  tlsSecret: ""
+  # What creates and upgrades the schema: a `job` before each install and upgrade, the `replicas` at
+  # start-up, or nothing (`manual`), in which case you run `parallax-coordinator migrate` yourself.
+  migration: job
+
 coordinator:
   # Set to false to install only agents. They then need `agent.enrolment`.
   enabled: true
+  # null means 3 with a database, and 1 without. More than one replica requires a database.
+  replicas: null
+  # A HorizontalPodAutoscaler, which replaces `replicas` and requires a database. `targetCpu` is the
+  # average usage per replica.
+  autoscaling: {enabled: false, minReplicas: 3, maxReplicas: 6, targetCpu: 750m}
+  # Limits the replicas that node drains evict at a time. Only used with a database.
+  podDisruptionBudget: {enabled: true, maxUnavailable: 1}
+  # Only used with a database. A constraint without a `labelSelector` selects this release's replicas.
+  topologySpreadConstraints:
+    - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
+    - {topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
   # The HOST:PORT at which agents outside the cluster reach the coordinator.
   endpoint: ""
   # The URLs of the UI and of status pages, for links. They default to the hosts under `expose`.
@@ -49,6 +72,7 @@ coordinator:
   trustedProxies: []
   # The text of coordinator.toml, for other settings and the [pipelines.NAME] and [push.NAME] tables.
   settings: ""
+  # Holds the embedded store. Not used with a database.
   persistence:
     size: 20Gi
     storageClass: ""
@@ -146,13 +170,15 @@ networkPolicy:
   metricsFrom:
     - namespaceSelector:
         matchLabels: {kubernetes.io/metadata.name: monitoring}
-  # Egress rules. [] allows all. With rules, DNS and the agents' connection to this release's
-  # coordinator remain allowed.
+  # Egress rules. [] allows all. With rules, DNS, the agents' connection to this release's
+  # coordinator, and the connections between its replicas remain allowed.
   coordinatorEgress: []
   agentEgress: []
+  # Added to `coordinatorEgress` if that has rules and a database is set.
+  databaseEgress: [{ports: [{port: 5432}]}]
 
 monitoring:
-  # Serves /metrics without a key on port 9090.
+  # Serves /metrics without a key on port 9090. With several replicas, scrape each Pod.
   metricsPort: false
   # A ServiceMonitor for the Prometheus Operator. It also opens the metrics port. `detail` selects
   # the series: minimal (paging alerts), standard (all alerts) or full (also latencies by phase).

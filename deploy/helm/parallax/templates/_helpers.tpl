@@ -135,3 +135,25 @@ followed by the extra variables, which replace those of the same name.
 {{- define "parallax.serverName" -}}
 {{ include "parallax.name" . }}{{ if .Values.tls.existingSecret }}.{{ .Release.Namespace }}.svc{{ end }}
 {{- end }}
+
+{{/* Returns "true" if the coordinator runs as replicas on PostgreSQL, and otherwise nothing. */}}
+{{- define "parallax.isCluster" -}}
+{{ if and .Values.coordinator.enabled (((.Values.database).urlSecret).name) }}true{{ end }}
+{{- end }}
+
+{{- define "parallax.databaseMounts" -}}
+- {name: database, mountPath: /etc/parallax/database, readOnly: true}
+{{- if .Values.database.tlsSecret }}
+- {name: database-tls, mountPath: /etc/parallax/database-tls, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{- define "parallax.databaseVolumes" -}}
+{{- $url := .Values.database.urlSecret -}}
+- name: database
+  secret: {secretName: {{ quote $url.name }}, items: [{key: {{ quote $url.key }}, path: url}], defaultMode: 288}
+{{- with .Values.database.tlsSecret }}
+- name: database-tls
+  secret: {secretName: {{ quote . }}, defaultMode: 288}
+{{- end }}
+{{- end }}

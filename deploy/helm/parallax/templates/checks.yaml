@@ -30,3 +30,28 @@
     {{- end }}
   {{- end }}
 {{- end }}
+{{- $coordinator := .Values.coordinator }}
+{{- $database := .Values.database | default dict }}
+{{- $autoscaling := $coordinator.autoscaling | default dict }}
+{{- $fix := "set database.urlSecret.name to a Secret with the URL of a PostgreSQL database" }}
+{{- if include "parallax.isCluster" . }}
+  {{- if and $autoscaling.enabled $coordinator.replicas }}
+    {{- fail "coordinator.replicas: cannot be used with coordinator.autoscaling; remove it, and set autoscaling.minReplicas" }}
+  {{- end }}
+  {{- if and $autoscaling.enabled (gt (int $autoscaling.minReplicas) (int $autoscaling.maxReplicas)) }}
+    {{- fail "coordinator.autoscaling.minReplicas: exceeds maxReplicas; lower it, or raise maxReplicas" }}
+  {{- end }}
+  {{- range $coordinator.extraEnv }}
+    {{- if hasPrefix "PARALLAX_DATABASE_URL" .name }}
+      {{- fail (printf "coordinator.extraEnv: %s cannot be used with database.urlSecret; remove the variable" .name) }}
+    {{- end }}
+  {{- end }}
+{{- else if ($database.urlSecret).name }}
+  {{- fail "database.urlSecret: only a coordinator uses the database; remove it, or set coordinator.enabled to true" }}
+{{- else if gt (int $coordinator.replicas) 1 }}
+  {{- fail (print "coordinator.replicas: the embedded store supports only one replica; " $fix) }}
+{{- else if $autoscaling.enabled }}
+  {{- fail (print "coordinator.autoscaling: the embedded store supports only one replica; " $fix) }}
+{{- else if $database.tlsSecret }}
+  {{- fail (print "database.tlsSecret: no database is set; " $fix) }}
+{{- end }}

@@ -4,6 +4,7 @@
 {{- $scheme := include "parallax.scheme" . }}
 {{- $metrics := or .Values.monitoring.metricsPort .Values.monitoring.serviceMonitor.enabled }}
 {{- $statusHost := first .Values.expose.status.hosts }}
+{{- $cluster := include "parallax.isCluster" . }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -20,15 +21,26 @@ spec:
     {{- end }}
 ---
 apiVersion: apps/v1
-kind: StatefulSet
+kind: {{ if $cluster }}Deployment{{ else }}StatefulSet{{ end }}
 metadata:
   {{- include "parallax.metadata" (list . "coordinator" "-coordinator") | nindent 2 }}
 spec:
+  {{- if $cluster }}
+  {{- if not $values.autoscaling.enabled }}
+  replicas: {{ $values.replicas | default 3 }}
+  {{- end }}
+  # A new replica takes over its share of the monitors before an old one stops.
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  minReadySeconds: 5
+  {{- else }}
   # The store is embedded, so a second replica would be a separate mesh.
   replicas: 1
   serviceName: {{ $name }}
   # With OrderedReady, a rollback would not replace a Pod that never became ready.
   podManagementPolicy: Parallel
+  {{- end }}
   selector:
     matchLabels:
       {{- include "parallax.selector" (list . "coordinator") | nindent 6 }}
@@ -44,7 +56,15 @@ spec:
       {{- end }}
     spec:
       automountServiceAccountToken: false
+      {{- /* A replica needs 5 s for its preStop hook, and up to 20 s to hand over its shards. */}}
       terminationGracePeriodSeconds: 60
+      {{- if and $cluster $values.topologySpreadConstraints }}
+      {{- $selector := dict "matchLabels" (include "parallax.selector" (list . "coordinator") | fromYaml) }}
+      topologySpreadConstraints:
+        {{- range $values.topologySpreadConstraints }}
+        - {{ toJson (set (deepCopy .) "labelSelector" (.labelSelector | default $selector)) }}
+        {{- end }}
+      {{- end }}
       {{- include "parallax.pod" (list . $values) | nindent 6 }}
       containers:
         - name: coordinator
@@ -77,6 +97,15 @@ spec:
               "PUBLIC_URL" ($values.publicUrl | default (and $statusHost (printf "https://%s" $statusHost)))
               "ALLOW" (join "," $values.allow)
               "TRUSTED_PROXIES" (join "," $values.trustedProxies) }}
+            {{- if $cluster }}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            {{- $settings = merge $settings (dict
+              "DATABASE_URL_FILE" "/etc/parallax/database/url"
+              "NO_MIGRATE" (ne .Values.database.migration "replicas")
+              "CLUSTER_LISTEN" "0.0.0.0:7445"
+              "CLUSTER_ADVERTISE" "$(POD_IP):7445") }}
+            {{- end }}
             {{- include "parallax.env" (list $settings $values.extraEnv) | nindent 12 }}
           ports:
             - {name: api, containerPort: 8443}
@@ -85,6 +114,13 @@ spec:
             {{- if $metrics }}
             - {name: metrics, containerPort: 9090}
             {{- end }}
+          {{- if $cluster }}
+            - {name: cluster, containerPort: 7445}
+          {{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version }}
+          # Keeps accepting connections until the Service has stopped sending them to this Pod.
+          lifecycle: {preStop: {sleep: {seconds: 5}}}
+          {{- end }}
+          {{- end }}
           # Opening a large store and replaying its recent results can take minutes.
           startupProbe:
             httpGet: {path: /livez, port: api, scheme: {{ upper $scheme }}}
@@ -98,9 +134,9 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: {{ upper $scheme }}}
-            periodSeconds: 5
+            periodSeconds: {{ if $cluster }}2{{ else }}5{{ end }}
             timeoutSeconds: 5
-            failureThreshold: 6
+            failureThreshold: {{ if $cluster }}2{{ else }}6{{ end }}
           resources:
             {{- toYaml $values.resources | nindent 12 }}
           volumeMounts:
@@ -113,6 +149,9 @@ spec:
             {{- end }}
             {{- if $values.settings }}
             - {name: settings, mountPath: /etc/parallax/settings, readOnly: true}
+            {{- end }}
+            {{- if $cluster }}
+            {{- include "parallax.databaseMounts" . | nindent 12 }}
             {{- end }}
             {{- with $values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
@@ -133,8 +172,16 @@ spec:
         - name: settings
           configMap: {name: {{ $name }}-settings}
         {{- end }}
+        {{- if $cluster }}
+        # A replica stores only the metrics that it has not pushed yet.
+        - name: data
+          emptyDir: {}
+        {{- include "parallax.databaseVolumes" . | nindent 8 }}
+        {{- end }}
         {{- with $values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+  {{- if not $cluster }}
   {{- include "parallax.claim" $values.persistence | nindent 2 }}
+  {{- end }}
 {{- end }}

@@ -2,6 +2,9 @@
 {{- $policy := .Values.networkPolicy }}
 {{- $sources := dict "api" $policy.apiFrom "agents" $policy.agentsFrom "status" $policy.statusFrom }}
 {{- if or .Values.monitoring.metricsPort .Values.monitoring.serviceMonitor.enabled }}{{ $_ := set $sources "metrics" $policy.metricsFrom }}{{ end }}
+{{- $cluster := include "parallax.isCluster" . }}
+{{- $replicas := list (dict "podSelector" (dict "matchLabels" (include "parallax.selector" (list . "coordinator") | fromYaml))) }}
+{{- if $cluster }}{{ $_ := set $sources "cluster" $replicas }}{{ end }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -27,5 +30,9 @@ spec:
   egress:
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
     {{- toYaml . | nindent 4 }}
+    {{- if $cluster }}
+    {{- $toReplicas := dict "ports" (list (dict "port" "cluster")) "to" $replicas }}
+    {{- toYaml (prepend ($policy.databaseEgress | default list) $toReplicas) | nindent 4 }}
+    {{- end }}
   {{- end }}
 {{- end }}
