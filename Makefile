@@ -50,6 +50,7 @@ BIN = $(TARGET_DIR)/$(PROFILE)
 define HELP
 Run a mesh on this machine
   make up            Build and start a demonstration mesh. TARGET=https://... also monitors your server.
+                     CLUSTER=3 runs three coordinators on a private PostgreSQL server.
   make demo          Inject seven faults and check each verdict, notification and gate.
   make down          Stop the mesh.
 
@@ -99,11 +100,17 @@ help:
 FOLDER ?= .parallax
 # Prometheus and Alertmanager run beside the mesh if they are installed. OBSERVE=never disables them.
 OBSERVE ?= auto
+# The number of replicas on PostgreSQL. Without it, one coordinator uses the embedded store.
+CLUSTER ?=
+CLUSTER_ERROR = $(if $(filter-out 1 2 3 4 5 6 7 8 9,$(CLUSTER))$(word 2,$(CLUSTER)),$(error CLUSTER: "$(CLUSTER)" is not \
+  valid; use a number of replicas from 1 to 9, or omit it for one coordinator without PostgreSQL))
 
 # `build` runs in a second make so that it finds a ccache that `prepare` has just installed.
-up: prepare
+up:
+	@$(CLUSTER_ERROR)deploy/prepare.sh $(if $(CLUSTER),initdb:postgresql)
 	@$(MAKE) --no-print-directory build
-	@$(BIN)/parallax-testbed up --folder $(FOLDER) --bin $(BIN) --observe $(OBSERVE) $(foreach url,$(TARGET),--target $(url))
+	@$(BIN)/parallax-testbed up --folder $(FOLDER) --bin $(BIN) --observe $(OBSERVE) $(if $(CLUSTER),--cluster $(CLUSTER)) \
+	  $(foreach url,$(TARGET),--target $(url))
 
 demo:
 	@$(BIN)/parallax-testbed demo --folder $(FOLDER) --link-silence
