@@ -100,7 +100,7 @@ async fn handle(State(front): State<Arc<Front>>, request: Request) -> Response {
     let is_read = [Method::GET, Method::HEAD].contains(request.method());
     let result = match (front.port, request.uri().path()) {
         (Port::Api | Port::Metrics, "/metrics") if is_read => front.metrics(request).await,
-        (Port::Api, "/healthz") if is_read => Ok(StatusCode::OK.into_response()),
+        (Port::Api, "/livez") if is_read => Ok(StatusCode::OK.into_response()),
         (Port::Api, "/readyz") if is_read => match front.status.unready_reason() {
             Some((kind, detail)) => {
                 Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, kind, detail))
