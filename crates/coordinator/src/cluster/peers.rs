@@ -57,6 +57,15 @@ pub(crate) enum Purpose {
     LeaseCheck,
 }
 
+/// The first message on a connection.
+#[derive(Debug, Serialize, Deserialize)]
+struct Greeting {
+    /// The ID of the replica that the caller wants. After a crash, a new process can listen on the
+    /// address of a replica whose leases have not expired yet.
+    to: String,
+    purpose: Purpose,
+}
+
 /// A connection from another replica. Dropping it refuses the connection.
 pub(crate) struct Inbound {
     pub(crate) purpose: Purpose,
@@ -103,7 +112,7 @@ impl Peers {
             let mut connection = if replica.id == self.id {
                 self.pipe(purpose).await?
             } else {
-                self.dial(&replica.contact.address, &purpose).await?
+                self.dial(replica, purpose).await?
             };
             match connection.read_u8().await {
                 Ok(ACCEPTED) => Ok(connection),
@@ -119,12 +128,14 @@ impl Peers {
         Ok(Box::new(near))
     }
 
-    async fn dial(&self, address: &str, purpose: &Purpose) -> io::Result<Tunnel> {
-        let socket = TcpStream::connect(address).await?;
+    async fn dial(&self, replica: &Replica, purpose: Purpose) -> io::Result<Tunnel> {
+        let socket = TcpStream::connect(&replica.contact.address).await?;
         socket.set_nodelay(true)?;
         let name = ServerName::try_from(REPLICA_NAME).map_err(io::Error::other)?;
         let mut connection = self.tls.connector.connect(name, socket).await?;
-        messages::write(&mut connection, &serde_json::to_vec(purpose)?).await?;
+        let to = replica.id.clone();
+        let greeting = serde_json::to_vec(&Greeting { to, purpose })?;
+        messages::write(&mut connection, &greeting).await?;
         connection.flush().await?;
         Ok(Box::new(connection))
     }
@@ -148,7 +159,11 @@ impl Peers {
     async fn greet(&self, socket: TcpStream) -> io::Result<()> {
         socket.set_nodelay(true)?;
         let mut connection = self.tls.acceptor.accept(socket).await?;
-        let purpose = serde_json::from_slice(&messages::read(&mut connection).await?)?;
+        let Greeting { to, purpose } =
+            serde_json::from_slice(&messages::read(&mut connection).await?)?;
+        if to != self.id {
+            return Err(io::Error::other(format!("the caller wants replica {to}")));
+        }
         self.deliver(purpose, Box::new(connection)).await
     }
 
@@ -200,6 +215,13 @@ mod tests {
             assert!(peers.open(&replica, Purpose::LeaseCheck).await.is_ok());
             assert!(peers.open(&replica, Purpose::Report).await.is_err());
         }
+        // The server has replaced this replica on its address.
+        let crashed = Replica {
+            id: "crashed".to_owned(),
+            ..replica.clone()
+        };
+        let (peers, _) = member("b", &ours).await;
+        assert!(peers.open(&crashed, Purpose::LeaseCheck).await.is_err());
         // This client trusts the server, but has a certificate from another cluster.
         let (mut outsider, _) = member("c", &theirs).await;
         let trusting = ReplicaTls::open(&ours).await.unwrap().connector;
