@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use axum::body::Body;
 use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{Request, Response, Uri, Version, header};
+use http::{Method, Request, Response, Uri, Version, header};
+use http_body::Body as _;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::sync::{Mutex, watch};
@@ -19,6 +20,8 @@ use super::view::{LEADER, LEASE_TIME, Replica, View};
 /// How long a request waits for a leader. It covers the replacement of one that has crashed.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(LEASE_TIME.as_secs() + 5);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How often a read is sent again after the connection to the leader was lost.
+const MAX_REPEATS: usize = 2;
 
 /// Why a request got no response from the leader.
 #[derive(Debug, thiserror::Error)]
@@ -53,11 +56,27 @@ impl LeaderProxy {
         }
     }
 
-    /// Sends a request to the leader and returns its response. Both bodies are streamed.
+    /// Sends a request to the leader and returns its response. Both bodies are streamed. A read
+    /// that is interrupted is repeated, so that it does not fail when the leader changes.
     pub(crate) async fn forward(
         &self,
-        mut request: Request<Body>,
+        request: Request<Body>,
     ) -> Result<Response<Body>, ProxyError> {
+        let (head, body) = request.into_parts();
+        if [Method::GET, Method::HEAD].contains(&head.method) && body.is_end_stream() {
+            for _ in 0..MAX_REPEATS {
+                let request = Request::from_parts(head.clone(), Body::empty());
+                match self.send(request).await {
+                    Err(ProxyError::Interrupted) => tokio::time::sleep(RETRY_DELAY).await,
+                    result @ (Ok(_) | Err(ProxyError::NoLeader)) => return result,
+                }
+            }
+        }
+        self.send(Request::from_parts(head, body)).await
+    }
+
+    /// Waits for a leader, and sends the request at most once.
+    async fn send(&self, mut request: Request<Body>) -> Result<Response<Body>, ProxyError> {
         let version = std::mem::replace(request.version_mut(), Version::HTTP_2);
         *request.uri_mut() = absolute_uri(&request);
         let sent = async {
@@ -150,4 +169,61 @@ fn absolute_uri(request: &Request<Body>) -> Uri {
     let root = || PathAndQuery::from_static("/");
     parts.path_and_query.get_or_insert_with(root);
     Uri::from_parts(parts).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use store::{DynStore, MemoryStore};
+
+    use super::*;
+    use crate::cluster::peers::Port;
+    use crate::cluster::tls::ReplicaTls;
+    use crate::cluster::view::Contact;
+
+    #[tokio::test]
+    async fn repeats_an_interrupted_read_but_not_a_change() {
+        let store = DynStore::new(MemoryStore::new(0));
+        let tls = ReplicaTls::open(&store).await.unwrap();
+        let (peers, mut inbound) = Peers::new("a".to_owned(), tls);
+        let leader = Replica {
+            id: "a".to_owned(),
+            incarnation: 1,
+            contact: Contact::default(),
+            is_draining: false,
+            is_expired: false,
+        };
+        let view = watch::Sender::new(Arc::new(View {
+            replicas: vec![leader],
+            owners: vec![Some(0); usize::from(LEADER) + 1],
+            stale_since_ms: None,
+        }));
+        // The leader answers only every second request.
+        let requests = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&requests);
+        let service = hyper::service::service_fn(move |_: Request<hyper::body::Incoming>| {
+            let is_answered = counter.fetch_add(1, Ordering::SeqCst) % 2 == 1;
+            let response = is_answered.then(|| Response::new(Body::empty()));
+            std::future::ready(response.ok_or_else(|| std::io::Error::other("stopping")))
+        });
+        tokio::spawn(async move {
+            let tunnel = inbound.recv().await.unwrap().accept().await.unwrap();
+            let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+            let _ = server.serve_connection(TokioIo::new(tunnel), service).await;
+        });
+        let client = Client {
+            port: Port::Api,
+            address: ([127, 0, 0, 1], 0).into(),
+            certificate: None,
+        };
+        let proxy = LeaderProxy::new(peers, view.subscribe(), client);
+
+        let read = Request::get("/").body(Body::empty()).unwrap();
+        assert!(proxy.forward(read).await.is_ok());
+        let change = Request::post("/").body(Body::empty()).unwrap();
+        let result = proxy.forward(change).await;
+        assert!(matches!(result, Err(ProxyError::Interrupted)));
+        assert_eq!(requests.load(Ordering::SeqCst), 3);
+    }
 }
