@@ -10,6 +10,7 @@ mod schedule;
 mod session;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rpc::v1::enrolment_service_server::EnrolmentServiceServer;
 use rpc::v1::evidence_service_server::EvidenceServiceServer;
@@ -30,6 +31,9 @@ use crate::identity::roster::{self, Member, RosterError};
 use crate::identity::tls::{Accepted, AgentCertificate, Peer, StreamGuard};
 use crate::state::AppState;
 use intake::{HasMembership, Intake};
+
+/// How long an open stream waits before it repeats a membership check that the store failed.
+const MEMBERSHIP_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Serves agents until `shutdown` is cancelled.
 pub(crate) async fn serve(
@@ -187,12 +191,12 @@ async fn wait_until_unauthorized(
     let expiry = tokio::time::sleep(certificate.remaining(telemetry::clock::wall()));
     tokio::pin!(expiry);
     loop {
-        if let Err(status) = check_membership(state, certificate).await
-            && status.code() == Code::PermissionDenied
-        {
-            return status;
-        }
+        let is_checked = match check_membership(state, certificate).await {
+            Err(status) if status.code() == Code::PermissionDenied => return status,
+            result => result.is_ok(),
+        };
         tokio::select! {
+            () = tokio::time::sleep(MEMBERSHIP_RETRY_DELAY), if !is_checked => {}
             () = &mut expiry => return Status::unauthenticated("certificate: has expired"),
             changed = changes.changed() => if changed.is_err() {
                 return Status::unavailable("shutting down");
