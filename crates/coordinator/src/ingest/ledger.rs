@@ -185,7 +185,11 @@ impl Ledger {
                 *stalled = is_stalled;
                 has_changed
             });
-            if has_changed && is_stalled {
+            if has_changed && is_stalled && self.is_shared {
+                tracing::error!(
+                    "database-url: the database is not accepting writes; agents are buffering their results"
+                );
+            } else if has_changed && is_stalled {
                 tracing::error!(
                     "data-dir: the store is not accepting writes; verdicts are still evaluated and agents are buffering their results; free some disk space"
                 );
