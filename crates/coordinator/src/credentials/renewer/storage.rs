@@ -25,7 +25,15 @@ impl Renewer {
             managed.bytes.as_deref(),
             Some(new.clone()),
         );
-        match stored.await {
+        let stored = match stored.await {
+            // An earlier attempt can have been applied even though it returned an error.
+            Ok(false) => {
+                let current = store.entry(kind, id.as_str()).await;
+                current.map(|current| current.as_ref() == Some(&new))
+            }
+            result => result,
+        };
+        match stored {
             Ok(true) => {
                 (managed.entry, managed.bytes) = (entry, Some(new));
                 managed.renewal.handle_kept(now());
