@@ -144,6 +144,7 @@ impl PostgresStore {
     fn parse_view(&self, rows: Vec<Row>) -> Result<ClusterView, StoreError> {
         let mut view = ClusterView::default();
         let mut watermark = None;
+        let (owners, fences): (Vec<i64>, Vec<i64>) = (rows.column(6)?, rows.column(7)?);
         for row in rows.iter().skip(1) {
             let id: String = row.column(0)?;
             let info = self.shared.keyring.open(&context(&id), row.column(2)?);
@@ -156,10 +157,13 @@ impl PostgresStore {
                 is_draining: row.column(3)?,
                 time_left: Duration::from_micros(row.number(4)?),
             });
-            let durable: u64 = row.number(5)?;
-            watermark = Some(durable.min(watermark.unwrap_or(durable)));
+            // An expired replica without a lease can write nothing, and no claim evicts it soon.
+            let is_live = row.number::<u64>(4)? > 0;
+            if is_live || owners.contains(&row.column::<i64>(1)?) {
+                let durable: u64 = row.number(5)?;
+                watermark = Some(durable.min(watermark.unwrap_or(durable)));
+            }
         }
-        let (owners, fences): (Vec<i64>, Vec<i64>) = (rows.column(6)?, rows.column(7)?);
         for (owner, fence) in owners.into_iter().zip(fences) {
             let owner = Incarnation(unsigned(owner)?);
             let is_member = view

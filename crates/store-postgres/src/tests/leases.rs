@@ -255,6 +255,21 @@ async fn the_watermark_waits_for_the_slowest_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_watermark_ignores_an_expired_replica_without_leases() {
+    let Some(server) = Server::start_or_skip() else {
+        return;
+    };
+    let store = open(&server).await;
+    let (crashed, b) = (join(&store, "a").await, join(&store, "b").await);
+    renew(&store, crashed, Duration::ZERO).await;
+    let fence = store.claim(b, &[3]).await.unwrap()[0].1;
+    let position = store.append(fence, batch(3, 0)).await.unwrap();
+    store.flush().await.unwrap();
+    assert_eq!(renew(&store, b, TTL).await.replicas.len(), 2);
+    assert!(*store.with_cluster_watermark().durable().borrow() >= position);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn reports_the_writes_of_other_replicas() {
     let Some(server) = Server::start_or_skip() else {
         return;
