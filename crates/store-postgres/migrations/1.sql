@@ -16,7 +16,14 @@ AS $$ SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint $$;
 
 CREATE TABLE parallax.counters (name text PRIMARY KEY, value bigint NOT NULL DEFAULT 0);
 INSERT INTO parallax.counters (name)
-VALUES ('generation'), ('spool_epoch'), ('incarnation'), ('cluster'), ('trust');
+VALUES ('generation'), ('spool_epoch'), ('incarnation'), ('cluster'), ('trust'), ('position_offset');
+
+-- The clock that evidence positions follow. It has an offset if an imported store's positions were
+-- ahead of the database's clock.
+CREATE FUNCTION parallax.position_clock() RETURNS bigint LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN parallax.now_us() + (SELECT value FROM parallax.counters WHERE name = 'position_offset');
+END $$;
 
 -- Reserves `amount` consecutive values and returns the first. Locks the counter until the commit.
 CREATE FUNCTION parallax.allocate(counter text, amount bigint) RETURNS bigint LANGUAGE sql AS $$
@@ -117,7 +124,7 @@ DECLARE
 BEGIN
     IF cardinality(numbers) = 0 THEN RETURN; END IF;
     highest := greatest(
-        parallax.now_us(),
+        parallax.position_clock(),
         (SELECT max(position) FROM parallax.applied),
         (SELECT max(durable) FROM parallax.replicas)
     );
@@ -189,7 +196,9 @@ CREATE TABLE parallax.feed (
 CREATE TABLE parallax.feed_state (
     head bigint NOT NULL,
     trimmed_through bigint NOT NULL,
-    entries bigint NOT NULL
+    entries bigint NOT NULL,
+    -- An imported store may have issued positions up to this one.
+    reserved_through bigint NOT NULL DEFAULT 0
 );
 INSERT INTO parallax.feed_state VALUES (0, 0, 0);
 
@@ -237,7 +246,8 @@ DECLARE
 BEGIN
     PERFORM FROM parallax.leases WHERE lease = ANY (shards) ORDER BY lease DESC FOR SHARE;
     -- This lock is held until the commit, so feed positions follow the order of commits.
-    SELECT greatest(head, parallax.now_us()) INTO newest FROM parallax.feed_state FOR UPDATE;
+    SELECT greatest(head, reserved_through, parallax.now_us()) INTO newest
+    FROM parallax.feed_state FOR UPDATE;
     FOR item IN
         SELECT given.*, leases.fence AS current
         FROM unnest(ids, shards, fences, expected, bodies) WITH ORDINALITY
@@ -272,7 +282,7 @@ END $$;
 CREATE FUNCTION parallax.poll(OUT clock bigint, OUT feed_head bigint, OUT cluster bigint, OUT trust bigint)
 LANGUAGE plpgsql AS $$
 BEGIN
-    SELECT parallax.now_us(), head,
+    SELECT parallax.position_clock(), head,
         (SELECT value FROM parallax.counters WHERE name = 'cluster'),
         (SELECT value FROM parallax.counters WHERE name = 'trust')
     INTO clock, feed_head, cluster, trust FROM parallax.feed_state;

@@ -16,6 +16,7 @@ mod entries;
 mod error;
 mod evidence;
 mod feed;
+mod import;
 mod leases;
 mod monitors;
 mod ordinals;
@@ -37,6 +38,7 @@ mod writer;
 
 pub use database_url::DatabaseUrl;
 pub use error::OpenError;
+pub use import::Import;
 pub use leases::{ClusterView, Incarnation, LEADER_LEASE, Lease, Renewal, Replica};
 pub use postgres_store::{Options, PostgresStore};
 pub use schema::{Migration, migrate};

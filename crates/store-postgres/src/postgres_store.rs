@@ -109,7 +109,7 @@ impl PostgresStore {
         let database = Database::new(url, options.pool_size, QUERY_TIMEOUT)?;
         schema::prepare(&database, keyring.id(), options.migrate).await?;
         let start = sql(
-            "SELECT greatest(parallax.now_us(), (SELECT max(position) FROM parallax.applied)), head FROM parallax.feed_state",
+            "SELECT greatest(parallax.position_clock(), (SELECT max(position) FROM parallax.applied)), head FROM parallax.feed_state",
         );
         let start = database.read(start).await?;
         let position = start.number(0)?;

@@ -26,6 +26,9 @@ pub(crate) const STEPS: &[Step] = &[Step {
     oldest_program: 1,
 }];
 
+/// Stored in place of the key's ID while an import is unfinished.
+pub(crate) const IMPORTING: &str = "importing";
+
 /// The time limit for one step, and for waiting for another replica's migration.
 const MIGRATION_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -67,6 +70,10 @@ pub(crate) async fn prepare(
     let info = inspect(database, STEPS).await?;
     let given = key.to_string();
     let check_key = |stored: Option<String>| match stored {
+        Some(stored) if stored == IMPORTING => Err(OpenError::Rejected {
+            problem: "an import into the database is running or was interrupted".to_owned(),
+            fix: "wait for it to finish, or run `parallax-coordinator import` again",
+        }),
         Some(needed) if needed != given => Err(OpenError::OtherKey {
             given: given.clone(),
             needed,

@@ -20,7 +20,7 @@ use crate::{keys, rows};
 
 /// How far counters jump on each start. This exceeds the number of values that can be issued in
 /// the unsynced writes that a power failure loses.
-const RESTART_COUNTER_JUMP: u64 = 1 << 24;
+pub(crate) const RESTART_COUNTER_JUMP: u64 = 1 << 24;
 
 /// The in-memory cache of control-plane state. It is updated after each write to the database.
 #[derive(Default)]
@@ -94,7 +94,7 @@ pub(crate) fn decrypt_entry(
 }
 
 /// Returns the error for an entry key that is corrupt or has a kind from a newer release.
-fn invalid_entry_key(key: &[u8]) -> StoreError {
+pub(crate) fn invalid_entry_key(key: &[u8]) -> StoreError {
     match keys::unknown_kind(key) {
         Some(kind) => StoreError::permanent(format_args!(
             "the store has entries of a kind that this release does not know ({kind}): \
@@ -200,7 +200,8 @@ impl Control {
     }
 }
 
-fn parse_ordinal(key: &[u8], value: &[u8]) -> Option<(MonitorId, String, u32)> {
+/// Decodes a row of the ordinals column family into monitor, agent and ordinal.
+pub(crate) fn parse_ordinal(key: &[u8], value: &[u8]) -> Option<(MonitorId, String, u32)> {
     let (monitor, agent) = std::str::from_utf8(key).ok()?.split_once('\0')?;
     let ordinal = u32::from_be_bytes(value.try_into().ok()?);
     Some((monitor.parse().ok()?, agent.to_owned(), ordinal))

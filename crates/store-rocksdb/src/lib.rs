@@ -18,6 +18,7 @@ mod backup;
 mod cache;
 mod control;
 mod error;
+mod export;
 mod feed;
 mod keys;
 mod open;
@@ -29,6 +30,7 @@ mod write_retry;
 mod writer;
 
 pub use backup::{restored, restoring, vouches};
+pub use export::Export;
 pub use open::{Durability, OpenError, Options};
 pub use sealing::rotate_key;
 pub use store::RocksStore;

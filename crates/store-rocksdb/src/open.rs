@@ -168,16 +168,7 @@ pub(crate) fn checked_format(folder: &Path, db: &DB) -> Result<u64, OpenError> {
 pub(crate) fn open_database(folder: &Path) -> Result<DB, OpenError> {
     let path = folder.join("db");
     if path.join("CURRENT").exists() {
-        let existing = DB::list_cf(&options(), &path);
-        let existing = existing.map_err(|error| OpenError::io(folder, &error))?;
-        let is_unknown = |name: &String| name != "default" && !keys::ALL.contains(&name.as_str());
-        let unknown: Vec<String> = existing.into_iter().filter(is_unknown).collect();
-        if !unknown.is_empty() {
-            return Err(OpenError::Newer {
-                path: folder.to_owned(),
-                families: unknown.join(", "),
-            });
-        }
+        known_families(folder)?;
     }
     let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
     let families =
@@ -191,6 +182,32 @@ pub(crate) fn open_database(folder: &Path) -> Result<DB, OpenError> {
         } else {
             OpenError::io(folder, &text)
         }
+    })
+}
+
+/// Opens the database in `folder` without changing any file, and without taking its lock.
+pub(crate) fn open_read_only(folder: &Path) -> Result<DB, OpenError> {
+    let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
+    let families = known_families(folder)?.into_iter().map(|name| {
+        let options = family_options(&name, &cache);
+        ColumnFamilyDescriptor::new(name, options)
+    });
+    DB::open_cf_descriptors_read_only(&options(), folder.join("db"), families, false)
+        .map_err(|error| OpenError::io(folder, &error))
+}
+
+/// Returns the column families of an existing database. Fails if a newer release has added one.
+fn known_families(folder: &Path) -> Result<Vec<String>, OpenError> {
+    let existing = DB::list_cf(&options(), folder.join("db"));
+    let existing = existing.map_err(|error| OpenError::io(folder, &error))?;
+    let is_known = |name: &String| name == "default" || keys::ALL.contains(&name.as_str());
+    let (known, unknown): (Vec<_>, Vec<_>) = existing.into_iter().partition(is_known);
+    if unknown.is_empty() {
+        return Ok(known);
+    }
+    Err(OpenError::Newer {
+        path: folder.to_owned(),
+        families: unknown.join(", "),
     })
 }
 

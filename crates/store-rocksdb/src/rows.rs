@@ -146,12 +146,19 @@ pub(crate) fn decode_monitor(
     sealed: &[u8],
     key: &Keyring,
 ) -> Result<Monitor, StoreError> {
+    let plain = key.open(id, sealed).map_err(|error| {
+        let name = String::from_utf8_lossy(id);
+        StoreError::permanent(format!("monitor {name}: {error}"))
+    })?;
+    parse_monitor(id, &plain)
+}
+
+/// Decodes a monitor that has been decrypted.
+pub(crate) fn parse_monitor(id: &[u8], plain: &[u8]) -> Result<Monitor, StoreError> {
     let name = std::str::from_utf8(id).map_err(|_| corrupt("a monitor's name"))?;
     let monitor_error =
         |problem: String| StoreError::permanent(format!("monitor {name}: {problem}"));
-    let plain = key.open(id, sealed);
-    let plain = plain.map_err(|error| monitor_error(error.to_string()))?;
-    let row: MonitorRow = serde_json::from_slice(&plain)
+    let row: MonitorRow = serde_json::from_slice(plain)
         .map_err(|_| monitor_error("the stored definition is corrupt".to_owned()))?;
     // Discard the parser's error, which could quote a secret from the spec.
     let spec: MonitorSpec = serde_json::from_value(row.spec).map_err(|_| {

@@ -30,7 +30,7 @@ pub(crate) fn own_key(folder: &Path) -> PathBuf {
 }
 
 /// Returns the path of the key that will replace [`own_key`]. It exists only during a rotation.
-fn next_key(folder: &Path) -> PathBuf {
+pub(crate) fn next_key(folder: &Path) -> PathBuf {
     folder.join("secrets.next.key")
 }
 
@@ -168,7 +168,8 @@ fn reencrypt(db: &DB, ring: &Keyring) -> Result<usize, StoreError> {
     Ok(count)
 }
 
-fn decryption_error(key: &[u8], error: &vault::SealError) -> StoreError {
+/// Returns the error for a value that cannot be decrypted.
+pub(crate) fn decryption_error(key: &[u8], error: &vault::SealError) -> StoreError {
     // The key is a monitor ID, or an entry's kind and ID.
     let name: String = key
         .iter()

@@ -33,7 +33,7 @@ use crate::{backup, feed, keys};
 
 /// The low bits of an evidence position count the appends since the store was opened. The high bits
 /// count how often it has been opened.
-const APPEND_COUNTER_BITS: u32 = 40;
+pub(crate) const APPEND_COUNTER_BITS: u32 = 40;
 /// How long to wait for the writer thread before reporting that the disk is too slow.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for the writer thread when the data that is already written is sufficient.

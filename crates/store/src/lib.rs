@@ -20,6 +20,7 @@ mod memory;
 mod snapshot;
 mod store;
 mod transaction;
+pub mod transfer;
 
 pub use dyn_store::DynStore;
 pub use entries::{Collection, CollectionName, Kind};
