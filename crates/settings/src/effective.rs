@@ -123,12 +123,21 @@ fn redact(arg: &Arg, value: &str) -> String {
         Some(_) | None => (String::new(), value),
     };
     let (user, location) = match rest.rsplit_once('@') {
-        // The `/` could belong to a password or a path, so the host cannot be identified.
-        Some((before, _)) if before.contains('/') => return format!("{scheme}***"),
+        // The `@` could belong to a password, a path or a parameter, so the host cannot be identified.
+        Some((before, _))
+            if before.contains(['/', '?'])
+                || before.contains("password") && before.contains('=') =>
+        {
+            return format!("{scheme}***");
+        }
         Some((_, location)) => ("***@", location),
         None => ("", rest),
     };
     let path = location.find(['/', '?', '#']);
+    // This is not a host, but possibly PostgreSQL's `host=a password=b`.
+    if location[..path.unwrap_or(location.len())].contains(['=', ' ']) {
+        return format!("{scheme}***");
+    }
     let path = path.filter(|at| location.len() > at + 1);
     let location = path.map_or_else(
         || location.to_owned(),

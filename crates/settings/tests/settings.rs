@@ -83,6 +83,10 @@ fn url_credentials_are_redacted() {
         ("http://via:1", "http://via:1"),
         ("https://via/ping/s3cret?x", "https://via/***"),
         ("https://via/s3c@ret", "https://***"),
+        ("postgres://u@via?password=s3cret", "postgres://***@via/***"),
+        ("postgres://u@via?password=s3c@ret", "postgres://***"),
+        ("host=via password=s3cret", "***"),
+        ("host=via password=s3c@ret", "***"),
     ];
     for (text, redacted) in table {
         let file = file(&format!("via = \"{text}\""));
