@@ -33,6 +33,16 @@ const QUEUED_CHUNKS: usize = 4;
 const STALL_TIMEOUT: Duration = Duration::from_secs(40 * 60);
 
 pub(super) async fn create(State(state): Shared) -> Result<Response, Problem> {
+    if state.options.is_replica {
+        let detail = "this coordinator stores its data in PostgreSQL; back up the database with \
+                      `pg_dump --schema=parallax`, and keep a copy of the secrets key file, without \
+                      which the dump cannot be used";
+        return Err(Problem::new(
+            StatusCode::CONFLICT,
+            "external-database",
+            detail,
+        ));
+    }
     let permit = Arc::clone(&state.backups)
         .try_acquire_owned()
         .map_err(|_| {

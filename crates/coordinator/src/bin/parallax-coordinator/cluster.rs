@@ -1,8 +1,9 @@
 //! The settings of a coordinator that is one replica of a cluster.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
 
+use anyhow::Context as _;
 use clap::Args;
 use parallax_coordinator::{Cluster, Config};
 use store_postgres::DatabaseUrl;
@@ -11,7 +12,7 @@ use store_postgres::DatabaseUrl;
 pub(super) struct DatabaseArgs {
     /// PostgreSQL database to use instead of the embedded store, such as
     /// `postgres://parallax@db.example.com/parallax`. All coordinators that use the same database
-    /// form a cluster. Requires --secrets-key-file and --admin-key-file
+    /// form a cluster, and each needs --secrets-key-file and --admin-key-file
     #[arg(
         long,
         env = "PARALLAX_DATABASE_URL",
@@ -36,6 +37,9 @@ impl DatabaseArgs {
         let (setting, text) = match (url, file) {
             (None, None) => return Ok(None),
             (Some(url), None) => ("database-url".to_owned(), url),
+            (None, Some(path)) if may_hold_password(path) => {
+                return Err("database-url-file: is a URL, not a path; use database-url".to_owned());
+            }
             (None, Some(path)) => {
                 let setting = format!("database-url-file: {}", path.display());
                 let text =
@@ -53,6 +57,37 @@ impl DatabaseArgs {
             .map_err(|error| format!("{setting}: {error}"))?;
         Ok(Some(url))
     }
+
+    /// Parses the URL, for a command that needs one.
+    pub(super) fn required_url(&self) -> anyhow::Result<DatabaseUrl> {
+        let url = self.url().map_err(anyhow::Error::msg)?;
+        url.context("database-url: is not set; pass --database-url or --database-url-file")
+    }
+}
+
+/// Returns `true` for a PostgreSQL URL, or a part of a connection string that has a password.
+fn may_hold_password(text: &OsStr) -> bool {
+    let text = text.to_string_lossy();
+    let is_url = text.contains("postgres://") || text.contains("postgresql://");
+    is_url || text.split(' ').any(|word| word.starts_with("password="))
+}
+
+/// Fails if a database URL is not the value of `--database-url`. The error of the argument parser
+/// would repeat it with its password.
+pub(super) fn reject_misplaced_url(args: &[OsString]) -> Result<(), String> {
+    for (previous, arg) in args.iter().zip(args.iter().skip(1)) {
+        let is_value =
+            previous == "--database-url" || arg.as_encoded_bytes().starts_with(b"--database-url=");
+        if !is_value && may_hold_password(arg) {
+            return Err(
+                "an argument looks like a database URL or password, but is not the value of \
+                 --database-url; use --database-url postgres://USER:PASSWORD@HOST:PORT/DATABASE, \
+                 or write that URL to a file and pass its path with --database-url-file"
+                    .to_owned(),
+            );
+        }
+    }
+    Ok(())
 }
 
 #[derive(Debug, Clone, Args)]

@@ -2,7 +2,11 @@
 
 mod cluster;
 mod config_file;
+#[cfg(feature = "rocksdb")]
+mod embedded;
 mod flags;
+#[cfg(feature = "rocksdb")]
+mod import;
 mod local_agent;
 mod offline;
 
@@ -25,9 +29,10 @@ const NAME: &str = "parallax-coordinator";
 
 /// Assign monitors to the agents of a Parallax mesh, evaluate their results and serve the API
 ///
-/// Two more commands work on a data directory while the coordinator is stopped:
-/// `parallax-coordinator rotate-key` replaces its encryption key, and `parallax-coordinator restore
-/// FROM` creates it from a backup.
+/// Three more commands work on a data directory while the coordinator is stopped:
+/// `parallax-coordinator rotate-key` replaces its encryption key, `parallax-coordinator restore
+/// FROM` creates it from a backup, and `parallax-coordinator import` copies it into PostgreSQL.
+/// `parallax-coordinator migrate` creates or upgrades the schema of a PostgreSQL database.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "parallax-coordinator", version = telemetry::build::version(env!("CARGO_PKG_VERSION"), option_env!("PARALLAX_REVISION")))]
 struct Cli {
@@ -265,7 +270,8 @@ fn main() -> ExitCode {
         return settings::tell_health(NAME, health);
     }
     let log_format = settings.cli.log_format;
-    let checked = config(&settings).and_then(|config| {
+    let config = require_store(&settings.cli).and_then(|()| config(&settings));
+    let checked = config.and_then(|config| {
         let cluster = settings.cli.cluster.check(&config)?;
         match (settings.cli.local.check(&config)?, cluster) {
             (Some(_), Some(_)) => Err("local-agent: cannot be used with a database; run parallax-agent as a process of its own".to_owned()),
@@ -290,6 +296,18 @@ fn main() -> ExitCode {
             (None, None) => run(config, shutdown, bound).await,
         }
     })
+}
+
+/// Fails if this build has no embedded store, and the settings select no other.
+fn require_store(cli: &Cli) -> Result<(), String> {
+    if cfg!(feature = "rocksdb") || cli.in_memory || cli.cluster.database.url()?.is_some() {
+        return Ok(());
+    }
+    let fix =
+        "set --database-url or --database-url-file, or use a build with the `rocksdb` feature";
+    Err(format!(
+        "database-url: is not set; this build has no embedded store, so it needs a PostgreSQL database; {fix}"
+    ))
 }
 
 /// Selects the store. Returns it with the admin key file that it implies.

@@ -1,64 +1,30 @@
-//! Commands that run while the coordinator is stopped: key rotation, and restoring from a backup.
+//! Commands that do one job and exit, instead of running the coordinator.
 
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::Write as _;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use backup::Place;
 use clap::Parser;
-use store_rocksdb::OpenError;
-use telemetry::daemon;
+use store_postgres::Migration;
+use tokio::runtime::Runtime;
 
-/// Maintain a data directory while the coordinator is stopped
+use crate::cluster::DatabaseArgs;
+
+/// The commands that only a build with the embedded store has.
+const EMBEDDED_COMMANDS: [&str; 3] = ["rotate-key", "restore", "import"];
+
+/// Maintain a coordinator's data directory or database
 #[derive(Debug, Parser)]
 #[command(name = "parallax-coordinator", version)]
 enum Offline {
-    /// Replace the key that encrypts stored secrets. All secrets are re-encrypted, so the old key
-    /// no longer decrypts them. If the command is interrupted, run it again to resume
-    RotateKey {
+    /// Create or upgrade the schema of a PostgreSQL database. Coordinators can keep running
+    Migrate {
         #[command(flatten)]
-        folder: DataDirArgs,
-        /// File containing the new key. Use this if the key should not be stored in the data
-        /// directory
-        #[arg(long, value_name = "FILE")]
-        new_key_file: Option<PathBuf>,
+        database: DatabaseArgs,
     },
-    /// Create a data directory from a backup made by `parallax backup`
-    Restore {
-        /// Location of the backup: a directory, or s3://bucket/prefix
-        from: String,
-        /// Accept a backup whose manifest is not authenticated, as made by older releases. Anyone
-        /// with write access to the backup location could have modified it
-        #[arg(long)]
-        unsealed: bool,
-        #[command(flatten)]
-        folder: DataDirArgs,
-    },
-}
-
-#[derive(Debug, clap::Args)]
-struct DataDirArgs {
-    /// The coordinator's data directory. Under systemd, defaults to the unit's state directory
-    #[arg(long, env = "PARALLAX_DATA_DIR")]
-    data_dir: Option<PathBuf>,
-    /// File containing the key that encrypts stored secrets. Defaults to secrets.key in the data
-    /// directory
-    #[arg(long, env = "PARALLAX_SECRETS_KEY_FILE", value_name = "FILE")]
-    secrets_key_file: Option<PathBuf>,
-}
-
-impl DataDirArgs {
-    /// Returns the data directory, and the key file if one was specified.
-    fn resolve(self) -> anyhow::Result<(PathBuf, Option<PathBuf>)> {
-        let set = |path: Option<PathBuf>| path.filter(|path| !path.as_os_str().is_empty());
-        let folder = set(self.data_dir).or_else(daemon::state_directory);
-        let folder = folder.context("data-dir: is not set; specify the data directory")?;
-        Ok((folder, set(self.secrets_key_file)))
-    }
+    #[cfg(feature = "rocksdb")]
+    #[command(flatten)]
+    Embedded(crate::embedded::Command),
 }
 
 /// Runs the offline command in `args` and returns its exit status, or `None` if there is no such
@@ -70,20 +36,24 @@ impl DataDirArgs {
 )]
 pub(crate) fn run(args: impl Iterator<Item = OsString>) -> Option<ExitCode> {
     let args: Vec<OsString> = args.collect();
+    if let Err(problem) = crate::cluster::reject_misplaced_url(&args) {
+        eprintln!("parallax-coordinator: {problem}");
+        return Some(ExitCode::from(2));
+    }
     let command = args.get(1)?.to_str()?;
-    if !matches!(command, "rotate-key" | "restore") {
+    let needs_embedded_store = EMBEDDED_COMMANDS.contains(&command);
+    if command != "migrate" && !needs_embedded_store {
         return None;
     }
+    if needs_embedded_store && !cfg!(feature = "rocksdb") {
+        let fix = "use a build with the `rocksdb` feature, such as a release";
+        eprintln!("parallax-coordinator: {command}: this build has no embedded store; {fix}");
+        return Some(ExitCode::FAILURE);
+    }
     let result = match settings::flags::parse::<Offline>(args) {
-        Ok(Offline::RotateKey {
-            folder,
-            new_key_file,
-        }) => rotate_key(folder, new_key_file.as_deref()),
-        Ok(Offline::Restore {
-            from,
-            unsealed,
-            folder,
-        }) => restore(&from, unsealed, folder),
+        Ok(Offline::Migrate { database }) => migrate(&database),
+        #[cfg(feature = "rocksdb")]
+        Ok(Offline::Embedded(command)) => command.run(),
         Err(error) => {
             // If printing fails, there is nowhere left to report it.
             let _ = error.print();
@@ -102,139 +72,21 @@ pub(crate) fn run(args: impl Iterator<Item = OsString>) -> Option<ExitCode> {
     })
 }
 
-/// Gives all files the same owner as the data directory. The command may run as root, while the
-/// coordinator runs as the directory's owner.
-fn match_directory_owner(folder: &Path) -> anyhow::Result<()> {
-    let owner = std::fs::metadata(folder)?;
-    let mut folders = vec![folder.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for found in std::fs::read_dir(&folder)? {
-            let found = found?;
-            let (path, metadata) = (found.path(), found.metadata()?);
-            if (metadata.uid(), metadata.gid()) != (owner.uid(), owner.gid()) {
-                std::os::unix::fs::lchown(&path, Some(owner.uid()), Some(owner.gid()))
-                    .with_context(|| {
-                        format!(
-                            "{}: cannot change its owner to that of the data directory",
-                            path.display()
-                        )
-                    })?;
-            }
-            if metadata.is_dir() {
-                folders.push(path);
-            }
-        }
-    }
-    Ok(())
-}
-
-fn rotate_key(folder: DataDirArgs, new: Option<&Path>) -> anyhow::Result<String> {
-    let (folder, current) = folder.resolve()?;
-    let key = store_rocksdb::rotate_key(&folder, current.as_deref(), new)?;
-    match_directory_owner(&folder)?;
-    let next_step = match new {
-        Some(new) => format!(
-            "start the coordinator with --secrets-key-file {}",
-            new.display()
-        ),
-        None => "keep a copy of its secrets.key, separate from your backups".to_owned(),
-    };
-    let folder = folder.display();
-    Ok(format!(
-        "{folder} is now encrypted with key {key}; {next_step}"
-    ))
-}
-
-fn restore(from: &str, unsealed: bool, folder: DataDirArgs) -> anyhow::Result<String> {
-    let (folder, key) = folder.resolve()?;
-    let location = Place::find(from)?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
+/// Returns a runtime on the current thread.
+pub(super) fn runtime() -> std::io::Result<Runtime> {
+    tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build()?;
-    let about = runtime.block_on(fetch_into(&location, unsealed, &folder, key.as_deref()))?;
-    let seed = u64::try_from(telemetry::clock::wall().as_microsecond()).unwrap_or_default();
-    store_rocksdb::restored(&folder, seed, key.as_deref())?;
-    match_directory_owner(&folder)?;
-    Ok(format!(
-        "Restored {} to its state at {}.\n\
-         - Agents revoked since then are enrolled again. Revoke them again.\n\
-         - API keys revoked or rotated since then are valid again. Check `parallax key list` and \
-         revoke them again.\n\
-         - Existing enrolment tokens are no longer valid.\n\
-         - If the CA was rotated since then (`parallax agents rotate-ca`), agents do not trust \
-         this coordinator. Restore a backup made after the rotation, or enrol every agent again.",
-        folder.display(),
-        about.made_at
-    ))
+        .build()
 }
 
-/// Verifies a backup and downloads its files into the store's restore directory.
-async fn fetch_into(
-    location: &Place,
-    unsealed: bool,
-    folder: &Path,
-    key: Option<&Path>,
-) -> anyhow::Result<backup::About> {
-    let manifest = location.manifest().await?;
-    let needed = &manifest.about.key_id;
-    let staging = store_rocksdb::restoring(folder, needed, key).map_err(|error| {
-        let is_key_error = matches!(error, OpenError::Key(_) | OpenError::OtherKey { .. });
-        let fix = "copy the coordinator's secrets.key into the data directory, or pass it with --secrets-key-file";
-        let error = anyhow::Error::from(error);
-        if is_key_error {
-            error.context(format!("the backup requires key {needed}, which is not included in the backup; {fix}"))
-        } else {
-            error
+fn migrate(database: &DatabaseArgs) -> anyhow::Result<String> {
+    let url = database.required_url()?;
+    let migration = runtime()?.block_on(store_postgres::migrate(&url));
+    Ok(match migration.context("database-url")? {
+        Migration { from: 0, to } => format!("Created schema version {to} in {url}."),
+        Migration { from, to } if from == to => {
+            format!("{url} already has schema version {to}; nothing was changed.")
         }
-    })?;
-    // Authenticate the manifest before downloading anything. It lists the checksum of every file.
-    match manifest.seal() {
-        Some(seal) => anyhow::ensure!(
-            store_rocksdb::vouches(folder, key, &manifest.text(), &seal)?,
-            "the backup was modified after it was made; use a different backup"
-        ),
-        None => anyhow::ensure!(
-            unsealed,
-            "the backup's manifest is not authenticated: it was made by an older release or has \
-             been modified; pass --unsealed only if nobody else can write to the backup location"
-        ),
-    }
-    for file in &manifest.files {
-        let body = location.file(file).await?;
-        let path = staging.join(&file.name);
-        let written = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path)
-            .and_then(|mut file| {
-                file.write_all(&body)?;
-                file.sync_all()
-            });
-        written.with_context(|| path.display().to_string())?;
-    }
-    Ok(manifest.about)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::os::unix::fs::chown;
-
-    /// Covers root rotating the key of a coordinator that runs as another user.
-    #[test]
-    fn files_get_the_owner_of_the_data_directory() {
-        let folder = tempfile::tempdir().unwrap();
-        let (inner, file) = (folder.path().join("db"), folder.path().join("db/CURRENT"));
-        std::fs::create_dir(&inner).unwrap();
-        std::fs::write(&file, "").unwrap();
-        let is_root = chown(folder.path(), Some(12_345), Some(12_346)).is_ok();
-        match_directory_owner(folder.path()).unwrap();
-        let owner = std::fs::metadata(folder.path()).unwrap();
-        for path in [inner, file] {
-            let metadata = std::fs::metadata(path).unwrap();
-            assert_eq!((metadata.uid(), metadata.gid()), (owner.uid(), owner.gid()));
-            assert!(!is_root || metadata.uid() == 12_345);
-        }
-    }
+        Migration { from, to } => format!("Migrated {url} from schema version {from} to {to}."),
+    })
 }
