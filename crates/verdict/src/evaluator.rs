@@ -155,6 +155,8 @@ pub struct Evaluator {
     healthy_until: Ms,
     /// Whether stored results are being replayed. The verdict does not change during a replay.
     is_replaying: bool,
+    /// The start of a replay that omitted earlier results. See [`Self::limit_history`].
+    history_since: Option<Ms>,
     /// Number of evaluations so far.
     evaluations: u64,
 }
@@ -205,6 +207,7 @@ impl Evaluator {
             next_evaluation: now,
             healthy_until: 0,
             is_replaying: false,
+            history_since: None,
             evaluations: 0,
         }
     }
@@ -212,6 +215,12 @@ impl Evaluator {
     /// Starts replaying stored results. They update the votes but cause no transitions.
     pub fn begin_reading(&mut self) {
         self.is_replaying = true;
+    }
+
+    /// Records that the replay omits the results from before `since`. A fault that some agents see,
+    /// or that comes and goes, then does not end until those results would no longer count.
+    pub const fn limit_history(&mut self, since: Ms) {
+        self.history_since = Some(since);
     }
 
     /// Ends the replay and restores the verdict from `past`, the stored transitions, newest first.

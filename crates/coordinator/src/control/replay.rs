@@ -130,7 +130,7 @@ impl<'a> Replay<'a> {
         let pages: Vec<Vec<MonitorId>> = monitors.chunks(PAGE_SIZE).map(parse).collect();
         let pages = stream::iter(pages).map(Ok);
         pages
-            .try_for_each_concurrent(CONCURRENT_READS, |page| self.finish(page, since, now))
+            .try_for_each_concurrent(CONCURRENT_READS, |page| self.finish(page, window, now))
             .await?;
         let records = self.records.load(Ordering::Relaxed);
         if records > 0 {
@@ -175,13 +175,16 @@ impl<'a> Replay<'a> {
     async fn finish(
         &self,
         monitors: Vec<MonitorId>,
-        since: Ms,
+        window: Ms,
         now: std::time::Instant,
     ) -> Result<(), StoreError> {
         self.notify_progress();
-        let since = since.saturating_sub(TRANSITION_MARGIN);
+        let since = self.until.saturating_sub(window + TRANSITION_MARGIN);
         let histories = transitions::histories(self.store, &monitors, since).await?;
         for (monitor, past) in monitors.iter().zip(histories) {
+            if window < MAX_WINDOW {
+                self.states.limit_history(monitor.as_str(), window, now);
+            }
             self.states.end_replay(monitor.as_str(), &past, now);
         }
         tokio::task::yield_now().await;

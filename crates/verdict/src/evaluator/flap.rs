@@ -13,7 +13,7 @@ use model::verdict::Verdict;
 /// A target is flapping if it failed at least this many times within [`FLAP_WINDOW`].
 const MIN_FLAPS: usize = 3;
 /// Window in which flaps are counted. Flapping ends after half of it passes without a flap.
-const FLAP_WINDOW: Ms = 1_800_000;
+pub(super) const FLAP_WINDOW: Ms = 1_800_000;
 /// Maximum number of stored flaps.
 const MAX_FLAPS: usize = 64;
 

@@ -1,11 +1,13 @@
 //! The rules that turn a tally into a verdict, numbered in the order in which they are tried.
 //! Rules 1 and 1b, for outages, are in their own modules.
 
-use model::verdict::Verdict;
+use model::verdict::{Flag, Verdict};
 
 use super::ballot::Vote;
 use super::decide::Finding;
+use super::flap::FLAP_WINDOW;
 use super::tally::{LevelTally, Tally};
+use super::vote::FLIP_WINDOW;
 use super::{Evaluator, MAX_PAUSE, RULE_WEAK_OUTAGE_PENDING};
 use crate::Ms;
 use crate::mesh::Mesh;
@@ -284,6 +286,23 @@ impl Evaluator {
         if was_fault && !tally.levels.iter().all(has_recovered) {
             return None;
         }
-        Some(Finding::new(Verdict::Up, "6"))
+        (!self.lacks_history(now)).then(|| Finding::new(Verdict::Up, "6"))
+    }
+
+    /// Returns whether results that the replay omitted could still support the current verdict.
+    fn lacks_history(&self, now: Ms) -> bool {
+        let standing = &self.standing;
+        let memory = match standing.verdict {
+            _ if standing.flags.contains(&Flag::Flapping) => FLAP_WINDOW,
+            _ if standing.evidence.rule == "3" => FLIP_WINDOW,
+            Verdict::Regional | Verdict::Partial | Verdict::Degraded | Verdict::RateLimited => 0,
+            Verdict::Up
+            | Verdict::Outage
+            | Verdict::AuthWalled
+            | Verdict::Unknown
+            | Verdict::Maintenance => return false,
+        };
+        let memory = memory.max(self.policy.ttl());
+        self.history_since.is_some_and(|since| now < since + memory)
     }
 }

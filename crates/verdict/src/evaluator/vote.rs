@@ -17,7 +17,7 @@ const PERSISTENT_DURATION: Ms = 12_000;
 /// Consecutive successes that end a persistent fault.
 const RECOVERY_SUCCESSES: u16 = 3;
 /// Window in which flips (changes between success and failure) are counted.
-const FLIP_WINDOW: Ms = 300_000;
+pub(super) const FLIP_WINDOW: Ms = 300_000;
 /// How long a vote can stay valid during a pause. This equals the longest pause that an agent
 /// accepts from a target.
 const MAX_PAUSE_EXTENSION: Ms = 3_600_000;

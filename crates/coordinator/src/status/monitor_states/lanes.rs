@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::MutexGuard;
-use verdict::Transition;
+use verdict::{Ms, Transition};
 
 use super::{MonitorEntry, MonitorStates};
 
@@ -87,6 +87,14 @@ impl MonitorStates {
     /// Returns a monitor's effective interval, once the scheduler has set it.
     pub(crate) fn interval(&self, monitor: &str) -> Option<std::time::Duration> {
         self.lock().monitors.get(monitor)?.interval
+    }
+
+    /// Records that the replay of a monitor omitted the results from more than `window` ago.
+    pub(crate) fn limit_history(&self, monitor: &str, window: Ms, now: Instant) {
+        let since = self.clock.ms(now).saturating_sub(window);
+        if let Some(entry) = self.lock().monitors.get_mut(monitor) {
+            entry.evaluator.limit_history(since);
+        }
     }
 
     /// Ends the replay and restores the verdict from `past`, the stored transitions, newest first.

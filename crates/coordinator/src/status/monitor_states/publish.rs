@@ -31,7 +31,8 @@ impl State {
         let views = evaluator.regions(&self.mesh, self.latest);
         let current = views.iter().filter(|it| it.state != RegionState::Unknown);
         for region in current.filter_map(|view| entry.regions.get(view.region.as_str())) {
-            summary.is_probed |= region.has_probes();
+            // Agents omit an unchanged responder, so a short replay may not have restored it.
+            summary.is_probed |= region.probes.iter().any(|probe| probe.responder.is_some());
             let expiry = region.certificate_expires_at().map(|at| at.as_second());
             let known = summary.certificate_expires_at;
             summary.certificate_expires_at = expiry.into_iter().chain(known).min();

@@ -116,3 +116,48 @@ fn maintenance_that_ends_during_a_restart_does_not_page() {
     assert_eq!(world.verdicts(), [UP, maintenance, UP], "{:#?}", world.log);
     assert_eq!(world.pages(), 0);
 }
+
+/// Restarts the evaluator with a replay that contains no results.
+fn restart_without_history(world: &mut World) {
+    let mut evaluator = restarted(world);
+    evaluator.handle_policy(world.evaluator.policy().clone(), world.now);
+    evaluator.limit_history(world.now);
+    evaluator.end_reading(&actual(world), world.now);
+    world.evaluator = evaluator;
+}
+
+/// The healthy agents report long before the failing one does.
+#[test]
+fn short_replay_does_not_end_a_regional_fault() {
+    let mut world = World::every(600 * SECOND, 8, |agent, now| match now / SECOND {
+        500..4000 if agent == 0 => Behavior::Refused,
+        _ => Behavior::Healthy,
+    });
+    world.run(1900 * SECOND);
+    assert_eq!(world.evaluator.standing().verdict, Verdict::Regional);
+    let before = world.log.len();
+    restart_without_history(&mut world);
+    world.run(4000 * SECOND);
+    assert_eq!(world.log[before..], []);
+    world.run(6500 * SECOND);
+    assert_eq!(world.evaluator.standing().verdict, Verdict::Up);
+}
+
+#[test]
+fn short_replay_does_not_end_flapping() {
+    let mut world = World::new(8, |_, now| match now / SECOND {
+        second @ 60..1000 if second % 120 < 6 => Behavior::Refused,
+        _ => Behavior::Healthy,
+    });
+    world.run(510 * SECOND);
+    let reason = world.evaluator.standing().reason.as_deref();
+    assert_eq!(reason, Some("flapping"));
+    let before = world.log.len();
+    restart_without_history(&mut world);
+    world.run(1000 * SECOND);
+    // The reason can change until enough flaps have been seen again.
+    let is_degraded = |change: &Transition| change.verdict == Verdict::Degraded;
+    assert!(world.log[before..].iter().all(is_degraded));
+    world.run(2400 * SECOND);
+    assert_eq!(world.evaluator.standing().verdict, Verdict::Up);
+}
