@@ -67,6 +67,7 @@ impl DataPlane {
         let contracts = Arc::new(Contracts {
             store: store.clone(),
             states: states.clone(),
+            ledger: ledger.clone(),
             requests: requests.clone(),
             writes: writes.clone(),
             comparisons: ComparisonCache::default(),

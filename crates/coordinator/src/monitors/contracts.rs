@@ -23,7 +23,9 @@ use tokio::time::Instant;
 use crate::base::clock::unix_ms;
 use crate::base::sync::WriteLock;
 use crate::fleet::requests::{Request, Requests};
+use crate::ingest::ledger::Ledger;
 use crate::status::monitor_states::{MonitorStates, ReceivedToolList, ToolListSource};
+use crate::status::reader::Unavailable;
 pub(crate) use cache::ComparisonCache;
 use storage::NewToolList;
 pub(crate) use storage::{delete, load_tool_list, restore, restore_lanes};
@@ -102,6 +104,7 @@ fn parse_lock(pin: &ContractPin) -> Option<Result<Lock, contract::LockError>> {
 pub(crate) struct Contracts {
     pub(crate) store: DynStore,
     pub(crate) states: Arc<MonitorStates>,
+    pub(crate) ledger: Arc<Ledger>,
     pub(crate) requests: Requests,
     pub(crate) writes: WriteLock,
     pub(crate) comparisons: ComparisonCache,
@@ -348,7 +351,9 @@ impl Contracts {
         tracing::info!(monitor = %id, %fingerprint, %actor, "tool list approved");
         // Comparisons with the new pin run in the background.
         self.states.mark_contract(id.as_str());
-        self.write(&[id.as_str()]).await?;
+        if self.write(&[id.as_str()]).await? == 0 {
+            return Err(StoreError::retryable(Unavailable).into());
+        }
         self.states.notify_contracts();
         Ok(())
     }

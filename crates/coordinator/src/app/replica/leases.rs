@@ -183,6 +183,8 @@ impl<'a> Leases<'a> {
             self.membership.release(&[LEADER]).await?;
         }
         self.shards.remove(&shards).await?;
+        // Waits for a write of contracts that is in progress.
+        drop(self.data.writes.lock().await);
         self.membership.release(&shards).await
     }
 

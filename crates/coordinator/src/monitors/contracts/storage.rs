@@ -75,15 +75,26 @@ pub(super) struct NewToolList {
 
 impl Contracts {
     /// Stores the state of contracts with one write, and deletes the tool lists that they no longer
-    /// refer to.
-    pub(super) async fn write(&self, monitors: &[&str]) -> Result<(), StoreError> {
+    /// refer to. Returns the number of contracts that it stored.
+    ///
+    /// Skips the lanes that this coordinator does not serve. During a takeover, a contract would
+    /// otherwise replace the stored one before that is restored.
+    pub(super) async fn write(&self, monitors: &[&str]) -> Result<usize, StoreError> {
         if monitors.is_empty() {
-            return Ok(());
+            return Ok(0);
         }
         let _writing = self.writes.lock().await;
         let mut transaction = Transaction::new();
         let mut revisions = Vec::new();
         for monitor in monitors {
+            let lane = monitor.parse().ok().map(|id: MonitorId| id.lane());
+            let lane = lane.filter(|lane| self.ledger.owns(*lane));
+            let Some((lane, fence)) = lane.and_then(|lane| Some((lane, self.ledger.fence(lane)?)))
+            else {
+                continue;
+            };
+            // One fence is enough, because a replica that is evicted loses all of its leases.
+            transaction = transaction.fenced(lane, fence);
             let taken = self.states.change_contract(monitor, |standing| {
                 let dropped: Vec<String> = std::iter::from_fn(|| standing.poll_dropped()).collect();
                 (dropped, standing.clone())
@@ -107,10 +118,10 @@ impl Contracts {
         }
         self.commit(transaction).await?;
         let now = tokio::time::Instant::now().into_std();
-        for (monitor, revision) in revisions {
-            self.states.contract_persisted(monitor, revision, now);
+        for (monitor, revision) in &revisions {
+            self.states.contract_persisted(monitor, *revision, now);
         }
-        Ok(())
+        Ok(revisions.len())
     }
 
     /// Stores tool lists with one write, and records them in their contracts.
