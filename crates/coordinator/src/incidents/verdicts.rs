@@ -7,12 +7,15 @@ use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
 use incident::{Engine, Ms, VerdictChange};
 use model::MonitorId;
 use model::verdict::Verdict;
-use store::{CommitOutcome, StoreError, Transaction};
+use store::{CommitOutcome, Store as _, StoreError, Transaction};
 use verdict::Transition;
 
 use super::{Edit, Incidents};
 use crate::control::feed::{BatchConsumer, FeedTransition};
 use crate::control::transitions;
+
+/// Number of monitors whose latest transitions are read at once.
+const PAGE_SIZE: usize = 256;
 
 /// The service's consumer of the transition feed.
 #[derive(Debug)]
@@ -52,19 +55,21 @@ impl Incidents {
     pub(super) async fn synchronise(&self, edit: &mut Edit<'_>) -> Result<(), StoreError> {
         let store = &self.sources.store;
         let rows = self.sources.status.summaries().rows();
-        let ids = rows.filter_map(|row| row.monitor.name.parse::<MonitorId>().ok());
-        for id in ids {
-            tokio::task::coop::consume_budget().await;
-            let recent = transitions::recent(store, &id, 1).await?;
-            let (name, Some((_, mut transition))) = (id.to_string(), recent.into_iter().next())
-            else {
-                continue;
-            };
-            // The transition that paged may be an earlier one.
-            transition.page |= transition.verdict == Verdict::Outage;
-            self.apply(&mut edit.loaded.engine, &name, &transition)
-                .await?;
-            edit.loaded.applied_ahead.insert(name, transition.at);
+        let ids = rows.filter_map(|row| row.monitor.name.parse().ok());
+        for page in ids.collect::<Vec<MonitorId>>().chunks(PAGE_SIZE) {
+            for (id, latest) in page.iter().zip(store.latest_transitions(page, 1).await?) {
+                tokio::task::coop::consume_budget().await;
+                let latest = latest.first();
+                let latest = latest.and_then(|(seq, row)| transitions::decode(id, *seq, row));
+                let (name, Some(mut transition)) = (id.to_string(), latest) else {
+                    continue;
+                };
+                // The transition that paged may be an earlier one.
+                transition.page |= transition.verdict == Verdict::Outage;
+                self.apply(&mut edit.loaded.engine, &name, &transition)
+                    .await?;
+                edit.loaded.applied_ahead.insert(name, transition.at);
+            }
         }
         edit.is_synchronised = true;
         Ok(())
