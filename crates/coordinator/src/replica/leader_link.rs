@@ -25,6 +25,11 @@ pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Changes of summaries are collected for this long, so that they are sent together.
 const SUMMARY_DELAY: Duration = Duration::from_millis(10);
 const SUMMARIES_PER_MESSAGE: usize = 512;
+/// How often the digest is checked for changes.
+const DIGEST_INTERVAL: Duration = Duration::from_millis(50);
+/// The next check is later by this much for each byte of the digest, which limits the traffic and
+/// the time spent under the lock when many monitors fail.
+const DIGEST_DELAY_PER_BYTE: Duration = Duration::from_micros(2);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The link has ended.
@@ -54,6 +59,8 @@ impl LeaderLink {
                     result = self.link(&leader, &mut requests) => result,
                     _ = view.wait_for(|view| !is_leader(view)) => Ok(()),
                 };
+                // Nothing updates them until the next link, which sends them all again.
+                self.states.withdraw_digests(Instant::now().into_std());
                 match result {
                     Ok(()) => (linked_at, has_warned) = (Instant::now(), false),
                     Err(error) if !has_warned && linked_at.elapsed() > 2 * LEASE_TIME => {
@@ -83,6 +90,7 @@ impl LeaderLink {
         tokio::select! {
             () = self.receive(receiver, &sender, &resend) => {}
             _ = self.report(&sender, &resend) => {}
+            _ = share(&self.states, &sender) => {}
             _ = forward(requests, &sender) => {}
         }
         Ok(())
@@ -100,6 +108,10 @@ impl LeaderLink {
                 match message {
                     ToOwner::Update(update) => self.shards.apply(update),
                     ToOwner::Complete(number) => self.shards.complete(number).await,
+                    ToOwner::Digest(replica, digest) => {
+                        let (digest, now) = (digest.map(|it| *it), Instant::now().into_std());
+                        self.states.apply_digest(&replica, digest, now);
+                    }
                     ToOwner::ResendSummaries => resend.notify_one(),
                     ToOwner::Call(number, call) => {
                         let (reply, sender) = (self.answer(call), sender.clone());
@@ -185,6 +197,21 @@ impl LeaderLink {
             }
         }
         Ok(())
+    }
+}
+
+/// Sends the digest at once, and again whenever it has changed.
+async fn share(states: &MonitorStates, sender: &mpsc::Sender<Bytes>) -> Result<(), Closed> {
+    let mut sent = Bytes::new();
+    loop {
+        let digest = Box::new(states.digest(Instant::now().into_std()));
+        let message = protocol::encode(&[ToLeader::Digest(digest)]);
+        if message != sent {
+            sender.send(message.clone()).await.map_err(|_| Closed)?;
+            sent = message;
+        }
+        let size = u32::try_from(sent.len()).unwrap_or(u32::MAX);
+        sleep(DIGEST_INTERVAL + DIGEST_DELAY_PER_BYTE * size).await;
     }
 }
 

@@ -1,5 +1,6 @@
 //! The leader's view of the data planes: which link serves each shard, and what it last reported.
 
+mod broadcast;
 mod link;
 
 use std::collections::BTreeMap;
@@ -52,6 +53,8 @@ pub(crate) struct Owners {
     routes: Mutex<Vec<Route>>,
     /// The open links, by replica.
     links: Mutex<BTreeMap<String, Arc<Link>>>,
+    /// The latest quarantine or revocation of each agent. The store may not have it yet.
+    agents: Mutex<BTreeMap<String, Update>>,
     last_evidence: AtomicU64,
 }
 
@@ -64,6 +67,7 @@ impl Owners {
             started: Instant::now(),
             routes: Mutex::new((0..LANES).map(|_| Route::default()).collect()),
             links: Mutex::default(),
+            agents: Mutex::default(),
             last_evidence: AtomicU64::default(),
         }
     }
@@ -155,11 +159,7 @@ impl RemoteOwners for Owners {
             Some(Some(link)) => link.send(ToOwner::Update(update)),
             // The next owner asks for all monitors of the shard.
             Some(None) => {}
-            None => {
-                for link in self.links.lock().values() {
-                    link.send(ToOwner::Update(update.clone()));
-                }
-            }
+            None => self.broadcast(&update),
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::fleet::requests::Request;
 use crate::monitors::contracts::{Approval, ApprovalError};
 use crate::scheduling::placement::Update;
 use crate::status::detail::{DetailRequest, MonitorDetail};
+use crate::status::monitor_states::Digest;
 use crate::status::summaries::Summary;
 
 /// Maximum number of messages that are encoded together.
@@ -32,6 +33,8 @@ pub(super) enum ToLeader {
         stored_before: Ms,
         last_evidence: Option<Ms>,
     },
+    /// Replaces the sender's digest.
+    Digest(Box<Digest>),
     /// Something that evaluation needs from the agents.
     Request(Request),
     /// Answers the call with this number.
@@ -47,6 +50,8 @@ pub(super) enum ToOwner {
     Complete(u64),
     /// Asks for every summary again, because the leader has marked some as stale.
     ResendSummaries,
+    /// Replaces the digest of another replica, or withdraws it.
+    Digest(String, Option<Box<Digest>>),
     /// A numbered call, which the data plane answers.
     Call(u64, Call),
 }

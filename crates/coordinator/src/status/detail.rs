@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use verdict::evaluator::Standing;
 use verdict::{Ms, Witness};
 
-use super::monitor_states::{LastProbe, MonitorStates, Percentiles, RegionView};
+use super::monitor_states::{LastProbe, MonitorStates, Percentiles, RegionView, TwinState};
 
 /// Names the monitor whose detail is requested.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -43,6 +43,8 @@ pub(crate) struct MonitorDetail {
     pub(crate) contract: Option<contract::Standing>,
     /// The comparison with the requested twin, and its explanation for users.
     pub(crate) twin: Option<(Twin, Option<String>)>,
+    /// What a monitor that names this one as its twin is compared with.
+    pub(crate) as_twin: TwinState,
 }
 
 /// The parts of an agent's latest probe that warnings and gates use.
@@ -80,6 +82,7 @@ impl MonitorDetail {
             suspicion: view.suspicion.map(|it| (it.since, it.failing)),
             independent: view.independent,
             quorum: view.quorum,
+            as_twin: view.as_twin,
             regions: view.regions.into_iter().map(region).collect(),
             verdict: view.verdict,
         })

@@ -6,6 +6,7 @@ mod backoff;
 mod contract;
 mod counters;
 mod deadlines;
+mod digest;
 mod disagreement;
 mod eligibility;
 mod evaluation;
@@ -26,7 +27,7 @@ mod responder;
 mod scan;
 mod slow_probes;
 mod small_map;
-mod summary;
+mod twin;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -43,6 +44,7 @@ use verdict::{AgentChange, Ask, Evaluator, Mesh, Ms, Transition};
 pub(crate) use backlog::{MAX_BACKLOG, UnstoredTransition};
 pub(crate) use contract::{ReceivedToolList, ToolListSource};
 pub(crate) use counters::{Exemplars, ProbeCounter};
+pub(crate) use digest::Digest;
 use disagreement::Disagreements;
 pub(crate) use eligibility::lead_in;
 pub(crate) use lanes::ReplayedMonitor;
@@ -53,6 +55,7 @@ pub(crate) use protocols::ServerProtocol;
 pub(crate) use recent::Percentiles;
 pub(crate) use region::{Region, RegionView};
 pub(crate) use small_map::SmallMap;
+pub(crate) use twin::TwinState;
 
 use crate::base::clock::MonotonicClock;
 use crate::base::{gate_slots, latencies};
@@ -116,6 +119,8 @@ struct State {
     health_log: VecDeque<AgentChange>,
     contracts: contract::Contracts,
     disagreements: Disagreements,
+    /// `None` in a single coordinator.
+    cluster: Option<digest::Cluster>,
     ingest: ingest_lag::IngestLag,
     summaries: Arc<Summaries>,
     /// The latest time that a caller has passed in. Summaries are computed for this time.

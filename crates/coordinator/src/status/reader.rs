@@ -16,7 +16,7 @@ use rpc::v1;
 use verdict::{AgentChange, Ms, Witness};
 
 use super::detail::{self, DetailRequest, MonitorDetail};
-use super::monitor_states::MonitorStates;
+use super::monitor_states::{MonitorStates, TwinState};
 use super::summaries::Summaries;
 use crate::base::clock::MonotonicClock;
 
@@ -114,7 +114,39 @@ impl StatusReader {
             let exists = self.summaries.has(request.monitor.as_str());
             exists.then(|| found.ok_or(Unavailable)).transpose()
         };
-        requests.iter().map(result).collect()
+        let mut results: Vec<DetailResult> = requests.iter().map(result).collect();
+        self.compare_remote_twins(&**remote, &mut results).await;
+        results
+    }
+
+    /// Completes the comparisons with twins that exist, but that the monitor's owner does not have.
+    async fn compare_remote_twins(&self, remote: &dyn RemoteDetails, results: &mut [DetailResult]) {
+        let (mut incomplete, mut requests) = (Vec::new(), Vec::new());
+        for detail in results.iter_mut().flatten().flatten() {
+            if let Some((twin, _)) = &detail.twin
+                && twin.verdict.is_none()
+                && self.summaries.has(twin.monitor.as_str())
+            {
+                requests.push(DetailRequest {
+                    monitor: twin.monitor.clone(),
+                    twin: None,
+                });
+                incomplete.push(detail);
+            }
+        }
+        if requests.is_empty() {
+            return;
+        }
+        let twins = requests.iter().zip(remote.details(&requests).await);
+        for (detail, (request, twin)) in incomplete.into_iter().zip(twins) {
+            let inside = twin.ok().flatten().map(|twin| twin.as_twin);
+            let inside = inside.or(Some(TwinState::UNAVAILABLE));
+            detail.twin = Some(TwinState::compare(
+                &request.monitor,
+                inside,
+                &detail.verdict,
+            ));
+        }
     }
 
     /// Returns the agents that are assigned to a monitor. A monitor that does not exist has none.
@@ -150,7 +182,7 @@ impl StatusReader {
         self.states.reported_fault(agent)
     }
 
-    /// Returns how often other agents contradict an agent, for the monitors in this process.
+    /// Returns how often other agents contradict an agent.
     pub(crate) fn disagreement(&self, agent: &str, now: Instant) -> Option<Disagreement> {
         self.states.disagreement(agent, now)
     }

@@ -170,11 +170,6 @@ impl Summaries {
         self.table.lock().rows.len()
     }
 
-    /// Returns a number that increases whenever a row is added, changed or deleted.
-    pub(crate) fn version(&self) -> u64 {
-        self.table.lock().version
-    }
-
     /// Returns a number that increases whenever a monitor is added, deleted or relabelled.
     pub(crate) fn labels_version(&self) -> u64 {
         self.table.lock().labels_version

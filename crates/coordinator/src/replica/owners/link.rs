@@ -14,8 +14,11 @@ use verdict::Ms;
 use super::{Owners, Route};
 use crate::cluster::messages::Messages;
 use crate::control::requests::RequestHandler;
+use crate::identity::roster::{self, Member};
 use crate::replica::protocol::{self, Call, MAX_BATCH, Reply, ToLeader, ToOwner};
 use crate::scheduling::assignment::Assigner;
+use crate::scheduling::placement::Update;
+use crate::status::monitor_states::Digest;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -27,9 +30,25 @@ pub(super) struct Link {
     queue: mpsc::UnboundedSender<ToOwner>,
     calls: Mutex<BTreeMap<u64, oneshot::Sender<Reply>>>,
     next_call: AtomicU64,
+    /// The latest digest of the replica.
+    pub(super) digest: Mutex<Option<Box<Digest>>>,
 }
 
 impl Link {
+    /// Creates a link, and returns it with the receiver of its queue.
+    pub(super) fn new(replica: String) -> (Arc<Self>, mpsc::UnboundedReceiver<ToOwner>) {
+        #[expect(clippy::disallowed_methods, reason = "see `Link::queue`")]
+        let (queue, queued) = mpsc::unbounded_channel();
+        let link = Self {
+            replica,
+            queue,
+            calls: Mutex::default(),
+            next_call: AtomicU64::default(),
+            digest: Mutex::default(),
+        };
+        (Arc::new(link), queued)
+    }
+
     /// Queues a message. It is dropped if the link has ended.
     pub(super) fn send(&self, message: ToOwner) {
         let _ = self.queue.send(message);
@@ -55,29 +74,18 @@ impl Owners {
         assigner: &Assigner,
         requests: &RequestHandler,
     ) {
-        #[expect(clippy::disallowed_methods, reason = "see `Link::queue`")]
-        let (queue, queued) = mpsc::unbounded_channel();
-        let link = Arc::new(Link {
-            replica,
-            queue,
-            calls: Mutex::default(),
-            next_call: AtomicU64::default(),
-        });
-        self.links
-            .lock()
-            .insert(link.replica.clone(), Arc::clone(&link));
+        let (link, queued) = Link::new(replica);
+        self.add_link(&link);
         let (subscribed, subscriptions) = mpsc::channel(model::monitor::LANES.into());
         tokio::select! {
             () = write(queued, sender) => {}
             () = self.read(&link, receiver, subscribed, requests) => {}
-            () = send_monitors(&link, subscriptions, assigner) => {}
+            () = self.send_state(&link, subscriptions, assigner) => {}
         }
         for route in self.routes.lock().iter_mut() {
             route.link.take_if(|known| Arc::ptr_eq(known, &link));
         }
-        self.links
-            .lock()
-            .retain(|_, known| !Arc::ptr_eq(known, &link));
+        self.remove_link(&link);
         link.calls.lock().clear();
     }
 
@@ -121,6 +129,7 @@ impl Owners {
                         self.last_evidence
                             .fetch_max(last_evidence.unwrap_or_default(), Ordering::Relaxed);
                     }
+                    ToLeader::Digest(digest) => self.set_digest(link, digest),
                     ToLeader::Request(request) => requests.handle(request),
                     ToLeader::Reply(number, reply) => {
                         if let Some(caller) = link.calls.lock().remove(&number) {
@@ -129,6 +138,28 @@ impl Owners {
                     }
                 }
             }
+        }
+    }
+
+    /// Sends the state of the agents, and then the monitors of each subscription. Returns if the
+    /// store fails, so that the replica connects and subscribes again.
+    async fn send_state(
+        &self,
+        link: &Link,
+        mut subscriptions: mpsc::Receiver<(u64, Vec<u16>)>,
+        assigner: &Assigner,
+    ) {
+        let sent = async {
+            let members = roster::members(&assigner.store).await?;
+            self.send_agents(link, members.into_iter().map(agent_update));
+            while let Some((number, shards)) = subscriptions.recv().await {
+                assigner.resend(|shard| shards.contains(&shard)).await?;
+                link.send(ToOwner::Complete(number));
+            }
+            Ok::<(), store::StoreError>(())
+        };
+        if let Err(error) = sent.await {
+            tracing::warn!(replica = link.replica, %error, "cannot send monitors to a replica; retrying");
         }
     }
 
@@ -163,18 +194,14 @@ async fn write(mut queued: mpsc::UnboundedReceiver<ToOwner>, sender: mpsc::Sende
     }
 }
 
-/// Sends the monitors of each subscription. Returns if the store fails, so that the replica
-/// connects and subscribes again.
-async fn send_monitors(
-    link: &Link,
-    mut subscriptions: mpsc::Receiver<(u64, Vec<u16>)>,
-    assigner: &Assigner,
-) {
-    while let Some((number, shards)) = subscriptions.recv().await {
-        if let Err(error) = assigner.resend(|shard| shards.contains(&shard)).await {
-            tracing::warn!(replica = link.replica, %error, "cannot send monitors to a replica; retrying");
-            return;
-        }
-        link.send(ToOwner::Complete(number));
+/// Returns the update that gives an agent its stored state.
+fn agent_update(member: Member) -> Update {
+    let agent = member.location.agent;
+    if member.revoked_at_ms.is_some() {
+        return Update::RemoveAgent(agent);
+    }
+    Update::Quarantine {
+        agent,
+        is_quarantined: member.quarantined_at_ms.is_some(),
     }
 }

@@ -46,7 +46,6 @@ pub(super) struct Contract {
 /// A summary of a monitor's tools, for metrics.
 #[derive(Debug)]
 pub(crate) struct ToolsSummary {
-    pub(crate) monitor: String,
     /// Number of tools, by region.
     pub(crate) tools: BTreeMap<String, u32>,
     pub(crate) changes: u64,
@@ -85,7 +84,7 @@ impl Contract {
     }
 
     /// Returns a summary for metrics, or `None` if the contract is not watched.
-    pub(super) fn tools_summary(&self, monitor: &str) -> Option<ToolsSummary> {
+    pub(super) fn tools_summary(&self) -> Option<ToolsSummary> {
         if !self.spec.watch {
             return None;
         }
@@ -105,7 +104,6 @@ impl Contract {
             }
         }
         Some(ToolsSummary {
-            monitor: monitor.to_owned(),
             tools,
             changes: standing.changes(),
             drift: self.drift(),
@@ -366,12 +364,6 @@ impl MonitorStates {
             self.mark_contract(monitor);
             self.notify_contracts();
         }
-    }
-
-    /// Returns a summary for each monitor that watches its contract.
-    pub(crate) fn tools_summaries(&self) -> Vec<ToolsSummary> {
-        let summaries = self.scan(|monitor, entry, _| entry.contract.tools_summary(monitor));
-        summaries.flatten().collect()
     }
 }
 

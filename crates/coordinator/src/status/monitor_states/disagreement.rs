@@ -21,6 +21,9 @@ const MIN_OTHER_AGENTS: usize = 3;
 const HOURS: u64 = 24;
 const HOUR_MS: Ms = 3_600_000;
 
+/// The numbers of compared results and of contradicted results.
+pub(super) type Counts = (u64, u64);
+
 /// For each agent, hourly counts as `(hour, compared results, contradicted results)`.
 #[derive(Debug, Default)]
 pub(super) struct Disagreements(BTreeMap<String, VecDeque<(u64, u64, u64)>>);
@@ -49,18 +52,29 @@ impl Disagreements {
         }
     }
 
-    #[expect(clippy::cast_precision_loss, reason = "the ratio is only displayed")]
-    fn of(&self, agent: &str, now: Ms) -> Option<Disagreement> {
-        let hours = self.0.get(agent)?.iter();
+    fn counts(&self, agent: &str, now: Ms) -> Counts {
+        let hours = self.0.get(agent).into_iter().flatten();
         let recent = hours.filter(|(hour, ..)| hour + HOURS > now / HOUR_MS);
-        let (compared, contradicted) = recent.fold((0, 0), |(compared, contradicted), hour| {
-            (compared + hour.1, contradicted + hour.2)
-        });
-        (compared > 0).then(|| Disagreement {
-            ratio: contradicted as f64 / compared as f64,
-            compared,
-        })
+        recent.map(|hour| (hour.1, hour.2)).fold((0, 0), sum)
     }
+
+    /// Returns the counts of every agent.
+    pub(super) fn all(&self, now: Ms) -> BTreeMap<String, Counts> {
+        let counts = |agent: &String| (agent.clone(), self.counts(agent, now));
+        self.0.keys().map(counts).collect()
+    }
+}
+
+const fn sum(left: Counts, right: Counts) -> Counts {
+    (left.0 + right.0, left.1 + right.1)
+}
+
+#[expect(clippy::cast_precision_loss, reason = "the ratio is only displayed")]
+fn ratio_of((compared, contradicted): Counts) -> Option<Disagreement> {
+    (compared > 0).then(|| Disagreement {
+        ratio: contradicted as f64 / compared as f64,
+        compared,
+    })
 }
 
 /// Returns whether most of `others` contradict `is_up`, or `None` if there are too few of them.
@@ -108,7 +122,9 @@ impl MonitorStates {
     /// Returns an agent's disagreement, or `None` if none of its recent results could be compared.
     pub(crate) fn disagreement(&self, agent: &str, now: Instant) -> Option<Disagreement> {
         let at = self.clock.ms(now);
-        self.lock().disagreements.of(agent, at)
+        let state = self.lock();
+        let others = state.cluster.iter().flat_map(|it| it.disagreements(agent));
+        ratio_of(others.fold(state.disagreements.counts(agent, at), sum))
     }
 }
 
@@ -138,21 +154,21 @@ mod tests {
     #[test]
     fn ratio_covers_the_last_24_hours() {
         let mut all = Disagreements::default();
-        assert_eq!(all.of("a", 0), None);
+        assert_eq!(ratio_of(all.counts("a", 0)), None);
         for (hour, is_contradicted) in [(0, true), (1, true), (1, false), (2, false), (2, false)] {
             all.add("a", hour * HOUR_MS, is_contradicted);
         }
         let (ratio, compared) = (0.4, 5);
         assert_eq!(
-            all.of("a", 2 * HOUR_MS),
+            ratio_of(all.counts("a", 2 * HOUR_MS)),
             Some(Disagreement { ratio, compared })
         );
         let (ratio, compared) = (0.25, 4);
         assert_eq!(
-            all.of("a", 24 * HOUR_MS),
+            ratio_of(all.counts("a", 24 * HOUR_MS)),
             Some(Disagreement { ratio, compared })
         );
-        assert_eq!(all.of("a", 26 * HOUR_MS), None);
+        assert_eq!(ratio_of(all.counts("a", 26 * HOUR_MS)), None);
         all.add("b", 30 * HOUR_MS, false);
         assert_eq!(all.0.len(), 1, "agents without recent results are deleted");
     }

@@ -10,7 +10,7 @@ use verdict::{AgentChange, Ask, Call, Ms, Policy, Suspicion, Witness};
 
 use super::policy::with_user_settings;
 use super::region::RegionView;
-use super::{MonitorStates, State};
+use super::{MonitorStates, State, TwinState};
 use crate::base::clock::duration_ms;
 
 /// A snapshot of one monitor, for the API.
@@ -21,6 +21,7 @@ pub(crate) struct MonitorView {
     pub(crate) regions: Vec<RegionView>,
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
+    pub(crate) as_twin: TwinState,
 }
 
 /// Builds an evaluator's policy from a monitor's spec.
@@ -83,12 +84,10 @@ impl State {
         let was_asked = std::mem::replace(&mut entry.twin_asked_for, suspected) == suspected;
         let is_newly_suspected = !was_asked && suspected.is_some();
         let twin = entry.twin.as_ref().filter(|_| is_newly_suspected).cloned();
-        if let Some(twin) = twin
-            && let Some(inside) = self.monitors.get_mut(twin.as_str())
-        {
-            inside.evaluator.look_now();
-            self.collect_output(twin.as_str());
+        if let Some(twin) = twin {
+            self.probe_twin(twin.as_str());
         }
+        self.want_twin(monitor);
     }
 }
 
@@ -130,6 +129,7 @@ impl MonitorStates {
         let entry = state.monitors.get(monitor)?;
         let evaluator = &entry.evaluator;
         let mut views = evaluator.regions(&state.mesh, at);
+        let as_twin = TwinState::of(evaluator, &views);
         for region in entry.regions.keys() {
             if !views.iter().any(|view| *view.region == **region) {
                 views.push(verdict::RegionView {
@@ -153,6 +153,7 @@ impl MonitorStates {
             regions: views.into_iter().map(view).collect(),
             independent: panel.usual(),
             quorum: evaluator.quorum(),
+            as_twin,
         };
         // A caller that reads many monitors in a row must not starve ingestion.
         parking_lot::MutexGuard::unlock_fair(state);

@@ -4,12 +4,10 @@
 //! an outage end and a resumed monitor starts without one. Older clients can parse that verdict,
 //! because only its reason is new.
 
-use std::collections::BTreeSet;
-
 use model::verdict::Verdict;
 use verdict::{Evidence, Ms, Transition, Witness};
 
-use super::{MonitorStates, State};
+use super::State;
 
 /// The reason of a paused monitor's verdict.
 const PAUSED: &str = "paused";
@@ -63,13 +61,5 @@ impl State {
         if is_reported {
             self.queue_transition(monitor, transition);
         }
-    }
-}
-
-impl MonitorStates {
-    /// Returns the names of the paused monitors.
-    pub(crate) fn paused(&self) -> BTreeSet<String> {
-        let paused = self.scan(|name, entry, _| entry.is_paused.then(|| name.to_owned()));
-        paused.flatten().collect()
     }
 }

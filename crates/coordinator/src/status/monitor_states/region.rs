@@ -53,6 +53,7 @@ impl Region {
     }
 
     /// Returns a copy without the recent latencies, which are large and which metrics do not use.
+    #[cfg(any(test, feature = "simulation"))]
     pub(super) fn clone_for_metrics(&self) -> Self {
         Self {
             since: self.since,

@@ -4,7 +4,6 @@
 //! batch, and processes the copies without it. Each monitor's copy is consistent, but two monitors
 //! may be copied at slightly different times.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -21,11 +20,11 @@ use crate::status::monitor_rows::{MonitorRow, Part, Row, Size, ToolsRow, Verdict
 const RULE_WITHOUT_QUORUM: &str = "1b";
 
 /// A copy of one region of a monitor.
+#[cfg(any(test, feature = "simulation"))]
 #[derive(Debug)]
 pub(crate) struct RegionRow {
-    pub(crate) monitor: String,
-    pub(crate) region: String,
-    pub(crate) state: RegionState,
+    #[cfg(test)]
+    pub(crate) monitor: Arc<str>,
     pub(crate) counters: Region,
 }
 
@@ -50,18 +49,6 @@ impl MonitorStates {
         std::iter::from_fn(next_batch).flatten()
     }
 
-    /// Returns the name and labels of every monitor.
-    pub(crate) fn labels(&self) -> Vec<(String, BTreeMap<String, String>)> {
-        self.scan(|name, entry, _| {
-            let labels = entry
-                .labels
-                .iter()
-                .map(|(key, value)| (key.clone(), value.clone()));
-            (name.to_owned(), labels.collect())
-        })
-        .collect()
-    }
-
     /// Returns one part of every monitor, in name order.
     pub(crate) fn rows(
         &self,
@@ -72,29 +59,18 @@ impl MonitorStates {
         Box::new(self.scan(move |name, entry, mesh| entry.row(name, part, mesh, at)))
     }
 
-    /// Returns every region of every monitor, ordered by monitor and then by region.
-    pub(crate) fn regions(&self, now: Instant) -> impl Iterator<Item = RegionRow> {
-        let at = self.clock.ms(now);
-        let copy = move |monitor: &str, entry: &MonitorEntry, mesh: &Mesh| {
-            let views = entry.evaluator.regions(mesh, at);
-            let rows = entry.regions.iter().map(|(name, region)| {
-                let view = views.iter().find(|view| *view.region == **name);
-                RegionRow {
-                    monitor: monitor.to_owned(),
-                    region: name.to_string(),
-                    state: view.map_or(RegionState::Unknown, |view| view.state),
-                    counters: region.clone_for_metrics(),
-                }
+    /// Calls `visit` for every region of every monitor, ordered by monitor and then by region.
+    #[cfg(any(test, feature = "simulation"))]
+    pub(crate) fn for_each_region(&self, _now: Instant, mut visit: impl FnMut(&RegionRow)) {
+        let rows = self.scan(|_, entry, _| {
+            let rows = entry.regions.values().map(|region| RegionRow {
+                #[cfg(test)]
+                monitor: Arc::clone(&entry.name),
+                counters: region.clone_for_metrics(),
             });
             rows.collect::<Vec<_>>()
-        };
-        self.scan(copy).flatten()
-    }
-
-    /// Calls `visit` for each of [`Self::regions`].
-    #[cfg(any(test, feature = "simulation"))]
-    pub(crate) fn for_each_region(&self, now: Instant, mut visit: impl FnMut(&RegionRow)) {
-        self.regions(now).for_each(|row| visit(&row));
+        });
+        rows.flatten().for_each(|row| visit(&row));
     }
 }
 
@@ -110,7 +86,7 @@ impl MonitorEntry {
         } else if part == Part::Labels {
             row.labels = pairs(self.labels.iter());
         } else if part == Part::Tools {
-            row.tools = self.contract.tools_summary(name).map(|summary| ToolsRow {
+            row.tools = self.contract.tools_summary().map(|summary| ToolsRow {
                 tools: summary.tools.into_iter().collect(),
                 changes: summary.changes,
                 drift: summary.drift,

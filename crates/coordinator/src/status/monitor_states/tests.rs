@@ -1,4 +1,5 @@
 mod deadlines;
+mod digest;
 mod disagreement;
 mod group;
 

@@ -188,3 +188,48 @@ async fn declared_monitor_is_unavailable_until_its_owner_answers() {
     assert_eq!(exists("docs").await, Err(Unavailable));
     assert_eq!(exists("other").await, Ok(false));
 }
+
+/// Several owners, of which the one that has a monitor answers for it.
+#[derive(Debug)]
+struct Owners(Vec<Arc<MonitorStates>>);
+
+impl RemoteDetails for Owners {
+    fn details<'a>(&'a self, requests: &'a [DetailRequest]) -> BoxFuture<'a, Vec<DetailResult>> {
+        let detail = |DetailRequest { monitor, twin }: &DetailRequest| {
+            let mut owners = self.0.iter();
+            let found = owners
+                .find_map(|it| MonitorDetail::read(it, monitor.as_str(), twin.as_ref(), now()));
+            found.map(Some).ok_or(Unavailable)
+        };
+        std::future::ready(Vec::from_iter(requests.iter().map(detail))).boxed()
+    }
+
+    fn stored_before(&self) -> Ms {
+        0
+    }
+
+    fn last_evidence(&self) -> Option<Ms> {
+        None
+    }
+}
+
+#[tokio::test]
+async fn detail_compares_with_a_twin_on_another_replica() {
+    let (outside, summaries) = (states(), Arc::<Summaries>::default());
+    outside.set(&monitor("public"), now());
+    for name in ["public", "docs", "unserved"] {
+        summaries.declare(&monitor(name), 0);
+    }
+    let owners = Arc::new(Owners(vec![outside, owner_states()]));
+    let leader = StatusReader::remote(states(), summaries, owners);
+    let table = [
+        ("docs", Some(Verdict::Up)),
+        ("unserved", Some(Verdict::Unknown)),
+        ("missing", None),
+    ];
+    for (twin, verdict) in table {
+        let (id, twin) = (monitor("public").id, monitor(twin).id);
+        let detail = leader.detail(&id, Some(&twin)).await.unwrap().unwrap();
+        assert_eq!(detail.twin.unwrap().0.verdict, verdict.map(Into::into));
+    }
+}

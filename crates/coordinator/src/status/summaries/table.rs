@@ -17,7 +17,6 @@ pub(super) struct Table {
     pub(super) by_expiry: BTreeSet<(i64, Arc<str>)>,
     /// Each distinct set of labels, and the number of monitors that have it.
     pub(super) labels: BTreeMap<Arc<Labels>, usize>,
-    pub(super) version: u64,
     pub(super) labels_version: u64,
     pub(super) subscribers: Vec<Weak<DirtySet>>,
 }
@@ -47,14 +46,12 @@ impl Table {
         };
         self.index(&row);
         self.rows.insert(Arc::clone(&row.monitor.name), row);
-        self.version += 1;
     }
 
     pub(super) fn remove(&mut self, monitor: &str) {
         if let Some(row) = self.rows.remove(monitor) {
             self.unindex(&row);
             self.release_labels(&row.monitor.labels);
-            self.version += 1;
             self.labels_version += 1;
         }
     }
@@ -71,7 +68,6 @@ impl Table {
         let after = row.clone();
         self.unindex(&before);
         self.index(&after);
-        self.version += 1;
         self.subscribers.retain(|subscriber| {
             let dirty = subscriber.upgrade();
             dirty

@@ -61,20 +61,19 @@ fn counts_and_indexes_follow_updates_and_deletions() {
 }
 
 #[test]
-fn versions_change_only_with_the_rows() {
+fn labels_version_changes_only_with_the_labels() {
     let summaries = table(&["a", "b"]);
-    let versions = || (summaries.version(), summaries.labels_version());
-    let (version, labels_version) = versions();
+    let version = summaries.labels_version();
     summaries.declare(&monitor("a", "search"), 2);
     summaries.update("a", summary(Verdict::Up));
-    assert_eq!(versions(), (version, labels_version));
+    assert_eq!(summaries.labels_version(), version);
     let labels = |name| Arc::clone(&summaries.get(name).unwrap().monitor.labels);
     assert!(Arc::ptr_eq(&labels("a"), &labels("b")));
 
     summaries.update("a", summary(Verdict::Outage));
-    assert_eq!(versions(), (version + 1, labels_version));
+    assert_eq!(summaries.labels_version(), version);
     summaries.declare(&monitor("a", "billing"), 2);
-    assert_eq!(versions(), (version + 2, labels_version + 1));
+    assert_eq!(summaries.labels_version(), version + 1);
 }
 
 #[test]

@@ -339,12 +339,17 @@ fn severe_change_degrades_outcomes_of_agents_that_see_it() {
     };
     fixture.states.set(&monitor(1, never), fixture.now);
     assert_eq!(effective(&fixture, "eu-2", &Outcome::Ok), Outcome::Ok);
-    let summaries = fixture.states.tools_summaries();
+    let summaries = tools_summaries(&fixture.states);
     assert_eq!(
         summaries[0].drift,
         Some(Some(ChangeClass::SecurityRelevant))
     );
     assert_eq!((summaries[0].tools["eu"], summaries[0].changes), (1, 1));
+}
+
+fn tools_summaries(states: &MonitorStates) -> Vec<ToolsSummary> {
+    let summaries = states.scan(|_, entry, _| entry.contract.tools_summary());
+    summaries.flatten().collect()
 }
 
 #[test]
@@ -366,7 +371,7 @@ fn ignores_sightings_if_unwatched_or_from_another_generation() {
     let mut new = record(&kind);
     new.generation = 2;
     fixture.sees("eu-1", &new).unwrap();
-    assert!(fixture.states.tools_summaries().is_empty());
+    assert!(tools_summaries(&fixture.states).is_empty());
     fixture
         .states
         .set(&monitor(3, ContractSpec::default()), fixture.now);

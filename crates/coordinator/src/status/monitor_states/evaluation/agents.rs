@@ -87,7 +87,11 @@ impl MonitorStates {
         (state.mesh.told(agent), state.mesh.since(agent))
     }
 
-    fn update_mesh(&self, now: Instant, change: impl FnOnce(&mut State, Ms)) {
+    pub(in crate::status::monitor_states) fn update_mesh(
+        &self,
+        now: Instant,
+        change: impl FnOnce(&mut State, Ms),
+    ) {
         let at = self.clock.ms(now);
         let mut state = self.lock();
         change(&mut state, at);

@@ -35,9 +35,9 @@ fn evidence_is_applied_while_a_scrape_is_paused() {
             "locked at {}",
             row.monitor
         );
-        if row.monitor == "a50" {
+        if &*row.monitor == "a50" {
             fixture.states.apply_outcome(&context, &record).unwrap();
-        } else if row.monitor == "docs" {
+        } else if &*row.monitor == "docs" {
             results_of_docs = row.counters.results().len();
         }
     });
