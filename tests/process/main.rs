@@ -12,6 +12,7 @@ mod crash;
 mod demo;
 mod deploy;
 mod gates;
+mod import;
 mod local_agent;
 mod observability;
 mod outbox;

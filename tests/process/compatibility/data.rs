@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use store_postgres::testing::Server as Database;
 use support::eventually;
 use support::http_client::send;
 use support::process::{Daemon, binary};
@@ -223,6 +224,30 @@ async fn released_store_and_agent_state_open_whole() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     panic!("results are missing: {evidence:#}\n{}", agent.log());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn released_store_imports_whole() {
+    let (Some(recording), Some(database)) = (Recording::unpack(), Database::start_or_skip()) else {
+        return;
+    };
+    let url = format!("--database-url {}", database.url());
+    let import = format!("parallax-coordinator import --data-dir coordinator {url}");
+    let output = recording.command(&import).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let arguments = format!(
+        "{url} --secrets-key-file coordinator/secrets.key --admin-key-file coordinator/admin.key \
+         --cluster-listen {}",
+        free_address()
+    );
+    let _coordinator = recording.start_coordinator(&arguments).await;
+    for _ in 0..300 {
+        if send(recording.http, "", "GET", "/readyz", "").await.status == 200 {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    recording.assert_stored_data(&recorded_responses()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
