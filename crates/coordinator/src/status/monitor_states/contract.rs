@@ -3,7 +3,7 @@
 
 mod uploads;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -352,6 +352,14 @@ impl MonitorStates {
     /// Restores a contract that was stored before a restart.
     pub(crate) fn restore_contract(&self, monitor: &str, mut standing: Standing, now: Instant) {
         let at = self.clock.ms(now);
+        // A replica that takes over a lane knows the assignment already, and it is not stored.
+        let assigned = self.lock().monitors.get(monitor).map(|entry| {
+            let witnesses = entry.evaluator.panel().witnesses().iter();
+            BTreeSet::from_iter(witnesses.map(|witness| witness.agent.clone()))
+        });
+        if let Some(agents) = assigned.filter(|agents| !agents.is_empty()) {
+            standing.assign(agents, at);
+        }
         let restored = self.change_contract(monitor, |known| {
             // Keep the pin from the monitor's spec, which was loaded first.
             let declared = known.pin().map(|pin| pin.fingerprint.clone());

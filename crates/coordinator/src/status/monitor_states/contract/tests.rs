@@ -389,6 +389,21 @@ fn unassigning_an_agent_discards_its_sighting() {
 }
 
 #[test]
+fn contract_that_is_restored_after_the_assignment_ignores_unassigned_agents() {
+    let mut before = fixture();
+    before.sees("eu-1", &record(&surface("kind"))).unwrap();
+    before.sees("eu-2", &record(&surface("mean"))).unwrap();
+    let stored = serde_json::to_vec(&before.standing()).unwrap();
+
+    let after = fixture();
+    after.assign("docs", &["eu-1"]);
+    let stored = serde_json::from_slice(&stored).unwrap();
+    after.states.restore_contract("docs", stored, after.now);
+    assert_eq!(after.standing().pin(), before.standing().pin());
+    assert!(!after.standing().is_drifting());
+}
+
+#[test]
 fn invalid_records_are_rejected_with_the_field_name() {
     type Break<T> = fn(&mut T);
     let seen: [(Break<v1::SurfaceSeen>, &str); 3] = [
