@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use verdict::Ms;
 
-use super::{Owners, Route};
+use super::{Owners, Route, STALE_AFTER};
 use crate::cluster::messages::Messages;
 use crate::control::requests::RequestHandler;
 use crate::identity::roster::{self, Member};
@@ -125,6 +125,9 @@ impl Owners {
                         stored_before,
                         last_evidence,
                     } => {
+                        if self.is_misrouted(link, &shards, Instant::now()) {
+                            return;
+                        }
                         self.record_progress(link, &shards, stored_before);
                         self.last_evidence
                             .fetch_max(last_evidence.unwrap_or_default(), Ordering::Relaxed);
@@ -161,6 +164,18 @@ impl Owners {
         if let Err(error) = sent.await {
             tracing::warn!(replica = link.replica, %error, "cannot send monitors to a replica; retrying");
         }
+    }
+
+    /// Returns whether `link` serves an overdue shard that is not routed to it. A former owner's late
+    /// subscription causes that. The link must then end, so that the replica subscribes again.
+    fn is_misrouted(&self, link: &Arc<Link>, served: &[u16], now: Instant) -> bool {
+        let is_misrouted = |route: &Route| {
+            let is_routed = route.link.as_ref().is_some_and(|it| Arc::ptr_eq(it, link));
+            !is_routed && now > route.reported.unwrap_or(self.started) + STALE_AFTER
+        };
+        let routes = self.routes.lock();
+        let route_of = |shard: &u16| routes.get(usize::from(*shard));
+        served.iter().filter_map(route_of).any(is_misrouted)
     }
 
     fn record_progress(&self, link: &Arc<Link>, shards: &[u16], stored_before: Ms) {
@@ -203,5 +218,30 @@ fn agent_update(member: Member) -> Update {
     Update::Quarantine {
         agent,
         is_quarantined: member.quarantined_at_ms.is_some(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::clock::MonotonicClock;
+
+    #[test]
+    fn owner_subscribes_again_if_its_shard_is_routed_to_a_former_owner() {
+        let now = Instant::now();
+        let owners = Owners::new(MonotonicClock::new(
+            now.into_std(),
+            jiff::Timestamp::UNIX_EPOCH,
+        ));
+        let [former, owner] = ["former", "owner"].map(|id| Link::new(id.to_owned()).0);
+        owners.routes.lock()[1].link = Some(Arc::clone(&owner));
+        owners.routes.lock()[2].link = Some(former);
+        let later = owners.started + 2 * STALE_AFTER;
+        assert!(
+            !owners.is_misrouted(&owner, &[1, 2], now),
+            "it may be moving"
+        );
+        assert!(!owners.is_misrouted(&owner, &[1], later));
+        assert!(owners.is_misrouted(&owner, &[1, 2], later));
     }
 }
