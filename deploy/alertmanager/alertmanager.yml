@@ -54,6 +54,10 @@ inhibit_rules:
   - source_matchers: [alertname = ParallaxStoreRefuses]
     target_matchers: [alertname = ParallaxCoordinatorLag]
     equal: [job]
+  # A database outage affects every shard, the leader and every replica, and should page only once.
+  - source_matchers: [alertname = ParallaxShardsUnowned]
+    target_matchers: ["alertname =~ 'Parallax(NoLeader|ReplicaWithoutLease|StoreRefuses)'"]
+    equal: [job]
 
 receivers:
   - name: pager

@@ -154,6 +154,37 @@ groups:
           runbook_url: https://runbooks.example.com/ParallaxReplicaDown.md
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
 
+      # A failover takes about 15 s. Only the replicas of a cluster export these gauges.
+      - alert: ParallaxShardsUnowned
+        expr: 256 - sum by (job) (parallax_cluster_shards) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} of the cluster's 256 shards have no owner that can be scraped"
+          description: "Outages of the monitors in these shards will not raise alerts. If all shards are affected, the usual cause is that PostgreSQL is unavailable. Agents continue to probe and buffer their results."
+          runbook_url: https://runbooks.example.com/ParallaxShardsUnowned.md
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
+
+      - alert: ParallaxNoLeader
+        expr: max by (job) (parallax_cluster_is_leader) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster has no leader that can be scraped"
+          description: "Without a leader, the cluster opens no incidents, sends no notifications and accepts no changes. The usual cause is that PostgreSQL is unavailable."
+          runbook_url: https://runbooks.example.com/ParallaxNoLeader.md
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
+
+      - alert: ParallaxReplicaWithoutLease
+        expr: max by (job, instance) (parallax_cluster_has_lease) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The coordinator replica {{ $labels.instance }} has lost its lease"
+          description: "The replica cannot reach PostgreSQL and has stopped evaluating. Replicas that can reach it take over the work."
+          runbook_url: https://runbooks.example.com/ParallaxReplicaWithoutLease.md
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
+
       - alert: ParallaxCoordinatorLag
         expr: max by (job) (parallax_coordinator_ingest_lag_seconds) > 30
         for: 5m

@@ -516,3 +516,47 @@ tests:
       - expr: max by (monitor) (count_over_time(ALERTS{alertname="ParallaxOutage"}[1h]))
         eval_time: 30m
         exp_samples: [{ labels: '{monitor="docs"}', value: 31 }]
+
+  # Replica a, the leader, loses the database in minute 5, and b takes over within 15 s. In minute 10,
+  # b loses the database too. Both are back in minute 15.
+  - name: replicas lose the database
+    interval: 15s
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="b"}', values: "1+0x80" }
+      - { series: 'parallax_cluster_has_lease{job="p",instance="a"}', values: "1+0x19 0+0x39 1+0x20" }
+      - { series: 'parallax_cluster_has_lease{job="p",instance="b"}', values: "1+0x39 0+0x19 1+0x20" }
+      - { series: 'parallax_cluster_is_leader{job="p",instance="a"}', values: "1+0x19 0+0x60" }
+      - { series: 'parallax_cluster_is_leader{job="p",instance="b"}', values: "0+0x20 1+0x18 0+0x19 1+0x20" }
+      - { series: 'parallax_cluster_shards{job="p",instance="a"}', values: "128+0x19 0+0x39 128+0x20" }
+      - { series: 'parallax_cluster_shards{job="p",instance="b"}', values: "128+0x20 256+0x18 0+0x19 128+0x20" }
+    promql_expr_test:
+      # The failover has not paged.
+      - expr: count by (alertname, instance) (last_over_time(ALERTS{alertstate="firing"}[9m]))
+        eval_time: 9m
+        exp_samples: [{ labels: '{alertname="ParallaxReplicaWithoutLease",instance="a"}', value: 1 }]
+      - expr: count by (alertname) (ALERTS{alertstate="firing",severity="critical"})
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="ParallaxShardsUnowned"}', value: 1 }
+          - { labels: '{alertname="ParallaxNoLeader"}', value: 1 }
+      - { expr: ALERTS, eval_time: 16m, exp_samples: [] }
+
+  - name: some shards have no owner
+    interval: 1m
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1+0x5" }
+      - { series: 'parallax_cluster_is_leader{job="p",instance="a"}', values: "1+0x5" }
+      - { series: 'parallax_cluster_shards{job="p",instance="a"}', values: "86+0x5" }
+      - { series: 'parallax_cluster_shards{job="p",instance="b"}', values: "85+0x5" }
+      - { series: 'parallax_cluster_shards{job="healthy",instance="c"}', values: "256+0x5" }
+    alert_rule_test:
+      - { alertname: ParallaxNoLeader, eval_time: 2m, exp_alerts: [] }
+      - alertname: ParallaxShardsUnowned
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { job: p, severity: critical }
+            exp_annotations:
+              summary: "85 of the cluster's 256 shards have no owner that can be scraped"
+              description: "Outages of the monitors in these shards will not raise alerts. If all shards are affected, the usual cause is that PostgreSQL is unavailable. Agents continue to probe and buffer their results."
+              runbook_url: https://runbooks.example.com/ParallaxShardsUnowned.md
+              dashboard_url: https://grafana.example.com/d/parallax-coordinator

@@ -16,8 +16,13 @@ use super::queries::{self, DashboardQuery, MONITOR, QueryKind};
 use super::results::{self, QueryResult};
 use super::{is_installed, rules};
 
-/// Metrics that are exposed only with `--monitors-dir`, which this mesh does not use.
-const ABSENT: &[&str] = &["parallax_coordinator_monitors_dir_ok"];
+/// Metrics that are exposed only with `--monitors-dir` or a database, which this mesh does not use.
+const ABSENT: &[&str] = &[
+    "parallax_coordinator_monitors_dir_ok",
+    "parallax_cluster_has_lease",
+    "parallax_cluster_is_leader",
+    "parallax_cluster_shards",
+];
 
 /// Maximum time for an injected fault to show up in every panel.
 const TIMEOUT: Duration = Duration::from_secs(120);

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use api_types::agents::Disagreement;
+use api_types::health::ReplicaHealth;
 use model::credential::{CredentialState, WallState};
 use model::verdict::Verdict;
 use model::{Era, Failure, Outcome, Phase, Reason, RegionState, Revision, Step, Transport};
@@ -105,6 +106,7 @@ pub(super) fn scrape(detail: MetricsDetail) -> anyhow::Result<Scrape> {
         process: telemetry::process::measures(),
         refused: Admission::default().rejection_counts(),
         store_ok: true,
+        gauges: super::replica::gauges(&ReplicaHealth::default()),
         ..DataValues::default()
     };
     Ok(Scrape {

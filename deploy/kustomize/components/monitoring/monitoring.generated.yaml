@@ -333,6 +333,41 @@ spec:
         for: 5m
         labels:
           severity: warning
+      - alert: ParallaxShardsUnowned
+        annotations:
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
+          description: Outages of the monitors in these shards will not raise alerts.
+            If all shards are affected, the usual cause is that PostgreSQL is unavailable.
+            Agents continue to probe and buffer their results.
+          runbook_url: https://runbooks.example.com/ParallaxShardsUnowned.md
+          summary: '{{ $value }} of the cluster''s 256 shards have no owner that can be
+            scraped'
+        expr: 256 - sum by (job) (parallax_cluster_shards) > 0
+        for: 1m
+        labels:
+          severity: critical
+      - alert: ParallaxNoLeader
+        annotations:
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
+          description: Without a leader, the cluster opens no incidents, sends no notifications
+            and accepts no changes. The usual cause is that PostgreSQL is unavailable.
+          runbook_url: https://runbooks.example.com/ParallaxNoLeader.md
+          summary: The cluster has no leader that can be scraped
+        expr: max by (job) (parallax_cluster_is_leader) == 0
+        for: 1m
+        labels:
+          severity: critical
+      - alert: ParallaxReplicaWithoutLease
+        annotations:
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
+          description: The replica cannot reach PostgreSQL and has stopped evaluating.
+            Replicas that can reach it take over the work.
+          runbook_url: https://runbooks.example.com/ParallaxReplicaWithoutLease.md
+          summary: The coordinator replica {{ $labels.instance }} has lost its lease
+        expr: max by (job, instance) (parallax_cluster_has_lease) == 0
+        for: 2m
+        labels:
+          severity: warning
       - alert: ParallaxCoordinatorLag
         annotations:
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
