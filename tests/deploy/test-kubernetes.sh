@@ -2,12 +2,14 @@
 # Installs the charts, kustomizations and GitOps Jobs on a disposable cluster, with images of the
 # binaries in BIN_DIR:
 #
-#   test-kubernetes.sh BIN_DIR
+#   test-kubernetes.sh BIN_DIR [STEP...]
+#
+# Each STEP names a function of kubernetes/scenario.sh. By default, all steps run.
 #
 # PARALLAX_CRD_DIR (default: ../shared/ecosystem/schemas) is an optional directory of third-party
 # CustomResourceDefinitions. Manifests whose definitions are not there are reported as skipped.
 set -euo pipefail
-bin=$(realpath "${1:?usage: test-kubernetes.sh BIN_DIR}")
+bin=$(realpath "${1:?usage: test-kubernetes.sh BIN_DIR [STEP...]}")
 cd "$(dirname "$0")/../.."
 
 if [ "$(id -u)" != 0 ] || [ ! -d /sys/fs/cgroup/memory ]; then
@@ -19,6 +21,6 @@ if ! command -v micromamba >/dev/null; then
   exit
 fi
 deploy/prepare.sh containerd:containerd runc:runc nft:nftables iptables:iptables busybox:busybox-static ip:iproute2 \
-  jq:jq curl:curl openssl:openssl strip:binutils
+  jq:jq curl:curl openssl:openssl strip:binutils initdb:postgresql
 exec tests/deploy/kubernetes/cluster.sh tests/deploy/kubernetes/scenario.sh "$bin" \
-  "$(realpath -m "${PARALLAX_CRD_DIR:-../shared/ecosystem/schemas}")"
+  "$(realpath -m "${PARALLAX_CRD_DIR:-../shared/ecosystem/schemas}")" "${@:2}"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The steps of test-kubernetes.sh, which run inside cluster.sh: scenario.sh BIN_DIR CRD_DIR
+# The steps of test-kubernetes.sh, which run inside cluster.sh: scenario.sh BIN_DIR CRD_DIR [STEP...]
 set -euo pipefail
 shopt -s inherit_errexit
 bin=$1
@@ -36,7 +36,8 @@ namespace() {
   run kubectl label namespace "$1" pod-security.kubernetes.io/{enforce,warn}=restricted
 }
 
-secret() { kubectl -n parallax get secret "$1" -o json | jq -r --arg key "$2" '.data[$key] | @base64d'; }
+# secret NAME KEY [NAMESPACE]
+secret() { kubectl -n "${3:-parallax}" get secret "$1" -o json | jq -r --arg key "$2" '.data[$key] | @base64d'; }
 request() { curl --silent --show-error --max-time 20 --cacert "$PARALLAX_API_CA_FILE" "$@"; }
 api() { request --fail --oauth2-bearer "$PARALLAX_API_KEY" "$PARALLAX_API/api/v1/$1"; }
 # holds ROUTE CONDITION: prints the response, which is shown if the condition never holds.
@@ -78,12 +79,13 @@ prepare() {
   printf '#!/bin/sh\n{ cat; echo; } >>%s\necho Content-Type: text/plain\necho\n' "$work/webhooks" >"$work/www/cgi-bin/hook"
   chmod +x "$work/www/cgi-bin/hook"
   busybox httpd -p 10.200.0.1:8099 -h "$work/www"
+
+  namespace docs
+  run kubectl apply -k deploy/gitops/app
 }
 
 install_mesh() {
   step "helm install brings up a coordinator and two agents, which see the server as up"
-  namespace docs
-  run kubectl apply -k deploy/gitops/app
   namespace parallax
   run kubectl -n parallax create secret generic variables --from-literal WEBHOOK_URL=http://10.200.0.1:8099/cgi-bin/hook
   run helm install parallax "$chart" -n parallax --values "$here/values.yaml" --wait --timeout 3m
@@ -243,6 +245,52 @@ END
   run kubectl -n other delete statefulsets --all
 }
 
+# Starts PostgreSQL on the node, where /run is private to the cluster.
+start_postgres() {
+  local programs=(/usr/lib/postgresql/*/bin) as_postgres=(setpriv --reuid postgres --regid postgres --clear-groups env --chdir /)
+  install -d -o postgres /run/database
+  run "${as_postgres[@]}" "${programs[-1]}/initdb" --pgdata /run/database --username parallax --no-sync
+  echo "host all all 10.200.0.0/24 trust" >>/run/database/pg_hba.conf
+  run "${as_postgres[@]}" "${programs[-1]}/pg_ctl" start --pgdata /run/database --log /run/database/log \
+    --options "-h 10.200.0.1 -k /run/database"
+}
+
+replica_pods() { kubectl -n replicas get pods -l app.kubernetes.io/component=coordinator "$@"; }
+
+# Succeeds if three replicas share all shards and one of them is the leader.
+replicas_share_shards() {
+  for address in $(replica_pods -o 'jsonpath={.items[*].status.podIP}'); do
+    request --connect-to "::$address:" "$PARALLAX_API/health/replica"
+  done | tee -a /dev/stderr |
+    jq -se 'length == 3 and all(.shards >= 84) and (map(.shards) | add) == 256 and (map(select(.is_leader)) | length) == 1'
+}
+
+replicated_mesh() {
+  step "three replicas on PostgreSQL survive a rolling upgrade and the deletion of a Pod"
+  start_postgres
+  namespace replicas
+  run kubectl -n replicas create secret generic database --from-literal url=postgres://parallax@10.200.0.1/postgres
+  run kubectl -n replicas create secret generic variables --from-literal WEBHOOK_URL=http://10.200.0.1:8099/cgi-bin/hook
+  local release=(upgrade --install parallax "$chart" -n replicas --values "$here/values.yaml" --wait --timeout 3m
+    --set "database.urlSecret.name=database,agent.replicas=1")
+  run helm "${release[@]}"
+  export PARALLAX_API=https://parallax.replicas.svc:8443 PARALLAX_API_CA_FILE=$work/ca.crt
+  PARALLAX_API_KEY=$(secret parallax-keys admin.key replicas)
+  secret parallax-tls ca.crt replicas >"$PARALLAX_API_CA_FILE"
+  eventually replicas_share_shards
+  eventually holds monitors/docs/status '.verdict == "up"'
+
+  run helm "${release[@]}" --set-string coordinator.podAnnotations.revision=2
+  eventually replicas_share_shards
+  run kubectl -n replicas delete "$(replica_pods -o name | sed -n 1p)" --grace-period 0 --force
+  eventually replicas_share_shards
+  eventually holds agents '[.agents[] | select(.connected and .dropped_records == 0)] | length == 1'
+  eventually holds monitors/docs/status '.verdict == "up"'
+  run holds monitors/docs/transitions 'all(.transitions[]; .verdict != "outage")'
+  same "restarts of the replicas" "0 0 0" "$(replica_pods -o 'jsonpath={.items[*].status.containerStatuses[0].restartCount}')"
+  run helm uninstall parallax -n replicas
+}
+
 # accepted NAME NAMESPACE: validates the manifests on stdin. Only a missing definition is tolerated.
 accepted() {
   kubectl apply --server-side --force-conflicts --dry-run=server --warnings-as-errors -n "$2" -f - >"$work/applied" 2>"$work/errors" && return
@@ -274,13 +322,8 @@ dry_runs() {
 }
 
 prepare
-install_mesh
-outage
-restarts
-lost_volume
-remote_agents
-helm_hooks
-gitops
-kustomized_mesh
-dry_runs
+steps=("${@:3}")
+[ ${#steps[@]} -gt 0 ] ||
+  steps=(install_mesh outage restarts lost_volume remote_agents helm_hooks gitops kustomized_mesh replicated_mesh dry_runs)
+for next in "${steps[@]}"; do "$next"; done
 step "all steps passed"
