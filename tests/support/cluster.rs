@@ -229,9 +229,9 @@ impl Cluster {
                 leader = leader.or((role["is_leader"] == true).then_some(index));
             }
             let leader = leader.filter(|_| shards == u64::from(model::monitor::LANES))?;
-            let summary = self.request(leader, "GET", "/api/v1/summary");
-            let summary = try_fetch(summary.bearer_auth(self.key())).await?;
-            (summary.status == 200).then_some(leader)
+            let agents = self.request(leader, "GET", "/api/v1/agents");
+            let agents = try_fetch(agents.bearer_auth(self.key())).await?;
+            (agents.status == 200).then_some(leader)
         })
         .await
     }
