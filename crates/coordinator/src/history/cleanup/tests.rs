@@ -6,6 +6,7 @@ use store::{Batch, MemoryStore, PIECE_MS, Provenance};
 
 use super::*;
 use crate::history::retention::Retention;
+use crate::scheduling::request_budget::RequestBudgets;
 
 /// The hour in which the tests start, counted from the Unix epoch.
 const START_HOUR: u64 = 480_000;

@@ -10,6 +10,7 @@ use store::{Batch, MemoryStore, Provenance, Store as _};
 use window::{Counted, MissedReason, Rollup};
 
 use super::*;
+use crate::scheduling::request_budget::RequestBudgets;
 
 /// The start of a day, in milliseconds since the Unix epoch.
 const DAY_START: u64 = 20_000 * 86_400_000;
