@@ -13,9 +13,10 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use model::MonitorId;
 use parking_lot::Mutex;
 use resource::{Resource, StatusPageSpec};
-use status_page::Page;
+use status_page::{Page, State};
 use store::DynStore;
 use tokio::time::Instant;
 use url::Url;
@@ -137,12 +138,40 @@ impl StatusPages {
             match pages.refresh(&page, &mut cache).await {
                 Ok(next_check) => cache.next_check = Some(next_check),
                 Err(error) => {
-                    tracing::warn!(page = %page.name, %error, "failed to build a status page")
+                    tracing::warn!(page = %page.name, %error, "failed to build a status page");
+                    pages.withdraw_stale(&page, &mut cache).await;
                 }
             }
             cache.files()
         });
         refresh.await.ok()?
+    }
+
+    /// Shows "no data" for the cached components whose monitors no replica evaluates. This needs no
+    /// store, so a page does not stay "operational" while a cluster is without its database.
+    async fn withdraw_stale(&self, page: &Spec, cache: &mut Cache) {
+        let Some((files, shown)) = &mut cache.built else {
+            return;
+        };
+        let summaries = self.sources.status.summaries();
+        let is_current = |id: &MonitorId| summaries.get(id.as_str()).is_some_and(|it| !it.is_stale);
+        let mut public = files.page.clone();
+        for (component, spec) in public.components.iter_mut().zip(&page.spec.components) {
+            if !spec.monitors.iter().any(is_current) {
+                component.state = State::NoData;
+                component.regions.clear();
+            }
+        }
+        if public == files.page {
+            return;
+        }
+        let built_at = files.built_at;
+        let rendered = tokio::task::spawn_blocking(move || Files::render(public, built_at));
+        if let Ok(Ok(rendered)) = rendered.await {
+            *files = Arc::new(rendered);
+            // The next successful read must count as a change.
+            shown.components.clear();
+        }
     }
 
     /// Returns the cache of `page`, which is empty if its spec has changed.

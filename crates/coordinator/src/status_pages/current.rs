@@ -82,15 +82,21 @@ async fn read_component(
         tokio::task::coop::consume_budget().await;
         // Only a page that shows regions needs more than the summaries.
         let requests = batch.iter().filter(|_| !page.regions.is_empty());
+        // A request for a stale monitor would wait for its replica, once for every component.
+        let summaries = sources.status.summaries();
+        let requests =
+            requests.filter(|id| summaries.get(id.as_str()).is_some_and(|it| !it.is_stale));
         let requests = requests.map(|monitor| DetailRequest {
             monitor: monitor.clone(),
             twin: None,
         });
         let requests: Vec<_> = requests.collect();
-        let mut details = sources.status.details(&requests).await.into_iter();
+        let details = sources.status.details(&requests).await;
+        let mut details = requests.iter().zip(details).peekable();
         for monitor in batch {
-            let detail = details.next().and_then(Result::ok).flatten();
-            let Some(row) = sources.status.summaries().get(monitor.as_str()) else {
+            let detail = details.next_if(|(request, _)| request.monitor == *monitor);
+            let detail = detail.and_then(|(_, detail)| detail.ok()).flatten();
+            let Some(row) = summaries.get(monitor.as_str()) else {
                 worst = worst.max(State::NoData);
                 continue;
             };
