@@ -43,7 +43,7 @@ pub(super) fn encode(transition: &Transition) -> Result<Vec<u8>, StoreError> {
 
 /// Decodes transition number `seq` of a monitor. Logs a warning and returns `None` if it is
 /// invalid.
-pub(super) fn decode(monitor: &MonitorId, seq: u64, bytes: &[u8]) -> Option<Transition> {
+pub(crate) fn decode(monitor: &MonitorId, seq: u64, bytes: &[u8]) -> Option<Transition> {
     match serde_json::from_slice::<Row>(bytes) {
         Ok(row) => Some(row.change),
         Err(error) => {
