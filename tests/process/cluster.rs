@@ -243,10 +243,21 @@ async fn without_the_database_pages_are_stale_and_heartbeats_stop_until_it_retur
     tokio::time::sleep(HEARTBEAT_INTERVAL + Duration::from_secs(1)).await;
     assert_eq!(count(), before, "a heartbeat was sent without the database");
     until_pages(true).await;
+    let until_status = async |description: &str| {
+        let what = format!("the status page shows `{description}`");
+        until(&what, async || {
+            let request = cluster.request(0, "GET", "/status/main/api/v2/status.json");
+            let response = try_fetch(request).await;
+            response.is_some_and(|response| response.body.contains(description))
+        })
+        .await;
+    };
+    until_status("No Data").await;
 
     let restarted = telemetry::clock::wall();
     postgres.restart().unwrap();
     until_pages(false).await;
+    until_status("All Systems Operational").await;
     until("heartbeats resume", async || count() > before).await;
     let is_new = |region: &Value| {
         let at = region["last_probe_at"].as_str();
