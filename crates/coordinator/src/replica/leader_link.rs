@@ -14,8 +14,10 @@ use super::shards::Shards;
 use crate::cluster::messages;
 use crate::cluster::peers::{Peers, Purpose};
 use crate::cluster::view::{LEADER, LEASE_TIME, Replica, View};
+use crate::fleet::connections::Fleet;
 use crate::fleet::requests::Request;
 use crate::monitors::contracts::Contracts;
+use crate::scheduling::placement::Update;
 use crate::status::detail;
 use crate::status::monitor_states::MonitorStates;
 use crate::status::reader::{StatusReader, Unavailable};
@@ -43,6 +45,7 @@ pub(crate) struct LeaderLink {
     pub(crate) shards: Arc<Shards>,
     pub(crate) states: Arc<MonitorStates>,
     pub(crate) contracts: Arc<Contracts>,
+    pub(crate) fleet: Arc<Fleet>,
 }
 
 impl LeaderLink {
@@ -106,7 +109,12 @@ impl LeaderLink {
         while let Some(bytes) = receiver.recv().await {
             for message in protocol::decode(&bytes) {
                 match message {
-                    ToOwner::Update(update) => self.shards.apply(update),
+                    ToOwner::Update(update) => {
+                        if let Update::RemoveAgent(agent) = &update {
+                            self.fleet.remove(agent);
+                        }
+                        self.shards.apply(update);
+                    }
                     ToOwner::Complete(number) => self.shards.complete(number).await,
                     ToOwner::Digest(replica, digest) => {
                         let (digest, now) = (digest.map(|it| *it), Instant::now().into_std());

@@ -137,6 +137,7 @@ fn start(
         shards: Arc::clone(&shards),
         states: Arc::clone(&data.states),
         contracts: Arc::clone(&data.contracts),
+        fleet: Arc::clone(&data.fleet),
     };
     tasks.spawn("leader-link", link.run(requests));
     tasks.spawn("rollups", data.cleanup(&data.store).run_rollups());
