@@ -101,6 +101,7 @@ impl Core {
     ) {
         self.streams += 1;
         self.tool_lists.handle_opened();
+        self.responders.handle_opened();
         let frames = Frames::open(self.streams, &opened, &self.spool, now());
         for state in &opened.lanes {
             // Release the records that the coordinator has already applied.

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use rpc::v1;
 
-/// An unchanged responder is reported again after this long, because a starting coordinator replays
-/// only the last two hours.
+/// An unchanged responder is reported again after this long, so that a starting coordinator usually
+/// finds it in the two hours that it replays.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The responder last reported for each monitor.
@@ -76,6 +76,12 @@ impl ResponderLog {
         true
     }
 
+    /// Makes every responder due. A new stream may lead to a coordinator that has just started,
+    /// and a large one replays only a few minutes.
+    pub(super) fn handle_opened(&mut self) {
+        self.0.clear();
+    }
+
     /// Discards the entry of a removed monitor.
     pub(super) fn remove(&mut self, monitor: &str) {
         self.0.remove(monitor);
@@ -123,5 +129,16 @@ mod tests {
             responders.remove(&(n - 1).to_string());
         }
         assert_eq!(responders.0.len(), 1);
+    }
+
+    #[tokio::test]
+    async fn unchanged_responder_is_reported_again_on_a_new_stream() {
+        use crate::core::{Core, now, tests};
+        let (mut core, _inbox) = tests::core(tests::config());
+        let same = answerer("1", "");
+        let is_due = |core: &mut Core| core.responders.should_report("a", 1, &same, false, now());
+        assert_eq!([is_due(&mut core), is_due(&mut core)], [true, false]);
+        core.open(v1::ReportOpened::default(), tokio::sync::mpsc::channel(1).0);
+        assert!(is_due(&mut core));
     }
 }

@@ -40,7 +40,8 @@ pub(crate) struct Summary {
     pub(crate) is_drifting: bool,
     /// The most severe class of that change, once the lists have been compared.
     pub(crate) drift_class: Option<ChangeClass>,
-    /// Whether any region has a current result for the monitor's current generation.
+    /// Whether any region has a current result for the monitor's current generation, and knows the
+    /// server that responded.
     pub(crate) is_probed: bool,
     /// The earliest certificate expiry in those regions, in seconds since the Unix epoch.
     pub(crate) certificate_expires_at: Option<i64>,

@@ -114,11 +114,6 @@ impl Region {
         probes.any(|probe| *probe.agent == *agent && probe.is_since(boot_id, started_us))
     }
 
-    /// Returns `true` if any agent has probed the monitor's current generation.
-    pub(crate) fn has_probes(&self) -> bool {
-        self.probes.iter().next().is_some()
-    }
-
     /// Returns the name of each agent and a copy of its latest probe.
     pub(crate) fn last_probes(&self) -> impl Iterator<Item = (String, LastProbe)> {
         let probes = self.probes.iter();

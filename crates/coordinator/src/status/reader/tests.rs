@@ -58,6 +58,11 @@ fn monitor(name: &str) -> Monitor {
 
 /// Reports a successful probe of `docs` that saw a certificate that expires at `expiry`.
 fn report(states: &MonitorStates, agent: &str, seq: u64, expiry: i64) {
+    report_with(states, agent, seq, Some(expiry));
+}
+
+/// Like [`report`]. The result omits the responder if `expiry` is `None`.
+fn report_with(states: &MonitorStates, agent: &str, seq: u64, expiry: Option<i64>) {
     let identity = Identity {
         agent: agent.into(),
         region: agent.into(),
@@ -81,7 +86,9 @@ fn report(states: &MonitorStates, agent: &str, seq: u64, expiry: i64) {
         total_us: 20_000,
         ..Default::default()
     };
-    record.answerer.get_or_insert_default().certificate_ends_at = expiry;
+    if let Some(expiry) = expiry {
+        record.answerer.get_or_insert_default().certificate_ends_at = expiry;
+    }
     rpc::convert::outcome_into(&Outcome::Ok, &mut record);
     states.apply_outcome(&context, &record).unwrap();
     states.handle_timeout(now());
@@ -137,6 +144,23 @@ async fn summary_changes_with_the_certificate_but_not_with_every_result() {
     assert_eq!(changes.drain(9)[0].1.certificate_expires_at, Some(4000));
     states.remove("docs");
     assert!(!states.summaries().has("docs"));
+}
+
+/// A short replay contains only results that omit their unchanged responder.
+#[tokio::test]
+async fn results_without_a_responder_do_not_show_that_there_is_no_certificate() {
+    let (witnesses, states) = (owner_states().witnesses("docs").unwrap(), states());
+    states.set(&monitor("docs"), now());
+    states.assign("docs", witnesses, now());
+    for agent in ["a", "b", "c"] {
+        states.apply_hello(agent, &[], now());
+        report_with(&states, agent, 1, None);
+    }
+    let changes = states.summaries().subscribe();
+    let summary = changes.drain(9)[0].1;
+    assert_eq!((summary.verdict, summary.is_probed), (Verdict::Up, false));
+    report(&states, "a", 2, 5000);
+    assert!(changes.drain(9)[0].1.is_probed);
 }
 
 #[tokio::test]
