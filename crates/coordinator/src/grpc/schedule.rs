@@ -1,6 +1,7 @@
 //! `ScheduleService`: sends schedules and commands to agents.
 
 mod encryption;
+mod hello;
 mod sent_schedule;
 
 use std::pin::Pin;
@@ -17,7 +18,6 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
@@ -25,11 +25,10 @@ use super::{
 };
 use crate::base::log_cap::capped;
 use crate::fleet::connections::Identity;
-use crate::fleet::failure_domains;
 use crate::grpc::schedule::encryption::EncryptingSender;
-use crate::identity::tls::AgentCertificate;
 use crate::scheduling::placement::Update;
 use crate::state::AppState;
+use hello::{record_address, record_settings};
 use sent_schedule::SentSchedule;
 
 /// Maximum number of messages queued for a slow agent. When the queue is full, senders wait.
@@ -114,50 +113,6 @@ impl ScheduleService for Schedule {
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }
-}
-
-/// Stores the address of an agent in the background, so that a slow store cannot delay its schedule.
-fn record_address(state: &Arc<AppState>, agent: &str, certificate: &AgentCertificate) {
-    const ATTEMPTS: usize = 10;
-    const RETRY_DELAY: Duration = Duration::from_secs(3);
-    let Some(from) = certificate.address else {
-        return;
-    };
-    let (state, agent) = (Arc::downgrade(state), agent.to_owned());
-    tokio::spawn(async move {
-        for _ in 0..ATTEMPTS {
-            let Some(store) = state.upgrade().map(|state| state.store.clone()) else {
-                return;
-            };
-            match crate::fleet::egress::record(&store, &agent, from.ip()).await {
-                Ok(()) => return,
-                Err(error) => tracing::debug!(%error, agent, "cannot store the agent's address"),
-            }
-            drop(store);
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
-    });
-}
-
-/// Records an agent's network and the settings that it reports when it opens a stream.
-fn record_settings(
-    state: &AppState,
-    agent: &str,
-    certificate: &AgentCertificate,
-    hello: &v1::WatchHello,
-    metadata: &MetadataMap,
-) {
-    let network = certificate
-        .address
-        .and_then(|from| failure_domains::network(from.ip()));
-    let resolver = failure_domains::resolver(&hello.name_servers);
-    let fleet = &state.agents.fleet;
-    fleet.set_network(agent, network, resolver);
-    fleet.set_supports_client_certificates(agent, hello.shows_certificates);
-    let allow = metadata.get(rpc::ALLOW_METADATA);
-    let allow = allow.and_then(|value| value.to_str().ok());
-    let now = Instant::now().into_std();
-    fleet.reports.record_watch(agent, allow, now);
 }
 
 async fn run_stream(

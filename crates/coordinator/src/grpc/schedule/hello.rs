@@ -1,0 +1,56 @@
+//! Records the address and the settings of an agent that opens a watch stream.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rpc::v1;
+use tokio::time::Instant;
+use tonic::metadata::MetadataMap;
+
+use crate::fleet::failure_domains;
+use crate::identity::tls::AgentCertificate;
+use crate::state::AppState;
+
+/// Stores the address of an agent in the background, so that a slow store cannot delay its schedule.
+pub(super) fn record_address(state: &Arc<AppState>, agent: &str, certificate: &AgentCertificate) {
+    const ATTEMPTS: usize = 10;
+    const RETRY_DELAY: Duration = Duration::from_secs(3);
+    let Some(from) = certificate.address else {
+        return;
+    };
+    let (state, agent) = (Arc::downgrade(state), agent.to_owned());
+    tokio::spawn(async move {
+        for _ in 0..ATTEMPTS {
+            let Some(store) = state.upgrade().map(|state| state.store.clone()) else {
+                return;
+            };
+            match crate::fleet::egress::record(&store, &agent, from.ip()).await {
+                Ok(()) => return,
+                Err(error) => tracing::debug!(%error, agent, "cannot store the agent's address"),
+            }
+            drop(store);
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    });
+}
+
+/// Records an agent's network and the settings that it reports when it opens a stream.
+pub(super) fn record_settings(
+    state: &AppState,
+    agent: &str,
+    certificate: &AgentCertificate,
+    hello: &v1::WatchHello,
+    metadata: &MetadataMap,
+) {
+    let network = certificate
+        .address
+        .and_then(|from| failure_domains::network(from.ip()));
+    let resolver = failure_domains::resolver(&hello.name_servers);
+    let fleet = &state.agents.fleet;
+    fleet.set_network(agent, network, resolver);
+    fleet.set_supports_client_certificates(agent, hello.shows_certificates);
+    let allow = metadata.get(rpc::ALLOW_METADATA);
+    let allow = allow.and_then(|value| value.to_str().ok());
+    let now = Instant::now().into_std();
+    fleet.reports.record_watch(agent, allow, now);
+}
