@@ -77,7 +77,6 @@ impl Services {
                 .serve_link(replica, messages::spawn(tunnel), assigner, requests)
                 .await;
         };
-        let served = self.state.shutdown.run_until_cancelled(served);
         self.freeze.run_until_cancelled(served).await;
     }
 }
@@ -204,6 +203,9 @@ impl ControlPlane {
         owners: Arc<Owners>,
         supervisor: &Supervisor,
     ) -> anyhow::Result<()> {
+        // The links close only after the servers. A request in progress would otherwise wait in vain
+        // for its owner's reply, and delay the handover.
+        let _close_links = self.freeze.clone().drop_guard();
         let mut tasks = supervisor.group();
         let consumers = features::add_consumers(&state, FeedConsumers::default());
         let started = consumers.start(&state.store, &mut tasks).await;
