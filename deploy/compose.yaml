@@ -110,7 +110,7 @@ services:
       POSTGRES_USER: parallax
       POSTGRES_PASSWORD_FILE: /run/keys/postgres-password
     volumes: ["postgres:/var/lib/postgresql", "cluster-keys:/run/keys:ro"]
-    tmpfs: [/tmp, "/run/postgresql:mode=1777"]
+    tmpfs: [/tmp, "/run/postgresql:uid=999,gid=999"]
     shm_size: 256m
     stop_grace_period: 60s
     networks: [database]
@@ -141,7 +141,7 @@ services:
       PARALLAX_CLUSTER_ADVERTISE: replica-3:7445
       PARALLAX_ENDPOINT: ${PARALLAX_ENDPOINT:-replica-3:7443}
 
-  # docker compose run --rm cluster-cli status
+  # docker compose --profile cluster run --rm cluster-cli status
   cluster-cli:
     <<: *cli
     profiles: [cluster-tools]

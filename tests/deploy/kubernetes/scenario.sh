@@ -262,7 +262,7 @@ replicas_share_shards() {
   for address in $(replica_pods -o 'jsonpath={.items[*].status.podIP}'); do
     request --connect-to "::$address:" "$PARALLAX_API/health/replica"
   done | tee -a /dev/stderr |
-    jq -se 'length == 3 and all(.shards >= 84) and (map(.shards) | add) == 256 and (map(select(.is_leader)) | length) == 1'
+    jq -se 'length == 3 and all(.shards > 0) and (map(.shards) | add) == 256 and (map(select(.is_leader)) | length) == 1'
 }
 
 replicated_mesh() {

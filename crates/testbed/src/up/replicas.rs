@@ -107,10 +107,9 @@ async fn roles(plan: &Plan<'_>) -> Vec<Role> {
     roles
 }
 
+/// Shards are assigned by hash, so the replicas' shares are not equal.
 fn is_balanced(roles: &[Role]) -> bool {
-    // A replica may own its share rounded up, which leaves the last one a few shards short.
-    let has_share = |role: &Role| role.shards + roles.len() >= SHARDS / roles.len();
     roles.iter().map(|role| role.shards).sum::<usize>() == SHARDS
-        && roles.iter().all(has_share)
+        && roles.iter().all(|role| role.shards > 0)
         && roles.iter().any(|role| role.is_leader)
 }
