@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use store_postgres::testing::{self, PASSWORD};
 use support::cluster::faults::{self, Fault};
 use support::cluster::{Binaries, Cluster, REPLICAS, STALE_HEADER, try_fetch, until, until_found};
-use support::http_client::Response;
+use support::http_client::{Response, client};
 use support::process::binary;
 use support::receiver::Receiver;
 use testbed::server::{Dialect, Options, Server};
@@ -70,7 +70,8 @@ async fn metrics_have_each_monitor_once(cluster: &Cluster, names: &[String]) -> 
 }
 
 async fn status_page(cluster: &Cluster, replica: usize) -> Option<Response> {
-    let response = try_fetch(cluster.request(replica, "GET", "/status/main/")).await;
+    let url = format!("http://{}/status/main", cluster.replicas[replica].public);
+    let response = try_fetch(client().get(url)).await;
     response.filter(|page| page.status == 200 && page.body.contains("Example status"))
 }
 
@@ -285,7 +286,9 @@ async fn wrong_database_settings_give_clear_errors() {
     let store = store_postgres::PostgresStore::connect(&parsed, &key, options).await;
     drop(store.unwrap());
     let other_key = folder.path().join("other.key");
-    std::fs::write(&other_key, "ab".repeat(32)).unwrap();
+    let mut random = [0_u8; 32];
+    aws_lc_rs::rand::fill(&mut random).unwrap();
+    std::fs::write(&other_key, random).unwrap();
     let private = std::os::unix::fs::PermissionsExt::from_mode(0o600);
     std::fs::set_permissions(&other_key, private).unwrap();
     let absent_key = folder.path().join("absent.key");
@@ -303,7 +306,7 @@ async fn wrong_database_settings_give_clear_errors() {
             Some(&other_key),
             "the key file that the database was set up with",
         ),
-        (&url, Some(&absent_key), "absent.key"),
+        (&url, Some(&absent_key), "secrets-key-file: "),
         (&url, None, "secrets-key-file: is not set"),
     ];
     for (url, key, expected) in cases {

@@ -48,6 +48,8 @@ fn command(folder: Option<&PathBuf>, name: &str) -> Command {
 pub struct Replica {
     /// The address of the API.
     pub http: SocketAddr,
+    /// The address for status pages.
+    pub public: SocketAddr,
     /// The address for agents.
     pub grpc: SocketAddr,
     /// The process, or `None` while it is stopped.
@@ -112,6 +114,7 @@ impl Cluster {
     ) -> Self {
         let replicas = database_urls.map(|database_url| Replica {
             http: free_address(),
+            public: free_address(),
             grpc: free_address(),
             peer: free_address(),
             process: None,
@@ -147,6 +150,7 @@ impl Cluster {
         command
             .args(["--database-url", &replica.database_url])
             .args(["--http-listen", &replica.http.to_string()])
+            .args(["--public-listen", &replica.public.to_string()])
             .args(["--grpc-listen", &replica.grpc.to_string()])
             .args(["--cluster-listen", &replica.peer.to_string()])
             .arg("--data-dir")

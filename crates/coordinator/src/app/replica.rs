@@ -89,7 +89,7 @@ pub async fn run_replica(
     else {
         return Ok(());
     };
-    let store = store.context("database-url")?;
+    let store = store.map_err(name_setting)?;
     let shared = DynStore::new(store.clone());
     let now = telemetry::clock::wall().into();
     let ca = CaManager::open(&shared, now).await;
@@ -170,7 +170,7 @@ async fn run_terms(process: &Arc<Process>, mut store: PostgresStore) -> anyhow::
             leadership.resign().await;
         }
         match reconnected {
-            Some(reconnected) => store = reconnected.context("database-url")?,
+            Some(reconnected) => store = reconnected.map_err(name_setting)?,
             None => return Ok(()),
         }
     }
@@ -181,6 +181,17 @@ async fn connect(config: &Config, cluster: &Cluster) -> Result<PostgresStore, Op
     options.migrate = cluster.migrate;
     let key_file = config.secrets_key_file.clone().unwrap_or_default();
     PostgresStore::connect(&cluster.database, &key_file, options).await
+}
+
+/// Prefixes an error with the setting that caused it.
+fn name_setting(error: OpenError) -> anyhow::Error {
+    let is_key = matches!(error, OpenError::Key(_) | OpenError::OtherKey { .. });
+    let setting = if is_key {
+        "secrets-key-file"
+    } else {
+        "database-url"
+    };
+    anyhow::Error::new(error).context(setting)
 }
 
 async fn first_connection(config: &Config, cluster: &Cluster) -> Result<PostgresStore, OpenError> {
