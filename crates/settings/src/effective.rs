@@ -113,7 +113,9 @@ fn plain(arg: &Arg, value: &str) -> Option<String> {
 /// Redacts a value for display. Settings marked `hide_env_values` are URLs that may contain
 /// credentials before the last `@` or a secret in the path, so both are hidden.
 fn redact(arg: &Arg, value: &str) -> String {
-    if !arg.is_hide_env_values_set() {
+    // A database URL can also be given by mistake where the path of its file belongs.
+    let is_database_url = value.starts_with("postgres://") || value.starts_with("postgresql://");
+    if !arg.is_hide_env_values_set() && !is_database_url {
         return value.to_owned();
     }
     // If the scheme is misplaced, the text before `://` may contain a password.
@@ -134,8 +136,11 @@ fn redact(arg: &Arg, value: &str) -> String {
         None => ("", rest),
     };
     let path = location.find(['/', '?', '#']);
-    // This is not a host, but possibly PostgreSQL's `host=a password=b`.
-    if location[..path.unwrap_or(location.len())].contains(['=', ' ']) {
+    let host = &location[..path.unwrap_or(location.len())];
+    let last_host = host.rsplit([',', ']']).next().unwrap_or_default();
+    let port = last_host.split_once(':').map_or("", |(_, port)| port);
+    // This is not a host, but possibly `host=a password=b`, or `user:password` without a host.
+    if host.contains(['=', ' ']) || !port.bytes().all(|byte| byte.is_ascii_digit()) {
         return format!("{scheme}***");
     }
     let path = path.filter(|at| location.len() > at + 1);

@@ -85,6 +85,8 @@ fn url_credentials_are_redacted() {
         ("https://via/s3c@ret", "https://***"),
         ("postgres://u@via?password=s3cret", "postgres://***@via/***"),
         ("postgres://u@via?password=s3c@ret", "postgres://***"),
+        ("postgres://u:s3cret/db", "postgres://***"),
+        ("postgres://u@a:1,[::1]:2", "postgres://***@a:1,[::1]:2"),
         ("host=via password=s3cret", "***"),
         ("host=via password=s3c@ret", "***"),
     ];
