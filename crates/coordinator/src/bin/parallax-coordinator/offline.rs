@@ -1,6 +1,7 @@
 //! Commands that do one job and exit, instead of running the coordinator.
 
 use std::ffi::OsString;
+use std::io::Write as _;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
@@ -29,11 +30,7 @@ enum Offline {
 
 /// Runs the offline command in `args` and returns its exit status, or `None` if there is no such
 /// command.
-#[expect(
-    clippy::print_stderr,
-    clippy::print_stdout,
-    reason = "these commands report to the terminal"
-)]
+#[expect(clippy::print_stderr, reason = "these commands report to the terminal")]
 pub(crate) fn run(args: impl Iterator<Item = OsString>) -> Option<ExitCode> {
     let args: Vec<OsString> = args.collect();
     if let Err(problem) = crate::cluster::reject_misplaced_url(&args) {
@@ -62,7 +59,8 @@ pub(crate) fn run(args: impl Iterator<Item = OsString>) -> Option<ExitCode> {
     };
     Some(match result {
         Ok(message) => {
-            println!("{message}");
+            // The command has succeeded, even if nothing reads its output any more.
+            let _ = writeln!(std::io::stdout(), "{message}");
             ExitCode::SUCCESS
         }
         Err(error) => {
