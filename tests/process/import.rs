@@ -25,7 +25,13 @@ fn assert_exits(args: &[&str], status: i32, message: &str) {
     assert!(found == status && text.contains(message), "{found}: {text}");
 }
 
-/// Returns the sequence of slots that the monitor `docs` has results for, in ascending order.
+/// Removes the time of the request from a response.
+fn undated(mut response: Value) -> Value {
+    response.as_object_mut().unwrap().remove("as_of");
+    response
+}
+
+/// Returns the slots that the monitor `docs` has results for, in ascending order.
 fn slots(evidence: &Value) -> Vec<u64> {
     let records = evidence["records"].as_array().unwrap().iter();
     let mut slots: Vec<u64> = records.filter_map(|it| it["slot"].as_u64()).collect();
@@ -62,7 +68,7 @@ async fn api_answers_remain_and_an_enrolled_agent_carries_on() {
     for route in routes {
         let response = rig.call("GET", route, &Value::Null).await;
         assert_eq!(response.status, 200, "{route}: {}", response.body);
-        before.push(response.json());
+        before.push(undated(response.json()));
     }
     assert!(rig.coordinator.take().unwrap().terminate().await.success());
     assert_exits(&import, 0, "monitors: 1,");
@@ -79,7 +85,7 @@ async fn api_answers_remain_and_an_enrolled_agent_carries_on() {
     rig.until_status(|status| status["verdict"].is_string())
         .await;
     for (route, before) in routes.into_iter().zip(&before) {
-        let mut after = rig.get(route).await;
+        let mut after = undated(rig.get(route).await);
         // The verdict can change to `unknown` while the agent is stopped.
         if let Some(Value::Array(all)) = after.get_mut("transitions") {
             all.retain(|it| before["transitions"].as_array().unwrap().contains(it));
@@ -126,12 +132,12 @@ fn no_output_contains_the_database_password() {
         format!("postgres://u@{closed}?password=hunter2"),
         format!("postgres://u@{closed}?password=x@hunter2"),
         format!("postgres://u:hunter2/x@{closed}/d"),
+        "postgres://u:hunter2/d".to_owned(),
         "host=127.0.0.1 password=hunter2".to_owned(),
     ] {
         for args in [
-            &["--show-settings", "--database-url", &url][..],
-            &["--database-url", &url],
-            &["--show-settings", "--database-url-file", &url],
+            &["check-config", "--database-url", &url][..],
+            &["check-config", "--database-url-file", &url],
             &["migrate", "--database-url", &url],
             &["migrate", &url],
         ] {
