@@ -221,7 +221,13 @@ fn print_next_steps(plan: &Plan<'_>, login_link: &str, suggest_target: bool) {
     ));
     line(" Inject seven faults:  make demo");
     if suggest_target {
-        line(" Monitor your server:  make up TARGET=https://mcp.example.com/mcp");
+        let cluster = match plan.replicas.len() {
+            0 => String::new(),
+            count => format!("CLUSTER={count} "),
+        };
+        line(&format!(
+            " Monitor your server:  make up {cluster}TARGET=https://mcp.example.com/mcp"
+        ));
     }
     line(" Stop the mesh:        make down");
 }
