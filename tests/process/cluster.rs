@@ -247,8 +247,9 @@ async fn without_the_database_pages_are_stale_and_heartbeats_stop_until_it_retur
     let until_status = async |description: &str| {
         let what = format!("the status page shows `{description}`");
         until(&what, async || {
-            let request = cluster.request(0, "GET", "/status/main/api/v2/status.json");
-            let response = try_fetch(request).await;
+            let public = cluster.replicas[0].public;
+            let url = format!("http://{public}/status/main/api/v2/status.json");
+            let response = try_fetch(client().get(url)).await;
             response.is_some_and(|response| response.body.contains(description))
         })
         .await;
