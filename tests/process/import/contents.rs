@@ -249,7 +249,9 @@ async fn format_1_is_copied_without_being_upgraded() {
     let (key, source) = (folder.join("secrets.key"), files(folder));
     std::fs::set_permissions(&key, std::fs::Permissions::from_mode(0o600)).unwrap();
     let right = std::fs::read(&key).unwrap();
-    std::fs::write(&key, [9; 32]).unwrap();
+    let mut wrong = [0_u8; 32];
+    aws_lc_rs::rand::fill(&mut wrong).unwrap();
+    std::fs::write(&key, wrong).unwrap();
     import(&database, folder, 1, "restore the key file");
     std::fs::write(&key, right).unwrap();
 
