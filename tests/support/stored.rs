@@ -101,7 +101,9 @@ impl StoredEvidence {
             v1::record::Kind::Outcome(outcome) => {
                 let is_ok = outcome.kind() == v1::OutcomeKind::Ok;
                 let lane_outcomes = self.sequences.entry(lane.clone()).or_default();
-                let previous = lane_outcomes.insert(seq, (outcome.monitor_id.clone(), is_ok));
+                let is_in_windows = is_ok && outcome.confirmation_id.is_empty();
+                let previous =
+                    lane_outcomes.insert(seq, (outcome.monitor_id.clone(), is_in_windows));
                 assert!(previous.is_none(), "{lane:?} {seq} is stored twice");
                 if is_ok {
                     let times = self.successes_received_ms.entry(outcome.monitor_id.clone());
