@@ -27,6 +27,11 @@ use telemetry::logs::Format;
 
 const NAME: &str = "parallax-coordinator";
 
+/// A result takes less CPU time than with glibc's allocator. `telemetry` sets this for musl.
+#[cfg(not(target_env = "musl"))]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Assign monitors to the agents of a Parallax mesh, evaluate their results and serve the API
 ///
 /// Three more commands work on a data directory while the coordinator is stopped:
