@@ -9,6 +9,7 @@ mod flags;
 mod import;
 mod local_agent;
 mod offline;
+mod storage;
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -18,8 +19,7 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use local_agent::LocalAgentArgs;
 use parallax_coordinator::{
-    Config, Durability, Heartbeat, MetricsDetail, Pushing, Retention, Storage, run, run_replica,
-    run_with_local_agent,
+    Config, Heartbeat, MetricsDetail, Pushing, Retention, run, run_replica, run_with_local_agent,
 };
 use settings::{Asked, Settings};
 use telemetry::daemon;
@@ -275,7 +275,7 @@ fn main() -> ExitCode {
         return settings::tell_health(NAME, health);
     }
     let log_format = settings.cli.log_format;
-    let config = require_store(&settings.cli).and_then(|()| config(&settings));
+    let config = storage::require(&settings.cli).and_then(|()| config(&settings));
     let checked = config.and_then(|config| {
         let cluster = settings.cli.cluster.check(&config)?;
         match (settings.cli.local.check(&config)?, cluster) {
@@ -303,59 +303,10 @@ fn main() -> ExitCode {
     })
 }
 
-/// Fails if this build has no embedded store, and the settings select no other.
-fn require_store(cli: &Cli) -> Result<(), String> {
-    if cfg!(feature = "rocksdb") || cli.in_memory || cli.cluster.database.url()?.is_some() {
-        return Ok(());
-    }
-    let fix =
-        "set --database-url or --database-url-file, or use a build with the `rocksdb` feature";
-    Err(format!(
-        "database-url: is not set; this build has no embedded store, so it needs a PostgreSQL database; {fix}"
-    ))
-}
-
-/// Selects the store. Returns it with the admin key file that it implies.
-fn storage(cli: &Cli) -> Result<(Storage, Option<PathBuf>), String> {
-    let data_dir = cli.data_dir.clone().filter(|folder| !folder.is_empty());
-    let has_database = cli.cluster.database.url()?.is_some();
-    if cli.in_memory && (data_dir.is_some() || has_database) {
-        let other = if has_database {
-            "database-url"
-        } else {
-            "data-dir"
-        };
-        return Err(format!(
-            "in-memory: cannot be used with {other}; set only one"
-        ));
-    }
-    let folder = data_dir.map(PathBuf::from).or_else(daemon::state_directory);
-    let folder = folder.or_else(|| cli.local.default_data_dir());
-    let default_key = folder.as_ref().map(|folder| folder.join("admin.key"));
-    let durability = match cli.durability {
-        DurabilityArg::Process => Durability::Process,
-        DurabilityArg::Power => Durability::Power,
-    };
-    let storage = match folder.filter(|_| !cli.in_memory) {
-        Some(folder) => Storage::Embedded { folder, durability },
-        // A replica does not use this store.
-        None if cli.in_memory || has_database => {
-            let now_us = telemetry::clock::wall().as_microsecond();
-            let seed = u64::try_from(now_us).unwrap_or_default();
-            Storage::Memory(store::MemoryStore::new(seed))
-        }
-        None => {
-            let fix = "set a directory, or use --in-memory to lose all data at exit";
-            return Err(format!("data-dir: is not set; {fix}"));
-        }
-    };
-    Ok((storage, default_key.filter(|_| !has_database)))
-}
-
 /// Builds and validates the coordinator's configuration.
 fn config(settings: &Settings<Cli>) -> Result<Config, String> {
     let cli = settings.cli.clone();
-    let (storage, default_key) = storage(&cli)?;
+    let (storage, default_key) = storage::select(&cli)?;
     let admin_key_file = cli.admin_key_file.filter(|path| !path.is_empty());
     let admin_key_file = admin_key_file.map(PathBuf::from);
     if cli.in_memory && admin_key_file.is_none() {
