@@ -93,7 +93,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 60, value_parser = value_parser!(u64).range(10..=300))]
     interval_seconds: u64,
     /// Time limit for registering the monitors
-    #[arg(long, default_value_t = 300)]
+    #[arg(long, default_value_t = 900)]
     register_seconds: u64,
     /// Length of the steady phase
     #[arg(long, default_value_t = 120, value_parser = value_parser!(u64).range(1..))]
