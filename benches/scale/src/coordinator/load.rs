@@ -15,8 +15,10 @@ use crate::workload::{is_failing, monitor_path};
 /// Time limit for the coordinator to deliver schedules, or to acknowledge a backlog.
 pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
-/// Monitors are changed for this long.
-const CHANGE_TIME: Duration = Duration::from_secs(3);
+/// Monitors are changed in this many rounds, of which the median counts. A pass of the rollups takes
+/// seconds at the largest size, and would otherwise be charged to the changes.
+const CHANGE_ROUNDS: usize = 11;
+const CHANGE_ROUND_TIME: Duration = Duration::from_secs(1);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Creates the monitors one after another, until every agent has all of them.
@@ -151,25 +153,36 @@ pub(super) async fn change(mesh: &Mesh, table: &mut Table) -> anyhow::Result<()>
     catch_up(mesh).await?;
     phase("change", deployment.pid());
     let mut client = deployment.client();
-    let (started, cpu) = (Instant::now(), deployment.cpu_time()?);
-    let mut changes = 0_u32;
-    let monitors = (0..mesh.workload.monitors).filter(|monitor| !is_failing(*monitor));
-    for monitor in monitors.take_while(|_| started.elapsed() < CHANGE_TIME) {
-        let delivered = generator.counts().changes + u64::from(mesh.workload.agents);
-        let mut spec = mesh.workload.spec(monitor);
-        spec["step_timeout"] = json!("9s");
-        client.put(&monitor_path(monitor), &spec).await?;
-        while generator.counts().changes < delivered {
-            let is_late = started.elapsed() > CATCH_UP_TIMEOUT;
-            ensure!(!is_late, "a change did not reach every agent");
-            sleep(Duration::from_millis(1)).await;
+    let mut monitors = (0..mesh.workload.monitors).filter(|monitor| !is_failing(*monitor));
+    let (mut costs, mut total) = (Vec::new(), 0_u32);
+    for _ in 0..CHANGE_ROUNDS {
+        let (started, cpu, mut changes) = (Instant::now(), deployment.cpu_time()?, 0);
+        while started.elapsed() < CHANGE_ROUND_TIME
+            && let Some(monitor) = monitors.next()
+        {
+            let delivered = generator.counts().changes + u64::from(mesh.workload.agents);
+            let mut spec = mesh.workload.spec(monitor);
+            spec["step_timeout"] = json!("9s");
+            client.put(&monitor_path(monitor), &spec).await?;
+            while generator.counts().changes < delivered {
+                let is_late = started.elapsed() > CATCH_UP_TIMEOUT;
+                ensure!(!is_late, "a change did not reach every agent");
+                sleep(Duration::from_millis(1)).await;
+            }
+            changes += 1;
         }
-        changes += 1;
+        costs.extend(
+            deployment
+                .cpu_time()?
+                .saturating_sub(cpu)
+                .checked_div(changes),
+        );
+        total += changes;
     }
-    let each = deployment.cpu_time()?.saturating_sub(cpu) / changes;
     generator.set_paused(false);
-    let changes = count(changes.into());
-    table.set(CHANGE, format!("{} ({changes} changes)", time(each)));
+    costs.sort_unstable();
+    let (each, changes) = (time(costs[costs.len() / 2]), count(total.into()));
+    table.set(CHANGE, format!("{each} ({changes} changes)"));
     // The agents' next tick creates the results of the slots that passed.
     sleep(2 * rpc::limits::URGENT_FRAME_GAP).await;
     catch_up(mesh).await
