@@ -31,7 +31,7 @@ const MAX_RESULTS: u64 = 1_500_000;
 const TRANSITION_MARGIN: Ms = 600_000;
 /// Number of evidence batches, or of monitors' transitions, that are read at once.
 const PAGE_SIZE: usize = 256;
-/// Number of reads in progress. The store reads on other threads while this task applies a page.
+/// Number of reads in progress. They run in other tasks while this task applies a page.
 const CONCURRENT_READS: usize = 4;
 /// The task yields after this many records, because other lanes may be live.
 const RECORDS_PER_YIELD: usize = 256;
@@ -148,10 +148,15 @@ impl<'a> Replay<'a> {
         let mut after = None;
         loop {
             self.notify_progress();
-            let page = self
-                .store
-                .lane_evidence_since(lane, since, after, PAGE_SIZE);
-            let page = page.await?;
+            // The embedded store reads on the calling thread, so use another one.
+            let store = self.store.clone();
+            let read = async move {
+                store
+                    .lane_evidence_since(lane, since, after, PAGE_SIZE)
+                    .await
+            };
+            let page = tokio::spawn(read).await;
+            let page = page.map_err(|error| StoreError::Io(error.to_string()))??;
             let Some(last) = page.last() else {
                 return Ok(());
             };

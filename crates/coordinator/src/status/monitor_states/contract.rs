@@ -74,7 +74,12 @@ impl Contract {
     /// class of change if that is known.
     #[expect(clippy::option_option, reason = "the class can be unknown")]
     pub(super) fn drift(&self) -> Option<Option<model::contract::ChangeClass>> {
-        (self.spec.watch && self.standing.is_drifting()).then(|| self.standing.worst())
+        (self.spec.watch && self.is_drifting()).then(|| self.standing.worst())
+    }
+
+    /// Returns whether there is drift, without reading the agents' sightings.
+    const fn is_drifting(&self) -> bool {
+        self.standing.drift_since_ms().is_some()
     }
 
     /// Sets the agents that are assigned to the monitor.
@@ -119,7 +124,8 @@ impl Contract {
     /// Turns an `ok` outcome into `degraded` if the agent sees a tool change whose class is listed
     /// in the monitor's `degrade_on`.
     pub(super) fn degrade_on_drift(&self, agent: &str, outcome: Outcome) -> Outcome {
-        let is_changed = self.standing.is_changed(agent, &self.spec.degrade_on);
+        let is_changed =
+            self.is_drifting() && self.standing.is_changed(agent, &self.spec.degrade_on);
         if is_changed && outcome == Outcome::Ok {
             return Outcome::Degraded {
                 checks: vec![CheckId::ContractBaseline],

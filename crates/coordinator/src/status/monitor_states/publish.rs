@@ -11,7 +11,9 @@ impl State {
     /// Updates a monitor's summary if it has changed. Call this after a change to the monitor's
     /// verdict, region states, certificates or contract.
     pub(super) fn publish(&mut self, monitor: &str) {
-        let Some(entry) = self.monitors.get_mut(monitor) else {
+        // A replay changes the state many times, and publishes once when it ends.
+        let entry = self.monitors.get_mut(monitor);
+        let Some(entry) = entry.filter(|entry| !entry.is_replaying) else {
             return;
         };
         let (evaluator, drift) = (&entry.evaluator, entry.contract.drift());
