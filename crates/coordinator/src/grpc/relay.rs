@@ -10,6 +10,7 @@
 //! too, but the agent would back off and download its schedule again.
 
 mod backend;
+mod held_lanes;
 mod links;
 mod messages;
 mod router;

@@ -10,6 +10,7 @@
 //! therefore accepted at once, while the sustained rate is at most twice the scheduled one.
 
 mod budgets;
+mod leader_sync;
 mod previous_interval;
 mod slots;
 
@@ -26,6 +27,7 @@ use verdict::Ms;
 
 use crate::base::clock::duration_ms;
 use budgets::{AgentBudget, AgentNames, Budgets};
+use leader_sync::LeaderSync;
 pub(crate) use previous_interval::PreviousInterval;
 
 /// How long an agent's records are accepted after a monitor is unassigned, and the largest budget.
@@ -68,6 +70,8 @@ pub(crate) struct Admission {
     /// The lanes that are being taken over from another replica, which is like a restart for them.
     takeovers: Mutex<std::collections::BTreeSet<u16>>,
     rejected: [AtomicU64; 4],
+    /// Used only in a cluster, where assignments arrive over the network.
+    pub(crate) leader_sync: LeaderSync,
 }
 
 /// The monitors of one lane, by name.
@@ -91,6 +95,7 @@ impl Default for Admission {
             takeovers: Mutex::default(),
             is_started: AtomicBool::default(),
             rejected: Default::default(),
+            leader_sync: LeaderSync::default(),
         }
     }
 }
@@ -191,6 +196,24 @@ impl Admission {
         monitors.is_some_and(|monitors| monitors.lock().contains_key(name))
     }
 
+    /// Returns whether a record is for a monitor that `lane` does not assign to the agent.
+    pub(crate) fn is_unassigned(
+        &self,
+        agent: &str,
+        lane: u16,
+        record: &v1::Record,
+        now: Ms,
+    ) -> bool {
+        let monitors = self.lanes.get(usize::from(lane));
+        monitors
+            .zip(monitor_of(record))
+            .is_some_and(|(monitors, monitor)| {
+                let mut monitors = monitors.lock();
+                let entry = monitors.get_mut(monitor);
+                entry.is_none_or(|entry| entry.agents.accepted(agent, now).is_none())
+            })
+    }
+
     /// Returns whether a record is accepted. This spends budget, so call it only once per record.
     pub(crate) fn admits(
         &self,
@@ -249,15 +272,9 @@ impl Admission {
         record: &v1::Record,
         now: Ms,
     ) -> Result<(), Rejection> {
-        let monitor = match &record.kind {
-            Some(Kind::Outcome(outcome)) => &outcome.monitor_id,
-            Some(Kind::Attestation(attestation)) => &attestation.monitor_id,
-            Some(Kind::Window(window)) => &window.monitor_id,
-            Some(Kind::Missed(missed)) => &missed.monitor_id,
-            Some(Kind::SurfaceSeen(seen)) => &seen.monitor_id,
-            Some(Kind::SurfacePart(part)) => &part.monitor_id,
-            // Gaps and unknown records belong to no monitor, and are not stored.
-            Some(Kind::Gap(_)) | None => return Ok(()),
+        // A record without a monitor is not stored.
+        let Some(monitor) = monitor_of(record) else {
+            return Ok(());
         };
         if let Some(monitors) = self.lanes.get(usize::from(lane))
             && let Some(entry) = monitors.lock().get_mut(monitor)
@@ -314,6 +331,19 @@ impl MonitorAdmission {
             budget.slots.add(slot, spool_epoch);
         }
         is_within_budget.then_some(()).ok_or(Rejection::Excess)
+    }
+}
+
+/// Returns the monitor that a record names. Gaps and unknown records have none.
+fn monitor_of(record: &v1::Record) -> Option<&str> {
+    match record.kind.as_ref()? {
+        Kind::Outcome(outcome) => Some(&outcome.monitor_id),
+        Kind::Attestation(attestation) => Some(&attestation.monitor_id),
+        Kind::Window(window) => Some(&window.monitor_id),
+        Kind::Missed(missed) => Some(&missed.monitor_id),
+        Kind::SurfaceSeen(seen) => Some(&seen.monitor_id),
+        Kind::SurfacePart(part) => Some(&part.monitor_id),
+        Kind::Gap(_) => None,
     }
 }
 

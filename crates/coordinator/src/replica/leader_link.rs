@@ -93,6 +93,7 @@ impl LeaderLink {
         tokio::select! {
             () = self.receive(receiver, &sender, &resend) => {}
             _ = self.report(&sender, &resend) => {}
+            _ = self.synchronise(&sender) => {}
             _ = share(&self.states, &sender) => {}
             _ = forward(requests, &sender) => {}
         }
@@ -116,6 +117,7 @@ impl LeaderLink {
                         self.shards.apply(update);
                     }
                     ToOwner::Complete(number) => self.shards.complete(number).await,
+                    ToOwner::Synced(number) => self.shards.admission.leader_sync.complete(number),
                     ToOwner::Digest(replica, digest) => {
                         let (digest, now) = (digest.map(|it| *it), Instant::now().into_std());
                         self.states.apply_digest(&replica, digest, now);
@@ -154,6 +156,20 @@ impl LeaderLink {
                     Reply::Approved(Err(Refusal::Unavailable(Unavailable.to_string())))
                 }
             }
+        }
+    }
+
+    /// Makes the round trips that report streams ask for, one at a time.
+    async fn synchronise(&self, sender: &mpsc::Sender<Bytes>) -> Result<(), Closed> {
+        let sync = &self.shards.admission.leader_sync;
+        loop {
+            let number = sync.next_request().await;
+            // On a new link, the reply could overtake the monitors that the leader sends again.
+            while self.shards.is_resubscribing() {
+                sleep(RETRY_DELAY).await;
+            }
+            send(sender, &[ToLeader::Sync(number)]).await?;
+            sync.wait_for(number).await;
         }
     }
 

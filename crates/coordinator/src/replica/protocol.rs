@@ -37,6 +37,8 @@ pub(super) enum ToLeader {
     Digest(Box<Digest>),
     /// Something that evaluation needs from the agents.
     Request(Request),
+    /// Asks for a [`ToOwner::Synced`] with this number.
+    Sync(u64),
     /// Answers the call with this number.
     Reply(u64, Reply),
 }
@@ -48,6 +50,8 @@ pub(super) enum ToOwner {
     Update(Update),
     /// All monitors of the subscription with this number have been sent.
     Complete(u64),
+    /// Every update from before the [`ToLeader::Sync`] with this number has been sent.
+    Synced(u64),
     /// Asks for every summary again, because the leader has marked some as stale.
     ResendSummaries,
     /// Replaces the digest of another replica, or withdraws it.

@@ -46,7 +46,7 @@ struct Shard {
 pub(crate) struct Shards {
     store: DynStore,
     states: Arc<MonitorStates>,
-    admission: Arc<Admission>,
+    pub(super) admission: Arc<Admission>,
     ledger: Arc<Ledger>,
     placement: Arc<Placement>,
     shards: Mutex<BTreeMap<u16, Shard>>,
@@ -144,6 +144,14 @@ impl Shards {
         for shard in self.shards.lock().values_mut() {
             (shard.is_subscribed, shard.received) = (false, None);
         }
+    }
+
+    /// Returns whether the current link has yet to deliver the monitors of a served shard.
+    pub(super) fn is_resubscribing(&self) -> bool {
+        self.shards.lock().values().any(|shard| {
+            matches!(shard.phase, Phase::Serving)
+                && (!shard.is_subscribed || shard.received.is_some())
+        })
     }
 
     /// Starts subscription `number` for the shards that have none, and returns them.

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use futures_util::Stream;
+use rpc::v1;
 use store::Store as _;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;
 use tonic::Status;
 
 use super::Pipe;
+use super::held_lanes::HeldLanes;
 use super::messages::{self, Claim, FromBackend, Hello, Lanes, ToBackend};
 use crate::grpc::Presence;
 use crate::grpc::acks::Acks;
@@ -61,7 +63,9 @@ async fn receive(
     tokio::pin!(recovered);
     let mut acquisitions = intake.ledger.acquisitions();
     acquisitions.mark_changed();
+    let (mut held, sync) = (HeldLanes::default(), &intake.admission.leader_sync);
     loop {
+        let round_trip = held.round_trip(|| sync.request());
         let request = tokio::select! {
             biased;
             () = intake.shutdown.cancelled() => return Ok(()),
@@ -74,6 +78,12 @@ async fn receive(
                 let _ = sender.send(FromBackend::Lanes(lanes)).await;
                 continue;
             }
+            () = sync.wait_for(round_trip.unwrap_or_default()), if round_trip.is_some() => {
+                held.release();
+                // Announcing the lanes again makes the agent resend.
+                acquisitions.mark_changed();
+                continue;
+            }
             request = requests.next() => request,
         };
         let Some(request) = request else {
@@ -81,7 +91,10 @@ async fn receive(
         };
         session.check_current()?;
         match request {
-            ToBackend::Frame(frame) => session.apply_frame(spool.epoch, frame, &acks).await?,
+            ToBackend::Frame(mut frame) => {
+                drop_early_slices(&session, &mut held, &mut frame);
+                session.apply_frame(spool.epoch, frame, &acks).await?;
+            }
             ToBackend::Rejections(frame) => session.report_rejections(&frame),
             ToBackend::Heartbeat(relayed) => {
                 session.apply_heartbeat(&relayed.heartbeat.unwrap_or_default());
@@ -94,12 +107,23 @@ async fn receive(
     }
 }
 
+/// Removes the slices that must wait for assignments from the leader.
+fn drop_early_slices(session: &Session, held: &mut HeldLanes, frame: &mut v1::EvidenceFrame) {
+    let (intake, agent) = (&session.intake, &session.identity.agent);
+    let now = intake
+        .states
+        .clock
+        .ms(tokio::time::Instant::now().into_std());
+    frame.slices.retain(|slice| {
+        let lane = u16::try_from(slice.lane).unwrap_or(u16::MAX);
+        let is_unassigned =
+            |record: &v1::Record| intake.admission.is_unassigned(agent, lane, record, now);
+        !(intake.ledger.owns(lane) && held.holds(slice, is_unassigned))
+    });
+}
+
 /// Starts the session, unless a newer one arrived first.
-fn begin(
-    intake: &Arc<Intake>,
-    hello: &Hello,
-    report: &rpc::v1::ReportHello,
-) -> Result<Session, Status> {
+fn begin(intake: &Arc<Intake>, hello: &Hello, report: &v1::ReportHello) -> Result<Session, Status> {
     let identity = hello.identity();
     // Held until the session has its number, so that the numbers have the same order.
     let mut sessions = intake.newest_sessions.lock();
@@ -114,7 +138,7 @@ fn begin(
 async fn load_lanes(
     session: &Session,
     hello: &Hello,
-    report: &rpc::v1::ReportHello,
+    report: &v1::ReportHello,
 ) -> Result<Lanes, Status> {
     let loaded = session.load(&hello.spool(), report).await;
     let loaded = loaded.map_err(|error| ledger_status(&error))?;

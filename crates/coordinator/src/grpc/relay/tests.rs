@@ -317,6 +317,29 @@ async fn a_moved_lane_is_resent_to_its_new_owner_and_counts_once() {
     }
 }
 
+/// Replica 1 learns about its monitor late. The monitor of replica 2 was deleted.
+#[tokio::test]
+async fn results_that_overtake_their_assignment_wait_for_the_leader() {
+    let (cluster, mut agent) = started().await;
+    for index in [1, 2] {
+        cluster.intakes[index].admission.remove(&monitor(index));
+    }
+    agent.upload(2..3).await;
+    assert_eq!(agent.acknowledged().await, [3, 0, 0]);
+    let (late, agents) = (&cluster.intakes[1], ["a".to_owned()]);
+    let now_ms = late.states.clock.ms(Instant::now().into_std());
+    late.admission.assign(&monitor(1), TIMEOUT, &agents, now_ms);
+    for (index, acknowledged) in [(1, [3, 3, 0]), (2, [3, 3, 3])] {
+        let sync = &cluster.intakes[index].admission.leader_sync;
+        sync.complete(sync.next_request().await);
+        agent.reopened().await;
+        agent.upload(2..3).await;
+        assert_eq!(agent.acknowledged().await, acknowledged);
+    }
+    assert_eq!(cluster.stored(1).await, [0, 1, 2]);
+    assert_eq!(cluster.stored(2).await, [0, 1]);
+}
+
 #[tokio::test]
 async fn a_broken_session_is_replaced() {
     let (cluster, mut agent) = started().await;

@@ -133,6 +133,7 @@ impl Owners {
                             .fetch_max(last_evidence.unwrap_or_default(), Ordering::Relaxed);
                     }
                     ToLeader::Digest(digest) => self.set_digest(link, digest),
+                    ToLeader::Sync(number) => link.send(ToOwner::Synced(number)),
                     ToLeader::Request(request) => requests.handle(request),
                     ToLeader::Reply(number, reply) => {
                         if let Some(caller) = link.calls.lock().remove(&number) {
