@@ -34,6 +34,7 @@ pub use id::{LANES, MonitorId, MonitorIdError};
 pub use maintenance::{LONGEST_MAINTENANCE, WindowSpec, length_problem, reason_problem};
 pub use policy::{OutageRule, PolicySpec, Preset};
 pub use secret::Secret;
+pub use stored_secrets::restore_secrets;
 pub use validation::{FieldError, MAX_REQUESTS_PER_MINUTE, call_problems, is_id, label_problems};
 pub(crate) use warnings::is_variable_name;
 pub use warnings::metric_label_name;

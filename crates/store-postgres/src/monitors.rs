@@ -141,17 +141,7 @@ fn context(id: &MonitorId) -> Vec<u8> {
 
 fn encode(keyring: &Keyring, monitor: &Monitor) -> Result<Vec<u8>, StoreError> {
     let unwritable = |_| StoreError::permanent("cannot serialise the monitor's definition");
-    let mut spec = serde_json::to_value(&monitor.spec).map_err(unwritable)?;
-    // Serialising a spec redacts its secrets, so put the real values back.
-    for (name, secret) in &monitor.spec.headers {
-        spec["headers"][name] = secret.expose().into();
-    }
-    if let Some(authorization) = &monitor.spec.authorization {
-        spec["authorization"] = authorization.written();
-    }
-    if let Some(key) = &monitor.spec.client_key {
-        spec["client_key"] = key.expose().into();
-    }
+    let spec = monitor.spec.to_unredacted_json().map_err(unwritable)?;
     let plain = serde_json::to_vec(&spec).map_err(unwritable)?;
     keyring
         .seal(&context(&monitor.id), &plain)

@@ -120,17 +120,7 @@ pub(crate) fn decode_applied(bytes: &[u8]) -> Result<Applied, StoreError> {
 /// Encodes a monitor, including its secrets, and encrypts it with its ID as the context.
 pub(crate) fn encode_monitor(monitor: &Monitor, key: &Keyring) -> Result<Vec<u8>, StoreError> {
     let unwritable = |_| StoreError::permanent("cannot serialise the monitor's definition");
-    let mut spec = serde_json::to_value(&monitor.spec).map_err(unwritable)?;
-    for (name, secret) in &monitor.spec.headers {
-        // Serialising a spec redacts its secrets, so put the real values back.
-        spec["headers"][name] = secret.expose().into();
-    }
-    if let Some(authorization) = &monitor.spec.authorization {
-        spec["authorization"] = authorization.written();
-    }
-    if let Some(key) = &monitor.spec.client_key {
-        spec["client_key"] = key.expose().into();
-    }
+    let spec = monitor.spec.to_unredacted_json().map_err(unwritable)?;
     let row = MonitorRow {
         generation: monitor.generation,
         spec,

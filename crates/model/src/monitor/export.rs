@@ -1,10 +1,29 @@
-//! Serializes a spec in the form that a user would write, including its secrets.
+//! Serializes a spec with its secrets, for a store or in the form that a user would write.
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use super::{MonitorSpec, Secret};
+use super::MonitorSpec;
 
 impl MonitorSpec {
+    /// Serializes every field to JSON, **including the secrets**. Stores use this form, so that a
+    /// changed default does not alter a stored monitor.
+    ///
+    /// # Errors
+    /// Returns an error if a field cannot be serialized.
+    pub fn to_unredacted_json(&self) -> serde_json::Result<Value> {
+        let mut json = serde_json::to_value(self)?;
+        for (name, secret) in &self.headers {
+            json["headers"][name] = secret.expose().into();
+        }
+        if let Some(authorization) = &self.authorization {
+            json["authorization"] = authorization.written();
+        }
+        if let Some(key) = &self.client_key {
+            json["client_key"] = key.expose().into();
+        }
+        Ok(json)
+    }
+
     /// Serializes the spec to JSON **including its secrets**. Pass the result only to a recipient
     /// that is allowed to see them.
     ///
@@ -14,29 +33,14 @@ impl MonitorSpec {
     pub fn written(&self) -> Value {
         let minimal = Self::new(self.url.clone());
         let (Ok(Value::Object(fields)), Ok(Value::Object(defaults))) =
-            (serde_json::to_value(self), serde_json::to_value(&minimal))
+            (self.to_unredacted_json(), serde_json::to_value(&minimal))
         else {
             // Unreachable: a spec always serializes to an object.
             return Value::Null;
         };
         let differs =
             |(name, value): &(String, Value)| name == "url" || defaults.get(name) != Some(value);
-        let mut written: Map<String, Value> = fields.into_iter().filter(differs).collect();
-        if let Some(Value::Object(headers)) = written.get_mut("headers") {
-            for (name, value) in headers {
-                let secret = self.headers.get(name).map(Secret::expose);
-                *value = secret.unwrap_or_default().into();
-            }
-        }
-        if let (Some(redacted), Some(authorization)) =
-            (written.get_mut("authorization"), &self.authorization)
-        {
-            *redacted = authorization.written();
-        }
-        if let Some(key) = &self.client_key {
-            written.insert("client_key".to_owned(), key.expose().into());
-        }
-        Value::Object(written)
+        Value::Object(fields.into_iter().filter(differs).collect())
     }
 }
 

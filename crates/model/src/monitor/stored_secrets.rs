@@ -5,6 +5,41 @@ use std::collections::BTreeMap;
 use super::diff::child;
 use super::{FieldError, MonitorSpec, Secret};
 
+/// Replaces each redaction marker in `edited` with the secret that `stored` has at the same JSON
+/// Pointer. `moved` names a changed field that determines which server receives the secrets.
+///
+/// # Errors
+/// Returns an error for each marker that has no stored secret, or for every marker if `moved` is set.
+pub fn restore_secrets(
+    edited: Vec<(String, &mut Secret)>,
+    mut stored: BTreeMap<String, Secret>,
+    moved: Option<&str>,
+) -> Result<(), Vec<FieldError>> {
+    let mut problems = Vec::new();
+    for (pointer, secret) in edited {
+        if !secret.is_hidden() {
+            continue;
+        }
+        let detail = match (stored.remove(&pointer), moved) {
+            (Some(value), None) => {
+                *secret = value;
+                continue;
+            }
+            (Some(_), Some(field)) => format!(
+                "the stored secret cannot be kept, because changing `{field}` could send it to \
+                 another server; provide the secret again"
+            ),
+            (None, _) => "there is no stored secret to keep; provide the secret".to_owned(),
+        };
+        problems.push(FieldError::new(pointer, detail));
+    }
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(problems)
+    }
+}
+
 impl MonitorSpec {
     /// Returns every secret that is set, by its JSON Pointer.
     #[must_use]
@@ -38,30 +73,8 @@ impl MonitorSpec {
     /// send the secrets somewhere else, because a user who can edit a monitor may not read them.
     pub fn keep_secrets(&mut self, stored: Option<&Self>) -> Result<(), Vec<FieldError>> {
         let moved = stored.and_then(|stored| self.changed_destination(stored));
-        let mut stored = stored.map(Self::secrets).unwrap_or_default();
-        let mut problems = Vec::new();
-        for (pointer, secret) in self.secrets_mut() {
-            if !secret.is_hidden() {
-                continue;
-            }
-            let detail = match (stored.remove(&pointer), moved) {
-                (Some(value), None) => {
-                    *secret = value;
-                    continue;
-                }
-                (Some(_), Some(field)) => format!(
-                    "the stored secret cannot be kept, because changing `{field}` could send it to \
-                     another server; provide the secret again"
-                ),
-                (None, _) => "there is no stored secret to keep; provide the secret".to_owned(),
-            };
-            problems.push(FieldError::new(pointer, detail));
-        }
-        if problems.is_empty() {
-            Ok(())
-        } else {
-            Err(problems)
-        }
+        let stored = stored.map(Self::secrets).unwrap_or_default();
+        restore_secrets(self.secrets_mut(), stored, moved)
     }
 
     /// Returns a field that differs from `stored` and determines which server receives the secrets.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::monitor::{FieldError, Secret};
+use model::monitor::{FieldError, Secret, restore_secrets};
 
 use super::{ChannelSpec, DiscordSpec, EmailSpec, TeamsSpec};
 
@@ -52,30 +52,8 @@ impl ChannelSpec {
     /// send the secrets somewhere else, because a user who can edit a channel may not read them.
     pub fn keep_secrets(&mut self, stored: Option<&Self>) -> Result<(), Vec<FieldError>> {
         let moved = stored.and_then(|stored| self.changed_destination(stored));
-        let mut stored = stored.map(Self::secrets).unwrap_or_default();
-        let mut problems = Vec::new();
-        for (pointer, secret) in self.secrets_mut() {
-            if !secret.is_hidden() {
-                continue;
-            }
-            let detail = match (stored.remove(&pointer), moved) {
-                (Some(value), None) => {
-                    *secret = value;
-                    continue;
-                }
-                (Some(_), Some(field)) => format!(
-                    "the stored secret cannot be kept, because changing `{field}` could send it to \
-                     another server; provide the secret again"
-                ),
-                (None, _) => "there is no stored secret to keep; provide the secret".to_owned(),
-            };
-            problems.push(FieldError::new(pointer, detail));
-        }
-        if problems.is_empty() {
-            Ok(())
-        } else {
-            Err(problems)
-        }
+        let stored = stored.map(Self::secrets).unwrap_or_default();
+        restore_secrets(self.secrets_mut(), stored, moved)
     }
 
     /// Returns a field that differs from `stored` and determines which server receives the secrets.
