@@ -149,6 +149,29 @@ async fn revoked_key_is_rejected_everywhere(cluster: &Cluster) {
     expect(401).await;
 }
 
+/// A replica that joins receives the quarantines that began before it started.
+async fn quarantine_applies_on_a_restarted_replica(cluster: &mut Cluster, replica: usize) {
+    let agent = AGENTS[1];
+    let route = format!("agents/{agent}/quarantine");
+    cluster.call(replica, "POST", &route, &Value::Null).await;
+    cluster.stop_replica(replica).await;
+    cluster.start_replica(replica);
+    cluster.until_balanced().await;
+    let owned = async || cluster.exported_monitors(replica).await.pop();
+    let monitor = until_found("the restarted replica has a monitor", owned).await;
+    let has_no_vote =
+        |region: &Value| region["region"] == agent && region["reason"] == "agent_fault";
+    let route = format!("monitors/{monitor}/status");
+    until_read(cluster, replica, &route, |status| {
+        status["regions"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(has_no_vote)
+    })
+    .await;
+}
+
 async fn revoked_agent_is_rejected_everywhere(cluster: &mut Cluster, agent: &str) {
     let (route, mut logged) = (format!("agents/{agent}/revoke"), cluster.log(agent).len());
     cluster.call(1, "POST", &route, &Value::Null).await;
@@ -207,6 +230,7 @@ async fn every_replica_serves_the_same_product() {
         changed_contract_is_approved(&cluster, &remote[0], server),
         gate_promotes(&cluster, &remote[1]),
     );
+    quarantine_applies_on_a_restarted_replica(&mut cluster, (leader + 1) % REPLICAS).await;
     revoked_agent_is_rejected_everywhere(&mut cluster, AGENTS[0]).await;
 }
 

@@ -109,16 +109,10 @@ pub(crate) struct Placement {
     admission: Arc<Admission>,
     /// `None` if updates are applied in this process.
     owners: Option<Arc<dyn RemoteOwners>>,
-    declared: Mutex<Declared>,
+    /// The monitors that are in maintenance. The assigner cannot derive this when it resends one.
+    in_maintenance: Mutex<BTreeSet<MonitorId>>,
     /// The earlier intervals that [`Self::flush`] must store.
     unstored: Mutex<BTreeMap<MonitorId, PreviousInterval>>,
-}
-
-/// The decisions that are in effect and that the assigner cannot derive when it resends a monitor.
-#[derive(Debug, Default)]
-struct Declared {
-    maintenance: BTreeSet<MonitorId>,
-    quarantined: BTreeSet<String>,
 }
 
 impl Placement {
@@ -128,7 +122,7 @@ impl Placement {
             states,
             admission,
             owners: None,
-            declared: Mutex::default(),
+            in_maintenance: Mutex::default(),
             unstored: Mutex::default(),
         }
     }
@@ -141,8 +135,16 @@ impl Placement {
     /// Sends an update from the control plane.
     pub(crate) fn send(&self, update: Update) {
         // The lock is held during delivery, so that a repeated decision cannot overtake a newer one.
-        let mut declared = self.declared.lock();
-        declared.record(&update);
+        let mut in_maintenance = self.in_maintenance.lock();
+        if let Update::Maintenance {
+            id,
+            is_declared: true,
+        } = &update
+        {
+            in_maintenance.insert(id.clone());
+        } else if let Update::Maintenance { id, .. } | Update::Remove(id) = &update {
+            in_maintenance.remove(id);
+        }
         self.deliver(update);
     }
 
@@ -154,21 +156,10 @@ impl Placement {
         });
     }
 
-    /// Sends every current quarantine again.
-    pub(super) fn resend_quarantines(&self) {
-        let declared = self.declared.lock();
-        for agent in declared.quarantined.iter().cloned() {
-            self.deliver(Update::Quarantine {
-                agent,
-                is_quarantined: true,
-            });
-        }
-    }
-
     /// Sends again whether a monitor is in maintenance.
     pub(super) fn resend_maintenance(&self, id: MonitorId) {
-        let declared = self.declared.lock();
-        let is_declared = declared.maintenance.contains(&id);
+        let in_maintenance = self.in_maintenance.lock();
+        let is_declared = in_maintenance.contains(&id);
         self.deliver(Update::Maintenance { id, is_declared });
     }
 
@@ -262,35 +253,5 @@ impl Placement {
                 self.admission.mark_persisted(&id);
             }
         }
-    }
-}
-
-impl Declared {
-    fn record(&mut self, update: &Update) {
-        match update {
-            Update::Maintenance { id, is_declared } => {
-                set_member(&mut self.maintenance, id, *is_declared)
-            }
-            Update::Remove(id) => set_member(&mut self.maintenance, id, false),
-            Update::Quarantine {
-                agent,
-                is_quarantined,
-            } => set_member(&mut self.quarantined, agent, *is_quarantined),
-            Update::RemoveAgent(agent) => set_member(&mut self.quarantined, agent, false),
-            Update::Spec(_)
-            | Update::History { .. }
-            | Update::Agents { .. }
-            | Update::Interval { .. }
-            | Update::SlowProbe { .. }
-            | Update::Started => {}
-        }
-    }
-}
-
-fn set_member<T: Ord + Clone>(set: &mut BTreeSet<T>, value: &T, is_member: bool) {
-    if is_member {
-        set.insert(value.clone());
-    } else {
-        set.remove(value);
     }
 }

@@ -73,10 +73,9 @@ impl Assigner {
         Ok(())
     }
 
-    /// Sends the complete current placement of every monitor in the lanes that `is_wanted` selects,
-    /// and all quarantines. The caller must not hold the write lock.
+    /// Sends the complete current placement of every monitor in the lanes that `is_wanted` selects.
+    /// The caller must not hold the write lock.
     pub(crate) async fn resend(&self, is_wanted: impl Fn(u16) -> bool) -> Result<(), StoreError> {
-        self.placement.resend_quarantines();
         let (mut entries, mut after) = (self.stored_entries().await?, None);
         loop {
             let _writing = self.writes.lock().await;
