@@ -17,9 +17,12 @@ use tokio::sync::Semaphore;
 
 use cache::Cache;
 
-/// Limits how many lists are converted at once. Each conversion occupies a thread with its own
+/// Limits how many large lists are converted at once. Each conversion occupies a thread with its own
 /// heap, and an agent that has just started converts the list of every monitor.
 static CONVERSIONS: Semaphore = Semaphore::const_new(2);
+/// Lists up to about this size are converted in the probe's task. On a busy machine, waiting for
+/// another thread takes longer than converting them, and results would queue outside the spool.
+const SMALL_LIST_BYTES: usize = 16 * 1024;
 
 /// How a probe's tool list compares with the previous one.
 #[derive(Debug)]
@@ -59,6 +62,9 @@ impl ListComparer {
         if self.last == Some(raw_hash) {
             return Some(ListChange::Unchanged);
         }
+        if approximate_bytes(&listing) <= SMALL_LIST_BYTES {
+            return Some(ListChange::Changed(raw_hash, canonicalize(&listing)));
+        }
         let _permit = CONVERSIONS.acquire().await;
         // A large list takes a while, so keep it off the threads that start probes.
         let canonical = tokio::task::spawn_blocking(move || canonicalize(&listing)).await;
@@ -70,6 +76,20 @@ impl ListComparer {
             }
         }
     }
+}
+
+/// Returns the length of a list's text, plus a little for each JSON value.
+fn approximate_bytes(listing: &Listing) -> usize {
+    let Listing::Whole {
+        tools,
+        instructions,
+    } = listing
+    else {
+        return 0;
+    };
+    let weights = tools.iter().map(model::json::weight);
+    let tools: usize = weights.map(|(cost, bytes)| cost as usize + bytes).sum();
+    tools + instructions.as_ref().map_or(0, String::len)
 }
 
 fn canonicalize(listing: &Listing) -> Result<CanonicalList, ToolListError> {

@@ -1,6 +1,8 @@
 use super::*;
 use rpc::v1::record::Kind;
 use serde_json::{Value, json};
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 fn now() -> Instant {
@@ -54,6 +56,19 @@ fn reassemble(kinds: impl IntoIterator<Item = Kind>) -> Vec<u8> {
         compressed.extend(part.data);
     }
     compressed
+}
+
+#[tokio::test]
+async fn small_list_does_not_wait_for_the_conversion_of_large_ones() {
+    let _busy = CONVERSIONS.acquire_many(2).await.unwrap();
+    let is_converted = |name: &str| {
+        let comparer = ToolLists::default().comparer("docs");
+        let change = pin!(comparer.compare(Some(listing(&[name]))));
+        let change = change.poll(&mut Context::from_waker(Waker::noop()));
+        matches!(change, Poll::Ready(Some(ListChange::Changed(_, Ok(_)))))
+    };
+    assert!(is_converted("search"));
+    assert!(!is_converted(&"x".repeat(32 * 1024)));
 }
 
 #[tokio::test]
