@@ -3,6 +3,7 @@
 mod load;
 mod outage;
 mod reads;
+mod recovery;
 mod webhook;
 
 use std::path::Path;
@@ -28,6 +29,7 @@ const REPLICA_MEMORY: Row = ("Memory of each replica", "follows its shards");
 const STATUS: Row = ("Status request", "p99 5 ms");
 const STATUS_IN_SCRAPE: Row = ("Status request during a scrape", "p99 5 ms");
 const RESTART: Row = ("Restart", "30 s at 100,000");
+const FAILOVER: Row = ("Crash of the leader", "15 s");
 const MINIMAL: Row = ("`/metrics` as text, `minimal`", "16 MiB at 10,000 × 4");
 const STANDARD: Row = ("`/metrics` as text, `standard`", "");
 const FULL: Row = ("`/metrics` as text, `full`", "");
@@ -45,6 +47,7 @@ pub(crate) const ROWS: &[Row] = &[
     STATUS,
     STATUS_IN_SCRAPE,
     RESTART,
+    FAILOVER,
     MINIMAL,
     STANDARD,
     FULL,
@@ -217,8 +220,12 @@ pub(crate) async fn run(
     if has(Phase::Count) {
         result = reads::count_results(&mesh, table).await;
     }
-    if has(Phase::Restart) && !mesh.deployment.is_cluster() {
-        result = result.and(load::restart(&mut mesh, table).await);
+    if has(Phase::Restart) {
+        result = result.and(match options.replicas {
+            None => recovery::restart(&mut mesh, table).await,
+            Some(1) => Ok(()),
+            Some(_) => recovery::failover(&mut mesh, table).await,
+        });
     }
     drop(mesh);
     if let Some((loaded, idle)) = loaded.zip(idle) {

@@ -68,9 +68,10 @@ impl Generator {
         workload: &Arc<Workload>,
     ) -> anyhow::Result<Self> {
         let (mut agents, mut tasks) = (Vec::new(), Vec::new());
-        let replicas = deployment.replicas.iter().cycle();
-        for (number, replica) in replicas.take(workload.agents as usize).enumerate() {
-            let link = Link::enrol(replica.grpc, &deployment.token(number).await?).await?;
+        let mut addresses = Vec::from_iter(deployment.replicas.iter().map(|replica| replica.grpc));
+        for number in 0..workload.agents as usize {
+            let link = Link::enrol(addresses.clone(), &deployment.token(number).await?).await?;
+            addresses.rotate_left(1);
             let agent = Arc::new(Mutex::new(Agent::new(Arc::clone(workload))));
             agents.push(Arc::clone(&agent));
             tasks.push(link.run(agent));

@@ -1,5 +1,4 @@
-//! The phases that measure the cost of monitors and results: registration, steady state, changes
-//! and a restart.
+//! The phases that measure the cost of monitors and results: registration, steady state and changes.
 
 use std::time::Duration;
 
@@ -7,14 +6,13 @@ use anyhow::ensure;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::{CHANGE, LOAD, MEMORY, Mesh, REGISTER, REPLICA_MEMORY, RESTART, RESULT_CPU};
+use super::{CHANGE, LOAD, MEMORY, Mesh, REGISTER, REPLICA_MEMORY, RESULT_CPU};
 use crate::process::{cpu_time, resident_bytes, wait_until};
 use crate::table::{Table, count, megabytes, phase, progress, time};
 use crate::workload::{is_failing, monitor_path};
 
 /// Time limit for the coordinator to deliver schedules, or to acknowledge a backlog.
 pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
-const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
 /// Monitors are changed in this many rounds, of which the median counts. A pass of the rollups takes
 /// seconds at the largest size, and would otherwise be charged to the changes.
 const CHANGE_ROUNDS: usize = 11;
@@ -186,33 +184,4 @@ pub(super) async fn change(mesh: &Mesh, table: &mut Table) -> anyhow::Result<()>
     // The agents' next tick creates the results of the slots that passed.
     sleep(2 * rpc::limits::URGENT_FRAME_GAP).await;
     catch_up(mesh).await
-}
-
-/// Kills the coordinator under load and starts it again.
-pub(super) async fn restart(mesh: &mut Mesh, table: &mut Table) -> anyhow::Result<()> {
-    let generator = &mesh.generator;
-    let snapshots = generator.counts().snapshots + u64::from(mesh.workload.agents);
-    let replica = &mut mesh.deployment.replicas[0];
-    replica.process.kill();
-    let started = Instant::now();
-    replica.respawn()?;
-    phase("restart", replica.process.pid());
-    if !replica.wait_until_ready(RESTART_TIMEOUT).await? {
-        table.set(RESTART, format!("stopped after {}", time(RESTART_TIMEOUT)));
-        return Ok(());
-    }
-    let ready = time(started.elapsed());
-    let has_schedules = async || Ok(generator.counts().snapshots >= snapshots);
-    let has_caught_up = wait_until(CATCH_UP_TIMEOUT, has_schedules).await?
-        && generator.drain(CATCH_UP_TIMEOUT).await?;
-    let state = if has_caught_up {
-        "caught up"
-    } else {
-        "still behind"
-    };
-    let elapsed = time(started.elapsed());
-    table.set(RESTART, format!("{ready} (agents {state} after {elapsed})"));
-    let lost = generator.counts().lost_records;
-    ensure!(lost == 0, "the restart lost {lost} acknowledged records");
-    Ok(())
 }

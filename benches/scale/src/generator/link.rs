@@ -34,12 +34,13 @@ const QUEUE_CAPACITY: usize = 64;
 
 pub(super) struct Link {
     name: String,
-    address: SocketAddr,
+    /// The addresses of the replicas, in the order in which they are tried.
+    addresses: Vec<SocketAddr>,
     tls: ClientConfig,
 }
 
 impl Link {
-    pub(super) async fn enrol(address: SocketAddr, token: &str) -> anyhow::Result<Self> {
+    pub(super) async fn enrol(addresses: Vec<SocketAddr>, token: &str) -> anyhow::Result<Self> {
         let secret = token
             .strip_prefix("plxj_")
             .and_then(|t| t.split('@').next());
@@ -53,7 +54,7 @@ impl Link {
         };
         let tls = ClientConfig::builder().dangerous();
         let tls = tls.with_custom_certificate_verifier(Arc::new(OwnCoordinator));
-        let channel = connect(address, tls.with_no_client_auth()).await?;
+        let channel = connect(addresses[0], tls.with_no_client_auth()).await?;
         let response = EnrolmentServiceClient::new(channel).enrol(request).await;
         let response = response.context("enrolment failed")?.into_inner();
         let mut roots = RootCertStore::empty();
@@ -63,7 +64,7 @@ impl Link {
         let tls = ClientConfig::builder().with_root_certificates(roots);
         Ok(Self {
             name: response.agent_id,
-            address,
+            addresses,
             tls: tls.with_client_auth_cert(chain.collect(), key)?,
         })
     }
@@ -78,8 +79,8 @@ impl Link {
             }
         };
         let connecting = async {
-            loop {
-                if let Ok(channel) = connect(self.address, self.tls.clone()).await {
+            for address in self.addresses.iter().cycle() {
+                if let Ok(channel) = connect(*address, self.tls.clone()).await {
                     let ended = tokio::select! {
                         ended = watch(channel.clone(), &agent) => ended,
                         ended = report(channel, &agent) => ended,
