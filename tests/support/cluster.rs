@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::http_client::{Response, client};
 use crate::process::{Daemon, binary};
-use crate::processes::UNSENT_RECORDS_MESSAGE;
+use crate::processes::stops_with_unsent_records;
 
 /// Number of replicas.
 pub const REPLICAS: usize = 3;
@@ -310,7 +310,7 @@ impl Cluster {
                 let status = stopped.await.unwrap();
                 assert!(status.success(), "agent {name}: {status}");
                 let log = self.log(&name);
-                if log[logged..].contains(UNSENT_RECORDS_MESSAGE) {
+                if stops_with_unsent_records(&log[logged..]) > 0 {
                     self.start_agent(&name, index, true);
                     let is_up = async || self.log(&name)[log.len()..].contains("link up");
                     until("the agent connects again", is_up).await;

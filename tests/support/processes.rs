@@ -20,8 +20,12 @@ pub const REGIONS: [&str; 3] = ["ap", "eu", "us"];
 pub const INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of runs that an agent may need to upload its spool on a busy machine.
 const MAX_DRAIN_ATTEMPTS: usize = 20;
-/// What an agent logs when it stops with records left in its spool.
-pub(crate) const UNSENT_RECORDS_MESSAGE: &str = "unsent records remain on disk";
+/// What an agent logs when it stops with records left in its spool. The second is the wording of the
+/// first release, whose agents run in the mixed-version scenarios.
+const UNSENT_RECORDS_MESSAGES: [&str; 2] = [
+    "unsent records remain on disk",
+    "what is not handed in is kept",
+];
 
 /// The settings and workload of one agent.
 #[derive(Debug, Clone)]
@@ -66,6 +70,12 @@ pub struct Mesh {
 #[must_use]
 pub fn wall_ms() -> u64 {
     telemetry::clock::wall().as_millisecond().unsigned_abs()
+}
+
+/// Returns how often an agent's log shows that it stopped with records left in its spool.
+pub(crate) fn stops_with_unsent_records(log: &str) -> usize {
+    let count = |message| log.matches(message).count();
+    UNSENT_RECORDS_MESSAGES.into_iter().map(count).sum()
 }
 
 impl Mesh {
@@ -144,11 +154,11 @@ impl Mesh {
     /// If the agent does not exit successfully.
     pub async fn stop_agent(&mut self, region: &str) -> bool {
         let agent = self.agents.remove(region).unwrap();
-        let before = agent.log().matches(UNSENT_RECORDS_MESSAGE).count();
+        let before = stops_with_unsent_records(&agent.log());
         let status = agent.terminate().await;
         assert!(status.success(), "{status}: {}", self.log_tail(region));
         let log = std::fs::read_to_string(self.path(&format!("{region}.log")));
-        log.unwrap().matches(UNSENT_RECORDS_MESSAGE).count() == before
+        stops_with_unsent_records(&log.unwrap()) == before
     }
 
     /// Stops the coordinator gracefully.
