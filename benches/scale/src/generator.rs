@@ -122,14 +122,10 @@ impl Generator {
     /// Waits until the coordinator has acknowledged every record that exists now. Returns `false`
     /// if that takes longer than `limit`.
     pub(crate) async fn drain(&self, limit: Duration) -> anyhow::Result<bool> {
-        let records = self
-            .agents
-            .iter()
-            .map(|agent| agent.lock().counts().records);
-        let records: Vec<u64> = records.collect();
+        let ends = Vec::from_iter(self.agents.iter().map(|agent| agent.lock().spool.ends()));
         crate::process::wait_until(limit, async || {
-            let mut agents = self.agents.iter().zip(&records);
-            Ok(agents.all(|(agent, end)| agent.lock().counts().acknowledged_records >= *end))
+            let mut agents = self.agents.iter().zip(&ends);
+            Ok(agents.all(|(agent, ends)| agent.lock().spool.is_acknowledged(ends)))
         })
         .await
     }

@@ -76,6 +76,18 @@ impl Spool {
         self.lanes[lane].end() - 1
     }
 
+    /// Returns the sequence number of each lane's next record.
+    pub(super) fn ends(&self) -> Vec<u64> {
+        self.lanes.iter().map(Lane::end).collect()
+    }
+
+    /// Returns whether every record before `ends` is acknowledged. Totals cannot show that, because
+    /// a cluster keeps acknowledging the lanes of its other replicas while one is down.
+    pub(super) fn is_acknowledged(&self, ends: &[u64]) -> bool {
+        let mut lanes = self.lanes.iter().zip(ends);
+        lanes.all(|(lane, end)| lane.released >= *end)
+    }
+
     /// Returns the fields of a stream's first message that describe the spool.
     pub(super) fn hello(&self) -> v1::ReportHello {
         let lanes = (0..).zip(&self.lanes).filter(|(_, lane)| lane.end() > 0);
@@ -200,5 +212,40 @@ impl Spool {
             self.cursor = (self.cursor + 1) % self.lanes.len();
         }
         slices
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::records::Content;
+    use super::*;
+
+    fn push(spool: &mut Spool, lane: usize) {
+        let entry = Entry {
+            monitor: 0,
+            generation: 1,
+            content: Content::ToolList,
+        };
+        spool.push(lane, entry, Instant::now());
+    }
+
+    fn acknowledge_first(spool: &mut Spool, lane: u32) {
+        spool.release(&[v1::LaneState {
+            lane,
+            prefix_end: 1,
+            ..Default::default()
+        }]);
+    }
+
+    #[test]
+    fn later_record_of_another_lane_does_not_count_as_acknowledgement() {
+        let mut spool = Spool::new();
+        push(&mut spool, 1);
+        let ends = spool.ends();
+        push(&mut spool, 2);
+        acknowledge_first(&mut spool, 2);
+        assert!(!spool.is_acknowledged(&ends));
+        acknowledge_first(&mut spool, 1);
+        assert!(spool.is_acknowledged(&ends));
     }
 }
