@@ -141,8 +141,18 @@ impl Dialer {
             }
             Err(error) => {
                 let seen = recorder.seen();
+                let may_be_mismatch = explain::may_be_mismatch(&error);
                 let mut error = explain::handshake(&error, &seen);
                 error.tls = tls::presented(seen);
+                // quinn cannot offer what rustls lacks, but a server normally has the same TLS
+                // settings on TCP.
+                if may_be_mismatch
+                    && error.tls.is_none()
+                    && let Some(cause) = self.rejection_cause(address, endpoint).await
+                    && cause.reason == Reason::TlsUnsupported
+                {
+                    error = cause;
+                }
                 if let Some(tls) = &mut error.tls {
                     tls.client_certificate = session.client_cert.outcome();
                 }

@@ -17,14 +17,33 @@ const MIN_POINT_BYTES: usize = 56;
 /// The start of the object identifiers of SHA-2 and SHA-3.
 const NIST_HASH: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 
-/// A certificate that may be valid, but uses an algorithm that Parallax lacks.
+/// A certificate that may be valid, but exceeds what Parallax can verify.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error(
-    "the certificate {0}, which Parallax cannot verify; reissue it with ECDSA P-256 and SHA-256"
-)]
-pub struct Unsupported(pub(crate) String);
+#[error("the certificate {limit}, which Parallax cannot verify; reissue it with {fix}")]
+pub struct Unsupported {
+    limit: String,
+    fix: &'static str,
+}
 
 impl Unsupported {
+    /// `limit` is a phrase that follows "the certificate".
+    pub(crate) const fn algorithm(limit: String) -> Self {
+        let fix = "ECDSA P-256 and SHA-256";
+        Self { limit, fix }
+    }
+
+    /// Returns the limit if webpki gave up on a path because of its length.
+    pub(crate) fn depth(error: &Error) -> Option<Self> {
+        let Error::InvalidCertificate(CertificateError::Other(other)) = error else {
+            return None;
+        };
+        let cause = other.0.downcast_ref();
+        matches!(cause, Some(webpki::Error::MaximumPathDepthExceeded)).then(|| Self {
+            limit: "has more than six intermediates".to_owned(),
+            fix: "a shorter chain",
+        })
+    }
+
     /// Returns the limit that `error` stands for, if any.
     #[must_use]
     pub fn of(error: &Error) -> Option<&Self> {
@@ -130,7 +149,7 @@ fn signature(algorithm: &[u8]) -> Option<(Family, &'static str)> {
 /// Returns the limit if rustls cannot verify a handshake that is signed with the server's key.
 pub(crate) fn unsupported_key(leaf: &Parts<'_>) -> Option<Unsupported> {
     let key = Key::of(leaf)?.unsupported()?;
-    Some(Unsupported(format!("has {key}")))
+    Some(Unsupported::algorithm(format!("has {key}")))
 }
 
 /// Returns the limit if `issuer` may have signed `subject`, but none of `supported` can verify that.
@@ -153,7 +172,9 @@ pub(crate) fn unsupported_signature(
     let name = key
         .unsupported()
         .or((!is_supported).then(|| name.to_owned()))?;
-    Some(Unsupported(format!("chain is signed with {name}")))
+    Some(Unsupported::algorithm(format!(
+        "chain is signed with {name}"
+    )))
 }
 
 /// Returns whether the key identifiers show that `subject` has another issuer of the same name.

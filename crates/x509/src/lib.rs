@@ -11,6 +11,7 @@
 //!   the checks that OpenSSL makes and webpki omits.
 
 mod algorithms;
+mod constraints;
 mod der;
 mod keys;
 mod names;

@@ -12,7 +12,6 @@ use crate::parts::{ALTERNATIVE_NAMES, Parts};
 /// The tags of `GeneralName` (RFC 5280 §4.2.1.6).
 const DNS_NAME: u8 = 0x82;
 const IP_ADDRESS: u8 = 0x87;
-pub(crate) const DIRECTORY_NAME: u8 = 0xa4;
 /// The object identifier of `commonName`, with its tag and length.
 const COMMON_NAME: &[u8] = &[6, 3, 0x55, 4, 3];
 /// The tags of `UTF8String`, `PrintableString`, `TeletexString` and `IA5String`.
@@ -52,13 +51,17 @@ pub fn common_names(certificate: &CertificateDer<'_>) -> Vec<String> {
 }
 
 fn common_names_of(name: &[u8]) -> Vec<&str> {
+    attributes(name, COMMON_NAME).filter_map(text).collect()
+}
+
+/// Returns the values of one attribute of a distinguished name. `id` has its tag and length.
+pub(crate) fn attributes<'a>(name: &'a [u8], id: &[u8]) -> impl Iterator<Item = &'a [u8]> {
     let sets = der::members(name).unwrap_or_default().into_iter();
     let attributes = sets.filter_map(der::members).flatten();
-    let common_name = |attribute| match der::members(attribute)?[..] {
-        [COMMON_NAME, value] => text(value),
+    attributes.filter_map(move |attribute| match der::members(attribute)?[..] {
+        [found, value] if found == id => Some(value),
         _ => None,
-    };
-    attributes.filter_map(common_name).collect()
+    })
 }
 
 fn text(value: &[u8]) -> Option<&str> {

@@ -1,9 +1,9 @@
 //! Rewrites a chain so that webpki accepts the deviations that OpenSSL accepts.
 
 use crate::der::{self, SEQUENCE};
-use crate::names::{self, DIRECTORY_NAME, Host};
-use crate::parts::{ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, NAME_CONSTRAINTS, Parts};
-use crate::usage;
+use crate::names::{self, Host};
+use crate::parts::{BASIC_CONSTRAINTS, Parts};
+use crate::{constraints, usage};
 
 /// The extensions that may be critical for OpenSSL and not for webpki. OpenSSL checks policies only
 /// on request, and `usage` checks the Netscape type.
@@ -16,8 +16,6 @@ const UNENFORCED: [&[u8]; 5] = [
     // `nsCertType`
     &[0x60, 0x86, 0x48, 1, 0x86, 0xf8, 0x42, 1, 1],
 ];
-/// The tag of `permittedSubtrees` (RFC 5280 §4.2.1.10).
-const PERMITTED: u8 = 0xa0;
 /// The earliest time that webpki can represent, as a `UTCTime`.
 const EPOCH: &[u8] = b"\x17\x0d700101000000Z";
 
@@ -56,8 +54,8 @@ pub(crate) fn rewrite(path: &mut Path<'_>, host: Host<'_>) -> Vec<&'static str> 
             "has an issuer's name in two spellings in its chain",
         ),
         (
-            remove_directory_constraints(path),
-            "has a CA with directory name constraints",
+            constraints::remove_met(path),
+            "has a CA that constrains directory names, email addresses or URIs",
         ),
     ];
     for root in &mut path.roots {
@@ -111,67 +109,4 @@ fn respell_issuers(path: &mut Path<'_>) -> bool {
         let same = subjects.iter().find(|it| names::is_same(it, parts.issuer));
         same.map(|subject| parts.issuer = subject).is_some()
     })
-}
-
-/// webpki rejects every certificate below a CA that constrains directory names. This removes such
-/// constraints where they are met.
-fn remove_directory_constraints(path: &mut Path<'_>) -> bool {
-    let alternatives = path
-        .leaf
-        .extension(ALTERNATIVE_NAMES)
-        .and_then(der::members);
-    let mut alternatives = alternatives.into_iter().flatten();
-    if alternatives.any(|name| name[0] == DIRECTORY_NAME) {
-        return false;
-    }
-    let links: Vec<_> = (path.intermediates.iter())
-        .map(|parts| (parts.issuer, parts.subject))
-        .collect();
-    let mut is_changed = false;
-    for ca in path.roots.iter_mut().chain(&mut path.intermediates) {
-        let Some(constraints) = ca.extension(NAME_CONSTRAINTS) else {
-            continue;
-        };
-        let mut below = vec![ca.subject];
-        while let Some((_, subject)) = (links.iter())
-            .find(|(issuer, subject)| below.contains(issuer) && !below.contains(subject))
-        {
-            below.push(subject);
-        }
-        // The constraints apply to the leaf, and not to the CA itself.
-        below[0] = path.leaf.subject;
-        if let Some(rest) = without_met_constraints(constraints, &below) {
-            ca.set_extension(NAME_CONSTRAINTS, rest);
-            is_changed = true;
-        }
-    }
-    is_changed
-}
-
-/// Returns the constraints on other kinds of names, if there are constraints on directory names and
-/// all `subjects` meet them.
-fn without_met_constraints(constraints: &[u8], subjects: &[&[u8]]) -> Option<Vec<u8>> {
-    let subjects = subjects.iter().map(|subject| names::canonical(subject));
-    let subjects: Vec<_> = subjects.collect::<Option<_>>()?;
-    let (mut rest, mut is_constrained) = (Vec::new(), false);
-    for list in der::members(constraints)? {
-        let (mut bases, mut others) = (Vec::new(), Vec::new());
-        for subtree in der::members(list)? {
-            match der::members(subtree)?[..] {
-                [base @ [DIRECTORY_NAME, ..]] => bases.push(names::canonical(der::content(base)?)?),
-                _ => others.extend(subtree),
-            }
-        }
-        let is_met = subjects.iter().all(|subject| {
-            bases.iter().any(|base| subject.starts_with(base)) == (list[0] == PERMITTED)
-        });
-        if !bases.is_empty() && !is_met {
-            return None;
-        }
-        is_constrained |= !bases.is_empty();
-        if !others.is_empty() {
-            rest.extend(der::element(list[0], &others));
-        }
-    }
-    is_constrained.then(|| der::element(SEQUENCE, &rest))
 }

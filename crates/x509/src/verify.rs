@@ -39,7 +39,7 @@ pub struct Chain<'a> {
 /// that describes how the valid chain deviates from the rules of webpki.
 ///
 /// # Errors
-/// Fails if the chain is invalid, and with [`Unsupported`] if only its signatures remain unverified.
+/// Fails if the chain is invalid, and with [`Unsupported`] if a part of it remains unverified.
 /// The host is checked last, so an error about the name implies that the chain has no other fault.
 pub fn reconsider<'a, 'b: 'a>(
     error: Error,
@@ -74,7 +74,8 @@ pub fn reconsider<'a, 'b: 'a>(
     if let Err(error) = verified {
         let limit = skip_unsupported_signatures(&mut path, chain);
         let limit = limit.filter(|_| verify_path(&path, chain, &[&Skip]).is_ok());
-        let limit = limit.ok_or(error)?;
+        let depth = Unsupported::depth(&error).filter(|_| !path.roots.is_empty());
+        let limit = limit.or(depth).ok_or(error)?;
         names::verify_host(chain.leaf, chain.host)?;
         return Err(limit.into());
     }

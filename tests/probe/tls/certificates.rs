@@ -21,7 +21,8 @@ const DEGRADED: [(&str, &str); 5] = [
     ("intermediate with policies", "critical policy"),
 ];
 /// The cases that the probe cannot verify, and words of the cause.
-const INCONCLUSIVE: [(&str, &str); 4] = [
+const INCONCLUSIVE: [(&str, &str); 5] = [
+    ("seven intermediates", "six intermediates"),
     ("signed with sha224", "SHA-224"),
     ("root with ed448", "Ed448"),
     ("key pss", "RSA-PSS key"),

@@ -28,17 +28,29 @@ impl Dialer {
         mode: HandshakeMode<'_>,
     ) -> Result<Established, DialError> {
         let name = endpoint.server_name()?;
-        let error = match self.tls.handshake(stream, name.clone(), mode).await {
+        let error = match self.tls.handshake(stream, name, mode).await {
             Ok(established) => return Ok(established),
             Err(failed) if failed.may_be_mismatch => failed.error,
             Err(failed) => return Err(failed.error),
         };
-        let cause = Box::pin(self.cause(address, endpoint, &name));
-        let cause = tokio::time::timeout(LEGACY_HELLO_TIMEOUT, cause).await;
-        Err(cause.ok().flatten().unwrap_or(error))
+        Err(self
+            .rejection_cause(address, endpoint)
+            .await
+            .unwrap_or(error))
     }
 
     /// Returns the cause of a rejected handshake, if the server requires what rustls lacks.
+    pub(crate) async fn rejection_cause(
+        &self,
+        address: SocketAddr,
+        endpoint: &Endpoint,
+    ) -> Option<DialError> {
+        let name = endpoint.server_name().ok()?;
+        let cause = Box::pin(self.cause(address, endpoint, &name));
+        let cause = tokio::time::timeout(LEGACY_HELLO_TIMEOUT, cause).await;
+        cause.ok().flatten()
+    }
+
     async fn cause(
         &self,
         address: SocketAddr,

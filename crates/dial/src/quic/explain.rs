@@ -14,6 +14,14 @@ const CONNECTION_REFUSED: u64 = 0x02;
 const CRYPTO: std::ops::Range<u64> = 0x100..0x200;
 /// RFC 8446 §6: `no_application_protocol`.
 const NO_APPLICATION_PROTOCOL: u64 = CRYPTO.start + 120;
+/// RFC 8446 §4.1.1: `handshake_failure` and `insufficient_security`.
+const NO_COMMON_PARAMETERS: [u64; 2] = [CRYPTO.start + 40, CRYPTO.start + 71];
+
+/// Returns whether the server may have rejected the handshake for lack of a common group or key.
+pub(super) fn may_be_mismatch(error: &ConnectionError) -> bool {
+    matches!(error, ConnectionError::ConnectionClosed(close)
+        if NO_COMMON_PARAMETERS.contains(&close.error_code.into()))
+}
 
 /// Classifies and describes a failed handshake.
 pub(super) fn handshake(error: &ConnectionError, seen: &Verification) -> DialError {

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use quinn::crypto::rustls::QuicServerConfig;
 use rustls::crypto::{ActiveKeyExchange, CryptoProvider, SupportedKxGroup, aws_lc_rs};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{NamedGroup, ServerConfig};
@@ -26,7 +27,8 @@ impl SupportedKxGroup for Group {
     }
 }
 
-async fn reason_with_only(group: &'static Group) -> Reason {
+/// Returns why a handshake fails over TCP, and over QUIC.
+async fn reasons_with_only(group: &'static Group) -> [Reason; 2] {
     let provider = CryptoProvider {
         cipher_suites: vec![aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256],
         kx_groups: vec![group],
@@ -39,8 +41,22 @@ async fn reason_with_only(group: &'static Group) -> Reason {
         .unwrap()
         .with_no_client_auth()
         .with_single_cert(vec![made.cert.der().clone()], key);
-    let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let config = Arc::new(config.unwrap());
+    let acceptor = TlsAcceptor::from(Arc::clone(&config));
+    let config = Arc::new(QuicServerConfig::try_from(config).unwrap());
+    // A free TCP port can be taken for UDP.
+    let (listener, quic) = loop {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let config = quinn::ServerConfig::with_crypto(Arc::clone(&config) as _);
+        if let Ok(quic) = quinn::Endpoint::server(config, listener.local_addr().unwrap()) {
+            break (listener, quic);
+        }
+    };
+    let quic = tokio::spawn(async move {
+        while let Some(incoming) = quic.accept().await {
+            drop(incoming.await);
+        }
+    });
     let url = format!("https://{}/", listener.local_addr().unwrap());
     let server = tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -50,9 +66,13 @@ async fn reason_with_only(group: &'static Group) -> Reason {
     let endpoint = Endpoint::of(&url.parse().unwrap()).unwrap();
     let dialer = Dialer::new(DialerOptions::default()).unwrap();
     let dialed = dialer.dial(&endpoint, Origin::Operator, Alpn::Any, &[], &|_| {});
-    let reason = dialed.await.unwrap_err().reason;
+    let over_tcp = dialed.await.unwrap_err().reason;
+    let intake: crate::Intake = Arc::new(|_| true);
+    let dialed = dialer.dial_quic(&endpoint, Origin::Operator, &[], &intake, &|_| {});
+    let over_quic = dialed.await.unwrap_err().reason;
     server.abort();
-    reason
+    quic.abort();
+    [over_tcp, over_quic]
 }
 
 /// OpenSSL 3.0 offers the first two groups by default, and not the third.
@@ -63,6 +83,6 @@ async fn a_tls_1_3_group_is_a_limit_only_if_other_clients_offer_it() {
         (&Group(NamedGroup::FFDHE2048), Reason::TlsUnsupported),
         (&Group(NamedGroup::Unknown(22)), Reason::TlsHandshake),
     ] {
-        assert_eq!(reason_with_only(group).await, reason, "{group:?}");
+        assert_eq!(reasons_with_only(group).await, [reason; 2], "{group:?}");
     }
 }
