@@ -1,5 +1,6 @@
 //! Runs the whole flow from a challenge to a token, and builds the report about it.
 
+mod endpoint;
 mod exchange;
 mod terms;
 
@@ -20,6 +21,7 @@ use crate::net::{Net, Outgoing};
 use crate::place;
 use crate::sdk::Prediction;
 use crate::token::{Grant, Refusal, Terms, Token};
+pub use endpoint::TokenEndpoint;
 pub(crate) use exchange::request;
 use terms::scope;
 pub(crate) use terms::{nonce, requested_scopes, resource};

@@ -48,6 +48,7 @@ mod token_set;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::authorizer::TokenEndpoint;
     pub use crate::sdk::{
         Prediction, SignInFailure, latest_prediction, predict_for_user, update_prediction,
     };

@@ -17,6 +17,7 @@ mod challenge;
 pub(crate) mod disclosure_log;
 mod entry;
 mod exchange;
+mod issuer_check;
 mod managed;
 pub(crate) mod rejections;
 pub(crate) mod renewer;

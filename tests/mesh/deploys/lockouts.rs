@@ -144,3 +144,21 @@ async fn failing_authorization_server_pages_until_it_issues_a_token() {
     let has_recovered = |it: &Value| it["members"][0]["state"] == "recovered";
     incident(&coordinator, "docs", has_recovered).await;
 }
+
+/// The token lasts for an hour, so only the checks can notice within the 150 s of [`incident`].
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stopped_authorization_server_pages_while_its_token_is_valid() {
+    let (coordinator, _agents) = mesh().await;
+    let mut stopped = Walled::start(Dialect::Modern, Flaw::None).await.unwrap();
+    stopped.shorten(Duration::from_secs(3600));
+    put(&coordinator, "docs", oauth_spec(&stopped)).await;
+    coordinator.until_verdict("docs", "up").await;
+    tokio::time::sleep(Duration::from_secs(25)).await;
+    assert_eq!(stopped.token_requests().len(), 1);
+    stopped.close_issuer();
+
+    let found = incident(&coordinator, "docs", |_| true).await;
+    assert_eq!(found["severity"], "critical", "{found:#}");
+    let summary = found["summary"].as_str().unwrap();
+    assert!(summary.contains("/token did not respond"), "{found:#}");
+}

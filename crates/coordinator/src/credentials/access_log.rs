@@ -13,8 +13,8 @@ use model::{Monitor, MonitorId, MonitorSpec, Reason};
 use super::Credentials;
 use super::entry::Entry;
 
-/// How long token requests must keep failing before the authorization server counts as down. The
-/// fourth request comes after about a minute, so a restart of that server passes.
+/// How long token requests or checks must keep failing before the authorization server counts as
+/// down. The fourth of either comes after about a minute, so a restart of that server passes.
 const MIN_ISSUER_OUTAGE: Ms = 45_000;
 /// A probe that starts within this time after a renewal may still use the previous token.
 const TOKEN_DELIVERY: Ms = 3000;
@@ -39,8 +39,11 @@ pub(super) struct AccessLog {
     /// The first and the latest of the consecutive requests that found the authorization server
     /// down.
     issuer_failures: BTreeMap<MonitorId, (Ms, Ms)>,
-    /// When the authorization server last rate-limited a request, which shows that it is up.
-    issuer_limits: BTreeMap<MonitorId, Ms>,
+    /// The error of the latest of them, if it was a check and not a token request.
+    check_errors: BTreeMap<MonitorId, String>,
+    /// When the authorization server last passed a check or rate-limited a request. Both show that
+    /// it is up.
+    issuer_responses: BTreeMap<MonitorId, Ms>,
 }
 
 /// The latest rejections of a monitor's tokens.
@@ -70,8 +73,9 @@ impl AccessLog {
     pub(super) fn remove(&mut self, id: &MonitorId) {
         self.settings.remove(id);
         self.rejections.remove(id);
-        self.issuer_limits.remove(id);
+        self.issuer_responses.remove(id);
         self.issuer_failures.remove(id);
+        self.check_errors.remove(id);
     }
 
     /// Records a rejected probe that started at `began`. The current token was received at `token`.
@@ -92,13 +96,24 @@ impl AccessLog {
 
     /// Records the result of a token request. `failure` is `None` if a token was issued.
     fn record_request(&mut self, id: &MonitorId, failure: Option<Reason>, at: Ms) {
+        self.check_errors.remove(id);
         if failure == Some(Reason::RateLimited) {
-            self.issuer_limits.insert(id.clone(), at);
+            self.issuer_responses.insert(id.clone(), at);
         }
         if failure == Some(Reason::AuthServerDown) {
             self.issuer_failures.entry(id.clone()).or_insert((at, at)).1 = at;
         } else {
             self.issuer_failures.remove(id);
+        }
+    }
+
+    /// Records the result of a check. `error` is `None` if the authorization server responded.
+    fn record_check(&mut self, id: &MonitorId, error: Option<&str>, at: Ms) {
+        let failure = error.map(|error| cause(Reason::AuthServerDown, error));
+        self.record_request(id, failure, at);
+        match error {
+            Some(error) => drop(self.check_errors.insert(id.clone(), error.to_owned())),
+            None => drop(self.issuer_responses.insert(id.clone(), at)),
         }
     }
 
@@ -163,9 +178,18 @@ fn settings_hash(spec: &MonitorSpec) -> u64 {
 }
 
 impl Credentials {
-    /// Records the result of a token request. `failure` is `None` if a token was issued.
-    pub(super) fn record_request(&self, id: &MonitorId, failure: Option<Reason>, at: Ms) {
-        self.lock().log.record_request(id, failure, at);
+    /// Records the result of a token request. `failure` is `None` if a token was issued. Returns
+    /// whether the check before it had failed.
+    pub(super) fn record_request(&self, id: &MonitorId, failure: Option<Reason>, at: Ms) -> bool {
+        let log = &mut self.lock().log;
+        let has_failed = log.check_errors.contains_key(id);
+        log.record_request(id, failure, at);
+        has_failed
+    }
+
+    /// Records the result of a check. `error` is `None` if the authorization server responded.
+    pub(super) fn record_check(&self, id: &MonitorId, error: Option<&str>, at: Ms) {
+        self.lock().log.record_check(id, error, at);
     }
 
     /// Returns the latest edit of a monitor's URL or credential since the coordinator started.
@@ -222,10 +246,11 @@ impl Credentials {
         if spec.authorization.is_some() && is_renewable && !is_refused {
             // Without an earlier token, the address of the authorization server may be wrong.
             let down = state.log.issuer_down_since(id, since);
-            let answered_at = got_at.max(state.log.issuer_limits.get(id).copied());
+            let answered_at = got_at.max(state.log.issuer_responses.get(id).copied());
             let unanswered = issuer_down_at.filter(|at| answered_at < Some(*at));
             if let Some(since) = down.filter(|_| got_at.is_some()).or(unanswered) {
-                let detail = view.as_ref().and_then(|view| view.detail.clone());
+                let checked = state.log.check_errors.get(id).cloned();
+                let detail = checked.or_else(|| view.as_ref()?.detail.clone());
                 return Credential::IssuerDown { since, detail };
             }
             if state.log.is_new_token_rejected(id, since) {

@@ -1,5 +1,6 @@
 //! The renewer's state for one credential.
 
+use auth::internal::TokenEndpoint;
 use auth::renewal::{Ms, Renewal};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::Monitor;
@@ -21,6 +22,10 @@ pub(super) struct ManagedCredential {
     pub(super) renewal: Renewal,
     /// Distinguishes responses for this credential from those for the one that it replaced.
     pub(super) version: u64,
+    /// The token endpoint, once it has responded to a check.
+    pub(super) endpoint: Option<TokenEndpoint>,
+    /// The earliest time for a check while there is no `endpoint`.
+    pub(super) first_check_at: Ms,
 }
 
 impl ManagedCredential {
@@ -71,7 +76,24 @@ impl ManagedCredential {
             invalid,
             renewal,
             version,
+            endpoint: None,
+            first_check_at: 0,
         }
+    }
+
+    /// Returns whether the credential works, and no token request shows the state of its
+    /// authorization server.
+    pub(super) fn needs_checks(&self) -> bool {
+        let renewal = &self.renewal;
+        let is_quiet = !renewal.is_busy() && renewal.trouble().is_none();
+        let works = renewal.access().is_some() && renewal.record().refused.is_none();
+        is_quiet && works && renewal.poll_timeout().is_some()
+    }
+
+    /// Returns whether the monitor has settings that can change the result of a check.
+    pub(super) const fn has_own_path(&self) -> bool {
+        let spec = &self.monitor.spec;
+        !spec.connect_to.is_empty() || spec.sni.is_some() || spec.client_cert.is_some()
     }
 
     /// Returns the current renewal status.

@@ -1,6 +1,7 @@
 //! The single task that requests tokens. It stores each token before the token is sent to agents.
 
 mod drain;
+mod issuer_checks;
 mod refresh_tokens;
 mod replacement;
 mod storage;
@@ -16,6 +17,7 @@ use model::{Monitor, MonitorId, Reason};
 use store::{DynStore, Kind, Store as _, StoreError};
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinSet};
+use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use super::access_log;
@@ -24,6 +26,7 @@ use super::exchange::{FinishedRequest, catch_panic, internal_error};
 use super::managed::ManagedCredential;
 use super::{Credentials, Replace, TokenRequestResult, auth_check, token_source};
 use crate::base::clock::unix_ms;
+use issuer_checks::{CHECK_INTERVAL, FinishedCheck};
 
 /// Delay before retrying after a store error.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -41,6 +44,8 @@ struct Renewer {
     /// The time under which each monitor is listed in `due`.
     due_at: BTreeMap<MonitorId, Ms>,
     exchanges: JoinSet<FinishedRequest>,
+    checks: JoinSet<FinishedCheck>,
+    check_round: usize,
     /// Refresh tokens whose request is in flight.
     sent: Vec<Secret>,
     last_version: u64,
@@ -74,6 +79,8 @@ pub(crate) async fn run(
         due: BTreeSet::new(),
         due_at: BTreeMap::new(),
         exchanges: JoinSet::new(),
+        checks: JoinSet::new(),
+        check_round: 0,
         sent: Vec::new(),
         last_version: 0,
         store,
@@ -94,6 +101,9 @@ impl Renewer {
                 () = tokio::time::sleep(RETRY_DELAY) => {}
             }
         }
+        let mut rounds = tokio::time::interval(Duration::from_millis(CHECK_INTERVAL));
+        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        rounds.reset();
         loop {
             self.process_changes().await;
             self.advance_due().await;
@@ -109,6 +119,11 @@ impl Renewer {
                     let _ = reply.send(replaced);
                 }
                 Some(done) = self.exchanges.join_next() => self.handle_task_result(done).await,
+                Some(done) = self.checks.join_next() => match done {
+                    Ok(done) => self.handle_check(done),
+                    Err(error) => tracing::error!(%error, "an authorization server check failed"),
+                },
+                _ = rounds.tick() => self.start_checks(),
                 () = tokio::time::sleep(pause) => {}
             }
         }
@@ -270,11 +285,15 @@ impl Renewer {
         };
         let failure = answer.as_ref().err();
         let failure = failure.map(|refusal| access_log::cause(refusal.reason, &refusal.detail));
-        self.credentials.record_request(&id, failure, at);
+        let was_down = self.credentials.record_request(&id, failure, at);
         match answer {
             Ok(token) => {
                 self.credentials.count(TokenRequestResult::Token);
                 managed.renewal.handle_token(token, at);
+                // A server that issues tokens is up, so failing checks must prove their worth again.
+                if was_down {
+                    managed.endpoint = None;
+                }
             }
             Err(refusal) => {
                 let is_refused = refusal.reason == Reason::AuthCredentialRefused;

@@ -164,15 +164,10 @@ async fn obtain(authorizer: &Authorizer, net: &mut Net, now: i64) -> Result<Toke
     authorizer.obtain(net, &challenge, now).await.token
 }
 
-/// Requests one token. The URLs come from a monitor's spec and not from local configuration, so the
-/// coordinator's address policy applies to both the target and the authorization server.
-pub(super) async fn ask(
-    dialer: Dialer,
-    spec: &MonitorSpec,
-    source: TokenSource,
-    refresh: Option<Secret>,
-    now: i64,
-) -> Result<Token, Refusal> {
+/// Returns the HTTP client for one flow. The URLs come from a monitor's spec and not from local
+/// configuration, so the coordinator's address policy applies to both the target and the
+/// authorization server.
+pub(super) fn net(dialer: Dialer, spec: &MonitorSpec, source: &TokenSource) -> Net {
     let roots = spec.ca.as_ref().and_then(|pem| pem.parse().ok());
     let dialer = match roots {
         Some(roots) => dialer.clone().trusting(&roots).unwrap_or(dialer),
@@ -197,7 +192,18 @@ pub(super) async fn ask(
         },
         user_agent: HeaderValue::from_static(concat!("parallax/", env!("CARGO_PKG_VERSION"))),
     };
-    let mut net = Net::new(&dialer, home);
+    Net::new(&dialer, home)
+}
+
+/// Requests one token.
+pub(super) async fn ask(
+    dialer: Dialer,
+    spec: &MonitorSpec,
+    source: TokenSource,
+    refresh: Option<Secret>,
+    now: i64,
+) -> Result<Token, Refusal> {
+    let mut net = net(dialer, spec, &source);
     match (source, refresh) {
         (TokenSource::Client(authorizer), _) => {
             let was_cached = authorizer.knows_the_way();

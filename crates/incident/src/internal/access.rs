@@ -150,7 +150,7 @@ impl Access {
         let mut since = refusal.map_or(seen.at, |refusal| refusal.since);
         let mut details = refusal.map_or_else(Details::default, |it| it.details.clone());
         if let Credential::IssuerDown { since: at, detail } = &self.credential {
-            let summary = "The coordinator cannot obtain a token, so users probably cannot sign in";
+            let summary = "The coordinator's requests to it fail, so users probably cannot sign in";
             let detail = detail.as_ref().map(|detail| format!(" ({detail})"));
             since = *at;
             details = Details {

@@ -1,0 +1,58 @@
+//! One check of a monitor's authorization server between token requests.
+
+use auth::Net;
+use auth::internal::TokenEndpoint;
+
+use super::challenge::challenge;
+use super::token_source::TokenSource;
+
+/// The result of a check.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Checked {
+    /// The endpoint responds.
+    Up(TokenEndpoint),
+    /// The endpoint has stopped responding. Contains the error.
+    Down(String),
+    /// The endpoint was not found, has never responded, or is no longer the one in the metadata.
+    Unusable,
+    /// The target does not respond either, so the coordinator's own network may be at fault.
+    Inconclusive,
+}
+
+/// Finds a monitor's token endpoint and checks it for the first time. A failure shows nothing,
+/// because the server may always respond to such a request in that way.
+pub(super) async fn first(mut net: Net, source: TokenSource) -> Checked {
+    let endpoint = match &source {
+        TokenSource::User(set) => Some(TokenEndpoint::configured(set.token_endpoint.clone())),
+        TokenSource::Client(authorizer) => match TokenEndpoint::known(authorizer) {
+            None => {
+                let challenge = challenge(&mut net).await;
+                TokenEndpoint::discover(authorizer, &mut net, &challenge).await
+            }
+            known @ Some(_) => known,
+        },
+    };
+    match endpoint {
+        Some(endpoint) if endpoint.check(&mut net).await.is_ok() => Checked::Up(endpoint),
+        Some(_) | None => Checked::Unusable,
+    }
+}
+
+/// Checks an endpoint that has responded before.
+pub(super) async fn again(mut net: Net, source: TokenSource, endpoint: TokenEndpoint) -> Checked {
+    let Err(problem) = endpoint.check(&mut net).await else {
+        return Checked::Up(endpoint);
+    };
+    let challenge = challenge(&mut net).await;
+    if net.exchanges().iter().all(|it| it.http_status.is_none()) {
+        return Checked::Inconclusive;
+    }
+    // The target may have moved to another authorization server.
+    if let TokenSource::Client(authorizer) = &source
+        && let Some(current) = TokenEndpoint::discover(authorizer, &mut net, &challenge).await
+        && current.url() != endpoint.url()
+    {
+        return Checked::Unusable;
+    }
+    Checked::Down(problem)
+}

@@ -1,0 +1,102 @@
+//! Schedules the checks of authorization servers. A token can last for days, so token requests alone
+//! would show too late that users cannot sign in.
+
+use std::collections::BTreeMap;
+
+use auth::renewal::Ms;
+use futures_util::future::Either;
+use model::MonitorId;
+
+use super::{Renewer, now};
+use crate::credentials::issuer_check::{self, Checked};
+use crate::credentials::managed::ManagedCredential;
+use crate::credentials::token_source;
+
+/// Time between the checks of one token endpoint.
+pub(super) const CHECK_INTERVAL: Ms = 20_000;
+/// Time until an endpoint that has never responded to a check is tried again.
+const FIRST_CHECK_RETRY_DELAY: Ms = 600_000;
+/// Maximum number of checks in flight. Half of them may be first checks.
+const MAX_CHECKS: usize = 256;
+
+/// The monitors that share a check, each with the version of its credential.
+type Group = Vec<(MonitorId, u64)>;
+
+/// A finished check. It used the settings of the first monitor.
+pub(super) type FinishedCheck = (Group, Checked);
+
+impl Renewer {
+    /// Starts the checks that are due. Call this every [`CHECK_INTERVAL`].
+    pub(super) fn start_checks(&mut self) {
+        let at = now();
+        let (mut groups, mut new) = (BTreeMap::<_, Group>::new(), Vec::new());
+        for (id, managed) in self.managed.iter().filter(|(_, it)| it.needs_checks()) {
+            let member = (id.clone(), managed.version);
+            match &managed.endpoint {
+                Some(endpoint) => {
+                    let key = (
+                        endpoint.url().clone(),
+                        managed.has_own_path().then(|| id.clone()),
+                    );
+                    groups.entry(key).or_default().push(member);
+                }
+                None if managed.first_check_at <= at => new.push(vec![member]),
+                None => {}
+            }
+        }
+        self.check_round = self.check_round.wrapping_add(1);
+        let mut groups: Vec<Group> = groups.into_values().collect();
+        // Taking turns keeps one unreachable target, or the limit, from hiding a server for good.
+        let skipped = self.check_round.wrapping_mul(MAX_CHECKS) % groups.len().max(1);
+        groups.rotate_left(skipped);
+        for group in &mut groups {
+            let turn = self.check_round % group.len();
+            group.rotate_left(turn);
+        }
+        let new = new.into_iter().take(MAX_CHECKS / 2);
+        let room = MAX_CHECKS.saturating_sub(self.checks.len());
+        for group in groups.into_iter().chain(new).take(room) {
+            self.start_check(group);
+        }
+    }
+
+    fn start_check(&mut self, group: Group) {
+        let (managed, Ok(dialer)) = (&self.managed[&group[0].0], &self.dialer) else {
+            return;
+        };
+        let Some(source) = managed.source.clone() else {
+            return;
+        };
+        let net = token_source::net(dialer.clone(), &managed.monitor.spec, &source);
+        let check = match managed.endpoint.clone() {
+            Some(endpoint) => Either::Left(issuer_check::again(net, source, endpoint)),
+            None => Either::Right(issuer_check::first(net, source)),
+        };
+        self.checks.spawn(async move { (group, check.await) });
+    }
+
+    pub(super) fn handle_check(&mut self, (group, checked): FinishedCheck) {
+        let at = now();
+        for (id, version) in group {
+            let is_current =
+                |it: &&mut ManagedCredential| it.version == version && it.needs_checks();
+            let Some(managed) = self.managed.get_mut(&id).filter(is_current) else {
+                continue;
+            };
+            match &checked {
+                Checked::Up(endpoint) => {
+                    managed.endpoint.get_or_insert_with(|| endpoint.clone());
+                    self.credentials.record_check(&id, None, at);
+                }
+                Checked::Down(_) if managed.endpoint.is_none() => {}
+                Checked::Down(problem) => self.credentials.record_check(&id, Some(problem), at),
+                Checked::Unusable => {
+                    if managed.endpoint.take().is_none() {
+                        managed.first_check_at = at + FIRST_CHECK_RETRY_DELAY;
+                    }
+                }
+                Checked::Inconclusive => {}
+            }
+        }
+    }
+}
