@@ -34,8 +34,9 @@ use std::ops::Range;
 
 use world::{Mode, Sabotage, Summary, World};
 
-/// The seeds that run by default.
+/// The seeds that `make test-long` runs, and the first of them, which `make test` runs.
 const SEEDS: Range<u64> = 0..100;
+const QUICK_SEEDS: Range<u64> = 0..25;
 /// Seeds that once violated a guarantee: an agent was restored from a snapshot and restarted before
 /// it reached the coordinator.
 const REGRESSION_SEEDS: [u64; 5] = [2959, 12301, 12381, 12745, 13888];
@@ -51,14 +52,14 @@ fn requested_seeds() -> Option<Range<u64>> {
 }
 
 /// Runs the seeds in order. Fails at the first violation and prints the command that reproduces it.
-fn run(mode: Mode) {
+fn run(mode: Mode, default_seeds: Range<u64>) {
     let mut all = Summary::default();
     let requested_seeds = requested_seeds();
     let regressions = REGRESSION_SEEDS
         .iter()
         .filter(|_| requested_seeds.is_none())
         .copied();
-    let seeds = requested_seeds.clone().unwrap_or(SEEDS);
+    let seeds = requested_seeds.clone().unwrap_or(default_seeds);
     for seed in seeds.chain(regressions) {
         match World::new(seed, mode, None).run() {
             Ok(summary) => all.add(&summary),
@@ -77,12 +78,20 @@ fn run(mode: Mode) {
 
 #[test]
 fn guarantees_hold_during_faults() {
-    run(Mode::Safety);
+    run(Mode::Safety, QUICK_SEEDS);
 }
 
 #[test]
 fn all_evidence_arrives_after_faults_end() {
-    run(Mode::Liveness);
+    run(Mode::Liveness, QUICK_SEEDS);
+}
+
+#[test]
+fn further_seeds_break_no_guarantee() {
+    if requested_seeds().is_none() {
+        run(Mode::Safety, QUICK_SEEDS.end..SEEDS.end);
+        run(Mode::Liveness, QUICK_SEEDS.end..SEEDS.end);
+    }
 }
 
 /// Checks that the simulation can fail: the default seeds must detect each deliberate bug.
