@@ -113,18 +113,7 @@ impl Evaluator {
         let has_ended = was_global && ongoing.is_none();
         let had_ended = std::mem::replace(&mut self.has_ended, has_ended);
         if anomaly_ended || (has_ended && !had_ended) {
-            // The verdict that just ended explained every failure that did not predate it. Failures
-            // that continue start a new streak.
-            let failed_earlier = if anomaly_ended {
-                0
-            } else {
-                self.failing_before_verdict()
-            };
-            for index in (0..self.ballots.len()).filter(|index| failed_earlier >> index & 1 == 0) {
-                let votes = self.ballots.votes_mut(index).iter_mut();
-                votes.for_each(Vote::restart_streak);
-            }
-            self.samples.clear();
+            self.discard_explained_failures(&tally, anomaly_ended);
             tally = self.tally(mesh, now);
         }
         self.update_fails_since(&tally, now);
@@ -142,6 +131,25 @@ impl Evaluator {
         self.update_regions(self.faulty(mesh), now);
         let next_sample = self.sample(&tally, mesh, now);
         self.finish_evaluation(&tally, rule_deadline.min(next_sample), now);
+    }
+
+    /// Discards the failures that an ended verdict or anomaly explained, so that those which
+    /// continue start a new streak. A verdict explains neither the failures that predate it nor
+    /// those of another tool.
+    fn discard_explained_failures(&mut self, tally: &Tally, was_anomaly: bool) {
+        let failed_earlier = if was_anomaly {
+            0
+        } else {
+            self.failing_before_verdict()
+        };
+        for index in (0..self.ballots.len()).filter(|index| failed_earlier >> index & 1 == 0) {
+            let votes = self.ballots.votes_mut(index).iter_mut();
+            votes.for_each(Vote::restart_streak);
+        }
+        let ended = self.standing.evidence.level;
+        self.samples.retain_levels(|level| {
+            !was_anomaly && level > 0 && level != ended && tally.levels[level].fail != 0
+        });
     }
 
     /// Frees old history and enables the fast path if the target is healthy, and sets the timer.

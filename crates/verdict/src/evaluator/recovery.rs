@@ -73,7 +73,7 @@ impl Evaluator {
         limited.or_else(unknown)
     }
 
-    /// Returns whether some agent's vote is a success that is newer than the outage.
+    /// Returns whether some agent has succeeded since the outage began, and fails on no level.
     fn has_succeeded(&self, outage: Unrecovered, tally: &Tally) -> bool {
         if let Some(rule) = &self.alternative_rule {
             let (_, ok) = rule.failing_and_ok();
@@ -82,6 +82,7 @@ impl Evaluator {
         // An edit may have removed the tool.
         let level = outage.level.min(tally.levels.len() - 1);
         let is_new = |index: usize| self.ballots.votes(index)[level].began() >= outage.since;
-        tally.levels[level].ok & self.set_of(is_new) != 0
+        let failing = tally.levels.iter().fold(0, |all, level| all | level.fail);
+        tally.levels[level].ok & !failing & self.set_of(is_new) != 0
     }
 }

@@ -147,9 +147,7 @@ impl Samples {
                 *log = Log::default();
             }
         }
-        if self.0.iter().all(|log| log.samples.is_empty()) {
-            self.clear();
-        }
+        self.free_if_empty();
     }
 
     /// Keeps the results for which `keep` returns `true`. It may change them.
@@ -157,6 +155,20 @@ impl Samples {
         for log in &mut self.0 {
             log.weighed_for = None;
             log.samples.retain_mut(&keep);
+        }
+    }
+
+    /// Drops the log of each level for which `keep` returns `false`.
+    pub(super) fn retain_levels(&mut self, keep: impl Fn(usize) -> bool) {
+        for (_, log) in self.0.iter_mut().enumerate().filter(|it| !keep(it.0)) {
+            *log = Log::default();
+        }
+        self.free_if_empty();
+    }
+
+    fn free_if_empty(&mut self) {
+        if self.0.iter().all(|log| log.samples.is_empty()) {
+            self.clear();
         }
     }
 

@@ -64,7 +64,7 @@ impl Evaluator {
         if self.in_maintenance || self.policy.rule.is_some() {
             return None;
         }
-        let is_outage = self.standing.verdict == Verdict::Outage;
+        let is_outage = self.standing.verdict == Verdict::Outage && !self.has_ended;
         let gap = |level: usize| {
             let weight = &self.samples.level(level).overall;
             if is_outage && (level > 0 || self.standing.evidence.level == 0) {
