@@ -286,9 +286,14 @@ impl Evaluator {
     /// Requests a confirmation and charges it to the budget.
     pub(super) fn request(&mut self, index: usize, with_calls: bool, now: Ms) {
         self.budget.spend(self.allowance(), now);
-        // A probe without calls would end an outage although a tool still fails.
+        // A probe without calls would report a recovery although a tool still fails.
+        let awaits_success = self.unrecovered.is_some()
+            || matches!(
+                self.standing.verdict,
+                Verdict::Unknown | Verdict::Maintenance
+            );
         let can_call = self.policy.calls.iter().any(|call| call.is_repeatable);
-        let with_calls = with_calls || (can_call && self.unrecovered.is_some());
+        let with_calls = with_calls || (can_call && awaits_success);
         let timeout = self.confirmation_timeout(index);
         let ballot = &mut self.ballots[index];
         let is_overdue = ballot.is_overdue(now);
