@@ -69,6 +69,8 @@ struct Dirty {
     members: BTreeSet<(u64, String)>,
     entries: BTreeSet<(u64, u64)>,
     tracks: BTreeSet<Subject>,
+    /// The incidents whose members may belong to other teams, and since when.
+    teams: BTreeMap<u64, Ms>,
 }
 
 /// An incident, with counts that make it unnecessary to visit its members.
@@ -191,6 +193,10 @@ impl Engine {
 
     /// Returns the rows that have changed, to be stored atomically, and evicts final incidents.
     pub fn take_writes(&mut self) -> Vec<Write> {
+        // A team would otherwise be paged for the old incident, and again for its own.
+        for (id, now) in std::mem::take(&mut self.dirty.teams) {
+            self.regroup(id, now);
+        }
         let dirty = std::mem::take(&mut self.dirty);
         let mut writes = Vec::new();
         for (id, name) in dirty.members {

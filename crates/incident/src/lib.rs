@@ -46,7 +46,7 @@ const FLAP_WINDOW: Ms = 5 * MINUTE;
 const MIN_FLAP: Ms = 30_000;
 /// How long a new incident accepts further members.
 const GROUP_WINDOW: Ms = 5 * MINUTE;
-/// Failures of members that follow each other within this time are announced as one fault.
+/// Failures of members that begin within this time after an alert are announced as one fault.
 const BURST_WINDOW: Ms = 2 * MINUTE;
 /// How long a drill lasts.
 const DRILL_DURATION: Ms = 2 * MINUTE;

@@ -95,9 +95,11 @@ impl Member {
         )
     }
 
-    /// Returns whether the problem affects only a part, such as one tool or one region.
+    /// Returns whether only a part, such as one tool or one region, is known to fail at the
+    /// member's severity.
     pub(crate) fn is_narrow(&self) -> bool {
-        scope(&self.details) != WHOLE
+        let is_partial = |scopes: &BTreeSet<String>| !scopes.is_empty() && !scopes.contains(WHOLE);
+        scope(&self.details) != WHOLE || self.announced.as_ref().is_some_and(is_partial)
     }
 
     /// Returns when [`Self::settle`] is due.
@@ -234,11 +236,17 @@ impl Member {
         self.until.get_or_insert(at);
     }
 
+    /// Makes a failure that returned unannounced the member's present one. Returns `false` if there
+    /// is none.
+    pub(crate) fn take_relapse(&mut self) -> bool {
+        let relapse = self.relapse.take();
+        relapse.inspect(|(since, _)| self.since = *since).is_some()
+    }
+
     /// Applies the change that is due at [`Self::deadline`]. Returns `true` if a failure that
     /// returned has lasted long enough to be announced.
     pub(crate) fn settle(&mut self) -> bool {
-        if let Some((since, _)) = self.relapse.take() {
-            self.since = since;
+        if self.take_relapse() {
             return true;
         }
         (self.settles_at, self.is_flapping) = (None, false);

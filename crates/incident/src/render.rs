@@ -107,7 +107,9 @@ fn leading<'a>(
         if is_failing {
             (2, Some(member.severity), rank(member.verdict))
         } else {
-            (u8::from(!member.has_left()), None, rank(member.worst.0))
+            // A member that has failed again in another incident has not recovered.
+            let is_present = !member.has_left() && !member.is_superseded;
+            (u8::from(is_present), None, rank(member.worst.0))
         }
     };
     let top = all.iter().map(weight).max();

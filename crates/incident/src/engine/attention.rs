@@ -10,7 +10,7 @@ impl Engine {
     /// Raises an incident for the new failure of a member, unless its latest alert covers that.
     ///
     /// A failure is covered if it is less severe than the incident. It is also covered if it is no
-    /// worse than one that began just before it and no user has responded, so that one fault under
+    /// worse than one that has just alerted and no user has responded, so that one fault under
     /// many monitors alerts once.
     pub(super) fn announce(&mut self, id: u64, member: &Member, is_first: bool, now: Ms) {
         let Some(header) = self.header(id).filter(|h| member.severity >= h.severity) else {
@@ -18,7 +18,10 @@ impl Engine {
         };
         let is_worse = is_first
             || (member.severity, !member.is_narrow()) > (header.severity, !header.is_narrow);
-        let is_burst = now < header.latest_failure() + BURST_WINDOW && !header.is_silenced();
+        // The alert may have been acknowledged at its destination, which Parallax does not see.
+        let is_burst = now < header.latest_failure() + BURST_WINDOW
+            && member.since < header.raised_at + BURST_WINDOW
+            && !header.is_silenced();
         let is_covered = is_burst && !is_worse;
         self.edit(id, now, |header| {
             header.failed_at = Some(now);

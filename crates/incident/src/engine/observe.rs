@@ -3,7 +3,6 @@
 use api_types::incidents::{MemberState, TimelineEvent};
 use model::verdict::Verdict;
 
-use super::timers::Timer;
 use super::{Engine, Track};
 use crate::member::Onset;
 use crate::verdicts::rank;
@@ -58,7 +57,7 @@ impl Engine {
     }
 
     /// Replaces the labels and contacts of a member whose monitor was edited. If it now belongs to
-    /// another team, it moves at the next call of [`Self::handle_timeout`].
+    /// another team, it moves in the next [`Self::take_writes`].
     pub fn handle_monitor(&mut self, id: u64, name: &str, monitor: MonitorInfo, now: Ms) {
         let known = self.record(id).and_then(|record| record.members.get(name));
         if let Some(known) = known.filter(|known| known.monitor.as_ref() != Some(&monitor)) {
@@ -67,7 +66,7 @@ impl Engine {
             self.put_member(id, name, member);
             self.edit(id, now, |_| {});
             // One pass over the members serves all the edits of a scan.
-            self.timers.insert((now, Timer::Regroup(id)));
+            self.dirty.teams.insert(id, now);
         }
     }
 
@@ -228,7 +227,12 @@ impl Engine {
                 Onset::Returns | Onset::New => now,
             };
             if let Some(deploy) = &seen.deploy {
+                // An alert names the deploy of the monitor that raised it, even if another is later.
+                let has_raised = onset == Onset::New && header.raised_at >= now;
+                let other =
+                    (header.deploy).take_if(|it| has_raised && it.monitor != deploy.monitor);
                 header.offer_deploy(deploy, failed_at);
+                header.deploy = header.deploy.take().or(other);
             }
         });
     }

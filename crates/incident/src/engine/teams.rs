@@ -50,17 +50,24 @@ impl Engine {
         let Some(mut own) = record.header.team.clone() else {
             return;
         };
-        // Moving a member that has recovered would alert a team about a problem that is over.
-        let ongoing = record.members.iter().filter(|(_, member)| {
-            matches!(member.state, MemberState::Failing | MemberState::Muted)
-        });
-        let teams = ongoing.map(|(name, member)| {
-            let subject = Subject::new(record.header.kind, name);
-            (self.teams.of(&subject, member.monitor.as_ref()), subject)
-        });
-        let teams: Vec<(Team, Subject)> = teams.collect();
-        let is_abandoned = teams.iter().all(|(team, _)| *team != own);
-        if let Some((first, _)) = teams.first().filter(|_| is_abandoned) {
+        let teams_of = |states: &[MemberState]| -> Vec<(Team, Subject)> {
+            let members = record.members.iter();
+            let members = members.filter(|(_, member)| states.contains(&member.state));
+            let teams = members.map(|(name, member)| {
+                let subject = Subject::new(record.header.kind, name);
+                (self.teams.of(&subject, member.monitor.as_ref()), subject)
+            });
+            teams.collect()
+        };
+        // Moving a member that has recovered would alert a team about a problem that is over. Its
+        // team can still respond to the incident, which therefore cannot pass to another one.
+        let teams = teams_of(&[MemberState::Failing, MemberState::Muted]);
+        let recovered = teams_of(&[MemberState::Recovered]);
+        let is_open = record.header.resolved_at.is_none();
+        if let Some((first, _)) = teams.first().or(recovered.first().filter(|_| is_open))
+            && teams.iter().chain(&recovered).all(|(team, _)| *team != own)
+            && recovered.iter().all(|(team, _)| team == first)
+        {
             self.change_team(id, first.clone(), now);
             own.clone_from(first);
         }
@@ -91,9 +98,11 @@ impl Engine {
         let Some((old, member)) = self.member(subject) else {
             return;
         };
-        let (Some(origin), member) = (self.header(old).cloned(), member.clone()) else {
+        let (Some(origin), mut member) = (self.header(old).cloned(), member.clone()) else {
             return;
         };
+        // The other team hears of the present failure, not of the one before a recovery.
+        member.take_relapse();
         let keys = origin.groups.iter();
         let mut others = keys.flat_map(|key| self.joinable(subject.kind, key, &team));
         let other = others.find(|other| {

@@ -14,8 +14,6 @@ pub(super) enum Timer {
     Open(Subject),
     /// A member's recovery or lower severity takes effect, or its failure outlasts a flap.
     Member(Subject),
-    /// The members of an incident may belong to other teams.
-    Regroup(u64),
     /// A drill resolves, a snooze ends, or a resolved incident becomes final.
     End(u64),
 }
@@ -35,7 +33,6 @@ impl Engine {
             match timer {
                 Timer::Open(subject) => self.open_pending(&subject, due, now),
                 Timer::Member(subject) => self.settle(&subject, due, now),
-                Timer::Regroup(id) => self.regroup(id, now),
                 Timer::End(id) => self.end(id, due, now),
             }
         }
