@@ -111,7 +111,15 @@ const fn is_opening(change: Change) -> bool {
 /// An update leaves an opening in place. The channel needs an opening, and a second one would have
 /// another ID, so a receiver could not recognise it as a repeat.
 fn replaces(new: Change, old: Change) -> bool {
-    new == Change::Resolved || is_opening(new) || !is_opening(old)
+    new == Change::Resolved || is_opening(new) || !(is_opening(old) || is_pair(new, old))
+}
+
+/// Returns whether these are an update and an acknowledgement, which gives a pager no facts.
+const fn is_pair(one: Change, other: Change) -> bool {
+    matches!(
+        (one, other),
+        (Change::Updated, Change::Acknowledged) | (Change::Acknowledged, Change::Updated)
+    )
 }
 
 impl Outbox {
@@ -165,13 +173,15 @@ impl Outbox {
             let is_rejected = is_dead && !self.is_partly_sent(*sequence);
             let is_new = is_opening(old) && (is_rejected || !may_have_arrived);
             let is_same_page = self.records.get(sequence).is_some_and(|it| it.page == page);
-            let is_acknowledged = is_same_page
-                && old == Change::Acknowledged
-                && incident.state == IncidentState::Acknowledged;
-            if matches!(change, Change::Updated | Change::Reminder) && (is_new || is_acknowledged) {
+            let is_acknowledged = is_same_page && incident.state == IncidentState::Acknowledged;
+            if is_pair(change, old) && is_acknowledged && !is_dead {
+                continue;
+            }
+            let is_owed = is_new || (is_acknowledged && old == Change::Acknowledged);
+            if matches!(change, Change::Updated | Change::Reminder) && is_owed {
                 change = old;
             }
-            if is_dead || replaces(change, old) {
+            if is_dead || is_pair(change, old) || replaces(change, old) {
                 self.finish(*sequence, DeliveryState::Superseded, now);
             }
         }

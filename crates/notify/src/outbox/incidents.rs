@@ -125,12 +125,14 @@ impl Outbox {
         let mut timer = routed
             .next_escalation
             .map(|after| tracked.raised_at + after);
-        for channel in routed
-            .audiences
-            .keys()
-            .filter(|_| tracked.closed_at.is_none())
-        {
-            tracked.threads.entry(channel.clone()).or_default();
+        let is_announced = !tracked.threads.is_empty();
+        let audiences = routed.audiences.iter();
+        for (channel, audience) in audiences.filter(|_| tracked.closed_at.is_none()) {
+            // A channel that joins after its members have recovered is owed nothing about them. An
+            // alert would also let its readers silence the failures of another team.
+            let is_over = View::new(&incident, audience, 0).recovered_at().is_some();
+            let new = || Thread::new(is_announced && is_over);
+            tracked.threads.entry(channel.clone()).or_insert_with(new);
         }
         tracked
             .threads
@@ -262,6 +264,8 @@ impl Outbox {
             thread.awaits_digest
                 || self.has_pending(channel, id)
                 || (is_recent && thread.may_be_held())
+                // A dead letter is tried again, and may then open an alert.
+                || (is_recent && !self.dead_letters(channel, id).is_empty())
         })
     }
 

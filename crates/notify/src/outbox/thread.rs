@@ -16,7 +16,8 @@ use crate::{Change, ChannelState};
 const UPDATE_INTERVAL: Ms = MINUTE;
 /// How long changed facts must last to be sent, so that the steps of a recovery are not.
 const NEWS_DELAY: Ms = 30_000;
-/// Minimum time between a message and an update that returns to facts that were sent earlier.
+/// Minimum time between a message and an update that returns to facts that were sent earlier,
+/// unless it adds a failing monitor.
 const FLAP_INTERVAL: Ms = 10 * MINUTE;
 /// Number of sent fingerprints that a thread remembers.
 const MAX_FINGERPRINTS: usize = 8;
@@ -74,6 +75,13 @@ pub(super) struct Thread {
 }
 
 impl Thread {
+    pub(super) fn new(is_settled: bool) -> Self {
+        Self {
+            is_settled,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn is_critical(&self) -> bool {
         self.severity == IncidentSeverity::Critical
     }
@@ -168,14 +176,22 @@ impl Thread {
         self.fingerprints
             .extend(self.fingerprints.is_empty().then_some(current));
         let interval = match self.fingerprints.iter().position(|it| *it == current) {
-            Some(1..) if is_failing => FLAP_INTERVAL,
-            None if is_failing => UPDATE_INTERVAL,
+            Some(1..) if is_failing && !self.omits_member(view) => FLAP_INTERVAL,
+            Some(1..) | None if is_failing => UPDATE_INTERVAL,
             Some(_) | None => {
                 self.changed_at = None;
                 return None;
             }
         };
         Some((*self.changed_at.get_or_insert(now) + NEWS_DELAY).max(self.sent_at + interval))
+    }
+
+    /// Returns whether a member is failing that the latest message did not name.
+    fn omits_member(&self, view: &View<'_>) -> bool {
+        // Members are sorted by name.
+        view.members.iter().take(MAX_NAMES).any(|it| {
+            it.state == MemberState::Failing && self.monitors.binary_search(&it.monitor).is_err()
+        })
     }
 
     /// Forgets what was sent, because the channel has another destination.
