@@ -255,10 +255,27 @@ impl Coordinator {
         }
     }
 
-    /// Acknowledges or resolves an incident. Returns the monitors that the person saw, unless the request was
-    /// rejected or the incident is about something else than availability.
-    pub(crate) fn respond(&mut self, id: u64, silence: Silence, now: Ms) -> Option<Monitors> {
-        let incident = self.engine.record(id)?.render(|_| true);
+    /// Returns the monitors that a person sees on the page of an incident about availability. One
+    /// that has recovered there and has failed again in another incident is not among them.
+    pub(crate) fn shown(&self, id: u64) -> Option<Monitors> {
+        let with = |record: &incident::Record, states: &[MemberState]| {
+            let members = record.render(|_| true).members.into_iter();
+            let members = members.filter(|it| states.iter().any(|state| it.state == *state));
+            members.fold(0, |all, it| all | named_monitors(&it.monitor))
+        };
+        let is_availability = |it: &&incident::Record| it.header.kind == IncidentKind::Availability;
+        let ongoing = |record| with(record, &[MemberState::Failing, MemberState::Muted]);
+        let own = self.engine.record(id).filter(is_availability)?;
+        let all = self.engine.records().filter(is_availability);
+        let failing = all.fold(0, |all, record| all | ongoing(record));
+        Some(ongoing(own) | with(own, &[MemberState::Recovered]) & !failing)
+    }
+
+    /// Acknowledges or resolves an incident. Returns `false` if the request was rejected or only
+    /// repeats a resolution.
+    pub(crate) fn respond(&mut self, id: u64, silence: Silence, now: Ms) -> bool {
+        let record = self.engine.record(id);
+        let is_resolved = record.is_some_and(|it| it.header.resolved_at.is_some());
         let result = match silence {
             Silence::Acknowledged => self.engine.acknowledge(id, None, "on-call", now),
             Silence::Resolved(None) => self.engine.resolve(id, None, "on-call", now),
@@ -267,15 +284,7 @@ impl Coordinator {
             }
         };
         self.has_work = true;
-        let states = [
-            MemberState::Failing,
-            MemberState::Muted,
-            MemberState::Recovered,
-        ];
-        let members = incident.members.iter();
-        let members = members.filter(|it| states.iter().any(|state| it.state == *state));
-        let page = members.fold(0, |all, it| all | named_monitors(&it.monitor));
-        (result.is_ok() && incident.kind == IncidentKind::Availability).then_some(page)
+        result.is_ok() && !(is_resolved && silence == Silence::Resolved(None))
     }
 
     fn route(&mut self, id: u64, now: Ms) {

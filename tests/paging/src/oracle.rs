@@ -256,6 +256,15 @@ impl Oracle {
         }
     }
 
+    /// Returns the monitors for which the person behind `responder` answers: those that reach their
+    /// pager. In a setup too large to be watched, that is all of them.
+    pub(crate) fn own(&self, truth: &Truth, responder: Channel) -> Monitors {
+        let pager = truth.destination(responder);
+        let is_other = |watch: &Watch| pager.is_none_or(|it| watch.routed_at[it.index()] == 0);
+        let others = self.watches.iter().enumerate().filter(|it| is_other(it.1));
+        others.fold(Monitors::MAX, |own, (index, _)| own & !(1 << index))
+    }
+
     /// Records that the person behind `responder` silenced an incident whose page listed `shown`.
     pub(crate) fn handle_silence(
         &mut self,
@@ -265,13 +274,10 @@ impl Oracle {
         shown: Monitors,
         now: Ms,
     ) {
-        let pager = truth.destination(responder);
+        let silenced = shown & self.own(truth, responder);
         for (index, watch) in self.watches.iter_mut().enumerate() {
-            let is_shown = shown >> index & 1 == 1;
-            // A person answers for the monitors that reach their pager, and for no others.
-            let is_own = pager.is_some_and(|it| watch.routed_at[it.index()] > 0);
             match silence {
-                _ if !is_shown || !is_own => {}
+                _ if silenced >> index & 1 == 0 => {}
                 Silence::Acknowledged => watch.acknowledge(truth, index, now),
                 Silence::Resolved(snooze) => {
                     watch.snooze(now + snooze.unwrap_or(DEFAULT_SNOOZE), now);

@@ -169,6 +169,7 @@ impl Watch {
 
     fn update_routes(&mut self, truth: &Truth, index: usize, now: Ms) {
         let monitor = &truth.monitors[index];
+        let mut is_rerouted = false;
         for (channel, duty) in Channel::ALL.into_iter().zip(&mut self.duties) {
             let destination = truth.destination(channel);
             let is_direct = is_routed(truth, index, channel);
@@ -180,8 +181,13 @@ impl Watch {
             let destination = destination.filter(|_| is_direct);
             if destination != duty.route.map(|(known, _)| known) {
                 (duty.route, duty.held_at) = (destination.map(|it| (it, now)), None);
+                is_rerouted = true;
             }
-            if !monitor.is_probed() || duty.held_at < Some(monitor.succeeded_at) {
+        }
+        // New routes can replace an alert, and maintenance withholds the replacement until it ends.
+        let is_released = !monitor.is_probed() || (is_rerouted && monitor.in_maintenance);
+        for duty in &mut self.duties {
+            if is_released || duty.held_at < Some(monitor.succeeded_at) {
                 duty.held_at = None;
             }
         }

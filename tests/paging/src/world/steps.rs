@@ -143,7 +143,14 @@ impl World {
     fn respond(&mut self, channel: Channel, silence: Silence) {
         for id in self.incidents_at(channel) {
             let (truth, now) = (&self.truth, self.now);
-            if let Some(page) = self.coordinator.respond(id, silence, now) {
+            let page = self.coordinator.shown(id);
+            // An outdated alert can lead to a page that lists only the monitors of others.
+            if page.is_some_and(|page| self.oracle.own(truth, channel) & page == 0) {
+                continue;
+            }
+            if self.coordinator.respond(id, silence, now)
+                && let Some(page) = page
+            {
                 self.oracle
                     .handle_silence(truth, channel, silence, page, now);
             }
