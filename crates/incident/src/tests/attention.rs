@@ -17,7 +17,7 @@ fn worse_or_new_failure_asks_for_attention() {
         "a outage; ack; a up; 40; a outage; = critical; pages 2",
         "a outage; a maintenance; 600; a unknown no_evidence; pages 1; a outage; pages 2",
         // The pager may have been acknowledged in its own service.
-        "a@h outage; 119; b@h outage; 119; c@h outage; pages 1",
+        "a@h outage; 119; b@h outage; pages 1; 119; c@h outage; pages 2",
         "a@h outage; 120; b@h outage; = critical; pages 2",
         "a@h outage tool x; b@h outage; pages 2",
         "a@h outage; b@h partial; ack; b@h outage; = critical; pages 2",
