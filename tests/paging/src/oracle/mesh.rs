@@ -1,7 +1,7 @@
 //! Checks that Parallax reports when it cannot see an outage or cannot deliver a page.
 
 use super::watch::can_confirm;
-use super::{Oracle, Promise, Violation, has_lasted, is_escalated, is_routed};
+use super::{Oracle, Outlet, Promise, Violation, has_lasted, is_escalated, is_routed};
 use crate::destinations::{Monitors, Service};
 use crate::history::Channel;
 use crate::truth::{Link, Monitor, Truth};
@@ -48,7 +48,11 @@ impl Oracle {
         services: &[Service],
         now: Ms,
     ) -> Result<(), Violation> {
-        if !has_lasted(self.configured_at, 2 * MINUTE, now) {
+        // A report passes from the pagers to a repaired chat, which may still wait for its retry.
+        let is_catching_up = |outlet: &Outlet| (now + 1..Ms::MAX).contains(&outlet.ready_at);
+        if !has_lasted(self.configured_at, 2 * MINUTE, now)
+            || self.outlets.iter().any(is_catching_up)
+        {
             return Ok(());
         }
         for failing in Channel::ALL {

@@ -153,7 +153,9 @@ impl Oracle {
         }
         for index in indices(alert.content.monitors) {
             let watch = &mut self.watches[index];
-            let is_recovery = watch.condition == Condition::Healthy
+            // An alert that a further page replaces does not report a recovery.
+            let is_recovery = headline.starts_with("RESOLVED")
+                && watch.condition == Condition::Healthy
                 && alert.content.monitors.count_ones() == 1
                 && watch.visible_since.saturating_add(MINUTE) <= now
                 && watch.resolved_at.max(self.configured_at) < alert.opened_at
