@@ -59,6 +59,8 @@ fn run(mode: Mode, default_seeds: Range<u64>) {
         .iter()
         .filter(|_| requested_seeds.is_none())
         .copied();
+    // The quick seeds are too few to contain every kind of event.
+    let must_be_eventful = requested_seeds.is_none() && default_seeds != QUICK_SEEDS;
     let seeds = requested_seeds.clone().unwrap_or(default_seeds);
     for seed in seeds.chain(regressions) {
         match World::new(seed, mode, None).run() {
@@ -70,7 +72,7 @@ fn run(mode: Mode, default_seeds: Range<u64>) {
         }
     }
     println!("{mode:?}\t{all}");
-    if requested_seeds.is_none() {
+    if must_be_eventful {
         // A simulation in which nothing happens would pass trivially.
         assert!(all.is_eventful(), "{all:?}");
     }
