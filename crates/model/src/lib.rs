@@ -52,12 +52,14 @@ pub mod text;
 pub mod trace;
 pub mod trace_context;
 pub mod verdict;
+mod words;
 
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};
+    pub use crate::words::{failure, next_step, phrase, phrase_of_code, region_name, verdict_name};
 }
 
 pub use check::{CheckId, Profile, Severity};

@@ -1,0 +1,137 @@
+//! The plain words that messages, pages and the command line use for failures and states.
+//!
+//! JSON and metrics keep the codes.
+
+mod table;
+
+use crate::verdict::Verdict;
+use crate::{Reason, RegionState, Step};
+
+/// Returns the phrase for a failure, such as `connection refused` or `HTTP 503 from the gateway`.
+/// `http_status` is the status of the failing response, if it is known.
+#[must_use]
+pub fn phrase(reason: Reason, http_status: Option<u16>) -> String {
+    let (phrase, _) = table::row(reason);
+    match (reason, http_status.filter(|status| *status >= 300)) {
+        (_, None) => phrase.to_owned(),
+        (Reason::Upstream5xx, Some(status)) => format!("HTTP {status} from the gateway"),
+        (Reason::Server5xx | Reason::Client4xx, Some(status)) => {
+            format!("HTTP {status} from the server")
+        }
+        (_, Some(status)) => format!("{phrase} (HTTP {status})"),
+    }
+}
+
+/// Like [`phrase`], and names the request that failed, as in `HTTP 500 from the server on
+/// tools/list`. A failure before any request was sent has the same text at every step.
+#[must_use]
+pub fn failure(reason: Reason, http_status: Option<u16>, step: Option<Step>) -> String {
+    let phrase = phrase(reason, http_status);
+    let request = match step {
+        Some(Step::Authorize) => "the token request",
+        // Neither "connection refused" nor "the tool returned an error" depends on the method.
+        Some(_) if matches!(reason.class(), crate::Class::Network | crate::Class::Tool) => {
+            return phrase;
+        }
+        Some(Step::Stream) => "opening the event stream",
+        Some(Step::Origin) => "the Origin check",
+        Some(Step::Strict) => "a deliberately invalid request",
+        Some(Step::Close) => "closing the session",
+        step => match step.and_then(Step::method) {
+            Some(method) => method,
+            None => return phrase,
+        },
+    };
+    format!("{phrase} on {request}")
+}
+
+/// Returns the phrase for the `reason` of a verdict or an incident. An unknown code, such as one
+/// from a newer coordinator, is shown with spaces for its underscores.
+#[must_use]
+pub fn phrase_of_code(code: &str) -> String {
+    match (code.parse(), table::verdict_row(code)) {
+        (Ok(reason), _) => phrase(reason, None),
+        (_, Some((phrase, _))) => phrase.to_owned(),
+        _ => crate::text::line(code, 64).replace('_', " "),
+    }
+}
+
+/// Returns what to do first about the `reason` of a verdict or an incident.
+#[must_use]
+pub fn next_step(code: &str) -> Option<&'static str> {
+    let row = code.parse().ok().map(table::row);
+    row.or_else(|| table::verdict_row(code)).map(|row| row.1)
+}
+
+/// Returns the name of a verdict.
+#[must_use]
+pub const fn verdict_name(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Up => "Up",
+        Verdict::Degraded => "Degraded",
+        Verdict::Regional => "Regional",
+        Verdict::Partial => "Partial",
+        Verdict::Outage => "Outage",
+        Verdict::AuthWalled => "Access denied",
+        Verdict::RateLimited => "Rate limited",
+        Verdict::Unknown => "Unknown",
+        Verdict::Maintenance => "Maintenance",
+    }
+}
+
+/// Returns the name of a region's state. `verdict` is the monitor's, because `blocked` covers both
+/// kinds of refusal.
+#[must_use]
+pub const fn region_name(state: RegionState, verdict: Option<Verdict>) -> &'static str {
+    match (state, verdict) {
+        (RegionState::Ok, _) => "OK",
+        (RegionState::Degraded, _) => verdict_name(Verdict::Degraded),
+        (RegionState::Failing, _) => "Failing",
+        (RegionState::Blocked, Some(Verdict::RateLimited)) => verdict_name(Verdict::RateLimited),
+        (RegionState::Blocked, _) => verdict_name(Verdict::AuthWalled),
+        (RegionState::Unknown, _) => "No data",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_reason_has_its_own_phrase_without_a_code() {
+        let mut seen = BTreeSet::new();
+        for reason in Reason::ALL {
+            let text = phrase(*reason, None);
+            assert!(!text.contains(['_', '`', '(']), "{reason}: {text}");
+            assert!(text.len() <= 48, "{reason}: {text}");
+            assert_eq!(phrase_of_code(reason.as_str()), text);
+            assert!(seen.insert(text), "{reason} shares its phrase");
+            let step = next_step(reason.as_str()).unwrap();
+            assert!(step.starts_with(char::is_uppercase) && step.ends_with('.'));
+        }
+    }
+
+    #[test]
+    fn names_the_status_and_the_request_where_they_help() {
+        let at = |reason, status, step| failure(reason, status, Some(step));
+        assert_eq!(
+            [
+                at(Reason::Upstream5xx, Some(503), Step::Initialize),
+                at(Reason::Server5xx, None, Step::ToolsList),
+                at(Reason::TcpRefused, None, Step::Discover),
+                at(Reason::McpRpcError, Some(200), Step::Ping),
+                at(Reason::AuthCredentialRefused, Some(400), Step::Authorize),
+            ],
+            [
+                "HTTP 503 from the gateway on initialize",
+                "HTTP 5xx from the server on tools/list",
+                "connection refused",
+                "JSON-RPC error on ping",
+                "no token for the credential (HTTP 400) on the token request",
+            ]
+        );
+        assert_eq!(phrase_of_code("from_the_future"), "from the future");
+    }
+}
