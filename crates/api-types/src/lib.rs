@@ -28,6 +28,7 @@ pub mod deliveries;
 pub mod deploys;
 pub mod egress;
 pub mod evidence;
+pub mod failures;
 pub mod gate_evidence;
 pub mod gates;
 pub mod health;

@@ -207,8 +207,6 @@ impl Notifier {
 
 /// Makes one attempt. Signatures and expiry times need the wall clock.
 async fn send(sender: &Sender, dispatch: &Dispatch) -> Attempt {
-    let (spec, wall) = (&dispatch.channel.spec, unix_ms(telemetry::clock::wall()));
-    sender
-        .send(spec, &dispatch.notification, &dispatch.state, wall)
-        .await
+    let wall = unix_ms(telemetry::clock::wall());
+    sender.dispatch(dispatch, wall).await
 }

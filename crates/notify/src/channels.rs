@@ -12,6 +12,7 @@ pub(crate) mod webhook;
 
 use resource::ChannelSpec;
 
+use crate::context::Context;
 use crate::message::Message;
 use crate::notification::Notification;
 use crate::outcome::Outcome;
@@ -22,6 +23,7 @@ use crate::transport::Transport;
 pub(crate) struct Job<'a> {
     pub(crate) transport: Transport,
     pub(crate) notification: &'a Notification,
+    pub(crate) context: &'a Context,
     pub(crate) message: Message,
 }
 

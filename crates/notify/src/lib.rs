@@ -11,6 +11,7 @@
 
 mod capabilities;
 mod channels;
+mod context;
 mod destination;
 mod ending;
 #[doc(hidden)]

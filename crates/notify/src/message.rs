@@ -10,6 +10,7 @@ mod reason;
 use api_types::Time;
 use url::Url;
 
+use crate::context::Context;
 use crate::notification::{Change, Event, Notification};
 use crate::text::{fit, inert};
 
@@ -42,21 +43,25 @@ pub(crate) struct Message {
 
 impl Message {
     pub(crate) fn of(notification: &Notification) -> Self {
-        Self::build(notification, None)
+        Self::with(notification, &Context::default())
+    }
+
+    pub(crate) fn with(notification: &Notification, context: &Context) -> Self {
+        Self::build(notification, context, None)
     }
 
     /// Returns the text for an incident's first message, which is edited to show the current state.
-    pub(crate) fn current(notification: &Notification) -> Self {
+    pub(crate) fn current(notification: &Notification, context: &Context) -> Self {
         let change = notification.event.incident().map(|(change, _)| change);
         let is_open = change != Some(Change::Resolved);
-        Self::build(notification, is_open.then_some(Change::Opened))
+        Self::build(notification, context, is_open.then_some(Change::Opened))
     }
 
-    fn build(notification: &Notification, instead: Option<Change>) -> Self {
+    fn build(notification: &Notification, context: &Context, instead: Option<Change>) -> Self {
         let now = Time::from_unix_ms(notification.at_ms);
         let mut message = match &notification.event {
             Event::Incident { change, incident } => {
-                incident::message(instead.unwrap_or(*change), incident, now)
+                incident::message(instead.unwrap_or(*change), incident, context, now)
             }
             Event::Digest { incidents, total } => other::digest(incidents, *total),
             Event::Deploy { deploy } => other::deploy(deploy, now),

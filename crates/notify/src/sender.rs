@@ -7,8 +7,10 @@ use dial::Dialer;
 use resource::ChannelSpec;
 
 use crate::channels::{self, Job};
+use crate::context::Context;
 use crate::message::Message;
 use crate::notification::Notification;
+use crate::outbox::Dispatch;
 use crate::outcome::Outcome;
 use crate::proxy::NotificationProxy;
 use crate::state::ChannelState;
@@ -60,11 +62,38 @@ impl Sender {
         state: &ChannelState,
         now_ms: u64,
     ) -> Attempt {
+        self.attempt(spec, notification, &Context::default(), state, now_ms)
+            .await
+    }
+
+    /// Like [`Self::send`], for an attempt of the outbox. Its message also quotes the failures
+    /// behind an incident.
+    pub async fn dispatch(&self, dispatch: &Dispatch, now_ms: u64) -> Attempt {
+        let (spec, notification) = (&dispatch.channel.spec, &dispatch.notification);
+        self.attempt(
+            spec,
+            notification,
+            &dispatch.context,
+            &dispatch.state,
+            now_ms,
+        )
+        .await
+    }
+
+    async fn attempt(
+        &self,
+        spec: &ChannelSpec,
+        notification: &Notification,
+        context: &Context,
+        state: &ChannelState,
+        now_ms: u64,
+    ) -> Attempt {
         let mut state = initial_state(spec, notification, state);
         let job = Job {
             transport: Transport::new(self.dialer.clone(), self.proxy.clone(), spec, now_ms),
             notification,
-            message: Message::of(notification),
+            context,
+            message: Message::with(notification, context),
         };
         let outcome = match Box::pin(channels::send(spec, &job, &mut state)).await {
             Ok(()) if matches!(spec, ChannelSpec::Teams(_)) => Outcome::Accepted,

@@ -31,7 +31,7 @@ async fn edit_and_reply(spec: &TelegramSpec, job: &Job<'_>, state: &mut ChannelS
     // The edit comes first because it is safe to repeat.
     if let Some(id) = first(state) {
         let (message, fields) = (
-            Message::current(job.notification),
+            Message::current(job.notification, job.context),
             json!({ "message_id": id }),
         );
         let response = call(spec, job, state, "editMessageText", &message, fields).await?;

@@ -9,6 +9,7 @@ use resource::WebhookSpec;
 use serde_json::{Map, Value, json};
 
 use super::{Job, Sent};
+use crate::context::Context;
 use crate::ending::Ending;
 use crate::notification::{Change, Event, Notification};
 use crate::state::{ChannelState, alert_key};
@@ -29,7 +30,7 @@ const REDUCTIONS: [(usize, usize); 7] = [
 ];
 
 pub(super) async fn send(spec: &WebhookSpec, job: &Job<'_>, state: &ChannelState) -> Sent {
-    let body = body(job.notification, state);
+    let body = body(job.notification, job.context, state);
     let (id, timestamp) = (job.notification.header_id(), job.transport.now_ms / 1000);
     let keys = spec.signing_keys();
     let signatures: Vec<_> = keys
@@ -60,7 +61,7 @@ fn sign(key: &[u8], id: &str, timestamp: u64, body: &str) -> String {
     format!("v1,{}", STANDARD.encode(tag))
 }
 
-pub(crate) fn body(notification: &Notification, state: &ChannelState) -> String {
+pub(crate) fn body(notification: &Notification, context: &Context, state: &ChannelState) -> String {
     let event = &notification.event;
     // Receivers handle four incident types, and see `opened` before the others.
     let kind = match event.incident() {
@@ -71,6 +72,9 @@ pub(crate) fn body(notification: &Notification, state: &ChannelState) -> String 
     let data = match event {
         Event::Incident { change, incident } => {
             let mut data = json!(incident);
+            if !context.failures.is_empty() {
+                data["failures"] = json!(context.failures);
+            }
             if state.pages.current != 0 {
                 data["alert_key"] = alert_key(incident, state.pages.current).into();
             }

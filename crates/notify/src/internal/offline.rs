@@ -7,6 +7,7 @@ use resource::ChannelSpec;
 use serde_json::{Value, json};
 
 use crate::channels::{Sent, alertmanager, pagerduty, webhook};
+use crate::context::Context;
 use crate::message::Message;
 use crate::sender::initial_state;
 use crate::transport::Response;
@@ -57,7 +58,8 @@ fn send(
     let url = secrets.get("/url").or_else(|| secrets.get("/urls/0"));
     let url = url.map_or("", |url| url.expose());
     if matches!(spec, ChannelSpec::Webhook(_)) {
-        let body = serde_json::from_str(&webhook::body(notification, state)).unwrap_or_default();
+        let body = webhook::body(notification, &Context::default(), state);
+        let body = serde_json::from_str(&body).unwrap_or_default();
         return webhook::check(&request(url, &body)?);
     }
     let body = if matches!(spec, ChannelSpec::Alertmanager(_)) {

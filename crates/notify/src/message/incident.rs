@@ -9,11 +9,17 @@ use api_types::incidents::{
 };
 
 use super::{Message, Tone, clock, elapsed, reason};
+use crate::context::Context;
 use crate::ending::{Ending, over_since};
 use crate::notification::Change;
 use crate::text::list;
 
-pub(super) fn message(change: Change, incident: &Incident, now: Time) -> Message {
+pub(super) fn message(
+    change: Change,
+    incident: &Incident,
+    context: &Context,
+    now: Time,
+) -> Message {
     let mut message = heading(change, incident, now);
     if incident.drill {
         let explanation = "This is a drill that tests alerting. Nothing is down.";
@@ -26,6 +32,15 @@ pub(super) fn message(change: Change, incident: &Incident, now: Time) -> Message
     }
     message.fact("Snooze", snooze(change, incident));
     message.fact("Note", latest_note(incident).as_deref());
+    if let Some(failure) = context.failures.first() {
+        let parts = failure
+            .status()
+            .into_iter()
+            .chain([failure.excerpt.clone()]);
+        let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
+        message.fact("Response", &*parts.join(": "));
+        message.fact("Request ID", failure.request_id.as_deref());
+    }
     let reason = incident.reason.as_deref().map(reason::explain);
     let has_recovered = change == Change::Resolved && Ending::of(incident) == Ending::Recovered;
     if has_recovered || recovering_since(change, incident).is_some() {

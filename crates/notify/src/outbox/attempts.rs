@@ -13,6 +13,7 @@ use super::queue::version;
 use super::routing::incident_channels;
 use super::storage::Key;
 use super::{Ms, Outbox, duration_ms, unix_ms};
+use crate::context::Context;
 use crate::destination::Move;
 use crate::outcome::MAX_RETRY_AFTER;
 use crate::{Attempt, ChannelState, Event, Notification, Outcome, retry_delay};
@@ -27,6 +28,7 @@ pub struct Dispatch {
     pub notification: Arc<Notification>,
     /// The service's identifiers for the earlier messages about the same incident.
     pub state: ChannelState,
+    pub(crate) context: Arc<Context>,
     sequence: u64,
     /// The key of the queue.
     queue: String,
@@ -90,6 +92,7 @@ impl Outbox {
                     channel: Arc::clone(&queue.channel),
                     notification: Arc::clone(&message.notification),
                     state,
+                    context: Arc::clone(&message.context),
                     sequence,
                     queue: name.clone(),
                 });
@@ -230,6 +233,7 @@ impl Outbox {
             channel,
             notification: Arc::new(notification),
             state: ChannelState::default(),
+            context: Arc::default(),
             sequence,
             queue: name.to_owned(),
         })

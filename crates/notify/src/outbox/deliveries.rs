@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::queue::AT_ONCE;
 use super::storage::Key;
 use super::{Ms, Outbox, unix_ms};
+use crate::context::Context;
 use crate::state::Page;
 use crate::{Change, ChannelState, Event, Notification};
 
@@ -67,6 +68,7 @@ impl Record {
 #[derive(Debug)]
 pub(super) struct Message {
     pub(super) notification: Arc<Notification>,
+    pub(super) context: Arc<Context>,
     /// Whether the service may have received the message.
     pub(super) may_have_arrived: bool,
     /// The recipients that the message has reached. For a message that is not about one incident,
@@ -78,6 +80,7 @@ pub(super) struct Message {
 #[derive(Debug)]
 pub(super) struct Draft {
     pub(super) notification: Notification,
+    context: Context,
     stream: String,
     pub(super) once: Option<String>,
     pub(super) covers: Vec<u64>,
@@ -92,6 +95,7 @@ impl Draft {
         notification.link = link;
         Self {
             notification,
+            context: Context::default(),
             stream: stream.to_owned(),
             once: None,
             covers: Vec::new(),
@@ -210,8 +214,11 @@ impl Outbox {
         let id = incident.id;
         let at = incident.resolved_at.map_or(now, unix_ms);
         let link = self.link(&format!("/incidents/{id}"));
+        let context = self.live.get(&id).map(|it| &it.context);
+        let context = context.map(|it| it.confined_to(&incident));
         let incident = Box::new(incident);
         Draft {
+            context: context.unwrap_or_default(),
             incident: Some(id),
             page,
             covers: vec![id],
@@ -316,6 +323,7 @@ impl Outbox {
         self.insert_record(sequence, record);
         let message = Message {
             notification: Arc::new(draft.notification),
+            context: Arc::new(draft.context),
             may_have_arrived: false,
             state: ChannelState::default(),
         };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api_types::Time;
+use api_types::failures::IncidentDetail;
 use api_types::incidents::{Incident, IncidentState};
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +14,7 @@ use super::thread::{Next, Thread};
 use super::view::View;
 use super::{DAY, MINUTE, Ms, Outbox, duration_ms, unix_ms};
 use crate::Change;
+use crate::context::Context;
 use crate::ending::Ending;
 
 /// How long a resolved incident stays tracked. This covers the resends. It is up to a day
@@ -39,6 +41,7 @@ pub(super) struct Tracked {
 #[derive(Debug)]
 pub(super) struct Live {
     pub(super) incident: Arc<Incident>,
+    pub(super) context: Context,
     timer: Option<Ms>,
     /// When the incident was last resent to each channel that needs resends.
     resent_at: BTreeMap<String, Ms>,
@@ -61,10 +64,17 @@ impl Outbox {
     /// Queues the messages that an incident's current state needs. Passing the same state again has
     /// no effect. `None` means that the incident no longer exists.
     pub fn handle_incident(&mut self, id: u64, incident: Option<Incident>, now: Ms) {
+        self.handle_incident_detail(id, incident.map(IncidentDetail::from), now);
+    }
+
+    /// Like [`Self::handle_incident`], with the failures that messages quote. A change of these
+    /// alone sends no message.
+    pub fn handle_incident_detail(&mut self, id: u64, detail: Option<IncidentDetail>, now: Ms) {
         self.finish_restore(now);
-        let Some(incident) = incident else {
+        let Some(detail) = detail else {
             return self.untrack(id);
         };
+        let (context, incident) = (Context::of(&detail), detail.incident);
         let resolved_at = incident.resolved_at.map_or(Ms::MAX, unix_ms);
         let is_late_note =
             unix_ms(incident.updated_at).saturating_sub(resolved_at) > RESOLVED_RETENTION / 2;
@@ -101,10 +111,11 @@ impl Outbox {
         let incident = Arc::new(incident);
         let live = self.live.entry(id).or_insert_with(|| Live {
             incident: Arc::clone(&incident),
+            context: Context::default(),
             timer: None,
             resent_at: BTreeMap::new(),
         });
-        live.incident = incident;
+        (live.incident, live.context) = (incident, context);
         self.evaluate(id, now);
     }
 

@@ -14,8 +14,9 @@ use super::moves::channel_name;
 use super::queue::{Health, Queue};
 use super::routing::earliest;
 use super::{Ms, Outbox, duration_ms, unix_ms};
-use crate::ChannelState;
+use crate::context::Context;
 use crate::outcome::MAX_RETRY_AFTER;
+use crate::{ChannelState, Notification};
 
 /// A group of stored values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +82,15 @@ impl StoredQueue {
     }
 }
 
+/// A stored message. A release that does not know the context ignores its fields.
+#[derive(Serialize)]
+struct StoredMessage<'a> {
+    #[serde(flatten)]
+    notification: &'a Notification,
+    #[serde(flatten)]
+    context: &'a Context,
+}
+
 /// Identifies a stored value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
@@ -104,8 +114,11 @@ impl Outbox {
         let writes = keys.map(|key| match key {
             Key::Record(at) => write(Table::Records, padded(at), self.records.get(&at)),
             Key::Message(at) => {
-                let notification = self.messages.get(&at).map(|it| &*it.notification);
-                write(Table::Messages, padded(at), notification)
+                let message = self.messages.get(&at).map(|it| StoredMessage {
+                    notification: &it.notification,
+                    context: &it.context,
+                });
+                write(Table::Messages, padded(at), message.as_ref())
             }
             Key::Incident(id) => write(Table::Incidents, padded(id), self.tracked.get(&id)),
             Key::Channel(name) => {
@@ -141,7 +154,11 @@ impl Outbox {
                 self.insert_record(number()?, serde_json::from_slice(value)?);
             }
             Table::Messages => match serde_json::from_slice(value) {
-                Ok(notification) => self.restore_message(number()?, notification, now),
+                Ok(notification) => {
+                    // An unreadable context must not cancel a page.
+                    let context = serde_json::from_slice(value).unwrap_or_default();
+                    self.restore_message(number()?, notification, context, now);
+                }
                 Err(error) => {
                     self.finish(number()?, DeliveryState::Cancelled, now);
                     return Err(error);
@@ -156,13 +173,20 @@ impl Outbox {
         Ok(())
     }
 
-    fn restore_message(&mut self, sequence: u64, notification: crate::Notification, now: Ms) {
+    fn restore_message(
+        &mut self,
+        sequence: u64,
+        notification: Notification,
+        context: Context,
+        now: Ms,
+    ) {
         if !self.records.contains_key(&sequence) {
             self.dirty.insert(Key::Message(sequence));
             return;
         }
         let message = Message {
             notification: Arc::new(notification),
+            context: Arc::new(context),
             // The previous process may have been stopped during an attempt.
             may_have_arrived: true,
             state: ChannelState::default(),

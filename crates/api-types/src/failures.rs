@@ -1,0 +1,130 @@
+//! The failures that an incident keeps, with the server's own responses.
+
+use std::collections::BTreeMap;
+
+use model::{Reason, Step};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::incidents::Incident;
+use crate::{Lenient, Time};
+
+/// An incident with the failures behind it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct IncidentDetail {
+    /// The incident.
+    #[serde(flatten)]
+    pub incident: Incident,
+    /// Up to three distinct failures. The first one matches the incident's reason, if any does.
+    #[serde(default)]
+    pub failures: Vec<IncidentFailure>,
+}
+
+impl From<Incident> for IncidentDetail {
+    fn from(incident: Incident) -> Self {
+        Self {
+            incident,
+            failures: Vec::new(),
+        }
+    }
+}
+
+/// One failed probe, as an example of one way in which a monitor failed. Text from the target is
+/// untrusted. Its control characters are escaped, and the monitor's credentials are removed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct IncidentFailure {
+    /// Name of the monitor.
+    pub monitor: String,
+    /// When the probe ran.
+    pub at: Time,
+    /// Name of the agent that ran the probe.
+    #[serde(default)]
+    pub agent: String,
+    /// The regions from which the monitor failed in this way, sorted.
+    #[serde(default)]
+    pub regions: Vec<String>,
+    /// Reason for the failure.
+    pub reason: Lenient<Reason>,
+    /// The probe step that failed.
+    pub step: Lenient<Step>,
+    /// The MCP method of the request, such as `tools/list`. Null if the step has none.
+    pub method: Option<String>,
+    /// Name of the tool, if a tool call failed.
+    pub tool: Option<String>,
+    /// The HTTP status. Null if no response arrived.
+    pub http_status: Option<u16>,
+    /// The code of the JSON-RPC error, if the response was one.
+    pub rpc_code: Option<i64>,
+    /// The server's ID for the request, from a header such as `x-request-id`.
+    pub request_id: Option<String>,
+    /// The server's words in one line of at most 200 characters: the message of an error, or the
+    /// title or text of a page. Empty if there are none.
+    #[serde(default)]
+    pub excerpt: String,
+    /// The probe's own description of the failure, in one line.
+    #[serde(default)]
+    pub detail: String,
+    /// The response headers from a fixed list, by lower-case name. Notifications omit them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
+    /// Up to 4 KiB of the response body. Notifications omit it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub body: String,
+    /// How `body` differs from what the server sent, or why it is absent, such as `shortened`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub body_note: Option<String>,
+    /// A shell command that repeats the probe. Environment variables stand for secrets.
+    #[serde(default)]
+    pub command: String,
+}
+
+impl IncidentFailure {
+    /// Creates a failure without a response.
+    #[must_use]
+    pub fn new(monitor: impl Into<String>, at: Time, step: Step, reason: Reason) -> Self {
+        Self {
+            monitor: monitor.into(),
+            at,
+            agent: String::new(),
+            regions: Vec::new(),
+            reason: reason.into(),
+            step: step.into(),
+            method: step.method().map(str::to_owned),
+            tool: None,
+            http_status: None,
+            rpc_code: None,
+            request_id: None,
+            excerpt: String::new(),
+            detail: String::new(),
+            headers: BTreeMap::new(),
+            body: String::new(),
+            body_note: None,
+            command: String::new(),
+        }
+    }
+
+    /// Returns the status and the error code, such as `HTTP 400, JSON-RPC error -32600`, or `None`
+    /// if no response arrived.
+    #[must_use]
+    pub fn status(&self) -> Option<String> {
+        match (self.http_status, self.rpc_code) {
+            (None, None) => None,
+            (Some(status), None) => Some(format!("HTTP {status}")),
+            (None | Some(200..=299), Some(code)) => Some(format!("JSON-RPC error {code}")),
+            (Some(status), Some(code)) => Some(format!("HTTP {status}, JSON-RPC error {code}")),
+        }
+    }
+
+    /// Returns the failure without its headers and body.
+    #[must_use]
+    pub fn brief(&self) -> Self {
+        Self {
+            headers: BTreeMap::new(),
+            body: String::new(),
+            body_note: None,
+            ..self.clone()
+        }
+    }
+}
