@@ -10,6 +10,7 @@ mod link_events;
 mod on_demand;
 mod probing;
 mod responder;
+mod responses;
 mod slow;
 mod state;
 mod status;
@@ -93,6 +94,7 @@ struct Core {
     cancel: CancellationToken,
     eras: EraCache,
     responders: ResponderLog,
+    responses: responses::ResponseLog,
     windows: Recorder,
     spool: Spool,
     disk: Option<Disk>,
@@ -263,6 +265,7 @@ impl Core {
             cancel: CancellationToken::new(),
             eras: EraCache::default(),
             responders: ResponderLog::default(),
+            responses: responses::ResponseLog::default(),
             failed_at: BTreeMap::new(),
             windows: Recorder::default(),
             spool: restored.spool,

@@ -17,6 +17,21 @@ use crate::spool::{Lookup, Spool};
 /// behind them.
 const MAX_BACKLOG_IN_FLIGHT: usize = 1024;
 
+/// A slice ends with the record that brings it to this size, so that its frame stays within
+/// [`limits::MAX_FRAME_BYTES`].
+const SLICE_BYTES: usize = 2 * limits::FRAME_BYTES;
+
+/// Returns how many of `records` fit into one slice.
+fn fitting<'a>(records: impl IntoIterator<Item = &'a v1::Record>) -> usize {
+    let mut bytes = 0;
+    let fits = |record: &&v1::Record| {
+        let has_room = bytes < SLICE_BYTES;
+        bytes += record.encoded_len();
+        has_room
+    };
+    records.into_iter().take_while(fits).count()
+}
+
 /// The sending state of one report stream.
 #[derive(Debug)]
 pub(crate) struct Frames {
@@ -197,7 +212,8 @@ impl Frames {
             let next = Span { end, ..span };
             let (first_seq, records) = match spool.read(lane, next) {
                 Lookup::Nothing => continue, // Acknowledged in the meantime.
-                Lookup::InMemory(first_seq, records) => {
+                Lookup::InMemory(first_seq, mut records) => {
+                    records.truncate(fitting(&records));
                     self.set_rest(lane, first_seq + records.len() as u64, span.end);
                     (first_seq, records)
                 }
@@ -233,6 +249,8 @@ impl Frames {
     /// Returns the next run of consecutive records that were read from disk.
     fn loaded_slice(&mut self, max_records: usize) -> Option<v1::Slice> {
         let (lane, first_seq, record) = self.loaded.pop_front()?;
+        let loaded = self.loaded.iter().map(|(_, _, record)| record);
+        let max_records = fitting([&record].into_iter().chain(loaded).take(max_records));
         let mut records = vec![record];
         while records.len() < max_records {
             let next = first_seq + records.len() as u64;
@@ -432,6 +450,34 @@ mod tests {
         assert_eq!(sent(&frame), [(3, 64, 36)]);
         assert!(frames.poll_frame(&spool, 0, now()).is_none());
         assert_eq!(frames.poll_timeout(), None);
+    }
+
+    #[test]
+    fn largest_records_do_not_overflow_a_frame() {
+        let large = v1::Record {
+            other_boot_id: "x".repeat(limits::MAX_RECORD_BYTES - 8),
+            ..Default::default()
+        };
+        let mut in_memory = Spool::in_memory("b", u64::MAX);
+        for _ in 0..64 {
+            in_memory.push(3, large.clone(), false);
+        }
+        for spool in [in_memory, on_disk(3, 64)] {
+            let (mut frames, mut next) = (Frames::open(1, &opened(), &spool, now()), 0);
+            for _ in 0..64 {
+                if let Some(frame) = frames.poll_frame(&spool, 0, now()) {
+                    assert!(frame.encoded_len() <= limits::MAX_FRAME_BYTES);
+                    for (_, first, count) in sent(&frame) {
+                        assert_eq!(first, next);
+                        next += count as u64;
+                    }
+                }
+                if let Some((id, ..)) = frames.poll_load() {
+                    frames.handle_loaded(id, (0..64).map(|seq| (seq, large.clone())).collect());
+                }
+            }
+            assert_eq!(next, 64);
+        }
     }
 
     #[test]

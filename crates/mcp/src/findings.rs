@@ -10,6 +10,7 @@ use model::{
 
 use crate::limits::MAX_DETAIL_CHARS;
 use crate::listing::{Collector, Listing};
+use crate::sequence::evidence::RawResponse;
 
 /// Everything that the state machine learned about the target.
 #[derive(Debug, Default)]
@@ -45,6 +46,8 @@ pub struct Findings {
     pub(crate) collector: Collector,
     /// The delay that the server requested with `Retry-After`, in seconds from the response.
     pub retry_after: Option<u64>,
+    /// The responses to the failed steps, by their index in `steps`.
+    pub(crate) responses: BTreeMap<usize, RawResponse>,
     checks: BTreeMap<CheckId, CheckState>,
 }
 

@@ -45,6 +45,12 @@ mod sequence;
 mod sse;
 mod timing;
 
+/// Internal to Parallax. These items can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::sequence::evidence::{RawResponse, take_failing_response};
+}
+
 pub use era_cache::{EraCache, EraRecord};
 pub use exchange::{Command, ExchangeId, Head, Request};
 pub use findings::Findings;

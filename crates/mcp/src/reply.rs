@@ -152,6 +152,11 @@ impl Reader {
         &self.body
     }
 
+    /// Returns the response head, once it has arrived.
+    pub(crate) const fn head(&self) -> Option<&Head> {
+        self.head.as_ref()
+    }
+
     /// Returns `true` if the body appears to be an HTML page.
     pub(crate) fn is_html(&self) -> bool {
         let head = self.head.as_ref();

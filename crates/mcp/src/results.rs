@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::findings::Findings;
 use crate::reply::Fault;
 
-pub(crate) use call::{CallOutcome, call};
+pub(crate) use call::{CallOutcome, call, is_tool_error};
 pub(crate) use items::Items;
 pub(crate) use tools::{Tools, order_hash};
 

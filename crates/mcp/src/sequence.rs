@@ -4,6 +4,7 @@ mod affinity;
 mod cancel;
 mod diagnosis;
 mod dispatch;
+pub(crate) mod evidence;
 mod expectations;
 mod failure;
 mod flow;

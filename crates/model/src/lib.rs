@@ -45,6 +45,7 @@ pub mod placeholder;
 pub mod reason;
 pub mod regional;
 pub mod report;
+mod response;
 pub mod route;
 pub mod step;
 pub mod target;
@@ -57,6 +58,11 @@ mod words;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    /// The response to a failed probe.
+    pub mod response {
+        pub use crate::response::*;
+    }
+
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};
     pub use crate::words::{failure, next_step, phrase, phrase_of_code, region_name, verdict_name};

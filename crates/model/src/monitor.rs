@@ -55,6 +55,7 @@ const fn default_true() -> bool {
 /// The configuration of a monitor. Only `url` is required.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = crate::response::describe_capture_field)]
 pub struct MonitorSpec {
     /// URL of the MCP endpoint, using `https` or `http`.
     pub url: TargetUrl,

@@ -53,7 +53,7 @@ pub(crate) async fn probe_each(
                 let sequence = driver::run_sequence(&dialer, &job, Some(endpoint.clone()), &cancel);
                 let probed = sequence.await;
                 let challenges = probed.challenges.clone().unwrap_or_default();
-                let report = report::assemble(*probed, None).report;
+                let report = report::assemble(*probed, None).0.report;
                 // A probe with a credential cannot tell whether authentication is required.
                 let mut requirement = if job.plan.has_credential {
                     let check = unauthenticated::check(&dialer, &job, endpoint);

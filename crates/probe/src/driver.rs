@@ -6,6 +6,7 @@ use auth::Authorizer;
 use dial::{Dialer, Endpoint};
 use http::header::USER_AGENT;
 use mcp::{EraRecord, Sequence};
+use model::internal::response::Captured;
 use model::report::AuthStep;
 use model::{Reason, Report, Step, TargetUrl};
 use tokio_util::sync::CancellationToken;
@@ -21,7 +22,7 @@ use crate::job::Job;
 use crate::link::Link;
 use crate::observer::Facts;
 use crate::redact;
-use crate::report::{self, NotStarted, Probed, Survey};
+use crate::report::{self, NotStarted, Probed, Survey, Surveyed};
 
 /// Timeout for the second TLS handshake, which only tests session resumption.
 const RESUMPTION_TIMEOUT: Duration = Duration::from_secs(3);
@@ -42,6 +43,15 @@ pub async fn run(
 
 /// Runs one probe like [`run`], and also returns the tool list.
 pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Survey {
+    survey_with_response(dialer, job, cancel).await.0
+}
+
+/// Runs one probe like [`survey`], and also returns the response that failed it, without secrets.
+pub async fn survey_with_response(
+    dialer: &Dialer,
+    job: Job,
+    cancel: &CancellationToken,
+) -> (Survey, Option<Captured>) {
     // The futures of optional work are boxed in this module. Every probe would otherwise allocate
     // and copy the space that they need.
     match job.authorizer.clone() {
@@ -55,7 +65,7 @@ async fn survey_with_token(
     mut job: Job,
     authorizer: &Authorizer,
     cancel: &CancellationToken,
-) -> Survey {
+) -> Surveyed {
     let original_job = job.clone();
     let authorized = authorize(dialer, &mut job, authorizer, cancel).await;
     let access = match authorized {
@@ -67,7 +77,7 @@ async fn survey_with_token(
     };
     let may_be_stale = access.may_be_stale;
     let survey = attempt(dialer, &job, access, cancel).await;
-    if !(may_be_stale && is_token_rejected(&survey.report)) {
+    if !(may_be_stale && is_token_rejected(&survey.0.report)) {
         return survey;
     }
     // The token may have expired early or been revoked. Retry once with a new one.
@@ -86,7 +96,7 @@ async fn site_outage(
     job: &Job,
     ended: &NotStarted,
     cancel: &CancellationToken,
-) -> Option<Survey> {
+) -> Option<Surveyed> {
     let NotStarted::Refused(refusal, access) = ended else {
         return None;
     };
@@ -100,7 +110,7 @@ async fn site_outage(
     let mut job = job.clone();
     job.plan.calls.clear();
     let survey = attempt(dialer, &job, Access::default(), cancel).await;
-    (survey.report.outcome.reason() == Some(Reason::Client4xx)).then_some(survey)
+    (survey.0.report.outcome.reason() == Some(Reason::Client4xx)).then_some(survey)
 }
 
 async fn authorize(
@@ -129,7 +139,12 @@ fn is_token_rejected(report: &Report) -> bool {
 }
 
 /// Runs the probe and its optional extra probes, all with the job's current credential.
-async fn attempt(dialer: &Dialer, job: &Job, access: Access, cancel: &CancellationToken) -> Survey {
+async fn attempt(
+    dialer: &Dialer,
+    job: &Job,
+    access: Access,
+    cancel: &CancellationToken,
+) -> Surveyed {
     let endpoint = endpoint(job, &job.plan.url);
     // A proxy resolves the name itself, so the addresses are unknown when one is used.
     let direct = endpoint.as_ref().filter(|to| to.proxy().is_none());

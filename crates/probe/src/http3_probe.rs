@@ -46,7 +46,7 @@ pub(crate) async fn probe(
     }
     let endpoint = endpoint.clone().advertised(host, port);
     let second = Box::pin(driver::run_sequence(&dialer, &job, Some(endpoint), cancel)).await;
-    let report = report::assemble(*second, None).report;
+    let report = report::assemble(*second, None).0.report;
     let connection = report.connection;
     Some(Http3Report {
         authority: alternative.authority.clone(),

@@ -34,6 +34,7 @@ mod network;
 mod observer;
 mod redact;
 mod report;
+mod response;
 mod template;
 mod timestamps;
 mod unauthenticated;
@@ -41,6 +42,7 @@ mod unauthenticated;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::driver::survey_with_response;
     pub use crate::template::{Template, TemplateError};
 }
 

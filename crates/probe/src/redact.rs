@@ -1,14 +1,18 @@
 //! Removes credentials from reports, because servers may echo what they were sent.
 
+mod encoded;
+
 use http::{HeaderMap, HeaderValue};
 use mcp::Listing;
 use serde_json::Value;
 
 use crate::job::Job;
 
+pub(crate) use encoded::Scrubber;
+
 /// Minimum length of a secret, or of a prefix of one, to redact. Shorter strings would match
 /// unrelated text.
-const MIN_SECRET_LEN: usize = 6;
+pub(crate) const MIN_SECRET_LEN: usize = 6;
 /// Minimum length of a value that is treated as secret only because it looks random. 16 hexadecimal
 /// digits hold 64 bits.
 const MIN_RANDOM_LEN: usize = 16;

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use auth::Refusal;
+use mcp::internal::RawResponse;
 use mcp::{EraRecord, Findings, Listing, Plan, Sequence};
+use model::internal::response::{Captured, url_secrets};
 use model::report::{
     Certificate, CheckReport, Connection, HealthReport, Http3Report, SCHEMA_VERSION,
 };
@@ -15,7 +17,8 @@ use crate::clock::now;
 use crate::http3_probe;
 use crate::job::Job;
 use crate::observer::Facts;
-use crate::redact;
+use crate::redact::{self, Scrubber};
+use crate::response;
 
 /// By default, `net.cert_expiry` is violated when a certificate expires within this many seconds
 /// (14 days). A certificate that is valid for less than six weeks uses a third of its lifetime
@@ -33,6 +36,9 @@ pub struct Survey {
     /// echoed in it are redacted.
     pub listing: Option<Listing>,
 }
+
+/// A survey, and the response that failed it.
+pub(crate) type Surveyed = (Survey, Option<Captured>);
 
 /// A finished sequence and the data collected alongside it.
 pub(crate) struct Probed {
@@ -62,7 +68,7 @@ pub(crate) enum NotStarted {
 }
 
 /// Builds the report for a probe whose sequence never started.
-pub(crate) fn without_token(job: Job, ended: NotStarted) -> Survey {
+pub(crate) fn without_token(job: Job, ended: NotStarted) -> Surveyed {
     let began = now();
     let mut sequence = Sequence::new(job.plan.clone(), began);
     let mut access = match ended {
@@ -97,7 +103,7 @@ pub(crate) fn without_token(job: Job, ended: NotStarted) -> Survey {
     assemble(probed, None)
 }
 
-pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Survey {
+pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Surveyed {
     let comparison = comparison.unwrap_or_default();
     examine(&mut probed, &comparison);
     let Probed {
@@ -114,10 +120,8 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         elapsed,
     } = probed;
     let (mut findings, outcome) = sequence.finish();
-    let mut listing = findings.listing.take();
-    if let Some(listing) = &mut listing {
-        redact::listing(listing, &secrets);
-    }
+    let raw = mcp::internal::take_failing_response(&mut findings);
+    let listing = findings.listing.take();
     let checks = findings.examined(&plan.severities);
     let era = era_of(&findings, &checks);
     let total_us: u64 = findings.steps.iter().map(|step| step.total_us).sum();
@@ -126,7 +130,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         .as_ref()
         .and_then(|result| health_retry_after(result, &plan));
     let mut instances = instances(facts.instances, findings.instances, health.as_ref()).into_iter();
-    let mut report = Report {
+    let report = Report {
         schema_version: SCHEMA_VERSION,
         url: plan.url,
         started_at: wall.to_string(),
@@ -160,13 +164,35 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         total_us,
         own_us: elapsed_us.saturating_sub(total_us),
     };
-    redact(&mut report, &secrets);
-    report.summary = summary(&report);
-    Survey {
+    let survey = Survey {
         report,
         era,
         listing,
+    };
+    finish(survey, raw.as_ref(), secrets)
+}
+
+/// Removes the secrets from everything that a probe produced, and summarises its report.
+fn finish(mut survey: Survey, raw: Option<&RawResponse>, mut secrets: Vec<String>) -> Surveyed {
+    let (report, mut captured) = (&mut survey.report, None);
+    if let Some(listing) = &mut survey.listing {
+        redact::listing(listing, &secrets);
     }
+    if report.outcome == Outcome::Ok {
+        redact(report, |text| redact::text(text, &secrets));
+    } else {
+        // Error pages quote requests in many forms. The search is too costly for every probe.
+        secrets.extend(
+            url_secrets(&report.url)
+                .into_iter()
+                .filter(|it| it.len() >= redact::MIN_SECRET_LEN),
+        );
+        let scrubber = Scrubber::new(&secrets);
+        redact(report, |text| scrubber.scrub(text));
+        captured = raw.map(|raw| response::capture(raw, &scrubber));
+    }
+    report.summary = summary(report);
+    (survey, captured)
 }
 
 /// Evaluates the checks on data that was collected outside the sequence.
@@ -231,7 +257,7 @@ fn era_of(findings: &Findings, checks: &[(CheckReport, Option<Step>)]) -> Option
 }
 
 /// Redacts credentials from every report field that may contain text from the server.
-fn redact(report: &mut Report, secrets: &[String]) {
+fn redact(report: &mut Report, remove_secrets: impl Fn(&mut String)) {
     let details = report
         .steps
         .iter_mut()
@@ -261,7 +287,7 @@ fn redact(report: &mut Report, secrets: &[String]) {
     });
     let texts = details.chain(checks).chain(server).chain(auth);
     for text in texts.chain(instances).chain(edge).chain(alternatives) {
-        redact::text(text, secrets);
+        remove_secrets(text);
     }
 }
 

@@ -7,11 +7,15 @@
 pub mod convert;
 pub mod limits;
 mod probe_spec;
+mod response;
 
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::probe_spec::{decode_probe, encode_probe};
+    pub use crate::response::{
+        attach_response, failure_key, finding_of, response_of, without_response,
+    };
 }
 
 /// Types generated from `proto/parallax/v1`.

@@ -70,7 +70,8 @@ fn every_field(ca: &Ca) -> Fields {
     let missing = Vec::from_iter(
         Usage::Schedule
             .fields()
-            .filter(|name| !set.contains_key(*name)),
+            // This field is stored as a label.
+            .filter(|name| !set.contains_key(*name) && *name != "capture_response"),
     );
     assert!(missing.is_empty(), "set these fields too: {missing:?}");
     fields

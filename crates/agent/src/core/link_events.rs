@@ -102,6 +102,7 @@ impl Core {
         self.streams += 1;
         self.tool_lists.handle_opened();
         self.responders.handle_opened();
+        self.responses.handle_opened();
         let frames = Frames::open(self.streams, &opened, &self.spool, now());
         for state in &opened.lanes {
             // Release the records that the coordinator has already applied.
@@ -262,6 +263,7 @@ impl Core {
             self.restored.remove(monitor);
             self.other_monitors.remove(monitor);
             self.responders.remove(monitor);
+            self.responses.remove(monitor);
             self.failed_at.remove(monitor);
             self.slow_detector.remove(monitor);
             self.auth_checks.forget(monitor);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mcp::{EraRecord, Plan};
+use model::internal::response::Captured;
 use model::{EraPolicy, Outcome, Report, TraceId};
 use rpc::v1;
 use tokio::task::{Id, JoinError};
@@ -36,6 +37,7 @@ pub(super) struct FinishedProbe {
     started: Instant,
     trace: Option<TraceId>,
     report: Box<Report>,
+    response: Option<Box<Captured>>,
     era: Option<EraRecord>,
     /// How the tool list compares with the previous one, if the monitor tracks its contract.
     change: Option<ListChange>,
@@ -179,12 +181,15 @@ impl Core {
         let comparer = self.tool_lists.comparer(&item.monitor);
         let task = self.probes.spawn(async move {
             let started = now();
-            let survey = Box::pin(probe::survey(&dialer, *job, &cancel));
+            let survey = Box::pin(probe::internal::survey_with_response(
+                &dialer, *job, &cancel,
+            ));
+            let (survey, response) = survey.await;
             let probe::Survey {
                 report,
                 era,
                 listing,
-            } = survey.await;
+            } = survey;
             let report = Box::new(report);
             FinishedProbe {
                 item,
@@ -192,6 +197,7 @@ impl Core {
                 started,
                 trace,
                 report,
+                response: response.map(Box::new),
                 era,
                 change: comparer.compare(listing).await,
             }
@@ -238,6 +244,7 @@ impl Core {
             started,
             trace,
             report,
+            response,
             change,
             ..
         } = done;
@@ -250,7 +257,10 @@ impl Core {
         let is_failure = matches!(report.outcome, Outcome::Failed(_));
         let age = started.saturating_duration_since(self.boot);
         let answerer = self.answerer(&item, &report);
-        let outcome = record::outcome(&item, cause, age, trace, &report, answerer);
+        let mut outcome = record::outcome(&item, cause, age, trace, &report, answerer);
+        let response = response.filter(|_| is_failure && self.items.contains(&item.monitor));
+        self.responses
+            .attach(&mut outcome, response.map(|it| *it), now());
         // Failures and confirmations are urgent. A verdict waits for a confirmation, whatever its
         // outcome.
         let seq = self.spool(item.lane, outcome, is_failure || !is_slot);

@@ -36,8 +36,7 @@ pub(crate) fn call(
     }
     let content = result.get("content").and_then(Value::as_array);
     findings.pass(CheckId::CallContent);
-    // The Python client also reads `1` and `"true"` as an error.
-    if scalars::lax_flag(&result["isError"]) == Some(true) {
+    if is_tool_error(result) {
         let text = content.and_then(|blocks| blocks.iter().find_map(|b| b["text"].as_str()));
         return Err(Fault::new(
             Reason::ToolError,
@@ -55,6 +54,11 @@ pub(crate) fn call(
         check_structured_content(result, schema, revision.era(), findings);
     }
     Ok(CallOutcome::Done)
+}
+
+/// Returns whether a result reports an error. The Python client also reads `1` and `"true"` as one.
+pub(crate) fn is_tool_error(result: &Value) -> bool {
+    scalars::lax_flag(&result["isError"]) == Some(true)
 }
 
 fn input_required(result: &Value) -> Result<CallOutcome, Fault> {

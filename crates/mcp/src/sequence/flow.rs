@@ -6,6 +6,7 @@ use model::report::StepReport;
 use model::{CheckId, Era, ListKind, Phase, Profile, Reason, Step, Transport};
 use serde_json::Map;
 
+use super::evidence::{Answer, RawResponse};
 use super::listener::ListenerRole;
 use super::redirect::Route;
 use super::requests::ExtraParams;
@@ -95,6 +96,7 @@ impl Sequence {
             http_status: None,
             content_type: None,
             rpc_code: None,
+            answer: Answer::Missing,
             session: None,
             is_open: true,
             trial,
@@ -125,6 +127,10 @@ impl Sequence {
             return;
         };
         self.settle_cookies(running.step, failed.is_none());
+        if let Some(response) = failed.and_then(|_| RawResponse::of(&running)) {
+            let index = self.findings.steps.len();
+            self.findings.responses.insert(index, response);
+        }
         let failed_phase = failed.map(|_| running.timer.phase());
         running.timer.stop(now);
         let is_stream = self

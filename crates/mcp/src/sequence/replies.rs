@@ -6,6 +6,7 @@ use model::{CheckId, Era, ListKind, Reason, Revision, Step, Transport};
 use serde_json::{Map, Value};
 
 use super::Sequence;
+use super::evidence::Answer;
 use super::requests::ExtraParams;
 use crate::classify::{self, RequestContext};
 use crate::exchange::Command;
@@ -21,6 +22,9 @@ impl Sequence {
             return;
         };
         let step = running.step;
+        if let Some(response) = &reply.response {
+            running.answer = Answer::of(response);
+        }
         if reply.head.is_success() {
             self.findings.pass(CheckId::HttpStatus);
             self.findings.pass(CheckId::HttpRedirect);
@@ -77,6 +81,7 @@ impl Sequence {
         };
         let step = running.step;
         running.rpc_code = response.outcome.as_ref().err().and_then(|error| error.code);
+        running.answer = Answer::of(&response);
         self.check_listener(step, response.outcome.is_ok());
         let result = match response.outcome {
             Ok(result) => result,

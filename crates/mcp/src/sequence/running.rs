@@ -5,6 +5,7 @@ use std::time::Instant;
 use http::HeaderValue;
 use model::{Phase, Reason, Step, Transport};
 
+use super::evidence::Answer;
 use super::listener::ListenerRole;
 use super::redirect::Route;
 use super::resume::Resume;
@@ -35,6 +36,7 @@ pub(super) struct RunningStep {
     pub(super) http_status: Option<u16>,
     pub(super) content_type: Option<String>,
     pub(super) rpc_code: Option<i64>,
+    pub(super) answer: Answer,
     /// The session id in the current response.
     pub(super) session: Option<HeaderValue>,
     /// Whether the driver still has to be told to release or abort the exchange.

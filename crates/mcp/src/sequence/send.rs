@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use model::Step;
 
+use super::evidence::Answer;
 use super::redirect::Route;
 use super::requests::ExtraParams;
 use super::{Sequence, Stream};
@@ -77,6 +78,7 @@ impl Sequence {
         if let Some(running) = self.running.as_mut() {
             running.exchange = exchange;
             running.rpc_code = None;
+            running.answer = Answer::Missing;
             running.reader = Reader::new(expect, running.step);
             running.session = None;
             running.body_deadline = None;

@@ -10,6 +10,7 @@ use serde::de::{
 };
 use serde_json::Number;
 
+use super::normalize::store_capture_as_label;
 use super::{Error, Map, Node};
 
 impl Node {
@@ -144,11 +145,14 @@ impl<'de> Deserializer<'de> for Node {
 
     fn deserialize_struct<V: Visitor<'de>>(
         self,
-        _: &'static str,
+        name: &'static str,
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        if let Self::Map(map) = self {
+        if let Self::Map(mut map) = self {
+            if name == "MonitorSpec" {
+                store_capture_as_label(&mut map)?;
+            }
             return visitor.visit_map(Members::new(map, true));
         }
         let example = fields.first().unwrap_or(&"name");

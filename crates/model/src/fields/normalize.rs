@@ -1,8 +1,10 @@
 //! Rewrites the accepted spellings of a monitor's fields to the one that is stored.
 
 use input::text::{trim, trim_invisible};
+use serde::Deserialize as _;
 
-use super::{Map, Node};
+use super::{Error, Map, Node};
+use crate::response::CAPTURE_RESPONSE;
 
 /// Fields whose contents are sent to the target or compared with its responses, so that every
 /// character may be intended.
@@ -62,6 +64,22 @@ pub(crate) fn normalize(fields: &mut Map) {
             _ => {}
         }
     }
+}
+
+/// Replaces a monitor's `capture_response` with the label of that name. A spec cannot gain a field,
+/// and every release stores, compares and exports labels.
+pub(super) fn store_capture_as_label(fields: &mut Map) -> Result<(), Error> {
+    let Some(value) = fields.remove(CAPTURE_RESPONSE) else {
+        return Ok(());
+    };
+    let is_on = bool::deserialize(value).map_err(|it| it.within(CAPTURE_RESPONSE.to_owned()))?;
+    let labels = fields.entry("labels".to_owned());
+    if let Node::Map(labels) = labels.or_insert_with(|| Node::Map(Map::new())) {
+        labels.remove(CAPTURE_RESPONSE);
+        let label = (CAPTURE_RESPONSE.to_owned(), Node::Text("false".to_owned()));
+        labels.extend((!is_on).then_some(label));
+    }
+    Ok(())
 }
 
 /// Writes a timestamp with `T` and `Z`, as the TOML parser does. RFC 3339 also allows a space and

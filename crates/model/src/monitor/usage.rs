@@ -77,6 +77,7 @@ const FIELDS: &[(&str, Role, &[Usage])] = &[
     ("owner", Bookkeeping, &[]),
     ("runbook", Bookkeeping, &[]),
     ("gate", Bookkeeping, &[]),
+    ("capture_response", Bookkeeping, &[]),
 ];
 
 impl Usage {

@@ -1,0 +1,207 @@
+//! Finds secrets that a server has encoded, escaped or cut before it echoed them.
+
+use std::collections::{BTreeSet, HashSet};
+use std::ops::Range;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+
+use super::{MIN_RANDOM_LEN, MIN_SECRET_LEN};
+
+/// Any run of this many characters of a secret is redacted.
+const RUN_LEN: usize = 8;
+/// How many layers of escapes are removed, as for JSON in JSON in a page.
+const MAX_LAYERS: usize = 3;
+
+/// Redacts every form of some secrets.
+pub(crate) struct Scrubber<'a> {
+    secrets: &'a [String],
+    /// The secrets in each encoding, in lower case.
+    forms: BTreeSet<String>,
+    /// The runs of each form.
+    runs: HashSet<Vec<u8>>,
+}
+
+/// A byte of unescaped text, and where it is in the original.
+type Unit = (u8, Range<usize>);
+
+impl<'a> Scrubber<'a> {
+    pub(crate) fn new(secrets: &'a [String]) -> Self {
+        let plain = secrets.iter().flat_map(|secret| parts(secret));
+        let plain = plain.filter(|secret| secret.len() >= MIN_SECRET_LEN);
+        let forms = plain.flat_map(|secret| encodings(&secret));
+        let forms: BTreeSet<_> = forms.map(|form| form.to_ascii_lowercase()).collect();
+        let runs = forms.iter().filter(|form| form.len() >= MIN_SECRET_LEN);
+        let runs = runs.flat_map(|it| it.as_bytes().windows(RUN_LEN.min(it.len())));
+        Self {
+            secrets,
+            runs: runs.map(<[u8]>::to_vec).collect(),
+            forms,
+        }
+    }
+
+    pub(crate) fn scrub(&self, text: &mut String) {
+        if self.runs.is_empty() {
+            return;
+        }
+        let mut is_secret = vec![false; text.len()];
+        let mut units: Vec<Unit> = text.bytes().zip((0..).map(|at| at..at + 1)).collect();
+        for _ in 0..=MAX_LAYERS {
+            let bytes: Vec<u8> = units.iter().map(|(byte, _)| *byte).collect();
+            for run in self.find(&bytes) {
+                is_secret[units[run.start].1.start..units[run.end - 1].1.end].fill(true);
+            }
+            units = unescape(&units, &bytes);
+            if units.len() == bytes.len() {
+                break;
+            }
+        }
+        let (mut shown, mut was_secret) = (String::new(), false);
+        for (at, c) in text.char_indices() {
+            match (is_secret[at], was_secret) {
+                (false, _) => shown.push(c),
+                (true, false) => shown.push_str("[redacted]"),
+                (true, true) => {}
+            }
+            was_secret = is_secret[at];
+        }
+        *text = shown;
+        super::text(text, self.secrets);
+    }
+
+    /// Returns the stretches of `bytes` that are parts of secrets.
+    fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
+        let (lower, mut found) = (bytes.to_ascii_lowercase(), Vec::<Range<usize>>::new());
+        for start in 0..lower.len() {
+            let is_run = |end: &usize| {
+                lower
+                    .get(start..*end)
+                    .is_some_and(|it| self.runs.contains(it))
+            };
+            let end = (start + MIN_SECRET_LEN..=start + RUN_LEN).rfind(is_run);
+            match (end, found.last_mut()) {
+                (Some(end), Some(last)) if start <= last.end => last.end = last.end.max(end),
+                (Some(end), _) => found.push(start..end),
+                (None, _) => {}
+            }
+        }
+        // A secret such as `wrong-credential` must not hide the word in a sentence.
+        found.retain(|run| {
+            let is_word = run.len() < MIN_RANDOM_LEN
+                && lower[run.start].is_ascii_lowercase()
+                && bytes[run.clone()][1..].iter().all(u8::is_ascii_lowercase);
+            let run = String::from_utf8_lossy(&lower[run.clone()]);
+            !is_word || self.forms.iter().any(|form| run.contains(form))
+        });
+        found
+    }
+}
+
+/// Returns a secret and, for `Basic` credentials, the password in them.
+fn parts(secret: &str) -> Vec<String> {
+    let decoded = STANDARD.decode(secret).ok();
+    let decoded = decoded.and_then(|bytes| String::from_utf8(bytes).ok());
+    let halves = decoded.iter().filter_map(|it| it.split_once(':'));
+    // Some services take their key as the user name.
+    let key = halves.map(|(user, password)| if password.len() < 2 { user } else { password });
+    key.chain([secret]).map(str::to_owned).collect()
+}
+
+fn encodings(secret: &str) -> Vec<String> {
+    let hex = secret.bytes().map(|byte| format!("{byte:02x}"));
+    let hex = hex.collect::<Vec<_>>().concat();
+    let mut forms = vec![secret.to_owned(), secret.replace(' ', "+"), hex];
+    // Base64 depends on the secret's offset in the encoded text. The characters at both ends also
+    // depend on its neighbours.
+    for offset in 0..3 {
+        let bytes = [&[0; 2][..offset], secret.as_bytes()].concat();
+        let own = (offset * 8).div_ceil(6)..bytes.len() * 8 / 6;
+        let encoded = [STANDARD_NO_PAD, URL_SAFE_NO_PAD].map(|it| it.encode(&bytes));
+        forms.extend(encoded.map(|text| text[own.clone()].to_owned()));
+    }
+    forms
+}
+
+/// Removes one layer of URL, JSON and HTML escapes. `bytes` are those of `units`.
+fn unescape(units: &[Unit], bytes: &[u8]) -> Vec<Unit> {
+    let (mut plain, mut at) = (Vec::with_capacity(units.len()), 0);
+    while at < units.len() {
+        let Some((decoded, length)) = escape(&bytes[at..]) else {
+            plain.push(units[at].clone());
+            at += 1;
+            continue;
+        };
+        let place = units[at].1.start..units[at + length - 1].1.end;
+        plain.extend(decoded.into_iter().map(|byte| (byte, place.clone())));
+        at += length;
+    }
+    plain
+}
+
+/// Returns the meaning and the length of the escape with which `bytes` start.
+fn escape(bytes: &[u8]) -> Option<(Vec<u8>, usize)> {
+    let hex = |at: Range<usize>| u32::from_str_radix(str::from_utf8(bytes.get(at)?).ok()?, 16).ok();
+    let byte = |at: Range<usize>| Some((vec![u8::try_from(hex(at.clone())?).ok()?], at.end));
+    match bytes {
+        [b'%', ..] => byte(1..3),
+        [b'\\', b'x', ..] => byte(2..4),
+        [b'\\', b'u', ..] => Some((char::from_u32(hex(2..6)?)?.to_string().into(), 6)),
+        [b'\\', next, ..] if next.is_ascii_punctuation() => Some((vec![*next], 2)),
+        [b'&', ..] => {
+            let length = bytes.iter().take(12).position(|byte| *byte == b';')? + 1;
+            let entity = str::from_utf8(&bytes[..length]).ok()?;
+            let decoded = html_escape::decode_html_entities(entity);
+            (decoded.chars().count() == 1).then(|| (decoded.as_bytes().to_vec(), length))
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn scrubbed(secret: &str, text: &str) -> String {
+        let mut text = text.to_owned();
+        Scrubber::new(&[secret.to_owned()]).scrub(&mut text);
+        text
+    }
+
+    #[test]
+    fn redacts_encoded_and_cut_secrets() {
+        for (echo, expected) in [
+            ("k9/Zq+7&Xw=p<L2/vB8", "[redacted]"),
+            ("K9/ZQ+7&XW=P<L2/VB8", "[redacted]"),
+            ("k9%2FZq%2B7%26Xw%3Dp%3CL2%2FvB8", "[redacted]"),
+            ("k9%252FZq%252B7%2526Xw%253Dp%253CL2%252FvB8", "[redacted]"),
+            (r"k9\/Zq+7\u0026Xw=p\u003cL2\/vB8", "[redacted]"),
+            (r"k9\\\/Zq+7\\u0026Xw=p\\u003cL2\\\/vB8", "[redacted]"),
+            ("k9&#x2F;Zq&#43;7&amp;Xw=p&lt;L2&#x2F;vB8", "[redacted]"),
+            ("6b392f5a712b372658773d703c4c322f764238", "[redacted]"),
+            ("azkvWnErNyZYdz1wPEwyL3ZCOA==", "[redacted]A=="),
+            (
+                "QmVhcmVyIGs5L1pxKzcmWHc9cDxMMi92Qjg=",
+                "QmVhcmVyIG[redacted]g=",
+            ),
+            ("k9/Zq+7&Xw...", "[redacted]..."),
+            ("****=p<L2/vB8", "****[redacted]"),
+            ("k9/Zq+7…", "[redacted]…"),
+            ("100% of é &c; \\u12", "100% of é &c; \\u12"),
+        ] {
+            let shown = scrubbed("k9/Zq+7&Xw=p<L2/vB8", &format!("bad {echo} key"));
+            assert_eq!(shown, format!("bad {expected} key"));
+        }
+    }
+
+    #[test]
+    fn redacts_a_basic_password_but_no_ordinary_word() {
+        // RFC 7617 §2.
+        let basic = "QWxhZGRpbjpvcGVuIHNlc2FtZQ==";
+        assert_eq!(scrubbed(basic, "Aladdin:open sesame"), "Aladdin:[redacted]");
+        assert_eq!(
+            scrubbed("wrong-credential", "no credential"),
+            "no credential"
+        );
+        assert_eq!(scrubbed("opensesame", "not Opensesame"), "not [redacted]");
+    }
+}

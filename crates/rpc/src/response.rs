@@ -1,0 +1,75 @@
+//! Carries the response to a failed probe in an outcome record.
+//!
+//! The generated types cannot gain a field, so the response is JSON in `OutcomeDetail.edge`, which
+//! no release has used for anything else.
+
+use model::internal::response::{self, Captured};
+
+use crate::v1;
+
+/// Maximum size of a response as JSON. The rest of a record fits into the other half of its limit.
+const MAX_JSON_BYTES: usize = crate::limits::MAX_RECORD_BYTES / 2;
+
+/// Adds a response to the record of a failed probe.
+pub fn attach_response(record: &mut v1::ProbeOutcome, mut captured: Captured) {
+    let encode = |captured: &Captured| serde_json::to_string(captured).unwrap_or_default();
+    let excess = encode(&captured).len().saturating_sub(MAX_JSON_BYTES);
+    let max = captured.body.len().saturating_sub(excess);
+    response::shorten(&mut captured.body, &mut captured.body_note, max);
+    if let Some(detail) = &mut record.detail {
+        detail.edge = encode(&captured);
+    }
+}
+
+/// Returns the response in a record, escaped and within its limits.
+#[must_use]
+pub fn response_of(record: &v1::ProbeOutcome) -> Option<Captured> {
+    let captured: Captured = serde_json::from_str(&record.detail.as_ref()?.edge).ok()?;
+    Some(captured.bounded())
+}
+
+/// Returns a copy of a record without its response, or `None` if it has none.
+#[must_use]
+pub fn without_response(record: &v1::Record) -> Option<v1::Record> {
+    let Some(v1::record::Kind::Outcome(outcome)) = &record.kind else {
+        return None;
+    };
+    let mut detail = outcome
+        .detail
+        .as_ref()
+        .filter(|it| !it.edge.is_empty())?
+        .clone();
+    detail.edge.clear();
+    let outcome = v1::ProbeOutcome {
+        detail: Some(detail),
+        ..outcome.clone()
+    };
+    Some(v1::Record {
+        kind: Some(v1::record::Kind::Outcome(outcome)),
+        other_boot_id: record.other_boot_id.clone(),
+    })
+}
+
+/// Returns what a failed probe found, without the step, phase and reason that precede it.
+#[must_use]
+pub fn finding_of(record: &v1::ProbeOutcome) -> &str {
+    let text = record.detail.as_ref().map_or("", |detail| &detail.text);
+    text.splitn(3, ": ").nth(2).unwrap_or_default()
+}
+
+/// Returns a number that is equal for probes that fail in the same way. It does not depend on the
+/// attached response, which most records omit.
+#[must_use]
+pub fn failure_key(record: &v1::ProbeOutcome) -> u64 {
+    // Agents start with different requests, depending on what they know about the server.
+    let is_first = [v1::Step::Discover, v1::Step::Stream].contains(&record.failed_step());
+    let step = if is_first {
+        v1::Step::Initialize
+    } else {
+        record.failed_step()
+    };
+    let status = record.detail.as_ref().map_or(0, |it| it.http_status);
+    let (reason, step, tool) = (record.reason, i32::from(step), &record.failed_tool);
+    let words = if status == 0 { "" } else { finding_of(record) };
+    response::fingerprint(&format!("{reason} {step} {status} {tool}"), words)
+}
