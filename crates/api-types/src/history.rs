@@ -48,7 +48,8 @@ pub struct HistoryPoint {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct HistorySummary {
     /// Fraction of conclusive probes that found the target working, 0 to 1. Refused probes lower
-    /// it. Null if no probe was conclusive, or all were refused.
+    /// it, and a slot that the target caused to be skipped counts like the probe before it. Null if
+    /// no probe was conclusive, or all were refused.
     pub uptime: Option<f64>,
     /// Number of results for each outcome and reason.
     pub results: Vec<HistoryCount>,

@@ -60,10 +60,45 @@ impl SloStatus {
     }
 }
 
+/// The indicator, error budget and burn rates of an SLO, and whether they are current.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SloStatus")]
+#[non_exhaustive]
+pub struct CheckedSlo {
+    /// The figures.
+    #[serde(flatten)]
+    pub status: SloStatus,
+    /// Why the figures do not describe the present. Null while probes are being counted.
+    #[serde(default)]
+    pub stale_reason: Option<String>,
+}
+
+/// The status of all SLOs.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SloStatusList")]
+#[non_exhaustive]
+pub struct CheckedSloList {
+    /// The statuses in name order, without `burn_down` and `report`.
+    pub slos: Vec<CheckedSlo>,
+}
+
+impl CheckedSlo {
+    /// Returns the status without a remaining budget that only old probes support.
+    #[must_use]
+    pub fn into_current(mut self) -> SloStatus {
+        let figures = &mut self.status.figures;
+        if self.stale_reason.is_some() && !figures.is_exhausted() {
+            (figures.budget_remaining, figures.budget_remaining_minutes) = (None, None);
+        }
+        self.status
+    }
+}
+
 /// The probes of one period, and the error budget that they leave.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SloFigures {
-    /// Number of counted probes: `good`, `failed` and `slow` together.
+    /// Number of counted probes: `good`, `failed` and `slow` together. A probe that outlasts the
+    /// interval counts once more for each slot that was skipped.
     pub total: u64,
     /// Number of probes that succeeded within the latency limit.
     pub good: u64,
@@ -78,7 +113,7 @@ pub struct SloFigures {
     pub budget_remaining: Option<f64>,
     /// The error budget of the whole period, as minutes of complete outage.
     pub budget_minutes: f64,
-    /// `budget_remaining` times `budget_minutes`.
+    /// `budget_remaining` times the budget of the time that was measured, in minutes.
     pub budget_remaining_minutes: Option<f64>,
     /// The scheduled probes that were not counted.
     pub excluded: SloExclusions,

@@ -16,8 +16,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api_types::Time;
-use api_types::slos::{BurnAlert, SloStatus};
+use api_types::slos::{BurnAlert, CheckedSlo, SloStatus};
 use parking_lot::Mutex;
+use slo::internal::{Staleness, is_countable, staleness};
 use slo::{Month, Series};
 use store::{DynStore, Store as _, StoreError};
 use verdict::Ms;
@@ -120,25 +121,26 @@ impl Slos {
     }
 
     /// Returns the status of every SLO in name order, without burn-down series and reports.
-    pub(crate) fn statuses(&self) -> Vec<SloStatus> {
+    pub(crate) fn statuses(&self) -> Vec<CheckedSlo> {
         let definitions = definition::all(&self.sources.resources);
         let status = |(name, definition): (&String, _)| self.summarise(name, definition, None);
         definitions.iter().map(status).collect()
     }
 
-    /// Like [`Self::statuses`], for the SLOs that select a monitor.
+    /// Like [`Self::statuses`], for the SLOs that select a monitor, and without stale budgets.
     pub(crate) fn of_monitor(&self, monitor: &str) -> Vec<SloStatus> {
         let mut definitions = definition::all(&self.sources.resources);
         let state = self.state.lock();
         definitions.retain(|name, _| state.slos.get(name).is_some_and(|it| it.selects(monitor)));
         drop(state);
         let status = |(name, definition): (&String, _)| self.summarise(name, definition, None);
-        definitions.iter().map(status).collect()
+        let all = definitions.iter().map(status);
+        all.map(CheckedSlo::into_current).collect()
     }
 
     /// Returns the status of an SLO with its burn-down series and the report for `month`, which
     /// defaults to the current one. Returns `None` if the SLO does not exist.
-    pub(crate) fn status(&self, name: &str, month: Option<Month>) -> Option<SloStatus> {
+    pub(crate) fn status(&self, name: &str, month: Option<Month>) -> Option<CheckedSlo> {
         let definition = Definition::of(self.sources.resources.snapshot().slos.get(name)?);
         let month = month.unwrap_or_else(|| Month::containing(now_ms() / 1000));
         Some(self.summarise(name, &definition, Some(month)))
@@ -168,7 +170,7 @@ impl Slos {
         objectives
     }
 
-    fn summarise(&self, name: &str, definition: &Definition, month: Option<Month>) -> SloStatus {
+    fn summarise(&self, name: &str, definition: &Definition, month: Option<Month>) -> CheckedSlo {
         let now = now_ms() / 1000;
         let (objective, rules) = (definition.objective, &definition.rules);
         let state = self.state.lock();
@@ -195,6 +197,7 @@ impl Slos {
         };
         let is_current = tracked.is_some() && slo.head.rules == *rules;
         let monitors = is_current.then(|| Arc::clone(&slo.monitors));
+        let by_counts = staleness(&slo.series, true, now);
         drop(state);
         let monitors = monitors.unwrap_or_else(|| {
             let index =
@@ -203,7 +206,16 @@ impl Slos {
         });
         status.monitor_count = monitors.len();
         status.monitors = monitors.iter().take(MAX_LISTED_MONITORS).cloned().collect();
-        status
+        let summaries = self.sources.status.summaries();
+        let mut rows = monitors.iter().filter_map(|name| summaries.get(name));
+        let stale = if rows.any(|row| is_countable(row.verdict(), row.monitor.is_paused)) {
+            by_counts
+        } else {
+            Some(Staleness::NoMonitor)
+        };
+        let mut checked = CheckedSlo::default();
+        (checked.status, checked.stale_reason) = (status, stale.map(|it| it.to_string()));
+        checked
     }
 }
 

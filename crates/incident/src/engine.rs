@@ -4,6 +4,7 @@ mod actions;
 mod attention;
 mod grouping;
 mod observe;
+pub(crate) mod past;
 mod teams;
 mod timers;
 

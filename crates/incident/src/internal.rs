@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use api_types::incidents::IncidentKind;
 
+pub use crate::engine::past::record_past_outage;
 use crate::{ActionError, Engine, MINUTE, Ms, Note};
 
 /// How long an incident stays resolved while its problem continues, unless the user chooses a time.

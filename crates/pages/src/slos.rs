@@ -14,8 +14,8 @@ use crate::{Frame, Notice};
 /// An SLO is shown as burning from this burn rate over 1 hour, even if no alert is firing.
 const HIGH_BURN_RATE: f64 = 6.0;
 
-/// The budget is shown as time only if the data spans this share of the period, because the time is
-/// extrapolated from the share of bad probes.
+/// The budget is shown as time only if the data spans this share of the period, because it is
+/// compared with the budget of the whole period.
 const MIN_COVERAGE: f64 = 0.9;
 
 impl Stateful for SloFigures {
@@ -77,6 +77,7 @@ fn month_budget(report: &SloReport) -> String {
 fn budget(figures: &SloFigures, is_covered: bool) -> String {
     let time = |minutes: f64| (minutes.abs() * 60.0).duration();
     match figures.budget_remaining_minutes {
+        None if figures.total > 0 => "no current data".to_owned(),
         None => "no probes counted".to_owned(),
         Some(_) if !is_covered => {
             let bad = figures.failed + figures.slow;

@@ -60,6 +60,8 @@ impl Objective {
     pub(crate) fn figures(self, counts: &Counts, length: u64) -> SloFigures {
         let total = counts.total();
         let budget_minutes = (length / MINUTE) as f64 * self.allowed_share();
+        // A short sample says nothing about the rest of the period.
+        let measured_budget = counts.measured.min(length / MINUTE) as f64 * self.allowed_share();
         let remaining = self.burn_rate(counts.bad(), total).map(|rate| 1.0 - rate);
         SloFigures {
             total,
@@ -69,7 +71,7 @@ impl Objective {
             indicator: (total > 0).then(|| round(100.0 * counts.good as f64 / total as f64)),
             budget_remaining: remaining.map(round),
             budget_minutes: round(budget_minutes),
-            budget_remaining_minutes: remaining.map(|share| round(share * budget_minutes)),
+            budget_remaining_minutes: remaining.map(|share| round(share * measured_budget)),
             excluded: counts.excluded,
         }
     }

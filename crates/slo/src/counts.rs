@@ -92,7 +92,7 @@ pub struct Counts {
     pub(crate) failed: u64,
     pub(crate) slow: u64,
     pub(crate) excluded: SloExclusions,
-    /// The counted probes that belong to an outage that paged, and the bad ones among them.
+    /// The counted slots that cause no alert, such as those of an outage, and the bad ones among them.
     pub(crate) paged: u64,
     pub(crate) paged_bad: u64,
     pub(crate) by_witness: BadProbes,
@@ -100,6 +100,12 @@ pub struct Counts {
     pub(crate) by_monitor: BadMonitors,
     /// Whether a monitor with only one independent witness had a bad probe.
     pub(crate) has_single_witness: bool,
+    /// When the monitors' next counted probe is overdue. It is 0 in buckets from release 0.2.0.
+    pub(crate) fresh_until: u64,
+    /// The time that the counted probes stand for, in minutes. It is 0 in buckets from release 0.2.0.
+    pub(crate) measured: u64,
+    /// In the bucket of an hour, one bit for each measured minute.
+    pub(crate) measured_minutes: u64,
 }
 
 impl Counts {
@@ -121,7 +127,8 @@ impl Counts {
         )
     }
 
-    /// Adds the counts of another period, except for those by witness and by monitor.
+    /// Adds the counts of another period, except for those by witness and by monitor and for the
+    /// measured time.
     pub(crate) const fn add_totals(&mut self, other: &Self) {
         self.good += other.good;
         self.failed += other.failed;
@@ -135,5 +142,8 @@ impl Counts {
         self.paged += other.paged;
         self.paged_bad += other.paged_bad;
         self.has_single_witness |= other.has_single_witness;
+        if other.fresh_until > self.fresh_until {
+            self.fresh_until = other.fresh_until;
+        }
     }
 }

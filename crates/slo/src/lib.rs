@@ -9,6 +9,7 @@
 mod alert;
 mod budget;
 mod counts;
+mod freshness;
 mod pager;
 mod probe;
 mod report;
@@ -24,8 +25,9 @@ pub use series::{BucketKey, Level, Series};
 /// Items for other Parallax crates. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::freshness::{Staleness, is_countable, staleness};
     pub use crate::pager::{Alerts, Burn, Evaluation};
-    pub use crate::probe::{Grade, count, mark_paged};
+    pub use crate::probe::{Grade, Timing, count, mark_paged};
 }
 
 const MINUTE: u64 = 60;

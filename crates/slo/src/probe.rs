@@ -3,7 +3,10 @@
 use model::{Class, Outcome};
 use serde::{Deserialize, Serialize};
 
-use crate::{Counts, Witness};
+use crate::{Counts, MINUTE, Witness};
+
+/// A result is late if it arrives more than this many seconds after its probe ended.
+const MAX_DELAY: u64 = 30;
 
 /// What the monitor's verdict meant for a probe when the probe started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +57,11 @@ impl Criteria {
             *cause += 1;
             return false;
         }
+        self.add(probe, probe.period != Period::PagedOutage, counts)
+    }
+
+    /// Adds a probe that is not excluded. Returns `true` if it is bad.
+    fn add(self, probe: &Probe, may_alert: bool, counts: &mut Counts) -> bool {
         let limit_us = self.latency_ms.map(|limit| limit.saturating_mul(1000));
         let is_failed = matches!(probe.outcome, Outcome::Failed(_));
         let is_bad = is_failed || limit_us.is_some_and(|limit| probe.duration_us > limit);
@@ -64,7 +72,7 @@ impl Criteria {
         } else {
             counts.good += 1;
         }
-        if probe.period == Period::PagedOutage {
+        if !may_alert {
             counts.paged += 1;
             counts.paged_bad += u64::from(is_bad);
         } else if is_bad {
@@ -123,25 +131,75 @@ pub enum Grade {
     Excluded,
 }
 
-/// Like [`Criteria::count`], and also records which monitor had a bad probe.
-pub fn count(criteria: Criteria, monitor: &str, probe: &Probe, counts: &mut Counts) -> Grade {
-    let good = counts.good;
-    if criteria.count(probe, counts) {
-        if probe.period != Period::PagedOutage {
-            counts.by_monitor.add(monitor, 1);
-        }
-        Grade::Bad
-    } else if counts.good > good {
-        Grade::Good
-    } else {
-        Grade::Excluded
+/// When a scheduled probe ran and was reported. Times are in seconds since the Unix epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timing {
+    /// When the probe started.
+    pub at: u64,
+    /// When its result reached the coordinator.
+    pub received_at: u64,
+    /// The time between the agent's slots for this monitor, in seconds.
+    pub interval: u64,
+}
+
+impl Timing {
+    /// Returns the number of slots that began while the probe ran, including its own.
+    fn slots(self, probe: &Probe) -> u64 {
+        1 + probe.duration_us / 1_000_000 / self.interval.max(1)
+    }
+
+    /// Returns whether the result is too old to describe the present.
+    const fn is_late(self, probe: &Probe) -> bool {
+        self.received_at > self.at + probe.duration_us / 1_000_000 + MAX_DELAY
     }
 }
 
+/// Like [`Criteria::count`], for every slot that the probe occupied. Also records which monitor had
+/// a bad probe.
+///
+/// An agent skips a slot while the previous probe still runs, so the slot gets that probe's result.
+/// Skipped slots and late results count towards the budget but cause no alert, which needs separate
+/// and current probes.
+pub fn count(
+    criteria: Criteria,
+    monitor: &str,
+    probe: &Probe,
+    timing: Timing,
+    counts: &mut Counts,
+) -> Grade {
+    if let Some(cause) = criteria.exclusion(probe, counts) {
+        *cause += 1;
+        return Grade::Excluded;
+    }
+    let may_alert = probe.period != Period::PagedOutage && !timing.is_late(probe);
+    let is_bad = criteria.add(probe, may_alert, counts);
+    if is_bad && may_alert {
+        counts.by_monitor.add(monitor, 1);
+    }
+    let slots = timing.slots(probe);
+    for _ in 1..slots {
+        criteria.add(probe, false, counts);
+    }
+    let length = slots * timing.interval;
+    counts.measured = counts.measured.max(length.div_ceil(MINUTE));
+    // The next probe may take as long as this one, and one may be lost.
+    let overdue_at = timing.at + 2 * length + MAX_DELAY;
+    counts.fresh_until = counts.fresh_until.max(overdue_at);
+    if is_bad { Grade::Bad } else { Grade::Good }
+}
+
 /// Like [`Criteria::mark_paged`], for a probe that [`count`] has counted.
-pub fn mark_paged(criteria: Criteria, monitor: &str, probe: &Probe, counts: &mut Counts) {
+pub fn mark_paged(
+    criteria: Criteria,
+    monitor: &str,
+    probe: &Probe,
+    timing: Timing,
+    counts: &mut Counts,
+) {
     let paged = counts.paged;
-    criteria.mark_paged(probe, counts);
+    if !timing.is_late(probe) {
+        criteria.mark_paged(probe, counts);
+    }
     if counts.paged > paged {
         counts.by_monitor.add(monitor, -1);
     }

@@ -61,10 +61,14 @@ pub struct Series {
 impl Series {
     /// Adds counts to the minute, hour and day that contain `at`. Returns the keys of these buckets.
     pub fn add(&mut self, at: u64, counts: &Counts) -> [BucketKey; 3] {
+        let measured = self.measure(at, counts);
         Level::ALL.map(|level| {
             let key = (level, level.start(at));
             let bucket = self.buckets.entry(key).or_default();
             bucket.add_totals(counts);
+            if level != Level::Minute {
+                bucket.measured += measured;
+            }
             // Only alerts need the witnesses and monitors, and they do not read days.
             if level != Level::Day {
                 bucket.by_witness.merge(&counts.by_witness);
@@ -72,6 +76,21 @@ impl Series {
             }
             key
         })
+    }
+
+    /// Marks the minutes that `counts` stand for, and returns how many of them are new. Minutes
+    /// beyond the end of the hour are taken from its start, so that a probe touches one bucket.
+    fn measure(&mut self, at: u64, counts: &Counts) -> u64 {
+        if counts.total() == 0 {
+            return 0;
+        }
+        let key = (Level::Hour, Level::Hour.start(at));
+        let known = &mut self.buckets.entry(key).or_default().measured_minutes;
+        let (before, first) = (known.count_ones(), at / MINUTE);
+        for minute in first..first + counts.measured.clamp(1, 60) {
+            *known |= 1 << (minute % 60);
+        }
+        u64::from(known.count_ones() - before)
     }
 
     /// Returns a bucket, or `None` if it is empty or was evicted.
@@ -119,6 +138,12 @@ impl Series {
         let mut sum = Counts::default();
         for (_, counts) in self.range(level, time) {
             sum.add_totals(counts);
+            let is_unmeasured = counts.measured == 0 && counts.total() > 0;
+            sum.measured += if is_unmeasured {
+                level.seconds() / MINUTE
+            } else {
+                counts.measured
+            };
         }
         sum
     }

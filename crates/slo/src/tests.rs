@@ -101,7 +101,9 @@ fn burn_rates_match_the_workbook() {
 fn four_bad_probes_in_ten_thousand_leave_sixty_percent() {
     let mut series = Series::default();
     series.add(MARCH - 31 * DAY, &counts(10_000));
-    series.add(MARCH - 29 * DAY, &counts(4));
+    for minute in 0..30 * 24 * 60 {
+        series.add(MARCH - minute * MINUTE, &counts(4));
+    }
     let figures = THREE_NINES.window(&series, MARCH);
     assert_eq!(figures.indicator, Some(99.96));
     assert_eq!(figures.budget_remaining, Some(0.6));
@@ -340,8 +342,8 @@ fn csv_has_empty_cells_without_data_and_no_formulas() {
         to_csv(&status).lines().skip(1).collect::<Vec<_>>(),
         [
             "docs,2026-03-01,99.9,,0,0,0,0,,,0,0,0,0,0,0",
-            "docs,2026-03-02,99.9,99.8,10000,9980,20,0,-1,-1.44,0,0,0,0,0,0",
-            "docs,total,99.9,99.8,10000,9980,20,0,-1,-44.64,0,0,0,0,0,0",
+            "docs,2026-03-02,99.9,99.8,10000,9980,20,0,-1,-0.001,0,0,0,0,0,0",
+            "docs,total,99.9,99.8,10000,9980,20,0,-1,-0.001,0,0,0,0,0,0",
         ]
     );
     for start in ['=', '+', '-', '@', '\t', '\r'] {

@@ -28,6 +28,7 @@ mod decide;
 mod edge;
 mod flap;
 mod input;
+pub(crate) mod late;
 mod latency;
 mod mesh_report;
 mod outage;
@@ -63,6 +64,7 @@ use budget::Budget;
 use edge::Edges;
 use flap::Flaps;
 pub(crate) use flap::RULE_FLAPPING_WITH_OUTAGES;
+use late::Late;
 use mesh_report::MeshReport;
 use output::Output;
 use recovery::Unrecovered;
@@ -158,6 +160,7 @@ pub struct Evaluator {
     edges: Edges,
     server_versions: ServerVersions,
     flaps: Flaps,
+    late: Late,
     in_maintenance: bool,
     /// State of the alternative outage rule, if the policy selects one.
     alternative_rule: Option<Box<AlternativeRule>>,
@@ -219,6 +222,7 @@ impl Evaluator {
             edges: Edges::default(),
             server_versions: ServerVersions::default(),
             flaps: Flaps::default(),
+            late: Late::default(),
             in_maintenance: false,
             evaluated_at: now,
             next_evaluation: now,
@@ -262,6 +266,7 @@ impl Evaluator {
         }
         self.is_page_deferred = has_start && !has_paged;
         self.flaps.apply_transitions(past);
+        self.late.restore(past, now);
         if let Some(resumed) = past.iter().find(|it| it.previous == Verdict::Maintenance) {
             self.samples.retain(|sample| sample.began >= resumed.at);
         }

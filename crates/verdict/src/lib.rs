@@ -30,6 +30,12 @@ pub use rule::Rule;
 pub use transition::{Evidence, Group, Transition};
 pub use witness::{Panel, Place, Witness};
 
+/// Items for other Parallax crates. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::evaluator::late::is_past_outage;
+}
+
 #[doc(hidden)]
 #[deprecated(note = "renamed to `Evaluator`")]
 pub type Judge = Evaluator;

@@ -133,7 +133,7 @@ fn bucket_index(us: u64) -> u16 {
 }
 
 /// Returns the midpoint of a bucket.
-fn bucket_midpoint(step: u16) -> u64 {
+pub(crate) fn bucket_midpoint(step: u16) -> u64 {
     if step < EXACT_BELOW {
         return step.into();
     }

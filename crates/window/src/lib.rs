@@ -21,6 +21,7 @@ mod native;
 mod packed;
 mod record;
 mod rollup;
+mod uptime;
 
 pub use buckets::Buckets;
 pub use distribution::{Distribution, MalformedDistribution, QUANTILE_ERROR};
@@ -29,6 +30,12 @@ pub use level::{Level, cover};
 pub use native::Native;
 pub use record::{Closed, Latencies, Recorder, Series};
 pub use rollup::{Counted, MissedReason, Rollup};
+
+/// Items for other Parallax crates. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::uptime::uptime;
+}
 
 use std::time::Duration;
 

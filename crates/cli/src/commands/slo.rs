@@ -2,7 +2,7 @@
 
 mod text;
 
-use api_types::slos::{SloStatus, SloStatusList};
+use api_types::slos::{CheckedSlo, CheckedSloList};
 use clap::{Args, Subcommand, ValueEnum};
 use resource::Kind;
 use serde_json::Value;
@@ -26,7 +26,7 @@ enum Command {
     List(ListArgs),
     /// Show an SLO's indicator, error budget, burn rates and exclusions
     Show(ShowArgs),
-    /// Exit with 1 if an SLO's error budget is spent, and with 8 if it has no data
+    /// Exit with 1 if an SLO's error budget is spent, and with 8 if no probes are being counted
     Check(ShowArgs),
     /// Print the report for a month, by day
     Report(ReportArgs),
@@ -83,10 +83,10 @@ pub(crate) async fn run(args: SloArgs) -> Result<u8, Error> {
             print_status(&args, text::status).await?;
         }
         Command::Check(args) => {
-            let figures = print_status(&args, text::check).await?.figures;
-            if figures.is_exhausted() {
+            let slo = print_status(&args, text::check).await?;
+            if slo.status.figures.is_exhausted() {
                 return Ok(exit::UNHEALTHY);
-            } else if figures.total == 0 {
+            } else if slo.status.figures.total == 0 || slo.stale_reason.is_some() {
                 return Ok(exit::INCONCLUSIVE);
             }
         }
@@ -102,7 +102,8 @@ fn status_path(name: &str) -> String {
 
 async fn list(args: &ListArgs) -> Result<(), Error> {
     let response = args.api.send(&Request::get("/api/v1/slo-statuses")).await?;
-    let SloStatusList { slos } = response.parse()?;
+    let CheckedSloList { slos, .. } = response.parse()?;
+    let slos: Vec<_> = slos.into_iter().map(CheckedSlo::into_current).collect();
     let hint = "No SLOs. Add one under `slos` in a file, and run `parallax apply -f FILE`.";
     args.output.explain_empty(slos.is_empty(), hint);
     Ok(args
@@ -112,8 +113,8 @@ async fn list(args: &ListArgs) -> Result<(), Error> {
 
 async fn print_status(
     args: &ShowArgs,
-    render: fn(&SloStatus) -> String,
-) -> Result<SloStatus, Error> {
+    render: fn(&CheckedSlo) -> String,
+) -> Result<CheckedSlo, Error> {
     let response = args
         .api
         .send(&Request::get(&status_path(&args.name)))

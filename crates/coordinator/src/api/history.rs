@@ -26,11 +26,18 @@ use params::HistoryQuery;
 pub(super) async fn history(
     State(state): Shared,
     Id(id): Id,
+    by_region: Option<Extension<ByRegion>>,
     query: Result<Query, Problem>,
 ) -> Result<Response, Problem> {
     let monitor = parse_id(&id)?;
     let known = state.store.monitor(&monitor).await?;
-    known.ok_or_else(|| Problem::no_monitor(&id))?;
+    let spec = known.ok_or_else(|| Problem::no_monitor(&id))?.spec;
+    let interval = state.scheduling.budgets.interval(&monitor);
+    let interval = interval.unwrap_or_else(|| spec.interval.duration());
+    let summary = |rollup| HistorySummary {
+        uptime: window::internal::uptime(rollup, interval, spec.total_timeout.duration()),
+        ..summary(rollup)
+    };
     let now = telemetry::clock::wall();
     let retention = &state.evidence.rollups.retention;
     let query = HistoryQuery::read(
@@ -39,7 +46,10 @@ pub(super) async fn history(
         retention,
         state.evidence.rollups.complete_until(),
     )?;
-    let mut aggregate = Aggregate::default();
+    let mut aggregate = Aggregate {
+        by_region: by_region.map(|_| BTreeMap::new()),
+        ..Aggregate::default()
+    };
     for (level, part) in query.cover.clone() {
         aggregate
             .read(&state.store, &monitor, &query, level, part)
@@ -64,6 +74,10 @@ pub(super) async fn history(
     Ok((Extension(Arc::new(aggregate)), axum::Json(history)).into_response())
 }
 
+/// The request extension with which the web UI asks for [`Aggregate::by_region`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ByRegion;
+
 /// The rollups that have been read so far, merged. The response has them as an extension, because
 /// the web UI draws their histograms.
 #[derive(Debug, Default)]
@@ -72,6 +86,8 @@ pub(crate) struct Aggregate {
     /// Keyed by the start of the interval, in seconds since the Unix epoch.
     pub(crate) points: BTreeMap<u64, Rollup>,
     pub(crate) total: Rollup,
+    /// The points of each region.
+    pub(crate) by_region: Option<BTreeMap<String, BTreeMap<u64, Rollup>>>,
 }
 
 impl Aggregate {
@@ -93,7 +109,7 @@ impl Aggregate {
                 let region = key.region.to_ascii_lowercase();
                 let only = query.region.as_ref();
                 let is_selected = only.is_none_or(|only| only.eq_ignore_ascii_case(&region));
-                self.regions.insert(region);
+                self.regions.insert(region.clone());
                 if !is_selected {
                     continue;
                 }
@@ -103,6 +119,10 @@ impl Aggregate {
                 self.total.merge(&rollup);
                 let begin = key.begin - key.begin % query.step;
                 self.points.entry(begin).or_default().merge(&rollup);
+                if let Some(regions) = &mut self.by_region {
+                    let points = regions.entry(region).or_default();
+                    points.entry(begin).or_default().merge(&rollup);
+                }
             }
             tokio::task::yield_now().await;
             at = end;

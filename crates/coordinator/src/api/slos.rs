@@ -1,6 +1,6 @@
 //! Request handlers for the status and reports of SLOs.
 
-use api_types::slos::SloStatusList;
+use api_types::slos::CheckedSloList;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
@@ -20,12 +20,13 @@ pub(super) const CSV: &str = "text/csv; charset=utf-8";
 
 pub(super) async fn list(State(state): Shared, Extension(caller): Extension<Caller>) -> Response {
     let resources = state.resources.snapshot();
-    let mut slos = state.features.slos.statuses();
-    slos.retain(|status| {
-        let slo = resources.slos.get(&status.name);
+    let mut list = CheckedSloList::default();
+    list.slos = state.features.slos.statuses();
+    list.slos.retain(|it| {
+        let slo = resources.slos.get(&it.status.name);
         slo.is_some_and(|slo| authorise(&caller, &slo.spec).is_ok())
     });
-    axum::Json(SloStatusList { slos }).into_response()
+    axum::Json(list).into_response()
 }
 
 pub(super) async fn status(
@@ -71,7 +72,7 @@ pub(super) async fn status(
         (header::CONTENT_TYPE, CSV),
         (header::CONTENT_DISPOSITION, attachment.as_str()),
     ];
-    Ok((vary, headers, slo::to_csv(&status)).into_response())
+    Ok((vary, headers, slo::to_csv(&status.status)).into_response())
 }
 
 /// Rejects a confined key unless the SLO lists only monitors that the key may read.

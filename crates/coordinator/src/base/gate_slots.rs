@@ -15,6 +15,14 @@ pub(crate) fn mark(slot: u64, stride: u64) -> u64 {
     (stride.clamp(1, MAX_STRIDE) << SLOT_BITS) | slot
 }
 
+/// Returns the interval of the regular schedule in seconds, given that `slot` began at `at_ms`.
+/// Slots count intervals since the Unix epoch, so this also holds after the monitor has changed.
+pub(crate) fn regular_interval(slot: u64, at_ms: u64) -> u64 {
+    let (stride, number) = ((slot >> SLOT_BITS).max(1), slot % (1 << SLOT_BITS));
+    let interval_ms = at_ms.saturating_mul(stride) / number.max(1);
+    (interval_ms.saturating_add(500) / 1000).clamp(1, 86_400)
+}
+
 /// Returns whether a slot exists only because of a gate.
 pub(crate) const fn is_extra(slot: u64) -> bool {
     let stride = slot >> SLOT_BITS;

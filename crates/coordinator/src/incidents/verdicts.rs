@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
-use incident::internal::access;
+use incident::internal::{access, record_past_outage};
 use incident::{Engine, Observation, VerdictChange};
 use model::MonitorId;
 use store::{CommitOutcome, Store as _, StoreError, Transaction};
 use verdict::Transition;
+use verdict::internal::is_past_outage;
 
 use super::{Edit, Incidents, Loaded, describe};
 use crate::control::feed::{BatchConsumer, FeedTransition};
@@ -46,6 +47,13 @@ impl BatchConsumer for Consumer {
             service
                 .apply(&mut loaded.engine, monitor, transition)
                 .await?;
+            if is_past_outage(transition)
+                && let Some(monitor) = service.monitor(monitor).await?
+            {
+                let change = service.change(monitor, transition);
+                let now = service.now().max(transition.at);
+                record_past_outage(&mut loaded.engine, change, transition.since, now);
+            }
         }
         edit.commit(cursor).await
     }
@@ -128,21 +136,11 @@ impl Incidents {
         };
         let (deploys, known) = (&self.sources.deploys, access::known(engine, name));
         let access = deploys.access(&monitor, transition, known).await?;
-        let mut evidence = self.evidence(name, transition);
-        if let Some(cause) = self.inconclusive_cause(&monitor.id, transition).await {
-            evidence.why = format!("{}. {cause}", evidence.why);
+        let cause = self.inconclusive_cause(&monitor.id, transition).await;
+        let mut change = self.change(monitor, transition);
+        if let Some(cause) = cause {
+            change.evidence.why = format!("{}. {cause}", change.evidence.why);
         }
-        let change = VerdictChange {
-            monitor: describe(monitor),
-            at: transition.at,
-            since: first_failure(transition),
-            verdict: transition.verdict,
-            scope: transition.scope.clone(),
-            reason: transition.reason.clone(),
-            page: transition.page,
-            is_hosting_failing: transition.evidence.group.is_some(),
-            evidence,
-        };
         let [mut availability, mesh] = access.observations(change);
         if let Some(condition) = availability.condition() {
             // A lockout can begin long after the transition, and its deploy can be reported late.
@@ -157,6 +155,20 @@ impl Incidents {
             availability.deploy = self.latest_deploy(name, until).await?;
         }
         Ok(Some([availability, mesh]))
+    }
+
+    fn change(&self, monitor: model::Monitor, transition: &Transition) -> VerdictChange {
+        VerdictChange {
+            evidence: self.evidence(monitor.id.as_str(), transition),
+            monitor: describe(monitor),
+            at: transition.at,
+            since: first_failure(transition),
+            verdict: transition.verdict,
+            scope: transition.scope.clone(),
+            reason: transition.reason.clone(),
+            page: transition.page,
+            is_hosting_failing: transition.evidence.group.is_some(),
+        }
     }
 
     fn evidence(&self, monitor: &str, transition: &Transition) -> IncidentEvidence {

@@ -55,7 +55,7 @@ pub(super) struct Values {
 impl Values {
     pub(super) fn of(service: &Slos) -> Self {
         Self {
-            slos: service.statuses(),
+            slos: service.statuses().into_iter().map(|it| it.status).collect(),
         }
     }
 

@@ -7,6 +7,7 @@ use model::Outcome;
 use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
+use slo::internal::Timing;
 use slo::{Probe, Witness};
 use store::{History as _, Kept, Position, Provenance, Store as _, StoreError};
 use verdict::Ms;
@@ -30,6 +31,7 @@ pub(super) struct DatedProbe {
     pub(super) monitor: String,
     pub(super) at: Ms,
     pub(super) probe: Probe,
+    pub(super) timing: Timing,
 }
 
 /// The batches that arrived in `hours`, with positions above `after` and up to `through`.
@@ -186,8 +188,17 @@ impl LaneScan<'_> {
             is_single_witness: current.independent == 1,
             period,
         };
-        let monitor = monitor.to_owned();
-        Ok(Some(DatedProbe { monitor, at, probe }))
+        let timing = Timing {
+            at: at / 1000,
+            received_at: from.received_at_ms / 1000,
+            interval: gate_slots::regular_interval(record.slot, at),
+        };
+        Ok(Some(DatedProbe {
+            monitor: monitor.to_owned(),
+            at,
+            probe,
+            timing,
+        }))
     }
 
     /// Returns when a probe started, or `None` if its monitor has been deleted.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use model::MonitorId;
-use slo::internal::Grade;
+use slo::internal::{Grade, count, mark_paged};
 use slo::{Counts, Criteria, Level};
 use store::{EntryValue, StoreError};
 use verdict::Ms;
@@ -91,7 +91,7 @@ impl Tally {
             let slo = &mut self.0[index];
             let criteria = slo.criteria;
             let counts = slo.minute(dated.at);
-            let grade = slo::internal::count(criteria, &dated.monitor, &dated.probe, counts);
+            let grade = count(criteria, &dated.monitor, &dated.probe, dated.timing, counts);
             if let Some(probes) = slo.alerting.get_mut(&dated.monitor) {
                 probes.push((dated.at, grade));
             }
@@ -105,7 +105,8 @@ impl Tally {
         for index in selection.slos_of(&dated.monitor) {
             let slo = &mut self.0[index];
             let criteria = slo.criteria;
-            slo::internal::mark_paged(criteria, &dated.monitor, &dated.probe, slo.minute(dated.at));
+            let counts = slo.minute(dated.at);
+            mark_paged(criteria, &dated.monitor, &dated.probe, dated.timing, counts);
         }
     }
 

@@ -1,6 +1,6 @@
 //! The pages of SLOs, and their monthly reports.
 
-use api_types::slos::{SloStatus, SloStatusList};
+use api_types::slos::{CheckedSlo, CheckedSloList};
 use axum::Extension;
 use axum::extract::Path;
 use pages::{SloPage, SlosPage};
@@ -12,22 +12,24 @@ use super::visit::{Page, Visit};
 const MAX_CHARTS: usize = 30;
 
 pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
-    let mut list: SloStatusList = visit.api.get("/slo-statuses").await?;
+    let mut list: CheckedSloList = visit.api.get("/slo-statuses").await?;
     for slo in list.slos.iter_mut().take(MAX_CHARTS) {
-        if let Some(complete) = visit.api.find(&status_path(&slo.name, "", "")).await? {
+        if let Some(complete) = visit
+            .api
+            .find(&status_path(&slo.status.name, "", ""))
+            .await?
+        {
             *slo = complete;
         }
     }
     let frame = visit.frame("/ui/slos").await?;
-    visit.render(&SlosPage {
-        frame,
-        slos: &list.slos,
-    })
+    let slos = Vec::from_iter(list.slos.into_iter().map(CheckedSlo::into_current));
+    visit.render(&SlosPage { frame, slos: &slos })
 }
 
 pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
     let path = status_path(&name, visit.query.get("month"), "");
-    let slo: SloStatus = visit.api.get(&path).await?;
+    let slo = CheckedSlo::into_current(visit.api.get(&path).await?);
     let url = visit.url(&format!("/ui/slos/{}", encode(&name)), &["month"]);
     let frame = visit.frame(&url).await?;
     visit.render(&SloPage { frame, slo: &slo })

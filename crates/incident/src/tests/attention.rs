@@ -83,3 +83,20 @@ fn failure_during_a_recovery_has_its_own_evidence_and_deploy() {
     let resolved = world.incident(1);
     assert_eq!(resolved.evidence.unwrap().verdict, Verdict::Regional);
 }
+
+#[test]
+fn a_past_outage_is_resolved_at_once_and_leaves_other_incidents_alone() {
+    let mut world = World::run("a regional region:eu; = warning");
+    let (mut change, now) = (world.change("a", "up past_outage"), world.now());
+    change.since = now - 600_000;
+    crate::internal::record_past_outage(&mut world.engine, change, now - 480_000, now);
+    world.commit();
+    world.restart();
+    assert_eq!(world.outline(), "warning resolved");
+    let past = world.incident(2);
+    assert_eq!(past.title, "a was down while the agents could not report");
+    let until = past.members[0].until.unwrap();
+    assert_eq!(until.0.as_second() - past.since.0.as_second(), 120);
+    world.set("a", "outage!");
+    assert_eq!(world.outline(), "critical resolved");
+}

@@ -3,17 +3,24 @@
 use model::{Failure, Outcome, Phase, Reason, Step};
 
 use super::*;
-use crate::probe::count;
+use crate::freshness::{Staleness, staleness};
+use crate::probe::{Timing, count};
 use crate::{Counts, Criteria, HOUR, MINUTE, Period, Probe, Witness};
 
 /// 2026-03-01T00:00:00Z.
 const START: u64 = 1_772_323_200;
+const OBJECTIVE: Objective = Objective {
+    percent: 99.9,
+    window_days: 30,
+};
 
 #[derive(Debug, Clone, Copy)]
 enum Target {
     Healthy,
     /// One probe in this many fails.
     Fails(u64),
+    /// Every probe fails after this many seconds.
+    Hangs(u64),
     Outage,
     Refuses,
     Unprobed,
@@ -21,6 +28,8 @@ enum Target {
 
 struct World {
     interval: u64,
+    /// The time from a probe's start to the arrival of its result.
+    delay: u64,
     selected: Vec<String>,
     series: Series,
     alerts: Alerts,
@@ -35,6 +44,7 @@ impl World {
     fn new(monitors: usize, interval: u64, age: u64) -> Self {
         let mut world = Self {
             interval,
+            delay: 0,
             selected: ["a", "b"].map(str::to_owned)[..monitors].into(),
             series: Series::default(),
             alerts: Alerts::default(),
@@ -48,10 +58,6 @@ impl World {
 
     /// Runs with one target for each of the monitors `a` and `b`.
     fn run(&mut self, seconds: u64, targets: &[Target]) {
-        let objective = Objective {
-            percent: 99.9,
-            window_days: 30,
-        };
         for _ in 0..seconds / 10 {
             if self.now.is_multiple_of(self.interval) {
                 for (monitor, target) in ["a", "b"].into_iter().zip(targets) {
@@ -61,7 +67,7 @@ impl World {
             }
             self.now += 10;
             let (series, selected) = (&self.series, &self.selected);
-            self.latest = self.alerts.evaluate(objective, series, selected, self.now);
+            self.latest = self.alerts.evaluate(OBJECTIVE, series, selected, self.now);
             for burn in self.latest.burns.iter().filter(|it| it.alert.critical) {
                 for monitor in &burn.monitors {
                     self.paged.entry(monitor.clone()).or_insert(self.now);
@@ -72,14 +78,19 @@ impl World {
 
     fn probe(&mut self, monitor: &str, target: Target, agent: u64) {
         let number = self.now / self.interval + agent;
+        let mut duration_us = 1000;
         let (reason, period) = match target {
             Target::Fails(every) if number.is_multiple_of(every) => {
                 (Some(Reason::Server5xx), Period::Normal)
             }
             Target::Healthy | Target::Fails(_) => (None, Period::Normal),
+            Target::Hangs(seconds) if self.now.is_multiple_of(seconds.next_multiple_of(10)) => {
+                duration_us = seconds * 1_000_000;
+                (Some(Reason::Server5xx), Period::Normal)
+            }
             Target::Outage => (Some(Reason::Server5xx), Period::PagedOutage),
             Target::Refuses => (Some(Reason::Forbidden), Period::Normal),
-            Target::Unprobed => return,
+            Target::Hangs(_) | Target::Unprobed => return,
         };
         let failed = |reason| {
             Outcome::of_failure(Failure {
@@ -90,7 +101,7 @@ impl World {
         };
         let probe = Probe {
             outcome: reason.map_or(Outcome::Ok, failed),
-            duration_us: 1000,
+            duration_us,
             witness: Witness {
                 region: agent.to_string(),
                 provider: agent.to_string(),
@@ -100,7 +111,12 @@ impl World {
             period,
         };
         let mut counts = Counts::default();
-        let grade = count(Criteria::default(), monitor, &probe, &mut counts);
+        let timing = Timing {
+            at: self.now,
+            received_at: self.now + self.delay,
+            interval: self.interval,
+        };
+        let grade = count(Criteria::default(), monitor, &probe, timing, &mut counts);
         self.series.add(self.now, &counts);
         self.alerts.handle_probe(monitor, self.now, grade);
     }
@@ -175,5 +191,66 @@ fn only_good_probes_end_an_alert_or_lower_it() {
         }
         world.run(5 * MINUTE, &[Target::Healthy; 2]);
         assert_eq!(world.latest, Evaluation::default(), "{target:?}");
+    }
+}
+
+#[test]
+fn two_bad_minutes_in_ten_are_eighty_percent_however_the_target_fails() {
+    let hangs = [15, 25, 55, 115].map(Target::Hangs);
+    for target in hangs.into_iter().chain([Target::Fails(1)]) {
+        let mut world = World::new(1, 10, 8 * MINUTE);
+        world.run(2 * MINUTE, &[target]);
+        let figures = OBJECTIVE.window(&world.series, world.now);
+        assert_eq!(figures.indicator, Some(80.0), "{target:?}");
+    }
+}
+
+#[test]
+fn late_failures_spend_the_budget_and_only_current_ones_alert() {
+    let mut world = World::new(1, 10, 40 * MINUTE);
+    world.delay = 31;
+    world.run(10 * MINUTE, &[Target::Fails(1)]);
+    let figures = OBJECTIVE.window(&world.series, world.now);
+    assert_eq!(figures.indicator, Some(80.0));
+    assert_eq!(world.latest, Evaluation::default());
+    world.delay = 30;
+    world.run(3 * MINUTE, &[Target::Fails(1)]);
+    assert!(world.paged.contains_key("a"));
+}
+
+/// 99.9% of 100 minutes leaves 0.1 minutes, and 10 bad minutes overspend that by 9.9.
+#[test]
+fn the_budget_in_minutes_rests_on_the_measured_time() {
+    for interval in [10, 60, 300, 600] {
+        let mut world = World::new(1, interval, 90 * MINUTE);
+        world.run(5 * HOUR, &[Target::Unprobed]);
+        world.run(10 * MINUTE, &[Target::Outage]);
+        let report = OBJECTIVE.report(&world.series, crate::Month::containing(START), world.now);
+        let window = OBJECTIVE.window(&world.series, world.now);
+        assert_eq!(window.budget_remaining_minutes, Some(-9.9), "{interval}");
+        // The good probes belong to February.
+        assert_eq!(report.figures.budget_remaining_minutes, Some(-9.99));
+        assert_eq!(report.days[0].figures.budget_remaining_minutes, Some(-9.99));
+    }
+}
+
+#[test]
+fn figures_are_current_only_while_probes_are_counted() {
+    use Target::{Healthy, Outage, Refuses, Unprobed};
+    for interval in [10, 60, 3600] {
+        for (targets, expected) in [
+            ([Healthy, Unprobed], None),
+            ([Outage, Refuses], None),
+            ([Refuses, Refuses], Some(Staleness::Refused)),
+            ([Unprobed, Unprobed], Some(Staleness::NoProbes)),
+        ] {
+            let mut world = World::new(2, interval, 2 * HOUR);
+            world.run((3 * interval).max(MINUTE), &targets);
+            let found = staleness(&world.series, true, world.now);
+            assert_eq!(found, expected, "{interval} {targets:?}");
+            world.run((2 * interval).max(MINUTE), &[Healthy; 2]);
+            assert_eq!(staleness(&world.series, true, world.now), None);
+            assert!(staleness(&world.series, false, world.now).is_some());
+        }
     }
 }

@@ -82,6 +82,7 @@ impl Evaluator {
         (self.incident, self.too_few_since, self.shrinking_since) = (None, None, None);
         (self.paused_until, self.next_backoff_at) = (0, 0);
         (self.edges, self.flaps) = (Edges::default(), Flaps::default());
+        self.late.clear();
         self.output.clear_backoffs();
         self.samples.clear();
         self.due.clear();

@@ -86,6 +86,11 @@ impl Evaluator {
             self.track_flaps(&self.tally_without(0, now), now);
             return;
         }
+        if let Some(until) = self.late.wait(now) {
+            self.next_evaluation = until;
+            return;
+        }
+        self.late.handle_verdict(self.standing.verdict, now);
         let rule_deadline = self.advance_alternative_rule(now);
         let mut tally = self.tally(mesh, now);
         let has_too_few_witnesses = self.panel.independent(tally.eligible) < 2;
@@ -125,6 +130,7 @@ impl Evaluator {
             self.apply(finding, &tally, mesh, now);
             self.unrecovered = Unrecovered::after(self.unrecovered, &self.standing);
         }
+        self.report_past_outage(mesh, now);
         self.update_masked(&tally);
         self.track_flaps(&tally, now);
         self.update_stances(&tally, now);

@@ -37,6 +37,7 @@ impl Evaluator {
         let Some(index) = self.panel.find(agent) else {
             return;
         };
+        self.track_late(index, seen, now);
         let ttl = self.policy.ttl();
         let cancelled = Outcome::Inconclusive {
             reason: Reason::Cancelled,
@@ -246,6 +247,7 @@ impl Evaluator {
         now: Ms,
     ) {
         if let Some(index) = self.panel.find(agent) {
+            self.late.handle_self_test(agent, of_seq, attested);
             self.apply_self_test(index, of_seq, attested, mesh, now);
             self.decide(mesh, now);
         }

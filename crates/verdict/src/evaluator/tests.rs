@@ -18,6 +18,7 @@ mod confirm;
 mod few_witnesses;
 mod flap;
 mod invariants;
+mod late;
 mod long_running;
 mod many_targets;
 mod misleading_evidence;

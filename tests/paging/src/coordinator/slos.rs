@@ -6,7 +6,7 @@ use api_types::incidents::{IncidentKind, IncidentSeverity};
 use incident::{Group, Signal, Subject};
 use model::Outcome;
 use model::verdict::Verdict;
-use slo::internal::{Alerts, Grade, count, mark_paged};
+use slo::internal::{Alerts, Grade, Timing, count, mark_paged};
 use slo::{Counts, Criteria, Objective, Period, Probe, Series, Witness};
 use verdict::{Seen, Transition};
 
@@ -37,6 +37,16 @@ struct StoredProbe {
     probe: Probe,
     at: Ms,
     received_at: Ms,
+}
+
+impl StoredProbe {
+    fn timing(&self, truth: &Truth) -> Timing {
+        Timing {
+            at: self.at / SECOND,
+            received_at: self.received_at / SECOND,
+            interval: truth.interval() / SECOND,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -139,7 +149,8 @@ impl SloCounter {
             let (name, at) = (&truth.monitors[it.monitor].name, it.at / SECOND);
             it.probe.period = period(verdicts.transitions(it.monitor), &it);
             let mut counts = Counts::default();
-            let grade = count(Criteria::default(), name, &it.probe, &mut counts);
+            let timing = it.timing(truth);
+            let grade = count(Criteria::default(), name, &it.probe, timing, &mut counts);
             self.series.add(at, &counts);
             self.alerts.handle_probe(name, at, grade);
             if grade == Grade::Bad && it.probe.period != Period::PagedOutage {
@@ -156,7 +167,8 @@ impl SloCounter {
                 });
             if is_paged {
                 let (name, mut counts) = (&truth.monitors[it.monitor].name, Counts::default());
-                mark_paged(Criteria::default(), name, &it.probe, &mut counts);
+                let timing = it.timing(truth);
+                mark_paged(Criteria::default(), name, &it.probe, timing, &mut counts);
                 self.series.add(it.at / SECOND, &counts);
             }
             !is_paged && it.at + MAX_LEAD_IN >= now

@@ -1,6 +1,6 @@
 //! The text output of `parallax slo`.
 
-use api_types::slos::{BurnAlert, SloFigures, SloStatus};
+use api_types::slos::{BurnAlert, CheckedSlo, SloFigures, SloStatus};
 
 use crate::table::{join, optional, seconds, table, text};
 
@@ -22,7 +22,8 @@ pub(super) fn list(slos: &[SloStatus]) -> String {
     table(&rows)
 }
 
-pub(super) fn status(slo: &SloStatus) -> String {
+pub(super) fn status(checked: &CheckedSlo) -> String {
+    let slo = &checked.status;
     let rates = slo.burn_rates.iter();
     let rates = rates.map(|burn| format!("{} {}", burn.window, burn_rate(burn.rate)));
     let mut monitors = join(&slo.monitors, ", ");
@@ -37,6 +38,8 @@ pub(super) fn status(slo: &SloStatus) -> String {
         row("Objective", objective(slo) + &latency.unwrap_or_default()),
         row("Monitors", monitors),
     ];
+    let reason = checked.stale_reason.iter();
+    rows.extend(reason.map(|it| row("Not current", text(it))));
     rows.extend(figure_rows(&slo.figures));
     rows.push(row("Burn rate", join(rates, ", ")));
     rows.extend(slo.alerts.iter().map(|it| row("Alert", alert(it))));
@@ -53,13 +56,16 @@ pub(super) fn status(slo: &SloStatus) -> String {
     table(&rows)
 }
 
-pub(super) fn check(slo: &SloStatus) -> String {
+pub(super) fn check(checked: &CheckedSlo) -> String {
+    let slo = &checked.status;
     let (name, figures) = (text(&slo.name), &slo.figures);
     if figures.total == 0 {
         return format!("{name}: no probes have been counted, so the error budget is unknown\n");
     }
     let state = if figures.is_exhausted() {
         "the error budget is spent".to_owned()
+    } else if let Some(reason) = &checked.stale_reason {
+        return format!("{name}: the error budget is unknown: {}\n", text(reason));
     } else {
         format!("{} of the error budget is left", budget(figures))
     };
@@ -134,9 +140,9 @@ fn budget(figures: &SloFigures) -> String {
     let left = figures
         .budget_remaining
         .zip(figures.budget_remaining_minutes);
-    // A young SLO extrapolates to its whole window, so the size of an overrun would mislead.
     optional(left.map(|(share, minutes)| match share {
         ..0.0 => "spent".to_owned(),
+        _ if minutes < 1.0 => format!("{:.0}%", share * 100.0),
         _ => format!("{:.0}% ({minutes:.0} min)", share * 100.0),
     }))
 }
@@ -165,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn overspent_budget_has_no_extrapolated_size() {
+    fn overspent_budget_has_no_size() {
         let figures = SloFigures {
             budget_remaining: Some(-199.0),
             budget_remaining_minutes: Some(-8597.0),

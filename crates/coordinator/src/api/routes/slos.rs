@@ -1,6 +1,6 @@
 //! The operations for the status and reports of SLOs.
 
-use api_types::slos::{SloStatus, SloStatusList};
+use api_types::slos::{CheckedSlo, CheckedSloList};
 use http::StatusCode;
 use serde_json::json;
 
@@ -22,7 +22,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "listSloStatuses",
             "List the indicator, error budget and burn rates of every SLO.",
         )
-        .response::<SloStatusList>(StatusCode::OK),
+        .response::<CheckedSloList>(StatusCode::OK),
         Operation::get(
             "/api/v1/slos/{id}/status",
             Key(Read, CheckedByHandler),
@@ -45,7 +45,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .query_rules(&[QueryRule::IgnoreEmpty("month")])
         .response_with(
             StatusCode::OK,
-            Body::JsonOrText(Type::of::<SloStatus>(), slos::CSV),
+            Body::JsonOrText(Type::of::<CheckedSlo>(), slos::CSV),
         ),
     ]
 }
