@@ -22,8 +22,10 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("slo", &["model", "resource", "api-types"]),
     ("deploy-gate", &["model", "api-types"]),
     ("pages", &["model", "resource", "api-types"]),
-    // Without access to Parallax's own types, a public page cannot show private data by accident.
-    ("status-page", &[]),
+    (
+        "status-page",
+        &["model", "resource", "api-types", "verdict"],
+    ),
     (
         "notify",
         &["input", "model", "resource", "api-types", "dial", "fetch"],
@@ -220,6 +222,29 @@ fn crates_import_only_what_the_table_allows() {
         assert!(
             ours.contains(&name),
             "{name} is in the table but does not exist"
+        );
+    }
+}
+
+/// Without access to Parallax's own types, a public page cannot show private data by accident.
+#[test]
+fn status_pages_are_rendered_without_private_types() {
+    let source = root().join("crates/status-page/src");
+    let (_, imports) = IMPORTS
+        .iter()
+        .find(|(name, _)| *name == "status-page")
+        .unwrap();
+    let private: Vec<String> = (imports.iter().chain(&["internal"]))
+        .map(|name| format!("{}::", name.replace('-', "_")))
+        .collect();
+    for file in files(&source, &["rs"]) {
+        let text = std::fs::read_to_string(&file).unwrap();
+        let is_internal = file.with_extension("").starts_with(source.join("internal"));
+        let used = private.iter().find(|path| text.contains(*path));
+        assert!(
+            is_internal || used.is_none(),
+            "{} uses {used:?}",
+            file.display()
         );
     }
 }

@@ -64,7 +64,10 @@ fn incident_entry(page: &Page, incident: &Incident) -> Entry {
         let (label, body) = (update.kind.label(), update.kind.body());
         format!("{label} ({}): {body}", time(update.at))
     });
-    let prefix = incident.resolved.map_or("", |_| "Resolved: ");
+    let prefix = incident
+        .resolved
+        .map(|_| format!("{}: ", incident.ending()));
+    let prefix = prefix.unwrap_or_default();
     Entry {
         anchor: format!("incident-{}", incident.id),
         title: format!("{prefix}{}", page.incident_title(incident)),

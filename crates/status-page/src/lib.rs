@@ -1,6 +1,6 @@
 //! Renders public status pages, feeds and badges from data that is safe to publish.
 //!
-//! Everything is rendered from a [`Page`]. This crate depends on no other Parallax crate, and a
+//! Everything is rendered from a [`Page`]. The renderers use no other Parallax crate, and a
 //! `Page` has no field for a URL of a target, a monitor, an agent or a failure reason. Its only free
 //! text is [`Text`], which operators write for publication.
 
@@ -8,6 +8,8 @@ mod badge;
 mod feed;
 mod history;
 mod html;
+#[doc(hidden)]
+pub mod internal;
 mod page;
 mod statuspage;
 mod text;

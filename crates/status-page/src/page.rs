@@ -76,10 +76,24 @@ pub struct Page {
 }
 
 impl Page {
-    /// Returns the worst state of the components.
+    /// Returns the worst state of the components and the active incidents.
     #[must_use]
     pub fn state(&self) -> State {
-        State::worst(self.components.iter().map(|component| component.state))
+        let components = self.components.iter().map(|component| component.state);
+        State::worst(components.chain(self.active_incidents().map(Incident::state)))
+    }
+
+    /// Returns the worst state of a component and its active incidents.
+    pub(crate) fn state_of(&self, component: &Component) -> State {
+        let incidents = self.active_incidents();
+        let own = incidents.filter(|incident| incident.components.contains(&component.id));
+        own.map(Incident::state).fold(component.state, State::max)
+    }
+
+    /// Returns whether every component has the overall state.
+    pub(crate) fn is_uniform(&self) -> bool {
+        let state = self.state();
+        self.components.iter().all(|it| self.state_of(it) == state)
     }
 
     /// Returns the components with the given [identifiers](Component::id), in display order.
@@ -125,7 +139,7 @@ pub struct Region {
 pub struct Incident {
     /// A stable identifier of letters and digits.
     pub id: String,
-    /// The worst state during the incident.
+    /// The present state of an active incident, or the worst state during a past one.
     pub impact: State,
     /// The identifiers of the affected components.
     pub components: Vec<String>,
@@ -138,6 +152,20 @@ pub struct Incident {
 }
 
 impl Incident {
+    /// Returns the best state that a page may claim while the incident is active.
+    fn state(&self) -> State {
+        self.impact.max(State::Degraded)
+    }
+
+    /// Returns whether only a person has reported the incident, and no check.
+    pub(crate) fn is_reported(&self) -> bool {
+        let first = self.updates.iter().find_map(|update| match update.kind {
+            UpdateKind::Detected(state) => Some(state),
+            UpdateKind::Acknowledged | UpdateKind::Note(_) | UpdateKind::Resolved => None,
+        });
+        first.unwrap_or(self.impact) < State::PartialOutage
+    }
+
     /// Returns the time of the latest update.
     pub(crate) fn updated(&self) -> Timestamp {
         let times = self.updates.iter().map(|update| update.at);

@@ -45,9 +45,8 @@ fn header(page: &Page) -> Value {
 }
 
 fn status(page: &Page) -> Value {
-    let state = page.state();
-    let is_everywhere = page.components.iter().all(|other| other.state == state);
-    let (indicator, description) = match state {
+    let is_everywhere = page.is_uniform();
+    let (indicator, description) = match page.state() {
         State::Operational => ("none", "All Systems Operational"),
         State::NoData if is_everywhere => ("none", "No Data"),
         State::NoData => ("none", "No Known Problems"),
@@ -64,14 +63,19 @@ fn components(page: &Page, is_included: impl Fn(&Component) -> bool) -> Value {
     let included = numbered.filter(|(component, _)| is_included(component));
     let values = included.map(|(component, position)| {
         // Clients reject other values, so a missing state is reported in separate fields.
-        let status = match component.state {
+        let has_no_data = component.state == State::NoData;
+        let state = if has_no_data {
+            page.state_of(component)
+        } else {
+            component.state
+        };
+        let status = match state {
             State::Operational | State::NoData => "operational",
             State::Maintenance => "under_maintenance",
             State::Degraded => "degraded_performance",
             State::PartialOutage => "partial_outage",
             State::Outage => "major_outage",
         };
-        let has_no_data = component.state == State::NoData;
         let first_day = component
             .days
             .iter()

@@ -7,13 +7,18 @@ use crate::{Component, Day, Incident, Maintenance, Page, State, UpdateKind};
 /// A sentence names at most this many components, and counts the others.
 const MAX_NAMED: usize = 3;
 
+/// The note that ends an incident without a recovery.
+pub(crate) const CLOSED: &str = "This incident was closed without a confirmed recovery.";
+/// The note for an outage whose monitors no longer see the service.
+pub(crate) const UNCONFIRMED: &str =
+    "Our checks cannot currently confirm whether the service has recovered.";
+
 impl Page {
     /// Returns the overall state in words, such as `All systems operational`.
     #[must_use]
     pub fn headline(&self) -> &'static str {
-        let state = self.state();
-        let is_everywhere = self.components.iter().all(|other| other.state == state);
-        match state {
+        let is_everywhere = self.is_uniform();
+        match self.state() {
             State::Operational => "All systems operational",
             State::NoData if is_everywhere => "No data",
             State::NoData => "No known problems",
@@ -28,14 +33,19 @@ impl Page {
     /// Returns a sentence that names the components behind the headline.
     pub(crate) fn detail(&self) -> String {
         let state = self.state();
-        let worst = self.components.iter().filter(|other| other.state == state);
+        let worst = self
+            .components
+            .iter()
+            .filter(|it| self.state_of(it) == state);
         let worst: Vec<&Component> = worst.collect();
         let verb = if worst.len() == 1 { "is" } else { "are" };
         let names = list(worst.iter().copied());
+        // Checks do not show what a person reported, or what they can no longer see.
+        let is_reported = |it: &Incident| it.is_reported() && it.impact >= state;
+        if self.active_incidents().any(is_reported) || worst.iter().any(|it| it.state != state) {
+            return format!("An incident is affecting {names}.");
+        }
         match state {
-            State::Operational if self.active_incidents().next().is_some() => {
-                "All checks are passing, but an incident is still open.".to_owned()
-            }
             State::Operational => "All checks are passing.".to_owned(),
             State::NoData if worst.len() == self.components.len() => {
                 "No current measurements are available.".to_owned()
@@ -55,6 +65,7 @@ impl Page {
 
     pub(crate) fn incident_title(&self, incident: &Incident) -> String {
         let what = match incident.impact {
+            _ if incident.is_reported() => "Incident",
             State::Outage | State::PartialOutage => incident.impact.label(),
             State::Operational | State::NoData | State::Maintenance | State::Degraded => "Incident",
         };
@@ -63,6 +74,15 @@ impl Page {
 
     pub(crate) fn maintenance_title(&self, maintenance: &Maintenance) -> String {
         format!("Maintenance of {}", self.names(&maintenance.components))
+    }
+}
+
+impl Incident {
+    /// Returns how a past incident ended: `Resolved`, or `Closed` without a recovery.
+    pub(crate) fn ending(&self) -> &'static str {
+        let mut kinds = self.updates.iter().rev().map(|update| &update.kind);
+        let end = kinds.find(|kind| kind.is_closure() || **kind == UpdateKind::Resolved);
+        end.unwrap_or(&UpdateKind::Resolved).label()
     }
 }
 
@@ -82,10 +102,15 @@ impl Maintenance {
 }
 
 impl UpdateKind {
-    pub(crate) const fn label(&self) -> &'static str {
+    fn is_closure(&self) -> bool {
+        matches!(self, Self::Note(text) if text.as_str() == CLOSED)
+    }
+
+    pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Detected(_) => "Detected",
             Self::Acknowledged => "Investigating",
+            Self::Note(_) if self.is_closure() => "Closed",
             Self::Note(_) => "Update",
             Self::Resolved => "Resolved",
         }

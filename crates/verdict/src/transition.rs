@@ -46,7 +46,8 @@ pub struct Evidence {
     /// on weak evidence, without a quorum. 2: too few votes. 2b: too few votes, all failing. 2c:
     /// mesh anomaly. 2d: like 2b, but rule 1b may still apply. 3: intermittent failures or
     /// flapping. 3b: flapping with outages. 4: persistent failures for some agents, or rate
-    /// limiting. 5: slow, failing checks or a stuck rollout. 6: up.
+    /// limiting. 5: slow or failing checks. 5b: a stuck rollout, or only checks that users do not
+    /// notice. 6: up.
     pub rule: String,
     /// The alternative outage rule that decided, if the monitor's policy selects one. `failing` and
     /// `ok` then list that rule's votes, which are not confirmed by self-tests.

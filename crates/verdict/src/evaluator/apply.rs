@@ -2,6 +2,7 @@
 
 use model::verdict::{Fault, Flag, Verdict};
 
+use super::classify::RULE_UNNOTICED;
 use super::decide::Finding;
 use super::tally::Tally;
 use super::{Evaluator, Standing};
@@ -26,6 +27,7 @@ impl Evaluator {
         }
         let is_same_verdict = finding.verdict == self.standing.verdict
             && finding.scope == self.standing.scope
+            && (finding.rule == RULE_UNNOTICED) == (self.standing.evidence.rule == RULE_UNNOTICED)
             && self.has_same_unknown_reason(&finding);
         let is_outage = finding.verdict == Verdict::Outage;
         let may_page = is_outage && self.may_page(&finding, now);

@@ -6,6 +6,7 @@ use model::verdict::Fault;
 use model::{Reason, RegionState};
 
 use super::Evaluator;
+use super::vote::Checks;
 use crate::Ms;
 use crate::mesh::Mesh;
 use crate::witness::{Panel, Set, is_same_name};
@@ -123,8 +124,8 @@ impl Evaluator {
             };
             match vote.observation {
                 super::Observation::Nothing => {}
-                super::Observation::Ok { is_degraded: false } => oks += 1,
-                super::Observation::Ok { is_degraded: true } => degraded += 1,
+                super::Observation::Ok(Checks::Passed) => oks += 1,
+                super::Observation::Ok(_) => degraded += 1,
                 super::Observation::Refused { reason: why, .. } => {
                     refused += 1;
                     reason.get_or_insert(why);
@@ -178,8 +179,8 @@ impl Evaluator {
 const fn severity(observation: super::Observation) -> u8 {
     match observation {
         super::Observation::Nothing => 0,
-        super::Observation::Ok { is_degraded: false } => 1,
-        super::Observation::Ok { is_degraded: true } => 2,
+        super::Observation::Ok(Checks::Passed) => 1,
+        super::Observation::Ok(_) => 2,
         super::Observation::Refused { .. } => 3,
         super::Observation::Fail { .. } => 4,
     }

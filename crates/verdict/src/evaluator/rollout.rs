@@ -8,6 +8,7 @@ use model::Outcome;
 use model::report::ServerInfo;
 use model::verdict::Verdict;
 
+use super::classify::RULE_UNNOTICED;
 use super::decide::Finding;
 use super::{Evaluator, Seen};
 use crate::Ms;
@@ -115,7 +116,8 @@ impl Evaluator {
     /// Rule 5: several versions have been responding for longer than a rollout takes.
     pub(super) fn mixed_rollout(&self, now: Ms) -> Option<Finding> {
         let versions = self.server_versions.stuck_versions(now)?;
-        let mut finding = Finding::new(Verdict::Degraded, "5").with_reason("mixed_rollout");
+        let mut finding =
+            Finding::new(Verdict::Degraded, RULE_UNNOTICED).with_reason("mixed_rollout");
         finding.scope = Some(versions);
         Some(finding)
     }

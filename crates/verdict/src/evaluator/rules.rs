@@ -4,6 +4,7 @@
 use model::verdict::{Flag, Verdict};
 
 use super::ballot::Vote;
+use super::classify::RULE_UNNOTICED;
 use super::decide::Finding;
 use super::flap::FLAP_WINDOW;
 use super::share::FAILURE_MEMORY;
@@ -60,8 +61,9 @@ impl Evaluator {
             .or_else(|| self.still_limited(tally, now))
             .or(flapping)
             .or_else(|| self.slow(tally))
+            .or_else(|| self.failed_checks("5", tally.levels[0].noticeable, tally))
             .or_else(|| self.mixed_rollout(now))
-            .or_else(|| self.failed_checks(tally));
+            .or_else(|| self.failed_checks(RULE_UNNOTICED, tally.levels[0].degraded, tally));
         finding.or_else(|| self.up(tally, now))
     }
 
@@ -244,12 +246,11 @@ impl Evaluator {
         is_slow.then(|| Finding::new(Verdict::Degraded, "5").with_reason("latency"))
     }
 
-    /// Rule 5: checks that affect users fail for a quorum and at least half of the voting agents.
-    fn failed_checks(&self, tally: &Tally) -> Option<Finding> {
-        let degraded = tally.levels[0].degraded;
+    /// Rules 5 and 5b: checks fail for a quorum and at least half of the voting agents.
+    fn failed_checks(&self, rule: &'static str, degraded: Set, tally: &Tally) -> Option<Finding> {
         let is_half = degraded.count_ones() * 2 >= tally.eligible.count_ones();
         let is_degraded = degraded != 0 && is_half && self.is_quorum(degraded, tally);
-        is_degraded.then(|| Finding::new(Verdict::Degraded, "5").with_reason("checks"))
+        is_degraded.then(|| Finding::new(Verdict::Degraded, rule).with_reason("checks"))
     }
 
     /// Rule 6: the target is up. Returns `None` if the evidence is not yet sufficient to leave the

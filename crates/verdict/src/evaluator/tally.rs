@@ -6,6 +6,7 @@ use model::{Reason, Step};
 
 use super::Evaluator;
 use super::ballot::{Observation, Vote};
+use super::vote::Checks;
 use crate::Ms;
 use crate::mesh::Mesh;
 use crate::witness::Set;
@@ -37,6 +38,8 @@ pub(super) struct LevelTally {
     pub(super) saw_ok: bool,
     /// Agents that succeed but report failed checks.
     pub(super) degraded: Set,
+    /// The agents in `degraded` with a failed check that users can notice.
+    pub(super) noticeable: Set,
     /// Agents with a persistent fault.
     pub(super) persistent: Set,
     /// Agents that alternate between success and failure.
@@ -84,9 +87,10 @@ impl LevelTally {
                 ..
             } => self.limited |= bit,
             Observation::Refused { .. } => self.denied |= bit,
-            Observation::Ok { is_degraded } => {
+            Observation::Ok(checks) => {
                 self.ok |= bit;
-                self.degraded |= if is_degraded { bit } else { 0 };
+                self.degraded |= if checks == Checks::Passed { 0 } else { bit };
+                self.noticeable |= if checks == Checks::Failed { bit } else { 0 };
                 self.add_ok(vote, bit, began);
             }
         }

@@ -26,17 +26,26 @@ pub(super) enum Observation {
     /// No result yet.
     #[default]
     Nothing,
-    /// Success. `is_degraded` is set if a check of severity `degrade` failed.
-    Ok { is_degraded: bool },
+    /// Success.
+    Ok(Checks),
     /// Failure.
     Fail { step: Step, reason: Reason },
     /// The server responded, but denied access or rate-limited the agent.
     Refused { step: Step, reason: Reason },
 }
 
+/// The result of the checks of severity `degrade` in a successful probe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Checks {
+    Passed,
+    /// Only checks that users do not notice have failed.
+    Unnoticed,
+    Failed,
+}
+
 impl Observation {
     pub(super) const fn is_ok(self) -> bool {
-        matches!(self, Self::Ok { .. })
+        matches!(self, Self::Ok(_))
     }
 
     pub(super) const fn is_fail(self) -> bool {
@@ -62,7 +71,7 @@ impl Observation {
     pub(super) const fn error(self) -> Option<(Step, Reason)> {
         match self {
             Self::Fail { step, reason } | Self::Refused { step, reason } => Some((step, reason)),
-            Self::Nothing | Self::Ok { .. } => None,
+            Self::Nothing | Self::Ok(_) => None,
         }
     }
 }

@@ -1,0 +1,45 @@
+//! Decides what a status page shows. This module is internal to Parallax.
+//!
+//! The page follows from what the probes saw. Each monitor has a [`Log`] of its public states, and
+//! [`Gaps`] lists the time in which the coordinator saw nothing. A [`View`] derives the components,
+//! the incidents and the history from these. An internal incident contributes only what people
+//! did, and the identifier under which related outages are published.
+//!
+//! This is the only module of the crate that may use Parallax's own types.
+
+mod days;
+mod gaps;
+mod incidents;
+mod log;
+mod members;
+mod view;
+
+pub use gaps::Gaps;
+pub use log::Log;
+pub use members::Members;
+pub use view::{Logs, View, region_state};
+
+use aws_lc_rs::digest::{SHA256, digest};
+use verdict::Ms;
+
+const MINUTE: Ms = 60_000;
+const DAY: Ms = 24 * 60 * MINUTE;
+
+fn time(at: Ms) -> jiff::Timestamp {
+    api_types::Time::from_unix_ms(at).0
+}
+
+fn ms(at: api_types::Time) -> Ms {
+    Ms::try_from(at.0.as_millisecond()).unwrap_or_default()
+}
+
+/// Returns the first 64 bits of the SHA-256 hash of `bytes`, in hexadecimal.
+#[must_use]
+pub fn fingerprint(bytes: &[u8]) -> String {
+    let hash = digest(&SHA256, bytes);
+    let first = hash.as_ref().iter().take(8);
+    first.map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,130 @@
+//! The periods in which a monitor's target was unavailable.
+
+use api_types::incidents::{Incident, IncidentKind, IncidentMember, MemberState};
+use model::verdict::Verdict;
+use verdict::Ms;
+
+use crate::internal::log::{Entry, Service};
+use crate::internal::{Log, ms};
+
+/// The time from a monitor's failure until it recovers or is no longer monitored.
+#[derive(Debug, Clone)]
+pub(super) struct Episode<'a> {
+    pub(super) monitor: &'a str,
+    /// The position of the component on the page.
+    pub(super) component: usize,
+    /// The failure that began the episode.
+    pub(super) first: Entry,
+    /// The changes after it. The last one ends the episode, unless it continues.
+    pub(super) later: Vec<Entry>,
+}
+
+impl<'a> Episode<'a> {
+    /// Returns a monitor's episodes until it left the component. `incidents` supply those from before
+    /// the log began.
+    pub(super) fn all(
+        monitor: &'a str,
+        component: usize,
+        log: &Log,
+        left_at: Option<Ms>,
+        incidents: &[(&Incident, &IncidentMember)],
+    ) -> Vec<Self> {
+        let new = |first, later| Self {
+            monitor,
+            component,
+            first,
+            later,
+        };
+        let mut episodes = Vec::<Self>::new();
+        for entry in log.entries(left_at) {
+            match episodes.last_mut().filter(|last| last.end().is_none()) {
+                Some(open) => open.later.push(entry),
+                None if entry.service.is_failing() => episodes.push(new(entry, Vec::new())),
+                None => {}
+            }
+        }
+        let entry = |at, service| Entry {
+            at,
+            from: at,
+            service,
+        };
+        let declared = episodes.len();
+        for late in &log.late {
+            let overlaps = |it: &Self| it.first.from <= late.end && late.start <= it.until();
+            let is_member = left_at.is_none_or(|end| late.end < end);
+            if is_member && !episodes[..declared].iter().any(overlaps) {
+                let recovery = entry(late.end, Service::Up);
+                episodes.push(new(entry(late.start, Service::Down), vec![recovery]));
+            }
+        }
+        let began = log.entries(left_at).next().map_or(Ms::MAX, |it| it.at);
+        for (incident, member) in incidents {
+            let until = member.until.map(ms).filter(|until| *until < began);
+            if let Some((until, service)) = until.zip(failure(incident, member)) {
+                let end = if member.state == MemberState::Recovered {
+                    Service::Up
+                } else {
+                    Service::Unmonitored
+                };
+                let first = entry(ms(member.since).min(until), service);
+                episodes.push(new(first, vec![entry(until, end)]));
+            }
+        }
+        episodes
+    }
+
+    /// Returns the entry that ended the episode.
+    pub(super) fn end(&self) -> Option<Entry> {
+        let ends = |it: &Entry| it.service.is_serving() || it.service == Service::Unmonitored;
+        self.later.last().copied().filter(ends)
+    }
+
+    /// Returns when the episode ended, or the latest possible time.
+    pub(super) fn until(&self) -> Ms {
+        self.end().map_or(Ms::MAX, |end| end.at)
+    }
+
+    /// Returns whether an internal incident is about this episode.
+    pub(super) fn is_in(&self, incident: &Incident, member: &IncidentMember) -> bool {
+        let (from, until) = (self.first.at, self.until());
+        let left_at = member.until.or(incident.resolved_at).map_or(Ms::MAX, ms);
+        let overlaps = ms(member.since).max(ms(incident.opened_at)) <= until && from < left_at;
+        // A member's row describes only its latest failure.
+        let is_recorded = || {
+            let entries = incident.timeline.iter();
+            let mut own = entries.filter(|it| it.monitor.as_deref() == Some(self.monitor));
+            own.any(|entry| {
+                let verdict = entry.verdict.as_ref().and_then(|it| it.known());
+                (from..until).contains(&ms(entry.at)) && unavailable(verdict).is_some()
+            })
+        };
+        overlaps && failure(incident, member).is_some() || is_measured(incident) && is_recorded()
+    }
+
+    /// Ends an episode that has no current evidence, because a person closed its incident at `at`.
+    pub(super) fn close(&mut self, at: Ms) {
+        let last = self.later.last().copied().unwrap_or(self.first);
+        if self.end().is_none() && !last.service.is_failing() {
+            let at = at.max(last.at);
+            self.later.push(Entry {
+                at,
+                from: at,
+                service: Service::Unmonitored,
+            });
+        }
+    }
+}
+
+/// Returns whether verdicts opened an incident.
+fn is_measured(incident: &Incident) -> bool {
+    incident.kind == IncidentKind::Availability && !incident.manual
+}
+
+fn unavailable(verdict: Option<&Verdict>) -> Option<Service> {
+    Some(Service::of(*verdict?, None)).filter(|service| service.is_failing())
+}
+
+/// Returns the worst state of a member, if it was unavailable to some or all users.
+fn failure(incident: &Incident, member: &IncidentMember) -> Option<Service> {
+    unavailable(member.worst_verdict.as_ref()?.known()).filter(|_| is_measured(incident))
+}

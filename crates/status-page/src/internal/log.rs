@@ -1,0 +1,201 @@
+//! What the users of one monitor's target experienced, over time.
+
+use std::ops::Range;
+
+use model::verdict::Verdict;
+use serde::{Deserialize, Serialize};
+use verdict::{Ms, Transition};
+
+use super::Gaps;
+use crate::State;
+
+/// Maximum number of entries, and of late outages, in a log. The oldest are dropped.
+const MAX_ENTRIES: usize = 2000;
+
+/// The public meaning of a verdict, ordered from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Service {
+    /// The monitor is paused or deleted, or has left its component.
+    Unmonitored,
+    Up,
+    Degraded,
+    /// The monitor cannot see the target. This outweighs the states that count as uptime.
+    Unseen,
+    Maintenance,
+    Partial,
+    Down,
+}
+
+impl Service {
+    /// A degradation that users do not notice is not one. Only its transition tells which it is.
+    pub(super) fn of(verdict: Verdict, transition: Option<&Transition>) -> Self {
+        let is_paused = transition.is_some_and(|it| it.reason.as_deref() == Some("paused"));
+        match verdict {
+            Verdict::Degraded if transition.is_some_and(affects_users) => Self::Degraded,
+            Verdict::Up | Verdict::Degraded => Self::Up,
+            Verdict::Regional | Verdict::Partial => Self::Partial,
+            Verdict::Outage => Self::Down,
+            Verdict::Maintenance => Self::Maintenance,
+            Verdict::Unknown if is_paused => Self::Unmonitored,
+            Verdict::AuthWalled | Verdict::RateLimited | Verdict::Unknown => Self::Unseen,
+        }
+    }
+
+    pub(super) const fn state(self) -> State {
+        match self {
+            Self::Up => State::Operational,
+            Self::Unmonitored | Self::Unseen => State::NoData,
+            Self::Degraded => State::Degraded,
+            Self::Maintenance => State::Maintenance,
+            Self::Partial => State::PartialOutage,
+            Self::Down => State::Outage,
+        }
+    }
+
+    /// Returns whether the target serves all its users.
+    pub(super) const fn is_serving(self) -> bool {
+        matches!(self, Self::Up | Self::Degraded)
+    }
+
+    /// Returns whether the target is unavailable to some or all users.
+    pub(super) const fn is_failing(self) -> bool {
+        matches!(self, Self::Partial | Self::Down)
+    }
+}
+
+/// A change of a monitor's public state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// When the change was declared.
+    pub(super) at: Ms,
+    /// When the evidence for the previous state ended, which can be earlier.
+    pub(super) from: Ms,
+    pub(super) service: Service,
+}
+
+/// The public history of a monitor. It outlives the monitor, and continues with a new monitor of
+/// the same name. This is a stored format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Log {
+    /// Oldest first.
+    entries: Vec<Entry>,
+    /// The latest transition's verdict and the start of that verdict.
+    latest: Option<(Verdict, Ms)>,
+    /// The periods in which no replica evaluated the monitor.
+    pub(super) gaps: Gaps,
+    /// The outages whose probes arrived only after the recovery.
+    pub(super) late: Vec<Range<Ms>>,
+    /// A verdict whose transition has not been stored yet.
+    #[serde(skip)]
+    unstored: Option<Entry>,
+    /// Since when no replica has evaluated the monitor.
+    #[serde(skip)]
+    pub(super) stale_since: Option<Ms>,
+}
+
+impl Log {
+    /// Applies the monitor's next transition, including those of a pause.
+    pub fn handle_transition(&mut self, transition: &Transition) {
+        let service = Service::of(transition.verdict, Some(transition));
+        self.push(transition.at, evidence_ended(transition), service);
+        self.latest = Some((transition.verdict, transition.since));
+        if verdict::internal::is_past_outage(transition) {
+            let from = evidence_ended(transition).min(transition.since);
+            self.late.push(from..transition.since);
+            self.late
+                .drain(..self.late.len().saturating_sub(MAX_ENTRIES));
+        }
+    }
+
+    /// Records that the monitor no longer exists. Repeating this changes nothing.
+    pub fn handle_deletion(&mut self, now: Ms) {
+        self.push(now, now, Service::Unmonitored);
+        (self.latest, self.stale_since) = (None, None);
+    }
+
+    /// Applies the monitor's present verdict and its start, which can be ahead of the stored
+    /// transitions. `None` means that no replica evaluates the monitor. Returns `true` if the stored
+    /// form has changed.
+    pub fn handle_verdict(&mut self, verdict: Option<(Verdict, Ms)>, now: Ms) -> bool {
+        let Some((verdict, since)) = verdict else {
+            self.stale_since.get_or_insert(now);
+            return false;
+        };
+        let is_ahead = self.latest.is_none_or(|(_, known)| known < since);
+        let service = Service::of(verdict, None);
+        self.unstored = self.next(since, since, service).filter(|_| is_ahead);
+        let stale_since = self.stale_since.take();
+        stale_since.is_some_and(|since| self.gaps.add(since..now))
+    }
+
+    /// Returns whether a transition may be missing, given the present verdict and its start. What a
+    /// degradation means for users can change without either.
+    #[must_use]
+    pub fn may_be_behind(&self, verdict: Verdict, since: Ms) -> bool {
+        verdict == Verdict::Degraded || self.latest != Some((verdict, since))
+    }
+
+    /// Returns the entries, oldest first. They end at `left_at`, when the monitor left a component.
+    pub(super) fn entries(&self, left_at: Option<Ms>) -> impl Iterator<Item = Entry> {
+        let all = self.entries.iter().copied().chain(self.unstored);
+        let end = left_at.map(|at| Entry {
+            at,
+            from: at,
+            service: Service::Unmonitored,
+        });
+        all.take_while(move |entry| left_at.is_none_or(|end| entry.at < end))
+            .chain(end)
+    }
+
+    pub(super) fn last(&self) -> Option<Entry> {
+        self.unstored.or(self.entries.last().copied())
+    }
+
+    /// Returns the entry for a new state, or `None` if the state is unchanged.
+    fn next(&self, at: Ms, evidence_ended: Ms, service: Service) -> Option<Entry> {
+        let last = self.entries.last();
+        // A clock that was set back must not reorder the entries.
+        let earliest = last.map_or(0, |last| last.at);
+        // Only time that would count as success is taken back.
+        let was_serving = last.is_some_and(|last| last.service.is_serving());
+        let is_backdated = was_serving && !service.is_serving();
+        let entry = Entry {
+            at: at.max(earliest),
+            from: if is_backdated { evidence_ended } else { at }.max(earliest),
+            service,
+        };
+        (last.map_or(Service::Unmonitored, |last| last.service) != service).then_some(entry)
+    }
+
+    fn push(&mut self, at: Ms, evidence_ended: Ms, service: Service) {
+        self.entries.extend(self.next(at, evidence_ended, service));
+        if self.entries.len() > MAX_ENTRIES {
+            self.entries.remove(0);
+        }
+        self.unstored = None;
+    }
+}
+
+/// Returns whether users can notice the degradation that a transition reports.
+fn affects_users(transition: &Transition) -> bool {
+    // Earlier releases stored a stuck rollout under rule 5.
+    transition.evidence.rule != "5b" && transition.reason.as_deref() != Some("mixed_rollout")
+}
+
+/// Returns until when the verdict before `transition` had evidence.
+fn evidence_ended(transition: &Transition) -> Ms {
+    let evidence = &transition.evidence;
+    if transition.verdict == Verdict::Unknown
+        && matches!(
+            transition.reason.as_deref(),
+            Some("witnesses_silent" | "too_few_witnesses")
+        )
+    {
+        // The last votes expire, and the verdict then waits as long again.
+        return transition.at.saturating_sub(2 * evidence.ttl_ms);
+    }
+    let latest = evidence.failing.iter().map(|vote| vote.began).max();
+    let first = latest.map(|latest| latest.saturating_sub(evidence.span_ms));
+    first.unwrap_or(transition.at).min(transition.at)
+}

@@ -1,0 +1,44 @@
+//! The monitors that each component of a page has, or had.
+
+use std::collections::BTreeMap;
+
+use resource::StatusPageSpec;
+use serde::{Deserialize, Serialize};
+use verdict::Ms;
+
+use super::DAY;
+
+/// A monitor that has left is remembered for the longest history that a page can show.
+const RETENTION: Ms = 366 * DAY;
+
+/// The monitors of one page by component name, each with the time at which it left. A component
+/// therefore keeps its history when a monitor is replaced. This is a stored format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Members(BTreeMap<String, BTreeMap<String, Option<Ms>>>);
+
+impl Members {
+    /// Applies the page's present spec. Returns `true` if the stored form has changed.
+    pub fn handle_spec(&mut self, spec: &StatusPageSpec, now: Ms) -> bool {
+        let components = spec.components.iter().map(|component| {
+            let known = self.of(&component.name);
+            let known = known.map(|(name, left_at)| (name.to_owned(), left_at.unwrap_or(now)));
+            let former = known.filter(|(_, left_at)| now < left_at + RETENTION);
+            let mut monitors: BTreeMap<_, _> = former.map(|(name, at)| (name, Some(at))).collect();
+            monitors.extend(component.monitors.iter().map(|id| (id.to_string(), None)));
+            (component.name.clone(), monitors)
+        });
+        let new = Self(components.collect());
+        std::mem::replace(self, new) != *self
+    }
+
+    /// Returns the monitors whose logs the page needs. A name can be repeated.
+    pub fn monitors(&self) -> impl Iterator<Item = &str> {
+        self.0.values().flat_map(|it| it.keys().map(String::as_str))
+    }
+
+    /// Returns a component's monitors, each with the time at which it left.
+    pub(super) fn of(&self, component: &str) -> impl Iterator<Item = (&str, Option<Ms>)> + use<'_> {
+        let monitors = self.0.get(component).into_iter().flatten();
+        monitors.map(|(name, left_at)| (name.as_str(), *left_at))
+    }
+}

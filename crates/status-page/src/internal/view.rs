@@ -1,0 +1,115 @@
+//! Derives the public data of a page.
+
+use std::collections::BTreeMap;
+
+use api_types::incidents::Incident as Internal;
+use model::RegionState;
+use resource::{ComponentSpec, StatusPageSpec};
+use verdict::Ms;
+
+use super::{DAY, Gaps, Log, Members, days, incidents, time};
+use crate::{Component, Day, Page, State, Text, slugs};
+
+/// The logs by monitor name.
+pub type Logs = BTreeMap<String, Log>;
+
+/// Everything from which a page follows at one moment.
+#[derive(Debug, Clone, Copy)]
+pub struct View<'a> {
+    /// The page's spec.
+    pub spec: &'a StatusPageSpec,
+    /// The page's members, to which the spec has been applied.
+    pub members: &'a Members,
+    /// The logs of at least these members.
+    pub logs: &'a Logs,
+    /// The coordinator's gaps.
+    pub gaps: &'a Gaps,
+    /// The time.
+    pub now: Ms,
+}
+
+impl View<'_> {
+    /// Returns the start of the first day that the page shows.
+    #[must_use]
+    pub fn first_day(&self) -> Ms {
+        (self.now / DAY + 1).saturating_sub(Ms::from(self.spec.days)) * DAY
+    }
+
+    /// Returns the page without its URL, regions and maintenance, and without the [`Self::days`] of
+    /// its components.
+    ///
+    /// `internal` has the incidents of the members that did not end before [`Self::first_day`], in
+    /// any order. If they could not be read, the page lists none, because their identifiers would
+    /// change later.
+    #[must_use]
+    pub fn page(&self, name: &str, internal: Option<&[Internal]>) -> Page {
+        let specs = &self.spec.components;
+        let ids = slugs(specs.iter().map(|component| &*component.name));
+        let components = specs.iter().zip(&ids);
+        let mut components: Vec<_> = components.map(|(it, id)| self.component(it, id)).collect();
+        let published = internal.map(|internal| incidents::publish(self, internal, &ids));
+        let published = published.unwrap_or_default();
+        for (position, state) in published.iter().flat_map(|it| &it.active) {
+            let shown = &mut components[*position].state;
+            // These two states claim nothing about the service.
+            if !matches!(shown, State::NoData | State::Maintenance) {
+                *shown = (*shown).max(*state);
+            }
+        }
+        Page {
+            name: name.to_owned(),
+            title: Text::new(&self.spec.title),
+            url: None,
+            updated: time(self.now),
+            days: usize::from(self.spec.days),
+            components,
+            incidents: published.into_iter().map(|it| it.incident).collect(),
+            maintenance: Vec::new(),
+        }
+    }
+
+    /// Returns the history of a component, oldest first.
+    #[must_use]
+    pub fn days(&self, component: &ComponentSpec) -> Vec<Day> {
+        let members = self.members.of(&component.name);
+        let logs = members.filter_map(|(name, left_at)| Some((self.logs.get(name)?, left_at)));
+        let changes = days::changes(logs, self.gaps, self.now);
+        crate::days(&[&changes], time(self.now), usize::from(self.spec.days))
+    }
+
+    /// Returns the measured state of a monitor.
+    #[must_use]
+    pub fn state(&self, monitor: &str) -> State {
+        let is_current = |log: &&Log| log.stale_since.is_none();
+        let log = self.logs.get(monitor).filter(is_current);
+        let last = log.and_then(Log::last);
+        let last = last.filter(|_| self.gaps.open(self.now).is_none());
+        last.map_or(State::NoData, |entry| entry.service.state())
+    }
+
+    fn component(&self, spec: &ComponentSpec, id: &str) -> Component {
+        let monitors = || spec.monitors.iter().map(|monitor| monitor.as_str());
+        let changes = monitors().filter_map(|monitor| self.logs.get(monitor)?.last());
+        Component {
+            id: id.to_owned(),
+            name: Text::new(&spec.name),
+            state: State::worst(monitors().map(|monitor| self.state(monitor))),
+            since: changes.map(|entry| time(entry.at)).max(),
+            regions: Vec::new(),
+            days: Vec::new(),
+        }
+    }
+}
+
+/// Returns the public state of a monitor in one region. A region's failures are published only
+/// once the monitor's state confirms them.
+#[must_use]
+pub const fn region_state(monitor: State, region: RegionState) -> State {
+    match (monitor, region) {
+        (State::NoData | State::Maintenance | State::Outage, _) => monitor,
+        (_, RegionState::Blocked | RegionState::Unknown) => State::NoData,
+        (State::Operational, _) | (_, RegionState::Ok) => State::Operational,
+        (State::PartialOutage, RegionState::Failing) => State::Outage,
+        (State::Degraded | State::PartialOutage, _) => monitor,
+    }
+}
