@@ -78,7 +78,7 @@ fn annotation(variables: &[&str]) -> Value {
     json!({
         "name": "Verdicts", "datasource": datasource(), "enable": true, "hide": false, "iconColor": "red",
         "expr": expr, "step": "30s", "titleFormat": "{{monitor}}: {{state}}", "textFormat": "", "tagKeys": "",
-        "useValueForTime": "false",
+        "useValueForTime": false,
     })
 }
 

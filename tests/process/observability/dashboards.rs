@@ -1,9 +1,9 @@
-//! Checks that the dashboard files match their sources and follow the rules of Grafana's
-//! dashboard-linter, which cannot run here: <https://github.com/grafana/dashboard-linter>.
+//! Checks that the dashboard files match their sources and Grafana's types, and follow the rules of
+//! its dashboard-linter, which cannot run here: <https://github.com/grafana/dashboard-linter>.
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::dashboard::{SCHEMA, dashboard};
 use super::source::Source;
@@ -41,6 +41,54 @@ fn dashboards_match_their_sources() {
     let checked_in = files("deploy/grafana/dashboards", ".json");
     let checked_in: BTreeSet<String> = checked_in.into_iter().map(|(name, _)| name).collect();
     assert_eq!(checked_in, names);
+}
+
+/// Checks the dashboards together with copies that have one mistake each, so that the check is seen
+/// to work.
+#[test]
+fn dashboards_have_the_types_of_the_foundation_sdk() {
+    let Some(real) = support::real::installed() else {
+        return;
+    };
+    let mistakes = [
+        // Grafana takes the string as true, and places the annotation in 1970.
+        ("/annotations/list/0", "useValueForTime", json!("false")),
+        ("/templating/list/1", "includeall", json!(true)),
+        ("/panels/0", "type", json!("graph")),
+        ("/panels/0/options", "colour", json!("red")),
+        ("/panels/0/targets/0", "format", json!("timeseries")),
+        ("/panels/0/fieldConfig/defaults", "min", json!("0")),
+    ];
+    let (folder, all) = (tempfile::tempdir().unwrap(), all());
+    let mut command = std::process::Command::new(real.join("node/node_modules/.bin/node"));
+    command.current_dir(&folder);
+    command.args([
+        file("tests/fixtures/grafana/check.mjs"),
+        real.join("grafana"),
+    ]);
+    let mut add = |name: &str, dashboard: &Value| {
+        std::fs::write(folder.path().join(name), format!("{dashboard:#}")).unwrap();
+        command.arg(name);
+    };
+    for dashboard in &all {
+        add(dashboard["uid"].as_str().unwrap(), dashboard);
+    }
+    for (pointer, field, value) in &mistakes {
+        let mut dashboard = all[0].clone();
+        dashboard.pointer_mut(pointer).unwrap()[field] = value.clone();
+        add(field, &dashboard);
+    }
+    let output = command.output().unwrap();
+    let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let faulty = report.lines().filter_map(|line| line.split(':').next());
+    let expected = mistakes.iter().map(|(_, field, _)| *field);
+    assert_eq!(
+        faulty.collect::<BTreeSet<_>>(),
+        expected.collect(),
+        "{report}"
+    );
+    let mistake = r#""useValueForTime": "false" Type 'string' is not assignable to type 'boolean"#;
+    assert!(report.contains(mistake), "{report}");
 }
 
 /// The units in use, from
