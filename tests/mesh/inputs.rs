@@ -102,6 +102,8 @@ fn table() -> Vec<(&'static str, Use, &'static [&'static str])> {
         ("header-dollar-variable.yaml", docs(), &["warning: docs: ", "write ${DOCS_TOKEN}"]),
         ("slo-unknown-value.yaml", docs(), &["warning: docs: ", "99, 99.5, 99.9, 99.95 or 99.99"]),
         ("labels-collide.yaml", docs(), &["warning: docs: ", "`cost-center` and `cost_center`"]),
+        ("cron-both-days.yaml", docs(), &["warning: docs: ", "also on every `SUN`", "`WED#1`"]),
+        ("url-placeholder.json", InMesh, &["warning: docs: ", "contain a placeholder"]),
         ("bom.bearer", BearerFile, &["authorization: bearer dummy1234\r\n"]),
         ("mcp-type-upper-case.json", docs(), &[]),
         ("mcp-remote.json", docs(), &[]),

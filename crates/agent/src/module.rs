@@ -19,6 +19,10 @@ pub use read::ModuleError;
 /// The module used when a request does not name one.
 pub const DEFAULT_MODULE: &str = "mcp";
 
+/// The HTTP modules of `blackbox_exporter`'s default configuration. Unless they are configured, they
+/// stand for [`DEFAULT_MODULE`].
+const ALIASES: [&str; 2] = ["http_2xx", "http_post_2xx"];
+
 /// One probe configuration.
 #[derive(Debug, Clone)]
 pub(crate) struct Module {
@@ -70,7 +74,12 @@ impl Modules {
 
     /// Returns the module with the given name.
     pub(crate) fn get(&self, name: &str) -> Option<&Module> {
-        self.0.get(name)
+        let default = || {
+            self.0
+                .get(DEFAULT_MODULE)
+                .filter(|_| ALIASES.contains(&name))
+        };
+        self.0.get(name).or_else(default)
     }
 
     /// Returns all files that the modules refer to.

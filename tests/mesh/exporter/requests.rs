@@ -283,3 +283,13 @@ async fn blackbox_targets_and_hostnames_are_accepted() {
     assert_eq!(plain.log().hosts(), hosts.into());
     agent.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_scrape_job_of_blackbox_exporter_gets_a_result() {
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let (agent, to) = Agent::start_serving(unenrolled_config()).await;
+    let path = format!("{}&module=http_2xx", probe_path(&server.url()));
+    let response = get(to, &path, &[]).await;
+    response.assert_values(&[("probe_success", 1.0)]);
+    agent.stop().await;
+}

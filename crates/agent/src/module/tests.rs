@@ -15,6 +15,15 @@ fn read(tables: &Value) -> Result<Modules, String> {
 }
 
 #[test]
+fn http_modules_of_blackbox_exporter_are_the_default_unless_configured() {
+    let tables = json!({ "mcp": { "era": "legacy" }, "http_post_2xx": {} });
+    let modules = read(&tables).unwrap();
+    let is_legacy = |name| Some(modules.get(name)?.template.plan.era == EraPolicy::Legacy);
+    let found = ["http_2xx", "http_post_2xx", "icmp"].map(is_legacy);
+    assert_eq!(found, [Some(true), Some(false), None]);
+}
+
+#[test]
 fn module_accepts_monitor_fields() {
     let mut secret = tempfile::NamedTempFile::new().unwrap();
     writeln!(secret, "k3y-of-docs").unwrap();

@@ -1,11 +1,13 @@
 //! Finds values that are valid but probably do not do what the user meant.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use input::text::{describe_lookalike, is_invisible};
 
 use super::policy::PAGE_ON_REFUSAL;
 use super::{FieldError, MonitorSpec};
+use crate::placeholder::is_placeholder;
 use crate::text::line;
 
 /// The values of the `slo` label that `deploy/prometheus/budgets.rules.yml` matches.
@@ -41,6 +43,23 @@ fn unexpanded(word: &str) -> Option<&str> {
     is_name.then_some(if is_variable_name(name) { name } else { "NAME" })
 }
 
+/// Returns whether a part of a URL was left as an example had it. `is_secret` is set for the value
+/// of a parameter such as `api_key`. Elsewhere, ordinary words and numbers are no placeholders.
+fn is_example(part: &str, is_secret: bool) -> bool {
+    const ORDINARY: [&str; 7] = [
+        "admin", "apikey", "example", "password", "secret", "token", "www",
+    ];
+    let encloses = |open, close| part.find(open).is_some_and(|at| part[at..].contains(close));
+    let word = part.replace(['-', '_'], "");
+    let is_word = ORDINARY.iter().any(|it| it.eq_ignore_ascii_case(&word));
+    let is_ordinary =
+        (is_word && part != part.to_uppercase()) || part.bytes().all(|b| b.is_ascii_digit());
+    let is_json = part.contains(['"', ':']);
+    encloses('<', '>')
+        || (encloses('{', '}') && !is_json && !part.contains("{}"))
+        || (is_placeholder(part) && (is_secret || !is_ordinary))
+}
+
 fn variable_warning(pointer: String, place: &str, name: &str) -> FieldError {
     let detail = format!(
         "{place} seems to contain a variable that was not expanded, so its name is sent instead \
@@ -56,6 +75,8 @@ impl MonitorSpec {
     pub fn warnings(&self) -> Vec<FieldError> {
         let mut warnings = Vec::new();
         self.variable_warnings(&mut warnings);
+        self.url_warnings(&mut warnings);
+        self.maintenance_warnings(&mut warnings);
         self.label_warnings(&mut warnings);
         self.invisible_warnings(&mut warnings);
         let mut names: BTreeMap<String, &str> = BTreeMap::new();
@@ -106,13 +127,57 @@ impl MonitorSpec {
             let pointer = "/authorization/client_secret".to_owned();
             warnings.push(variable_warning(pointer, "`client_secret`", variable));
         }
-        // Paths such as `/$metadata` are legitimate, so only conventional names count.
+    }
+
+    fn url_warnings(&self, warnings: &mut Vec<FieldError>) {
         let url = self.url.as_url();
-        let parts = url.as_str().split(['/', '=', '&', '?']);
-        let variable = parts.filter_map(unexpanded).find(|name| *name != "NAME");
+        // `%NAME%` can look like percent-encoding, and other forms are hidden by it.
+        let raw = url.as_str().split(['/', '=', '&', '?']);
+        let raw = raw.filter(|part| part.starts_with('%'));
+        let segments = url.path().split('/');
+        let decoded = segments.flat_map(|it| url::form_urlencoded::parse(it.as_bytes()));
+        let mut parts: Vec<_> = raw.map(|part| (Cow::from(part), false)).collect();
+        for (name, value) in decoded.chain(url.query_pairs()) {
+            let is_secret = crate::header::is_credential(&name);
+            parts.push(if value.is_empty() {
+                (name, false)
+            } else {
+                (value, is_secret)
+            });
+        }
+        let variable = parts.iter().find_map(|(part, is_secret)| {
+            let word = part.rsplit(' ').next().unwrap_or_default();
+            // Names such as `$metadata` and `$filter` are legitimate.
+            let is_route = word.starts_with('$') && !word.contains(['(', ':']) && !is_secret;
+            unexpanded(word).filter(|name| *name != "NAME" || !is_route)
+        });
         let in_host = url.host_str().is_some_and(|host| host.contains('$'));
+        let is_example = |(part, is_secret): &(Cow<'_, str>, bool)| is_example(part, *is_secret);
         if let Some(variable) = variable.or(in_host.then_some("NAME")) {
             warnings.push(variable_warning("/url".to_owned(), "the URL", variable));
+        } else if parts.iter().any(is_example) {
+            let detail = "the URL seems to contain a placeholder such as `<your-api-key>`, which \
+                          is sent as it is; replace it with the real value";
+            warnings.push(FieldError::new("/url", detail));
+        }
+    }
+
+    fn maintenance_warnings(&self, warnings: &mut Vec<FieldError>) {
+        for (n, window) in self.maintenance.iter().enumerate() {
+            let fields = window.cron.iter().flat_map(|cron| cron.split_whitespace());
+            let [_, _, day, _, weekday] = fields.collect::<Vec<_>>()[..] else {
+                continue;
+            };
+            let is_any = |field: &str| matches!(field.split(',').next(), Some("*" | "?"));
+            if !is_any(day) && !is_any(weekday) && !weekday.starts_with('+') {
+                let (day, weekday) = (line(day, 40), line(weekday, 40));
+                let detail = format!(
+                    "`cron` sets both day fields, so maintenance starts on the days `{day}` of the \
+                     month and also on every `{weekday}`; write `+{weekday}` to require both, or \
+                     use `*` for the day of the month and `WED#1` for the first Wednesday"
+                );
+                warnings.push(FieldError::new(format!("/maintenance/{n}/cron"), detail));
+            }
         }
     }
 
@@ -227,6 +292,53 @@ mod tests {
         assert_eq!(warnings(fields), "");
         for slo in ["99", "99.5", "99.9", "99.90", "99.9%", "99.95", "99.99"] {
             assert_eq!(warnings(json!({"labels": {"slo": slo}})), "");
+        }
+    }
+
+    #[test]
+    fn a_placeholder_of_a_header_is_also_found_in_a_url() {
+        let forms = "<your-api-key>|sk-<key>|<your key>|${token}|{{ token }}|{{API_KEY}}|{api_key}|\
+                     YOUR_API_KEY|your-token-here|API_KEY|changeme|xxxx|****|$DB_KEY|%DB_KEY%|\
+                     $env:key|$(key)|{env:key}";
+        for form in forms.split('|') {
+            for url in [
+                "https://a/@/mcp",
+                "https://a/?v=1&apiKey=@",
+                "https://a/?p=@",
+            ] {
+                let found = warnings(json!({ "url": url.replace('@', form) }));
+                assert!(found.starts_with("the URL seems"), "{form} in {url}");
+            }
+        }
+        for value in ["token", "000", "$s3cret", "Bearer%20changeme"] {
+            let found = warnings(json!({ "url": format!("https://a/?auth={value}") }));
+            assert!(
+                found.contains("the URL") && !found.contains("s3cret"),
+                "{value}"
+            );
+        }
+        for rest in [
+            "admin/token/Example/www/111/mcp",
+            "api-key/mcp/?role=admin&limit=111&$filter=x&apiKey=4f1c9a",
+            r#"?config={"debug":true}&options={}&q=a%20b&flag"#,
+        ] {
+            assert_eq!(warnings(json!({ "url": format!("https://a/{rest}") })), "");
+        }
+    }
+
+    #[test]
+    fn warns_if_either_day_field_starts_maintenance() {
+        for (days, is_either) in [
+            ("1-7 * WED", true),
+            ("L * 5", true),
+            ("*/2  * MON-FRI", true),
+            ("1-7 * +WED", false),
+            ("* * WED#1", false),
+            ("1 * ?", false),
+        ] {
+            let window = json!({ "cron": format!("0 0 {days}"), "for": "1h" });
+            let found = warnings(json!({ "maintenance": [window] }));
+            assert_eq!(found.contains("`WED#1`"), is_either, "{days}");
         }
     }
 

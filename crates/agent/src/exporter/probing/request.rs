@@ -71,7 +71,8 @@ pub(super) fn read(
     let module = modules.get(name).ok_or_else(|| {
         let (excerpt, known) = (model::text::line(name, 64), modules.names().join(", "));
         bad(format!(
-            "module: `{excerpt}` is not configured on this agent; available modules: {known}"
+            "module: `{excerpt}` is not configured on this agent; available modules: {known}; \
+             use one of them, or define it under `modules` in the settings file"
         ))
     })?;
     if !module.allows(&url) {

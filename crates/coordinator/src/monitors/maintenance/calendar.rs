@@ -220,6 +220,21 @@ mod tests {
     }
 
     #[test]
+    fn both_spellings_of_the_first_wednesday_match_only_that_day() {
+        for days in ["* * WED#1", "1-7 * +WED"] {
+            let text = format!(r#"{{"cron":"0 0 {days}","for":"23h"}}"#);
+            let Window::Recurring { cron, zone, .. } = window(&text) else {
+                unreachable!();
+            };
+            let mut at = Local(jiff::civil::date(2026, 1, 1).to_zoned(zone).unwrap());
+            for expected in ["2026-01-07", "2026-02-04", "2026-03-04"] {
+                at = cron.find_next_occurrence(&at, false).unwrap();
+                assert_eq!(at.0.date().to_string(), expected, "{days}");
+            }
+        }
+    }
+
+    #[test]
     fn one_off_window_is_active_only_between_its_times() {
         let once = window(r#"{"from":"2026-12-24T22:00:00Z","until":"2026-12-25T02:00:00Z"}"#);
         let table = [
