@@ -3,6 +3,7 @@
 mod long;
 mod pager;
 mod shares;
+mod unobserved;
 
 use std::sync::Arc;
 use std::time::Duration;
