@@ -130,7 +130,8 @@ prepare:
 # COMMAND:PACKAGE for each Debian package that the linters and the tests run.
 TEST_PACKAGES := npm:npm python3:python3 faketime:faketime ps:procps ip:iproute2 systemd-analyze:systemd curl:curl \
   jq:jq openssl:openssl shellcheck:shellcheck chromium:chromium prometheus:prometheus \
-  prometheus-alertmanager:prometheus-alertmanager victoria-metrics:victoria-metrics initdb:postgresql
+  prometheus-alertmanager:prometheus-alertmanager victoria-metrics:victoria-metrics initdb:postgresql \
+  pgbouncer:pgbouncer
 
 prepare-test:
 	@deploy/prepare.sh $(TEST_PACKAGES)
@@ -164,6 +165,7 @@ tools:
 
 real:
 	tests/fixtures/install.sh
+	tests/fixtures/postgresql.sh
 
 # Postfix runs only as root, so its tests are skipped for other users.
 postfix:
@@ -204,7 +206,7 @@ fmt:
 # `make packages` checks the scripts that are shipped.
 shellcheck:
 	shellcheck .ci/run deploy/cargo-tools.sh deploy/prebuilt-rocksdb.sh deploy/prepare.sh tests/stages.sh \
-	  tests/compatibility/*.sh tests/fixtures/lint.sh tests/fixtures/postfix/postfix.sh
+	  tests/compatibility/*.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
 	shellcheck --external-sources tests/deploy/*.sh
 
 lint-fixtures:

@@ -121,7 +121,7 @@ fn migrate_creates_the_schema_once() {
 fn commands_for_a_data_directory_explain_what_applies_to_a_database() {
     let url = "--database-url=postgres://u@127.0.0.1:9/d";
     assert_exits(&["restore", "backup", url], 1, "pg_restore");
-    assert_exits(&["rotate-key", url], 1, "keep the current secrets key file");
+    assert_exits(&["rotate-key", url], 1, "secrets-key-file: is not set");
 }
 
 #[test]

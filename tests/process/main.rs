@@ -19,6 +19,7 @@ mod observability;
 mod outbox;
 mod paging;
 mod panics;
+mod postgres;
 mod promql;
 mod rig;
 mod rollups;

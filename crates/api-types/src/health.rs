@@ -8,7 +8,7 @@ use crate::Time;
 /// The health of the coordinator. Failing targets do not affect it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Health {
-    /// Always `ok`.
+    /// `ok`, or `degraded` while changes of verdicts cannot be stored, so that no incident opens.
     pub status: String,
     /// Version of the coordinator.
     pub version: String,
@@ -49,6 +49,9 @@ pub struct ReplicaHealth {
     /// When the replica lost its lease. Absent while it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_since: Option<Time>,
+    /// Why the replica is not ready. Absent while it is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 /// The state of a destination that metrics are pushed to.

@@ -23,6 +23,16 @@ const MAX_STATUS_LINE_BYTES: u64 = 256;
 /// Fails unless the response has status 200. The message describes what happened instead.
 pub fn check(listen: SocketAddr, has_tls: bool, path: &str) -> Result<(), String> {
     let address = SocketAddr::new(connect_address(listen.ip()), listen.port());
+    let result = check_address(address, has_tls, path);
+    // On a host without IPv6, a daemon that is given `[::]` listens on IPv4.
+    if result.is_err() && listen.ip() == Ipv6Addr::UNSPECIFIED {
+        let address = (Ipv4Addr::LOCALHOST, listen.port()).into();
+        return check_address(address, has_tls, path).or(result);
+    }
+    result
+}
+
+fn check_address(address: SocketAddr, has_tls: bool, path: &str) -> Result<(), String> {
     let with_address = |problem: String| format!("{address}: {problem}");
     let line = fetch_status_line(address, has_tls, path)
         .map_err(|error| with_address(error.to_string()))?;

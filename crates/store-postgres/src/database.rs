@@ -1,20 +1,17 @@
 //! Connection pools, failover between hosts, time limits and pipelined transactions.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use deadpool_postgres::{
-    Connect, Manager, ManagerConfig, Object, Pool, PoolError, QueueMode, Runtime, TimeoutType,
-};
+use deadpool::Runtime;
+use deadpool::managed::{Object, Pool, PoolError, QueueMode};
 use futures_util::future::{join3, maybe_done};
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
-use tokio_postgres::{AsyncMessage, Client, Config, Row};
-use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_postgres::{Client, Row};
 
+use crate::connector::Connector;
 use crate::error::SqlError;
 use crate::sql::{Statement, sql};
 use crate::{DatabaseUrl, OpenError};
@@ -25,13 +22,11 @@ pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a call waits for a connection while all are in use.
 const POOL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Limits the reads, which run outside of transactions. JIT compilation would take longer than any
-/// of the statements.
-const SESSION_SETUP: &str = "SET statement_timeout = '5s'; SET jit = off";
-/// Starts a transaction. The settings are repeated, because a connection pooler can pick another
-/// session each time. The time limits release the locks of a replica that has frozen.
+/// Starts a transaction. It has its own settings, because a session behind a connection pooler has
+/// none. The time limits release the locks of a replica that has frozen.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; \
     SET LOCAL statement_timeout = '5s'; SET LOCAL idle_in_transaction_session_timeout = '5s'; \
+    SET LOCAL jit = off; \
     SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
 
 /// A lease and the fencing token that must be current for it.
@@ -39,8 +34,8 @@ pub(crate) type Fence = (u16, u64);
 
 /// Connections to the host that accepts writes.
 pub(crate) struct Database {
-    /// The name and the pool of each host.
-    hosts: Vec<(String, Pool)>,
+    /// The pool of each host.
+    hosts: Vec<Pool<Connector>>,
     /// The index of the host that last accepted a connection.
     primary: Arc<AtomicUsize>,
     timeout: Duration,
@@ -56,38 +51,33 @@ impl Database {
         size: usize,
         timeout: Duration,
     ) -> Result<Self, OpenError> {
-        let connector = Connector {
-            tls: url.tls.connector()?,
-            notifications: Arc::default(),
-        };
-        let mut hosts = Vec::new();
-        for (name, config) in url.hosts() {
-            let manager =
-                Manager::from_connect(config, connector.clone(), ManagerConfig::default());
-            let pool = Pool::builder(manager)
-                .max_size(size.max(1))
-                // The most recently used backend has the warmest caches.
-                .queue_mode(QueueMode::Lifo)
-                .runtime(Runtime::Tokio1)
-                .wait_timeout(Some(POOL_TIMEOUT))
-                .create_timeout(Some(url.connect_timeout));
-            hosts.push((name, pool.build().map_err(SqlError::network)?));
-        }
+        let (tls, notifications) = (url.tls.connector()?, Arc::<Notify>::default());
+        let connectors = url.hosts.iter().map(|host| Connector {
+            url: url.clone(),
+            host: host.clone(),
+            tls: tls.clone(),
+            working: Arc::default(),
+            notifications: Arc::clone(&notifications),
+        });
         Ok(Self {
-            hosts,
+            hosts: pools(connectors, size)?,
             primary: Arc::default(),
             timeout,
-            notifications: connector.notifications,
+            notifications,
         })
     }
 
-    /// Makes these pools use the host that `other` has found, and the reverse. A caller that gives
-    /// up before an unreachable host has timed out would otherwise never try the next one.
-    pub(crate) fn following(self, other: &Self) -> Self {
-        Self {
-            primary: Arc::clone(&other.primary),
-            ..self
-        }
+    /// Creates pools of one connection that use the host and address that these pools have found,
+    /// and the reverse. A caller that gives up before an unreachable host has timed out would
+    /// otherwise never try the next one.
+    pub(crate) fn dedicated(&self, timeout: Duration) -> Result<Self, OpenError> {
+        let connectors = self.hosts.iter().map(|pool| pool.manager().clone());
+        Ok(Self {
+            hosts: pools(connectors, 1)?,
+            primary: Arc::clone(&self.primary),
+            timeout,
+            notifications: Arc::clone(&self.notifications),
+        })
     }
 
     /// Takes a connection from the pool, trying the hosts in turn.
@@ -96,30 +86,30 @@ impl Database {
         let mut failures = Vec::new();
         let mut worst = SqlError::network("");
         for index in (first..self.hosts.len()).chain(0..first) {
-            let (name, pool) = &self.hosts[index];
+            let pool = &self.hosts[index];
+            let name = &pool.manager().host;
             let error = match pool.get().await {
-                Ok(client) => {
+                Ok(session) => {
                     self.primary.store(index, Ordering::Relaxed);
                     return Ok(Connection {
-                        client: Some(client),
+                        is_pooled: session.is_pooled,
+                        session: Some(session),
                         pool: pool.clone(),
                         timeout: self.timeout,
                         is_reusable: true,
                     });
                 }
-                Err(PoolError::Timeout(TimeoutType::Wait)) => {
+                Err(PoolError::Timeout(_)) => {
                     return Err(SqlError::network(format_args!(
                         "all connections to {name} are busy"
                     )));
                 }
-                Err(PoolError::Timeout(_)) => {
-                    SqlError::network("the server did not respond in time")
-                }
-                Err(PoolError::Backend(error)) => error.into(),
-                Err(error) => SqlError::network(error),
+                Err(PoolError::Backend(error)) => error,
+                Err(_) => SqlError::network("the connection pool is closed"),
             };
             failures.push(format!("{name}: {}", error.message));
-            if worst.is_transient() {
+            // An error without a known fix counts as a network fault, whatever its code.
+            if worst.fix().is_none() && error.fix().is_some() {
                 worst = error;
             }
         }
@@ -151,19 +141,39 @@ impl Database {
     }
 }
 
+fn pools(
+    connectors: impl Iterator<Item = Connector>,
+    size: usize,
+) -> Result<Vec<Pool<Connector>>, SqlError> {
+    let pool = |connector: Connector| {
+        Pool::builder(connector)
+            .max_size(size.max(1))
+            // The most recently used backend has the warmest caches.
+            .queue_mode(QueueMode::Lifo)
+            .runtime(Runtime::Tokio1)
+            .wait_timeout(Some(POOL_TIMEOUT))
+            .build()
+            .map_err(SqlError::network)
+    };
+    connectors.map(pool).collect()
+}
+
 /// A pooled connection. If it is dropped during a call, in a transaction or after an error, it is
 /// closed instead of being reused, and the server rolls the transaction back.
 pub(crate) struct Connection {
-    client: Option<Object>,
-    pool: Pool,
+    session: Option<Object<Connector>>,
+    /// Whether a connection pooler is in between, so that the session must not be changed.
+    pub(crate) is_pooled: bool,
+    pool: Pool<Connector>,
     timeout: Duration,
     is_reusable: bool,
 }
 
 impl Connection {
-    /// Runs a statement outside of a transaction.
+    /// Runs a statement by itself. Behind a pooler, it needs a transaction for its time limit.
     pub(crate) async fn read(&mut self, statement: Statement<'_>) -> Result<Vec<Row>, SqlError> {
-        let rows = self.exchange(None, &[statement], None).await?;
+        let (before, after) = self.is_pooled.then_some((BEGIN, "COMMIT")).unzip();
+        let rows = self.exchange(before, &[statement], after).await?;
         self.is_reusable = true;
         Ok(rows)
     }
@@ -178,8 +188,9 @@ impl Connection {
     ) -> Result<Vec<Row>, SqlError> {
         self.is_reusable = false;
         let client: &Client = self
-            .client
+            .session
             .as_ref()
+            .map(|session| &session.client)
             .ok_or_else(|| SqlError::network("the connection is closed"))?;
         // The futures are first polled, and therefore sent, in this order.
         let queries: Vec<_> = statements
@@ -213,8 +224,8 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if let Some(client) = self.client.take().filter(|_| !self.is_reusable) {
-            drop(Object::take(client));
+        if let Some(session) = self.session.take().filter(|_| !self.is_reusable) {
+            drop(Object::take(session));
         }
     }
 }
@@ -298,41 +309,5 @@ impl Transaction {
             statements.insert(0, check.bind_all(leases).bind_all(tokens));
         }
         self.connection.exchange(begin, &statements, end).await
-    }
-}
-
-/// Opens connections for a pool.
-#[derive(Clone)]
-struct Connector {
-    tls: MakeRustlsConnect,
-    notifications: Arc<Notify>,
-}
-
-type Connected = Result<(Client, JoinHandle<()>), tokio_postgres::Error>;
-
-impl Connect for Connector {
-    fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = Connected> + Send + '_>> {
-        let config = config.clone();
-        Box::pin(async move {
-            let (client, mut connection) = config.connect(self.tls.clone()).await?;
-            let notifications = Arc::clone(&self.notifications);
-            let driver = async move {
-                // After an error, the calls that use the connection fail and report it.
-                while let Some(Ok(message)) =
-                    std::future::poll_fn(|cx| connection.poll_message(cx)).await
-                {
-                    if matches!(message, AsyncMessage::Notification(_)) {
-                        notifications.notify_one();
-                    }
-                }
-            };
-            // The driver is spawned last, so that a timeout drops it together with the socket.
-            let mut driver = Box::pin(driver);
-            tokio::select! {
-                result = client.batch_execute(SESSION_SETUP) => result?,
-                () = &mut driver => return Ok((client, tokio::spawn(async {}))),
-            }
-            Ok((client, tokio::spawn(driver)))
-        })
     }
 }

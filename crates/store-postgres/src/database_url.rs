@@ -1,23 +1,26 @@
 //! Parses libpq's connection URLs. No error repeats a part of the URL that could be a password.
 
+mod parameters;
+
 use std::fmt;
-use std::path::PathBuf;
+use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
+use socket2::TcpKeepalive;
 use tokio_postgres::Config;
-use tokio_postgres::config::{ChannelBinding, SslMode, TargetSessionAttrs};
 
 use crate::OpenError;
-use crate::tls::{Mode, TlsSettings};
+use crate::tls::TlsSettings;
 
 const FORMAT: &str = "use postgres://USER:PASSWORD@HOST:PORT/DATABASE";
 const ESCAPE: &str =
     "percent-encode characters such as @, /, ? and % in the password and in parameters";
-const PARAMETERS: &str = "application_name, channel_binding, connect_timeout, dbname, host, options, password, port, sslcert, sslkey, sslmode, sslrootcert, target_session_attrs and user";
 const DEFAULT_PORT: u16 = 5432;
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Keepalives stop a NAT gateway from dropping the idle connections of the pool.
+const DEFAULT_KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// A PostgreSQL URL in libpq's format: `postgres://user:password@host:port,host:port/database`.
 ///
@@ -25,86 +28,66 @@ const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// the parameters.
 #[derive(Clone)]
 pub struct DatabaseUrl {
-    /// The settings that all hosts share.
-    config: Config,
-    /// Names, addresses or socket directories, each with its port.
-    hosts: Vec<(String, Option<u16>)>,
-    default_port: u16,
+    /// The settings of the start-up message and of authentication.
+    pub(crate) config: Config,
+    pub(crate) hosts: Vec<Host>,
     pub(crate) tls: TlsSettings,
-    /// The time limit for connecting to one host, including TLS and authentication.
+    /// The time limit for connecting to one address, including TLS and authentication.
     pub(crate) connect_timeout: Duration,
+    pub(crate) has_keepalives: bool,
+    pub(crate) keepalive: TcpKeepalive,
+    pub(crate) tcp_user_timeout: Option<Duration>,
+    /// The authentication methods that `require_auth` does not allow.
+    pub(crate) forbidden_methods: Vec<&'static str>,
 }
 
-impl DatabaseUrl {
-    /// Returns the name and the connection settings of each host.
-    pub(crate) fn hosts(&self) -> impl Iterator<Item = (String, Config)> {
-        self.hosts.iter().map(|(host, port)| {
-            let port = port.unwrap_or(self.default_port);
-            let mode = if host.starts_with('/') {
-                Mode::Disable
-            } else {
-                self.tls.mode()
-            };
-            let mut config = self.config.clone();
-            config.host(host).port(port).ssl_mode(match mode {
-                Mode::Disable => SslMode::Disable,
-                Mode::Prefer => SslMode::Prefer,
-                Mode::Require | Mode::VerifyCa | Mode::VerifyFull => SslMode::Require,
-            });
-            let name = if host.contains(':') {
-                format!("[{host}]:{port}")
-            } else {
-                format!("{host}:{port}")
-            };
-            (name, config)
-        })
-    }
+/// One server of a URL.
+#[derive(Clone)]
+pub(crate) struct Host {
+    /// A name, an address or a socket directory.
+    pub(crate) name: String,
+    /// The address to use instead of resolving the name.
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) port: u16,
+}
 
-    /// Applies a parameter. Returns `false` if its name is unknown.
-    fn set(&mut self, name: &str, value: String) -> Result<bool, OpenError> {
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, port, .. } = self;
+        if name.contains(':') {
+            write!(f, "[{name}]:{port}")
+        } else {
+            write!(f, "{name}:{port}")
+        }
+    }
+}
+
+/// The lists `host`, `hostaddr` and `port`, whose items correspond.
+#[derive(Default)]
+struct HostLists {
+    names: Vec<String>,
+    addresses: Vec<Option<IpAddr>>,
+    ports: Vec<Option<u16>>,
+    default_port: Option<u16>,
+}
+
+impl HostLists {
+    /// Applies a parameter. Returns `false` if it is not one of the lists.
+    fn set(&mut self, name: &str, value: &str) -> Result<bool, OpenError> {
+        let items = value.split(',').map(|it| (!it.is_empty()).then_some(it));
         match name {
-            "user" => _ = self.config.user(value),
-            "password" => _ = self.config.password(value),
-            "dbname" => _ = self.config.dbname(value),
-            "options" => _ = self.config.options(value),
-            "application_name" => _ = self.config.application_name(value),
-            "host" => {
-                self.hosts = value
-                    .split(',')
-                    .map(|host| (host.to_owned(), None))
-                    .collect()
+            "host" => self.names = value.split(',').map(str::to_owned).collect(),
+            "hostaddr" if value.is_empty() => self.addresses.clear(),
+            "hostaddr" => {
+                let addresses = items.map(|item| item.map(str::parse).transpose());
+                self.addresses = (addresses.collect::<Result<_, _>>())
+                    .map_err(|_| invalid("hostaddr must list IP addresses; put names in host"))?;
             }
-            "port" => self.default_port = parse_port(&value)?,
-            "sslmode" => self.tls.mode = Some(value.parse()?),
-            "sslrootcert" => self.tls.roots = Some(PathBuf::from(value)),
-            "sslcert" => self.tls.certificate = Some(PathBuf::from(value)),
-            "sslkey" => self.tls.key = Some(PathBuf::from(value)),
-            "connect_timeout" => {
-                let seconds = value
-                    .parse()
-                    .ok()
-                    .filter(|seconds| (1..=60).contains(seconds));
-                let seconds =
-                    seconds.ok_or_else(|| invalid("connect_timeout must be 1 to 60 seconds"))?;
-                self.connect_timeout = Duration::from_secs(seconds);
-            }
-            "channel_binding" => {
-                self.config.channel_binding(match value.as_str() {
-                    "disable" => ChannelBinding::Disable,
-                    "prefer" => ChannelBinding::Prefer,
-                    "require" => ChannelBinding::Require,
-                    _ => {
-                        return Err(invalid(
-                            "channel_binding must be disable, prefer or require",
-                        ));
-                    }
-                });
-            }
-            "target_session_attrs" => {
-                if !matches!(value.as_str(), "read-write" | "primary" | "any") {
-                    return Err(invalid(
-                        "target_session_attrs must be read-write, because the coordinator writes",
-                    ));
+            "port" => {
+                let ports = items.map(|item| item.map(parse_port).transpose());
+                match ports.collect::<Result<Vec<_>, _>>()?.as_slice() {
+                    [port] => self.default_port = *port,
+                    ports => self.ports = ports.to_vec(),
                 }
             }
             _ => return Ok(false),
@@ -112,20 +95,59 @@ impl DatabaseUrl {
         Ok(true)
     }
 
-    fn set_all(&mut self, query: &str) -> Result<(), OpenError> {
+    fn into_hosts(self) -> Result<Vec<Host>, OpenError> {
+        let no_host = || invalid(format_args!("it has no host; {FORMAT}"));
+        let count = self.names.len().max(self.addresses.len());
+        if count == 0 {
+            return Err(no_host());
+        }
+        let fits = |length: usize| length == 0 || length == count;
+        let has_one_port = self.ports.len() == 1;
+        if !(fits(self.names.len()) && fits(self.addresses.len()))
+            || !(has_one_port || fits(self.ports.len()))
+        {
+            return Err(invalid(
+                "the lists host, hostaddr and port differ in length; give one item for each host",
+            ));
+        }
+        let host = |index: usize| {
+            let address = self.addresses.get(index).copied().flatten();
+            let name = self.names.get(index).filter(|name| !name.is_empty());
+            let name = name.cloned().or_else(|| address.map(|it| it.to_string()));
+            let port = self.ports.get(if has_one_port { 0 } else { index });
+            let port = port.copied().flatten().or(self.default_port);
+            Ok(Host {
+                name: name.ok_or_else(no_host)?,
+                address,
+                port: port.unwrap_or(DEFAULT_PORT),
+            })
+        };
+        (0..count).map(host).collect()
+    }
+}
+
+impl DatabaseUrl {
+    /// Applies the parameters. `may_hold_password` is set if their names must not be repeated.
+    fn set_all(
+        &mut self,
+        lists: &mut HostLists,
+        query: &str,
+        may_hold_password: bool,
+    ) -> Result<(), OpenError> {
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            if !self.set(name, decode(value)?)? {
-                // After an unescaped `&`, the name would be the rest of the password.
-                let name = if query.contains("password=") {
-                    String::new()
-                } else {
-                    format!(" `{name}`")
-                };
-                return Err(invalid(format_args!(
-                    "unknown parameter{name}; the supported ones are {PARAMETERS}"
-                )));
+            let (name, value) = (decode(name)?, decode(value)?);
+            if lists.set(&name, &value)? || self.set(&name, &value)? {
+                continue;
             }
+            return Err(if may_hold_password {
+                invalid(format_args!("unknown parameter; {ESCAPE}"))
+            } else {
+                invalid(format_args!(
+                    "unknown parameter `{}`; remove it, or use the name that libpq has for it",
+                    name.escape_debug()
+                ))
+            });
         }
         Ok(())
     }
@@ -141,35 +163,38 @@ impl FromStr for DatabaseUrl {
             .or_else(|| text.strip_prefix("postgresql://"));
         let rest = rest
             .ok_or_else(|| invalid(format_args!("it does not start with postgres://; {FORMAT}")))?;
-        let (credentials, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
-        if credentials.contains(['/', '?']) {
+        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let (credentials, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
+        let hosts = hosts.split(',').filter(|host| !host.is_empty());
+        let hosts: Result<(Vec<_>, Vec<_>), _> = hosts.map(parse_host).collect();
+        // An unescaped `/` or `?` moves the rest of a password, and the `@` after it, to the right.
+        if database.contains('@') || (hosts.is_err() && query.contains('@')) {
             return Err(invalid(ESCAPE));
         }
-        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (hosts, database) = rest.split_once('/').unwrap_or((rest, ""));
-        let hosts = hosts.split(',').filter(|host| !host.is_empty());
+        let mut lists = HostLists::default();
+        (lists.names, lists.ports) = hosts?;
         let mut url = Self {
             config: Config::new(),
-            hosts: hosts.map(parse_host).collect::<Result<_, _>>()?,
-            default_port: DEFAULT_PORT,
+            hosts: Vec::new(),
             tls: TlsSettings::default(),
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
+            has_keepalives: true,
+            keepalive: TcpKeepalive::new().with_time(DEFAULT_KEEPALIVE),
+            tcp_user_timeout: None,
+            forbidden_methods: Vec::new(),
         };
-        url.config
-            .application_name("parallax")
-            .target_session_attrs(TargetSessionAttrs::ReadWrite);
-        // Keepalives stop a NAT gateway from dropping the idle connections of the pool.
-        url.config.keepalives_idle(Duration::from_secs(30));
+        url.config.application_name("parallax");
         let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
         for (name, value) in [("user", user), ("password", password), ("dbname", database)] {
             if !value.is_empty() {
-                url.set(name, decode(value)?)?;
+                url.set(name, &decode(value)?)?;
             }
         }
-        url.set_all(query)?;
-        if url.hosts.is_empty() || url.hosts.iter().any(|(host, _)| host.is_empty()) {
-            return Err(invalid(format_args!("it has no host; {FORMAT}")));
-        }
+        // After an unescaped `&` or `?`, a parameter's name would be the rest of the password.
+        let may_hold_password = query.contains("password=") || query.contains('@');
+        url.set_all(&mut lists, query, may_hold_password)?;
+        url.hosts = lists.into_hosts()?;
         if url.config.get_user().is_none() {
             return Err(invalid(format_args!("it has no user; {FORMAT}")));
         }
@@ -180,7 +205,7 @@ impl FromStr for DatabaseUrl {
 
 impl fmt::Display for DatabaseUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hosts: Vec<String> = self.hosts().map(|(name, _)| name).collect();
+        let hosts: Vec<String> = self.hosts.iter().map(Host::to_string).collect();
         let user = self.config.get_user().unwrap_or_default();
         let database = self.config.get_dbname().unwrap_or(user);
         write!(f, "postgres://{user}@{}/{database}", hosts.join(","))
@@ -267,8 +292,23 @@ mod tests {
             ("postgres://db/app", "no user"),
             ("postgres://me@db?password=a&s3cret", "unknown parameter;"),
             (
-                "postgres://me:s3cret@db?ssl=true",
-                "unknown parameter `ssl`",
+                "postgres://me:s3cret@db?pgbouncer=true",
+                "unknown parameter `pgbouncer`",
+            ),
+            ("postgres://me:a?s3cret@db/app", "percent-encode"),
+            ("postgres://me:1?s3cret@db/app", "percent-encode"),
+            ("postgres://me:a@b?s3cret@db/app", "percent-encode"),
+            ("postgres://me:a@b/s3cret@db/app", "percent-encode"),
+            ("postgres://me@a,b,c?port=1,2", "differ in length"),
+            ("postgres://me@db?gssencmode=require", "gssencmode must be"),
+            (
+                "postgres://me@db?sslcertmode=require",
+                "sslcertmode must be",
+            ),
+            ("postgres://me@db?sslcrl=a.pem", "cannot honour sslcrl"),
+            (
+                "postgres://me@db?requirepeer=me",
+                "cannot honour requirepeer",
             ),
             ("postgres://me:s3cret@db?sslmode=yes", "sslmode must be"),
             (
@@ -276,7 +316,7 @@ mod tests {
                 "needs sslrootcert",
             ),
             ("postgres://me:s3cret@db?sslcert=a.pem", "sslkey"),
-            ("postgres://me:s3cret@db?connect_timeout=0", "1 to 60"),
+            ("postgres://me:s3cret@db?connect_timeout=3s", "whole number"),
             (
                 "postgres://me@db?target_session_attrs=standby",
                 "must be read-write",

@@ -40,7 +40,7 @@ const fn name(collection: Collection) -> &'static str {
 }
 
 /// Returns the context that binds a ciphertext to its row.
-fn context(collection: &str, id: &[u8]) -> Vec<u8> {
+pub(crate) fn context(collection: &str, id: &[u8]) -> Vec<u8> {
     [b"entry\0", collection.as_bytes(), b"\0", id].concat()
 }
 
@@ -68,7 +68,7 @@ pub(crate) async fn read(
         .await?;
     let value = rows
         .first()
-        .map(|row| decrypt(&store.shared.keyring, collection, id, row.column(0)?));
+        .map(|row| decrypt(store.shared.keys.ring(), collection, id, row.column(0)?));
     value.transpose()
 }
 
@@ -99,7 +99,7 @@ pub(crate) async fn page(
         .await?
     {
         let id = String::from_utf8(row.column(0)?).map_err(|_| corrupt("an entry's ID"))?;
-        let value = decrypt(&store.shared.keyring, collection, &id, row.column(1)?)?;
+        let value = decrypt(store.shared.keys.ring(), collection, &id, row.column(1)?)?;
         entries.push((id, value));
         tokio::task::consume_budget().await;
     }
@@ -163,7 +163,7 @@ pub(crate) async fn prepare<'a>(
         cursor,
         ..
     } = transaction;
-    let keyring = &store.shared.keyring;
+    let keyring = store.shared.keys.ring();
     let mut statements = write(keyring, writes)?;
     if let Some(advance) = cursor {
         if let Some(conflict) = feed::check_cursor(open, advance).await? {

@@ -46,12 +46,24 @@ pub enum OpenError {
     /// The database's secrets are encrypted with another key.
     #[error(
         "the secrets in the database are encrypted with key {needed}, but the secrets key file \
-         holds key {given}; give every coordinator the key file that the database was set up with"
+         holds key {given}; give every coordinator the key file that the database was set up with, \
+         or the new one after a rotation"
     )]
     OtherKey {
         /// The ID of the key in the file.
         given: String,
         /// The ID of the database's key.
+        needed: String,
+    },
+    /// A key rotation is in progress, and one of its two keys is missing.
+    #[error(
+        "a key rotation is unfinished, so the database needs key {needed}, but the key files hold \
+         key {given}; run `rotate-key` again, or pass the other key with --next-secrets-key-file"
+    )]
+    UnfinishedRotation {
+        /// The IDs of the keys in the files.
+        given: String,
+        /// The IDs of the database's new and old key.
         needed: String,
     },
     /// A newer release has changed the schema in a way that this one cannot use.
@@ -117,6 +129,20 @@ impl SqlError {
         }
     }
 
+    pub(crate) fn tls(message: impl fmt::Display) -> Self {
+        Self {
+            message: message.to_string(),
+            cause: Cause::Tls,
+        }
+    }
+
+    pub(crate) fn client(message: impl fmt::Display) -> Self {
+        Self {
+            message: message.to_string(),
+            cause: Cause::Client,
+        }
+    }
+
     /// Returns the error for a result that has other rows or columns than the statement selects.
     pub(crate) fn unexpected_result(problem: impl fmt::Display) -> Self {
         Self {
@@ -135,8 +161,10 @@ impl SqlError {
 
     /// Returns `true` if other connections to the same server are probably unusable too.
     pub(crate) fn is_server_lost(&self) -> bool {
-        let is_lost =
-            |code: &str| code == "25006" || code.starts_with("08") || code.starts_with("57P");
+        // The proxies of hosted databases report their own faults as XX000.
+        let is_lost = |code: &str| {
+            matches!(code, "25006" | "XX000") || code.starts_with("08") || code.starts_with("57P")
+        };
         matches!(self.cause, Cause::Network) || self.code().is_some_and(is_lost)
     }
 
@@ -151,8 +179,17 @@ impl SqlError {
         self.is_server_lost() || self.code().is_some_and(is_transient)
     }
 
+    /// Returns `true` if the statement or its data is at fault, so that it would fail again even
+    /// after an operator has repaired credentials, privileges or the schema.
+    fn is_permanent(&self) -> bool {
+        // The classes are data exceptions, constraint violations, size limits and the store's own.
+        let is_own_fault = |code: &str| matches!(code.get(..2), Some("22" | "23" | "54" | "PX"));
+        matches!(self.cause, Cause::Result)
+            || (self.code().is_some_and(is_own_fault) && !self.is_transient())
+    }
+
     /// Returns advice for an error that an operator must fix.
-    fn fix(&self) -> Option<&'static str> {
+    pub(crate) fn fix(&self) -> Option<&'static str> {
         const CREDENTIALS: &str =
             "check the user and password in the URL, and the server's pg_hba.conf";
         match &self.cause {
@@ -188,7 +225,8 @@ impl SqlError {
         }
     }
 
-    fn fenced(&self) -> Option<StoreError> {
+    /// Returns the error for a stale fence, if that is what the server reported.
+    pub(crate) fn fenced(&self) -> Option<StoreError> {
         let Cause::Server(error) = &self.cause else {
             return None;
         };
@@ -211,14 +249,8 @@ impl From<tokio_postgres::Error> for SqlError {
             };
         }
         let summary = error.to_string();
-        let io = error
-            .source()
-            .and_then(|source| source.downcast_ref::<std::io::Error>());
-        let is_broken = io.is_some_and(|io| io.kind() != std::io::ErrorKind::InvalidData);
         // The client library exposes the kind of an error only in its text.
-        let cause = if summary.contains("TLS") && !is_broken {
-            Cause::Tls
-        } else if summary.contains("authentication") || summary.contains("configuration") {
+        let cause = if summary.contains("authentication") || summary.contains("configuration") {
             Cause::Client
         } else {
             Cause::Network
@@ -236,11 +268,10 @@ impl From<SqlError> for StoreError {
         if let Some(fenced) = error.fenced() {
             return fenced;
         }
-        // An operator can repair credentials, certificates and privileges while the store runs.
-        if error.is_transient() || error.fix().is_some() {
-            return Self::retryable(format_args!("PostgreSQL: {}", error.message));
+        if error.is_permanent() {
+            return Self::permanent(format_args!("PostgreSQL: {}", error.message));
         }
-        Self::permanent(format_args!("PostgreSQL: {}", error.message))
+        Self::retryable(format_args!("PostgreSQL: {}", error.message))
     }
 }
 

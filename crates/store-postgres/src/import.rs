@@ -56,6 +56,7 @@ impl Import {
         let keyring = Keyring::new(Key::open_given(key_file)?);
         let database = Database::new(url, 1, QUERY_TIMEOUT)?;
         schema::upgrade(&database, STEPS).await?;
+        schema::add_primary_keys(&database).await?;
         let mut transaction = database.begin(Vec::new()).await?;
         let found = transaction.run(vec![sql(INSPECT).bind(IMPORTING)]).await?;
         let (is_in_use, is_unfinished, has_data): (bool, bool, bool) =

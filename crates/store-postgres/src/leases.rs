@@ -87,7 +87,8 @@ impl PostgresStore {
     pub async fn join(&self, replica_id: &str, info: Vec<u8>) -> Result<Incarnation, StoreError> {
         let sealed = self
             .shared
-            .keyring
+            .keys
+            .ring()
             .seal(&context(replica_id), &info)
             .map_err(StoreError::retryable)?;
         let durable = *self.durable.borrow();
@@ -95,14 +96,18 @@ impl PostgresStore {
              VALUES (parallax.allocate('incarnation', 1), $1, $2, parallax.now_us() + $3, $4)
              ON CONFLICT (id) DO UPDATE SET incarnation = excluded.incarnation, info = excluded.info,
                  is_draining = false, expires_us = excluded.expires_us, durable = excluded.durable
-             RETURNING incarnation, parallax.announce('cluster')");
+             RETURNING parallax.announce('cluster')");
         let insert = insert
             .bind(replica_id)
             .bind(sealed)
             .bind(micros(INITIAL_TTL))
             .bind(durable);
+        let mut statements = vec![insert];
+        statements.extend(self.shared.keys.record(replica_id));
+        statements
+            .push(sql("SELECT incarnation FROM parallax.replicas WHERE id = $1").bind(replica_id));
         Ok(Incarnation(
-            self.write_unfenced(vec![insert]).await?.number(0)?,
+            self.write_unfenced(statements).await?.number(0)?,
         ))
     }
 
@@ -147,7 +152,7 @@ impl PostgresStore {
         let (owners, fences): (Vec<i64>, Vec<i64>) = (rows.column(6)?, rows.column(7)?);
         for row in rows.iter().skip(1) {
             let id: String = row.column(0)?;
-            let info = self.shared.keyring.open(&context(&id), row.column(2)?);
+            let info = self.shared.keys.ring().open(&context(&id), row.column(2)?);
             view.replicas.push(Replica {
                 info: info.map_err(|error| {
                     StoreError::permanent(format_args!("replica {id}: {error}"))
@@ -291,7 +296,7 @@ fn free(owner: Incarnation, leases: Vec<u16>) -> Statement<'static> {
     transfer.bind(owner.0).bind_all(leases)
 }
 
-fn context(replica_id: &str) -> Vec<u8> {
+pub(crate) fn context(replica_id: &str) -> Vec<u8> {
     [b"replica\0", replica_id.as_bytes()].concat()
 }
 

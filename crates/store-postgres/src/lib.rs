@@ -10,6 +10,7 @@
 mod applied;
 mod chunks;
 mod codec;
+mod connector;
 mod database;
 mod database_url;
 mod entries;
@@ -17,6 +18,7 @@ mod error;
 mod evidence;
 mod feed;
 mod import;
+mod keys;
 mod leases;
 mod monitors;
 mod ordinals;
@@ -25,6 +27,7 @@ mod postgres_store;
 mod queue;
 mod rollup_blocks;
 mod rollups;
+mod rotation;
 mod schema;
 mod spools;
 mod sql;
@@ -42,6 +45,13 @@ pub use import::Import;
 pub use leases::{ClusterView, Incarnation, LEADER_LEASE, Lease, Renewal, Replica};
 pub use postgres_store::{Options, PostgresStore};
 pub use schema::{Migration, migrate};
+
+/// Items that only other Parallax crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::rotation::rotate_key;
+    pub use crate::schema::migrate_and_repair;
+}
 
 #[cfg(test)]
 mod tests;

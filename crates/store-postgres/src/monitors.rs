@@ -26,7 +26,7 @@ pub(crate) async fn commit(
     let (put, existed) = if write.is_delete() {
         (None, !open.run(deletion(id)).await?.is_empty())
     } else {
-        let (stored, generation) = lock(&mut open, &store.shared.keyring, id).await?;
+        let (stored, generation) = lock(&mut open, store.shared.keys.ring(), id).await?;
         let existed = stored.is_some();
         (write.into_put(id, stored, generation), existed)
     };
@@ -40,7 +40,7 @@ pub(crate) async fn commit(
     let changed = put.as_ref().filter(|put| put.changed);
     if let Some(put) = changed {
         let monitor = std::slice::from_ref(&put.monitor);
-        statements.push(upsert(&store.shared.keyring, monitor)?);
+        statements.push(upsert(store.shared.keys.ring(), monitor)?);
     }
     if put.is_none() || changed.is_some() || !transaction.is_empty() {
         open.commit(statements).await?;
@@ -115,7 +115,7 @@ pub(crate) async fn read(
     let select = sql("SELECT id, generation, spec FROM parallax.monitors WHERE id = $1");
     let rows = store.read(select.bind(id.as_str())).await?;
     rows.first()
-        .map(|row| decode(&store.shared.keyring, row))
+        .map(|row| decode(store.shared.keys.ring(), row))
         .transpose()
 }
 
@@ -133,7 +133,7 @@ pub(crate) async fn page(
         .read(select.bind(after.map_or("", MonitorId::as_str)).bind(limit))
         .await?
     {
-        monitors.push(decode(&store.shared.keyring, &row)?);
+        monitors.push(decode(store.shared.keys.ring(), &row)?);
         tokio::task::consume_budget().await;
     }
     Ok(monitors)
@@ -154,8 +154,8 @@ pub(crate) async fn all(store: &PostgresStore) -> Result<Vec<Monitor>, StoreErro
 }
 
 /// Returns the context that binds a ciphertext to its row.
-fn context(id: &MonitorId) -> Vec<u8> {
-    [b"monitor\0", id.as_str().as_bytes()].concat()
+pub(crate) fn context(id: &str) -> Vec<u8> {
+    [b"monitor\0", id.as_bytes()].concat()
 }
 
 fn encode(keyring: &Keyring, monitor: &Monitor) -> Result<Vec<u8>, StoreError> {
@@ -163,7 +163,7 @@ fn encode(keyring: &Keyring, monitor: &Monitor) -> Result<Vec<u8>, StoreError> {
     let spec = monitor.spec.to_unredacted_json().map_err(unwritable)?;
     let plain = serde_json::to_vec(&spec).map_err(unwritable)?;
     keyring
-        .seal(&context(&monitor.id), &plain)
+        .seal(&context(monitor.id.as_str()), &plain)
         .map_err(StoreError::retryable)
 }
 
@@ -173,7 +173,7 @@ fn decode(keyring: &Keyring, row: &Row) -> Result<Monitor, StoreError> {
         .column::<&str>(0)?
         .parse()
         .map_err(|_| corrupt("a monitor's name"))?;
-    let plain = keyring.open(&context(&id), row.column(2)?);
+    let plain = keyring.open(&context(id.as_str()), row.column(2)?);
     let plain =
         plain.map_err(|error| StoreError::permanent(format_args!("monitor {id}: {error}")))?;
     // Discard the parser's error, which could quote a secret from the spec.

@@ -1,7 +1,7 @@
 //! The store's handle, and how it is opened.
 
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
@@ -10,9 +10,9 @@ use store::{DEFAULT_FEED_CAPACITY, FeedPosition, Position, StoreError};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_postgres::Row;
-use vault::{Key, Keyring};
 
 use crate::database::{Database, Fence, QUERY_TIMEOUT, Transaction};
+use crate::keys::Keys;
 use crate::partitions::Partitions;
 use crate::queue::Queue;
 use crate::sql::{Columns as _, Statement, sql};
@@ -37,6 +37,8 @@ pub struct Options {
     pub flush_interval: Duration,
     /// Maximum number of entries in the transition feed.
     pub feed_capacity: usize,
+    /// A second master key, which a rotation can make the database's key while the store is open.
+    pub next_key_file: Option<PathBuf>,
 }
 
 impl Default for Options {
@@ -46,6 +48,7 @@ impl Default for Options {
             pool_size: 8,
             flush_interval: Duration::from_secs(1),
             feed_capacity: DEFAULT_FEED_CAPACITY,
+            next_key_file: None,
         }
     }
 }
@@ -55,7 +58,7 @@ pub(crate) struct Shared {
     pub(crate) options: Options,
     pub(crate) database: Database,
     pub(crate) renewals: Database,
-    pub(crate) keyring: Keyring,
+    pub(crate) keys: Keys,
     pub(crate) queue: Queue,
     pub(crate) partitions: Partitions,
     /// The average number of batches in the chunks that were last read.
@@ -105,21 +108,21 @@ impl PostgresStore {
         key_file: &Path,
         options: Options,
     ) -> Result<Self, OpenError> {
-        let keyring = Keyring::new(Key::open_given(key_file)?);
+        let keys = Keys::open(key_file, options.next_key_file.as_deref())?;
         let database = Database::new(url, options.pool_size, QUERY_TIMEOUT)?;
-        schema::prepare(&database, keyring.id(), options.migrate).await?;
+        schema::prepare(&database, &keys, options.migrate).await?;
         let start = sql(
             "SELECT greatest(parallax.position_clock(), (SELECT max(position) FROM parallax.applied)), head FROM parallax.feed_state",
         );
         let start = database.read(start).await?;
         let position = start.number(0)?;
-        let notifications = Database::new(url, 1, HEARTBEAT_TIMEOUT)?.following(&database);
-        let renewals = Database::new(url, 1, HEARTBEAT_TIMEOUT)?.following(&database);
+        let notifications = database.dedicated(HEARTBEAT_TIMEOUT)?;
+        let renewals = database.dedicated(HEARTBEAT_TIMEOUT)?;
         let shared = Arc::new(Shared {
             options,
             database,
             renewals,
-            keyring,
+            keys,
             queue: Queue::new(position),
             partitions: Partitions::default(),
             batches_per_chunk: AtomicUsize::new(1),

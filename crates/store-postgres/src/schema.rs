@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use tokio_postgres::Row;
-use vault::KeyId;
 
 use crate::database::{Database, QUERY_TIMEOUT};
+use crate::keys::Keys;
 use crate::sql::{Columns as _, Statement, sql};
 use crate::{DatabaseUrl, OpenError};
 
@@ -26,11 +26,14 @@ pub(crate) const STEPS: &[Step] = &[Step {
     oldest_program: 1,
 }];
 
+/// Adds what the first release of schema 1 lacked. It can be repeated.
+const PRIMARY_KEYS: &str = include_str!("../migrations/primary_keys.sql");
+
 /// Stored in place of the key's ID while an import is unfinished.
 pub(crate) const IMPORTING: &str = "importing";
 
 /// The time limit for one step, and for waiting for another replica's migration.
-const MIGRATION_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const MIGRATION_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Waits for other migrations, and creates the schema. `CREATE SCHEMA IF NOT EXISTS` would need the
 /// privilege to create one even if it exists.
@@ -57,30 +60,58 @@ pub struct Migration {
 /// # Errors
 /// Fails if the database is unreachable, the role lacks privileges, or the schema is too new.
 pub async fn migrate(url: &DatabaseUrl) -> Result<Migration, OpenError> {
-    upgrade(&Database::new(url, 1, QUERY_TIMEOUT)?, STEPS).await
+    Ok(migrate_and_repair(url).await?.0)
+}
+
+/// Like [`migrate`], and also returns whether it added primary keys to an existing schema.
+///
+/// # Errors
+/// Fails like [`migrate`].
+pub async fn migrate_and_repair(url: &DatabaseUrl) -> Result<(Migration, bool), OpenError> {
+    let database = Database::new(url, 1, QUERY_TIMEOUT)?;
+    let migration = upgrade(&database, STEPS).await?;
+    Ok((migration, add_primary_keys(&database).await?))
+}
+
+async fn lacks_primary_keys(database: &Database) -> Result<bool, OpenError> {
+    let count = sql("SELECT count(*) < 2 FROM pg_index WHERE indisprimary
+         AND indrelid IN ('parallax.schema_info'::regclass, 'parallax.feed_state'::regclass)");
+    Ok(database.read(count).await?.column(0)?)
+}
+
+/// Returns whether any key was missing.
+pub(crate) async fn add_primary_keys(database: &Database) -> Result<bool, OpenError> {
+    if !lacks_primary_keys(database).await? {
+        return Ok(false);
+    }
+    let mut transaction = database.begin(Vec::new()).await?;
+    transaction.run_script(PREPARE, MIGRATION_TIMEOUT).await?;
+    match transaction.run_script(PRIMARY_KEYS, QUERY_TIMEOUT).await {
+        Err(error) if error.code() == Some("55P03") => Err(OpenError::Rejected {
+            problem: "cannot add primary keys, because another session has locked the tables"
+                .to_owned(),
+            fix: "wait for any running backup, and then run `parallax-coordinator migrate`",
+        }),
+        result => {
+            result?;
+            transaction.commit(Vec::new()).await?;
+            Ok(true)
+        }
+    }
 }
 
 /// Checks the schema and the key, and migrates if necessary and allowed. The first key that is used
 /// with a database becomes its key.
 pub(crate) async fn prepare(
     database: &Database,
-    key: KeyId,
+    keys: &Keys,
     may_migrate: bool,
 ) -> Result<(), OpenError> {
     let info = inspect(database, STEPS).await?;
-    let given = key.to_string();
-    let check_key = |stored: Option<String>| match stored {
-        Some(stored) if stored == IMPORTING => Err(OpenError::Rejected {
-            problem: "an import into the database is running or was interrupted".to_owned(),
-            fix: "wait for it to finish, or run `parallax-coordinator import` again",
-        }),
-        Some(needed) if needed != given => Err(OpenError::OtherKey {
-            given: given.clone(),
-            needed,
-        }),
-        Some(_) | None => Ok(()),
-    };
-    check_key(info.key_id.clone())?;
+    if let Some(stored) = &info.key_id {
+        reject_import(stored)?;
+        keys.follow(stored)?;
+    }
     let (found, needed) = (info.version, version_of(STEPS));
     if found < needed {
         if !may_migrate {
@@ -91,15 +122,47 @@ pub(crate) async fn prepare(
             tracing::info!(from, to, "migrated the database schema");
         }
     }
+    // Only logical replication needs the keys, so a replica also starts without them.
+    if may_migrate {
+        if let Err(error) = add_primary_keys(database).await {
+            tracing::warn!(%error, "two tables lack the primary keys that logical replication needs");
+        }
+    } else if lacks_primary_keys(database).await? {
+        tracing::warn!(
+            "two tables lack the primary keys that logical replication needs; run `parallax-coordinator migrate`"
+        );
+    }
     if info.key_id.is_some() {
         return Ok(());
     }
     let adopt =
         sql("UPDATE parallax.schema_info SET key_id = coalesce(key_id, $1) RETURNING key_id");
-    let stored = database
-        .write(Vec::new(), vec![adopt.bind(given.as_str())])
-        .await?;
-    check_key(stored.column(0)?)
+    let adopt = adopt.bind(keys.ring().id().to_string());
+    let stored: String = database.write(Vec::new(), vec![adopt]).await?.column(0)?;
+    reject_import(&stored)?;
+    keys.follow(&stored)
+}
+
+/// Fails unless a coordinator or an import has given the database a key.
+pub(crate) async fn require_key(database: &Database) -> Result<(), OpenError> {
+    let Some(stored) = inspect(database, STEPS).await?.key_id else {
+        return Err(OpenError::Rejected {
+            problem: "the database has no key, because no coordinator has used it".to_owned(),
+            fix: "check the name of the database in the URL",
+        });
+    };
+    reject_import(&stored)?;
+    add_primary_keys(database).await.map(drop)
+}
+
+fn reject_import(key_id: &str) -> Result<(), OpenError> {
+    if key_id != IMPORTING {
+        return Ok(());
+    }
+    Err(OpenError::Rejected {
+        problem: "an import into the database is running or was interrupted".to_owned(),
+        fix: "wait for it to finish, or run `parallax-coordinator import` again",
+    })
 }
 
 /// Applies the steps that the database lacks.
@@ -120,6 +183,10 @@ pub(crate) async fn upgrade(database: &Database, steps: &[Step]) -> Result<Migra
         transaction
             .run_script(step.script, MIGRATION_TIMEOUT)
             .await?;
+        // In a database that publishes all tables, the next statement needs a primary key.
+        if version == 1 {
+            transaction.run_script(PRIMARY_KEYS, QUERY_TIMEOUT).await?;
+        }
         let record = sql("UPDATE parallax.schema_info SET version = $1, oldest_program = $2");
         transaction
             .run(vec![record.bind(version).bind(step.oldest_program)])

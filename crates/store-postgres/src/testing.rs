@@ -3,6 +3,7 @@
 //! The server listens on a loopback port. PostgreSQL refuses to run as root, so for root it runs as
 //! the user `postgres`.
 
+use std::env::var_os;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
@@ -46,7 +47,11 @@ impl Server {
 
     /// Like [`Self::start`], with additional lines for `postgresql.conf`.
     pub fn start_with(settings: &str) -> io::Result<Self> {
-        let mut server = Self::new()?;
+        Self::start_from(find_programs()?, settings)
+    }
+
+    fn start_from(programs: PathBuf, settings: &str) -> io::Result<Self> {
+        let mut server = Self::new(programs)?;
         let mut initdb = server.command("initdb");
         run(initdb.args(["-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync"]))?;
         fs::write(server.folder.join("data/pg_hba.conf"), ACCESS)?;
@@ -79,9 +84,28 @@ impl Server {
         }
     }
 
-    fn new() -> io::Result<Self> {
+    /// Starts the server of [`Self::start_or_skip`], and then the newer version that
+    /// `tests/fixtures/postgresql.sh` installs. That one needs micromamba, so it is never required.
+    ///
+    /// # Panics
+    /// Like [`Self::start_or_skip`].
+    #[expect(clippy::print_stderr, reason = "a skipped test reports why")]
+    pub fn each_version() -> impl Iterator<Item = Self> {
+        let newer = std::iter::once_with(|| {
+            let default = || Some(PathBuf::from(var_os("HOME")?).join(".cache/parallax/real"));
+            let real = (var_os("PARALLAX_REAL_DIR").map(PathBuf::from)).or_else(default)?;
+            let Ok(programs) = fs::canonicalize(real.join("postgresql/bin")) else {
+                eprintln!("skipped: the newer PostgreSQL is not installed; run `make real`");
+                return None;
+            };
+            let started = Self::start_from(programs, "");
+            Some(started.unwrap_or_else(|error| panic!("cannot start PostgreSQL: {error}")))
+        });
+        Self::start_or_skip().into_iter().chain(newer.flatten())
+    }
+
+    fn new(programs: PathBuf) -> io::Result<Self> {
         static SERVERS: AtomicU32 = AtomicU32::new(0);
-        let programs = find_programs()?;
         let id = |arguments: &[&str]| {
             run(Command::new("id").args(arguments))?
                 .parse::<u32>()
@@ -207,7 +231,7 @@ impl Server {
 
     /// Starts a synchronous standby. From then on, commits on this server wait for the standby.
     pub fn standby(&self) -> io::Result<Self> {
-        let mut standby = Self::new()?;
+        let mut standby = Self::new(self.programs.clone())?;
         let mut backup = self.command("pg_basebackup");
         backup.args([
             "--write-recovery-conf",
@@ -288,7 +312,7 @@ pub fn url(ports: &[u16], database: &str) -> String {
 
 /// Returns the directory of PostgreSQL's programs: from `PATH`, or the newest of Debian's packages.
 fn find_programs() -> io::Result<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
+    let path = var_os("PATH").unwrap_or_default();
     let on_path = std::env::split_paths(&path).filter_map(|folder| {
         let program = fs::canonicalize(folder.join("initdb")).ok()?;
         program.parent().map(Path::to_owned)

@@ -2,9 +2,11 @@
 
 mod blocks;
 mod faults;
+mod hosting;
 mod leases;
 mod opening;
 mod proxy;
+mod rotation;
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -153,19 +155,17 @@ fn fresh_stores(server: &Server) -> impl Fn(usize) -> PostgresStore {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn passes_the_conformance_suite() {
-    let Some(server) = Server::start_or_skip() else {
-        return;
-    };
-    let fresh = fresh_stores(&server);
-    store::conformance::all(|| fresh(store::DEFAULT_FEED_CAPACITY)).await;
+    for server in Server::each_version() {
+        let fresh = fresh_stores(&server);
+        store::conformance::all(|| fresh(store::DEFAULT_FEED_CAPACITY)).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn passes_the_extended_conformance_suite() {
-    let Some(server) = Server::start_or_skip() else {
-        return;
-    };
-    let fresh = fresh_stores(&server);
-    store::conformance::extended(&fresh).await;
-    store::conformance::atomic_monitors(|| fresh(store::DEFAULT_FEED_CAPACITY)).await;
+    for server in Server::each_version() {
+        let fresh = fresh_stores(&server);
+        store::conformance::extended(&fresh).await;
+        store::conformance::atomic_monitors(|| fresh(store::DEFAULT_FEED_CAPACITY)).await;
+    }
 }

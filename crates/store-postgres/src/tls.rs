@@ -18,8 +18,8 @@ use x509::internal::{Chain, Host, verify_tls12_signature, verify_tls13_signature
 use crate::OpenError;
 use crate::database_url::invalid;
 
-/// The value of `sslmode`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The value of `sslmode`, from the weakest to the strongest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Mode {
     Disable,
     Prefer,
@@ -53,6 +53,15 @@ pub(crate) struct TlsSettings {
     pub(crate) roots: Option<PathBuf>,
     pub(crate) certificate: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
+    pub(crate) omits_certificate: bool,
+    /// Whether the host's name is left out of the handshake (SNI).
+    pub(crate) omits_name: bool,
+    /// Whether the handshake starts without PostgreSQL's request for it.
+    pub(crate) is_direct: bool,
+    /// The lowest allowed minor version of TLS 1.
+    pub(crate) min_version: Option<usize>,
+    /// The highest allowed minor version of TLS 1.
+    pub(crate) max_version: Option<usize>,
 }
 
 impl TlsSettings {
@@ -85,11 +94,37 @@ impl TlsSettings {
                 "a client certificate needs both sslcert and sslkey",
             ));
         }
+        if self.is_direct && self.mode() < Mode::Require {
+            return Err(invalid(
+                "sslnegotiation=direct needs sslmode=require or stronger",
+            ));
+        }
+        if self.versions().is_empty() {
+            return Err(invalid(
+                "ssl_min_protocol_version and ssl_max_protocol_version must allow TLSv1.2 or TLSv1.3",
+            ));
+        }
         Ok(())
+    }
+
+    fn versions(&self) -> Vec<&'static rustls::SupportedProtocolVersion> {
+        let allowed = self.min_version.unwrap_or(0)..=self.max_version.unwrap_or(usize::MAX);
+        let supported = [(3, &rustls::version::TLS13), (2, &rustls::version::TLS12)].into_iter();
+        let both = supported.filter(|(minor, _)| allowed.contains(minor));
+        both.map(|(_, version)| version).collect()
     }
 
     /// Reads the certificate files and returns a connector.
     pub(crate) fn connector(&self) -> Result<MakeRustlsConnect, OpenError> {
+        let mut config = self.client_config()?;
+        config.enable_sni = !self.omits_name;
+        if self.is_direct {
+            config.alpn_protocols = vec![b"postgresql".to_vec()];
+        }
+        Ok(MakeRustlsConnect::new(config))
+    }
+
+    fn client_config(&self) -> Result<ClientConfig, OpenError> {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let verifier = Verifier {
             roots: self.load_roots()?,
@@ -97,13 +132,14 @@ impl TlsSettings {
             algorithms: provider.signature_verification_algorithms,
         };
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
-            .with_safe_default_protocol_versions();
+            .with_protocol_versions(&self.versions());
         let builder = builder
             .map_err(invalid)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
-        let (Some(certificate), Some(key)) = (&self.certificate, &self.key) else {
-            return Ok(MakeRustlsConnect::new(builder.with_no_client_auth()));
+        let certificate = (self.certificate.as_ref()).filter(|_| !self.omits_certificate);
+        let (Some(certificate), Some(key)) = (certificate, &self.key) else {
+            return Ok(builder.with_no_client_auth());
         };
         let unusable = |error: &dyn std::fmt::Display| {
             invalid(format_args!(
@@ -115,8 +151,7 @@ impl TlsSettings {
         let chain = read_certificates("sslcert", certificate)?;
         let certified = x509::internal::certified_key(chain, secret, &provider);
         let resolver = SingleCertAndKey::from(certified.map_err(|error| unusable(&error))?);
-        let config = builder.with_client_cert_resolver(Arc::new(resolver));
-        Ok(MakeRustlsConnect::new(config))
+        Ok(builder.with_client_cert_resolver(Arc::new(resolver)))
     }
 
     /// Returns the trusted CAs, or `None` if the server's certificate is not to be verified.

@@ -86,10 +86,12 @@ async fn write(
         .bind_all(all.iter().map(|new| new.row.as_slice()))
         .bind(MAX_TRANSITIONS)
         .bind(shared.options.feed_capacity.max(1));
-    let rows = shared
-        .database
-        .write(Vec::from_iter(guard), vec![add])
-        .await?;
+    let written = shared.database.write(Vec::from_iter(guard), vec![add]);
+    // No transition is invalid, so any other error is the database's, which an operator can repair.
+    let rows = written.await.map_err(|error| {
+        (error.fenced())
+            .unwrap_or_else(|| StoreError::retryable(format_args!("PostgreSQL: {}", error.message)))
+    })?;
     let (mut results, mut head) = (Vec::with_capacity(all.len()), None);
     for (new, row) in all.iter().zip(rows) {
         let (fence, position) = (row.number::<u64>(0)?, row.column::<Option<i64>>(1)?);

@@ -1,7 +1,7 @@
 //! The task that watches for the writes of other replicas.
 //!
-//! A notification only triggers a poll. Notifications are lost while the connection is down and do
-//! not pass through PgBouncer in transaction mode, so the task also polls at an interval.
+//! A notification only triggers a poll. Notifications are lost while the connection is down, and
+//! are not requested through a connection pooler, so the task also polls at an interval.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::error::SqlError;
 use crate::postgres_store::Shared;
 use crate::sql::{Columns as _, sql};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(750);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(750);
 /// Limits the rate of polls during a burst of notifications.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -33,12 +33,16 @@ pub(crate) async fn run(shared: Arc<Shared>, database: Database) {
 
 async fn follow(shared: &Shared, database: &Database) -> Result<Infallible, SqlError> {
     let mut connection = database.connection().await?;
-    connection.read(sql("LISTEN parallax")).await?;
+    if !connection.is_pooled {
+        connection.read(sql("LISTEN parallax")).await?;
+    }
     // Both channels fire after a reconnection, because a restored database can repeat a value.
     let (mut cluster, mut trust) = (None, None);
     loop {
-        let poll = sql("SELECT * FROM parallax.poll()");
+        let poll = sql("SELECT poll.*, key_id FROM parallax.poll(), parallax.schema_info");
         let rows = connection.read(poll).await?;
+        // Without the database's key, reads and writes fail, and the next connection reports why.
+        let _ = shared.keys.follow(rows.column(4)?);
         shared.queue.follow_clock(rows.number(0)?);
         raise(&shared.feed_head, rows.number(1)?);
         fire_if_changed(&shared.cluster_changes, &mut cluster, rows.number(2)?);

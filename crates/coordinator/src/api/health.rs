@@ -45,8 +45,9 @@ pub(super) async fn monitors_dir(State(state): Shared) -> Result<Json<MonitorsDi
 pub(super) async fn health(State(state): Shared) -> Json<Health> {
     let directory = state.monitors.directory().map(MonitorDirectory::status);
     let push_targets = state.metrics.push_targets.views();
+    let is_stalled = state.monitors.status.is_backlog_stalled();
     Json(Health {
-        status: "ok".to_owned(),
+        status: if is_stalled { "degraded" } else { "ok" }.to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         revision: telemetry::build::revision().map(str::to_owned),
         monitors: state.monitors.status.summaries().len(),

@@ -2,8 +2,8 @@
 //! it alerts when the requests stop.
 //!
 //! No heartbeat is sent while the evaluation loop is stuck or the store is not accepting evidence,
-//! because the process is then running but not monitoring anything. Neither is one sent while no
-//! outage could be seen or delivered.
+//! transitions or incidents, because the process is then running but not monitoring anything.
+//! Neither is one sent while no outage could be seen or delivered.
 
 mod readiness;
 
@@ -15,7 +15,7 @@ use dial::{Dialer, Origin};
 use fetch::{Fetch, fetch};
 use http::Method;
 use notify::internal::HeartbeatGate;
-use store::{DynStore, Position, Store as _};
+use store::{DynStore, FeedPage, FeedPosition, Position, Store as _};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use url::Url;
@@ -28,6 +28,9 @@ use crate::replica::owners::Owners;
 
 /// How long appended evidence may take to become durable before a heartbeat is skipped.
 const DURABLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The name under which the incident engine reads the transition feed.
+const INCIDENTS_CONSUMER: &str = "incidents";
 
 /// How often the agents and channels are examined.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -119,6 +122,12 @@ impl HeartbeatSender {
 
     /// Sends one heartbeat, unless the coordinator is unhealthy.
     async fn beat(&self) -> Result<(), String> {
+        if self.readiness.is_backlog_stalled() {
+            return Err("the store is not accepting changes of verdicts".to_owned());
+        }
+        if !are_incidents_stored(&self.store).await {
+            return Err("changes of verdicts are not being stored as incidents".to_owned());
+        }
         let appended = self.ledger.appended();
         let is_evaluating =
             self.liveness.is_alive(Instant::now()) && self.are_shards_served().await;
@@ -127,6 +136,30 @@ impl HeartbeatSender {
             None => send(&self.dialer, &self.heartbeat.url).await,
         }
     }
+}
+
+/// Returns whether the incident engine's cursor passes the next stored transition in time. The
+/// cursor is committed together with the incidents.
+async fn are_incidents_stored(store: &DynStore) -> bool {
+    let cursor = async || {
+        let consumers = store.consumers().await.ok()?;
+        let own = consumers
+            .iter()
+            .find(|(name, _)| name == INCIDENTS_CONSUMER);
+        Some(own.map_or(FeedPosition::MAX, |(_, position)| *position))
+    };
+    let advanced = async {
+        let first = cursor().await?;
+        let is_waiting = |page: FeedPage| !page.entries.is_empty();
+        while first < FeedPosition::MAX
+            && is_waiting(store.feed(first, 1).await.ok()?)
+            && cursor().await? == first
+        {
+            tokio::time::sleep(DURABLE_TIMEOUT / 20).await;
+        }
+        Some(())
+    };
+    tokio::time::timeout(DURABLE_TIMEOUT, advanced).await == Ok(Some(()))
 }
 
 /// Returns the reason why the coordinator is unhealthy, or `None` if it is healthy.

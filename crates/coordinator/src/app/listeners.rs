@@ -1,6 +1,7 @@
 //! Binds the coordinator's sockets and runs its servers on them.
 
-use std::net::SocketAddr;
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -66,10 +67,17 @@ impl Listeners {
     }
 }
 
+/// Binds a socket. `[::]` accepts both IP versions, or only IPv4 on a host without IPv6.
 pub(super) async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address)
-        .await
-        .with_context(|| format!("cannot listen on {address} (is the port in use?)"))
+    let bound = match TcpListener::bind(address).await {
+        Err(error)
+            if address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != ErrorKind::AddrInUse =>
+        {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await
+        }
+        bound => bound,
+    };
+    bound.with_context(|| format!("cannot listen on {address} (is the port in use?)"))
 }
 
 /// Bound sockets. Connections wait in their backlogs until the TLS certificates are ready.

@@ -40,6 +40,8 @@ use term::TermEnd;
 
 /// Time between attempts to reach the database.
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
+/// How often a replica that waits for the database logs why.
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a replica that is starting waits for a database that is unreachable or starting too.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -190,14 +192,21 @@ async fn run_terms(process: &Arc<Process>, mut store: PostgresStore) -> anyhow::
 async fn connect(config: &Config, cluster: &Cluster) -> Result<PostgresStore, OpenError> {
     let mut options = store_postgres::Options::default();
     options.migrate = cluster.migrate;
+    (options.next_key_file).clone_from(&cluster.next_secrets_key_file);
     let key_file = config.secrets_key_file.clone().unwrap_or_default();
     PostgresStore::connect(&cluster.database, &key_file, options).await
 }
 
+const fn is_about_key(error: &OpenError) -> bool {
+    matches!(
+        error,
+        OpenError::Key(_) | OpenError::OtherKey { .. } | OpenError::UnfinishedRotation { .. }
+    )
+}
+
 /// Prefixes an error with the setting that caused it.
 fn name_setting(error: OpenError) -> anyhow::Error {
-    let is_key = matches!(error, OpenError::Key(_) | OpenError::OtherKey { .. });
-    let setting = if is_key {
+    let setting = if is_about_key(&error) {
         "secrets-key-file"
     } else {
         "database-url"
@@ -216,16 +225,27 @@ async fn first_connection(config: &Config, cluster: &Cluster) -> Result<Postgres
     }
 }
 
-/// Waits until the database is reachable. Fails if it no longer accepts this replica.
+/// Waits until the database accepts this replica. Fails only if it needs another key or another
+/// release, because everything else can be repaired while the replica runs.
 async fn reconnect(process: &Process) -> Result<PostgresStore, OpenError> {
+    let mut logged_at: Option<tokio::time::Instant> = None;
     loop {
         sleep(RECONNECT_DELAY).await;
         telemetry::service::alive("waiting for the database".to_owned());
         match connect(&process.config, &process.cluster).await {
-            Err(error) if error.is_retryable() => {
-                tracing::debug!(%error, "cannot reach the database")
+            Ok(store) => return Ok(store),
+            Err(error @ (OpenError::SchemaTooNew { .. } | OpenError::SchemaTooOld { .. })) => {
+                return Err(error);
             }
-            result => return result,
+            // A key file that cannot be read may be in the middle of being replaced.
+            Err(error) if is_about_key(&error) && !matches!(error, OpenError::Key(_)) => {
+                return Err(error);
+            }
+            Err(error) if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) => {
+                logged_at = Some(tokio::time::Instant::now());
+                tracing::warn!(%error, "cannot use the database; retrying");
+            }
+            Err(_) => {}
         }
     }
 }

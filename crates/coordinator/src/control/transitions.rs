@@ -208,6 +208,9 @@ impl TransitionWriter {
         group: &[Arc<UnstoredTransition>],
         now: std::time::Instant,
     ) -> Result<(), StoreError> {
+        for unstored in group {
+            unstored.first_attempt.get_or_init(|| now);
+        }
         let ids = group.iter().map(|unstored| unstored.monitor.parse());
         let ids: Result<Vec<MonitorId>, _> = ids.collect();
         let ids = ids.map_err(StoreError::permanent)?;

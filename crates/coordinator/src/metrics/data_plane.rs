@@ -45,7 +45,7 @@ pub(super) struct DataValues {
     pub(super) process: Vec<Measure>,
     /// Numbers of records that admission control rejected, by reason.
     pub(super) refused: Vec<(&'static str, u64)>,
-    /// Whether the store accepts evidence.
+    /// Whether the store accepts evidence and transitions.
     pub(super) store_ok: bool,
 }
 
@@ -59,7 +59,7 @@ impl DataPlane {
             lag: self.states.ingest_lag(now),
             process: telemetry::process::measures(),
             refused: self.admission.rejection_counts(),
-            store_ok: !*self.ledger.stalled().borrow(),
+            store_ok: !self.states.is_backlog_stalled(now) && !*self.ledger.stalled().borrow(),
             ..DataValues::default()
         }
     }
@@ -105,8 +105,7 @@ impl DataValues {
             ConstCounter::new(*count).encode(family.encode_family(&[("reason", *reason)])?)?;
         }
         let name = "parallax_coordinator_store_ok";
-        let help =
-            "1 while the store accepts probe results. While it is 0, agents buffer their results.";
+        let help = "1 while the store accepts probe results and changes of verdicts. While it is 0, agents buffer their results, or no incident opens.";
         let family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         ConstGauge::new(i64::from(self.store_ok)).encode(family)
     }

@@ -210,6 +210,7 @@ impl LeaderLink {
             let progress = ToLeader::Progress {
                 shards: serving.clone(),
                 stored_before,
+                is_backlog_stalled: reader.is_backlog_stalled(),
                 last_evidence: reader.last_evidence(),
             };
             send(sender, &[progress]).await?;

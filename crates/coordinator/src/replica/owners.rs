@@ -42,6 +42,7 @@ struct Route {
     /// Whether the summaries were marked as stale since that report.
     is_stale: bool,
     stored_before: Ms,
+    is_backlog_stalled: bool,
 }
 
 /// Routes the control plane's changes and questions to the replicas that own the shards.
@@ -187,6 +188,10 @@ impl RemoteDetails for Owners {
             .map(|route| route.stored_before)
             .min()
             .unwrap_or_default()
+    }
+
+    fn is_backlog_stalled(&self) -> bool {
+        self.routes.lock().iter().any(|it| it.is_backlog_stalled)
     }
 
     fn last_evidence(&self) -> Option<Ms> {

@@ -31,6 +31,8 @@ pub(super) enum ToLeader {
         shards: Vec<u16>,
         /// Every transition before this time is stored.
         stored_before: Ms,
+        #[serde(default)]
+        is_backlog_stalled: bool,
         last_evidence: Option<Ms>,
     },
     /// Replaces the sender's digest.

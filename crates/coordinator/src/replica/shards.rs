@@ -121,6 +121,12 @@ impl Shards {
         self.shards.lock().contains_key(&shard)
     }
 
+    /// Returns whether the store keeps rejecting a transition of these shards.
+    pub(crate) fn is_backlog_stalled(&self) -> bool {
+        let now = tokio::time::Instant::now().into_std();
+        self.states.is_backlog_stalled(now)
+    }
+
     /// Returns the shards whose monitors are being evaluated, in ascending order.
     pub(crate) fn serving(&self) -> Vec<u16> {
         self.in_phase(|phase| matches!(phase, Phase::Serving))

@@ -82,9 +82,21 @@ impl ReplicaStatus {
             ))
         } else if self.data_plane.lock().is_none() {
             Some(("cluster-unavailable", "the replica is starting"))
+        } else if self.is_backlog_stalled() {
+            Some((
+                "storage",
+                "this replica cannot store changes of verdicts, so no incident opens; its log has the database's error",
+            ))
         } else {
             None
         }
+    }
+
+    /// Returns whether the replica holds its leases, but the database rejects its transitions.
+    fn is_backlog_stalled(&self) -> bool {
+        let shards = (self.data_plane.lock().as_ref()).map(|(shards, _)| Arc::clone(shards));
+        let has_lease = self.view.borrow().stale_since_ms.is_none();
+        has_lease && shards.is_some_and(|shards| shards.is_backlog_stalled())
     }
 
     /// Returns the replica's current role.
@@ -94,6 +106,7 @@ impl ReplicaStatus {
         health.replica.clone_from(&self.id);
         health.has_lease = view.stale_since_ms.is_none() && view.live().any(|it| it.id == self.id);
         health.stale_since = view.stale_since_ms.map(api_types::Time::from_unix_ms);
+        health.problem = self.unready_reason().map(|(_, detail)| detail.to_owned());
         if health.has_lease {
             health.is_leader = view.owner(LEADER).is_some_and(|it| it.id == self.id);
             health.replicas = view.live().count();

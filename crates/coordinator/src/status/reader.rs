@@ -37,6 +37,11 @@ pub(crate) trait RemoteDetails: Debug + Send + Sync {
     /// reported together with their summaries, or 0 until each has reported.
     fn stored_before(&self) -> Ms;
 
+    /// Returns whether the owner of any shard has reported [`StatusReader::is_backlog_stalled`].
+    fn is_backlog_stalled(&self) -> bool {
+        false
+    }
+
     /// Returns when the last outcome arrived at any replica, or `None` if none has.
     fn last_evidence(&self) -> Option<Ms>;
 }
@@ -96,6 +101,7 @@ impl StatusReader {
         let request = DetailRequest {
             monitor: monitor.clone(),
             twin: twin.cloned(),
+            with_failures: false,
         };
         let mut results = self.details(&[request]).await;
         results.pop().unwrap_or(Err(Unavailable))
@@ -130,6 +136,7 @@ impl StatusReader {
                 requests.push(DetailRequest {
                     monitor: twin.monitor.clone(),
                     twin: None,
+                    with_failures: false,
                 });
                 incomplete.push(detail);
             }
@@ -163,6 +170,16 @@ impl StatusReader {
         let now = self.now();
         let oldest = self.states.oldest_unstored();
         oldest.map_or(now, |oldest| oldest.transition.at)
+    }
+
+    /// Returns whether the store keeps rejecting a transition, on any replica.
+    pub(crate) fn is_backlog_stalled(&self) -> bool {
+        let now = tokio::time::Instant::now().into_std();
+        let is_remote = self
+            .remote
+            .as_ref()
+            .is_some_and(|it| it.is_backlog_stalled());
+        is_remote || self.states.is_backlog_stalled(now)
     }
 
     /// Returns when the last outcome arrived, or `None` if none has.

@@ -168,7 +168,9 @@ async fn concurrent_transitions_share_transactions() {
     };
     let all: Vec<Monitor> = (0..1000).map(monitor).collect();
     store
-        .write(vec![monitors::upsert(&store.shared.keyring, &all).unwrap()])
+        .write(vec![
+            monitors::upsert(store.shared.keys.ring(), &all).unwrap(),
+        ])
         .await
         .unwrap();
     let me = store.join("a", Vec::new()).await.unwrap();

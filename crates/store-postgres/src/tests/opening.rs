@@ -277,6 +277,8 @@ async fn verifies_the_server_as_sslmode_requires() {
     }
 }
 
+const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
+
 struct KillOnDrop(Child);
 
 impl Drop for KillOnDrop {
@@ -287,13 +289,30 @@ impl Drop for KillOnDrop {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn works_through_pgbouncer_in_transaction_mode() {
-    const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
     if !Path::new(PGBOUNCER).exists() {
+        let is_required = std::env::var("PARALLAX_REQUIRE_REAL").is_ok_and(|value| value == "1");
+        assert!(!is_required, "install the package `pgbouncer`");
         return eprintln!("skipped: {PGBOUNCER} is not installed");
     }
-    let Some(server) = Server::start_or_skip() else {
-        return;
-    };
+    for server in Server::each_version() {
+        check_pgbouncer(server).await;
+    }
+}
+
+/// Asserts that other clients of the pooler inherit nothing, and that reads are still limited.
+async fn assert_no_session_state(server: &Server, url: &str, store: &PostgresStore) {
+    let query = "SELECT current_setting('statement_timeout'), (SELECT count(*) FROM pg_listening_channels())";
+    // The pooler hands out its three connections in turn.
+    for _ in 0..12 {
+        let mut psql = server.command("psql");
+        let output = psql.args(["-XAt", url, "-c", query]).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), "0|0\n");
+    }
+    let limit = crate::sql::sql("SELECT current_setting('statement_timeout')");
+    assert_eq!(store.read(limit).await.unwrap()[0].get::<_, &str>(0), "5s");
+}
+
+async fn check_pgbouncer(server: Server) {
     let port = free_port();
     server
         .write_file("users", &format!("\"parallax\" \"{PASSWORD}\"\n"))
@@ -339,4 +358,5 @@ async fn works_through_pgbouncer_in_transaction_mode() {
         assert_eq!((flushed, read.unwrap().len()), (Ok(()), 1));
     }
     assert_eq!(stored(&reader).await, Vec::from_iter(0..20));
+    assert_no_session_state(&server, &url, &reader).await;
 }

@@ -39,6 +39,11 @@ impl Readiness {
         self.status.now()
     }
 
+    /// Returns whether the store keeps rejecting a transition, on any replica.
+    pub(super) fn is_backlog_stalled(&self) -> bool {
+        self.status.is_backlog_stalled()
+    }
+
     /// Returns why no outage would page, or `None` if one would.
     pub(super) async fn problem(&self) -> Option<Unready> {
         // While there is a problem, every monitor is read.

@@ -1,6 +1,7 @@
 //! The settings that a replica has in addition to those of a single coordinator.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 
 use store_postgres::DatabaseUrl;
 
@@ -18,6 +19,8 @@ pub struct Cluster {
     pub advertise: Option<String>,
     /// Whether the schema is created or upgraded at start-up.
     pub migrate: bool,
+    /// A second secrets key, which `rotate-key` can make the database's key while the replica runs.
+    pub next_secrets_key_file: Option<PathBuf>,
 }
 
 impl Cluster {
@@ -29,6 +32,7 @@ impl Cluster {
             listen,
             advertise: None,
             migrate: true,
+            next_secrets_key_file: None,
         }
     }
 
@@ -36,16 +40,18 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns a message that names the invalid setting and the fix.
-    pub fn check(self, config: &Config) -> Result<Self, String> {
+    pub fn check(mut self, config: &Config) -> Result<Self, String> {
         if config.secrets_key_file.is_none() {
             return Err("secrets-key-file: is not set; a database requires it. Create a key with `openssl rand -hex 32`, and give every replica the same file".to_owned());
         }
         if config.admin_key_file.is_none() {
             return Err("admin-key-file: is not set; a database requires it. Give every replica the same file".to_owned());
         }
+        let port = self.listen.port();
+        self.advertise = self.advertise.map(|text| with_brackets(text, port));
         match &self.advertise {
             Some(address) if !model::target::is_endpoint(address) => Err(format!(
-                "cluster-advertise: `{}` is not a valid host and port; use a value such as 10.1.0.5:7445",
+                "cluster-advertise: `{}` is not a valid host and port; use a value such as 10.1.0.5:7445 or [fd00::5]:7445",
                 model::text::line(address, 80)
             )),
             None if self.listen.ip().is_unspecified() => Err(format!(
@@ -53,6 +59,33 @@ impl Cluster {
                 self.listen
             )),
             Some(_) | None => Ok(self),
+        }
+    }
+}
+
+/// Rewrites an IPv6 address that is followed by the listen port, but has no brackets. Kubernetes
+/// produces that from `$(POD_IP):7445`. Any other number could also be the address's last group.
+fn with_brackets(text: String, port: u16) -> String {
+    let host = text.strip_suffix(&format!(":{port}"));
+    let address = host.and_then(|host| host.parse::<IpAddr>().ok());
+    address.map_or(text, |address| SocketAddr::new(address, port).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pods_address_needs_no_brackets() {
+        for (given, expected) in [
+            ("fd00::5:7445", "[fd00::5]:7445"),
+            ("2001:db8:1:2:3:4:5:6:7445", "[2001:db8:1:2:3:4:5:6]:7445"),
+            ("[fd00::5]:7445", "[fd00::5]:7445"),
+            ("10.1.0.5:7445", "10.1.0.5:7445"),
+            ("fd00::1:5", "fd00::1:5"),
+            ("fd00::7445", "fd00::7445"),
+        ] {
+            assert_eq!(with_brackets(given.to_owned(), 7445), expected);
         }
     }
 }

@@ -98,6 +98,10 @@ pub(super) struct ClusterArgs {
     /// instead
     #[arg(long, env = "PARALLAX_NO_MIGRATE")]
     no_migrate: bool,
+    /// File containing a second key, to which `parallax-coordinator rotate-key` can then switch the
+    /// database while this replica is running. Only used with a database
+    #[arg(long, env = "PARALLAX_NEXT_SECRETS_KEY_FILE", value_name = "FILE")]
+    next_secrets_key_file: Option<OsString>,
     /// Address on which to accept connections from the other replicas, which use mutual TLS. Only
     /// used with a database
     #[arg(
@@ -124,6 +128,8 @@ impl ClusterArgs {
             .clone()
             .filter(|text| !text.is_empty());
         cluster.migrate = !self.no_migrate;
+        let next_key = self.next_secrets_key_file.clone();
+        cluster.next_secrets_key_file = next_key.filter(|path| !path.is_empty()).map(Into::into);
         cluster.check(config).map(Some)
     }
 }

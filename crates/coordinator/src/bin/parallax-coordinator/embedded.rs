@@ -11,22 +11,10 @@ use store_rocksdb::OpenError;
 use telemetry::daemon;
 
 use crate::cluster::DatabaseArgs;
-use crate::offline::runtime;
+use crate::offline::{DataDirArgs, runtime};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Replace the key that encrypts stored secrets. All secrets are re-encrypted, so the old key
-    /// no longer decrypts them. If the command is interrupted, run it again to resume
-    RotateKey {
-        #[command(flatten)]
-        folder: DataDirArgs,
-        /// File containing the new key. Use this if the key should not be stored in the data
-        /// directory
-        #[arg(long, value_name = "FILE")]
-        new_key_file: Option<PathBuf>,
-        #[command(flatten)]
-        database: RejectedDatabaseArgs,
-    },
     /// Create a data directory from a backup made by `parallax backup`
     Restore {
         /// Location of the backup: a directory, or s3://bucket/prefix
@@ -54,18 +42,6 @@ impl Command {
     /// Runs the command, and returns the message to print.
     pub(super) fn run(self) -> anyhow::Result<String> {
         match self {
-            Self::RotateKey {
-                folder,
-                new_key_file,
-                database,
-            } => {
-                database.reject(
-                    "`rotate-key` works only on a data directory, and the key of a database cannot \
-                     be replaced; keep the current secrets key file, which every pg_dump backup \
-                     also needs. To rotate the key of a data directory, unset the database URL",
-                )?;
-                rotate_key(folder, new_key_file.as_deref())
-            }
             Self::Restore {
                 from,
                 unsealed,
@@ -110,17 +86,6 @@ impl RejectedDatabaseArgs {
     }
 }
 
-#[derive(Debug, clap::Args)]
-pub(super) struct DataDirArgs {
-    /// The coordinator's data directory. Under systemd, defaults to the unit's state directory
-    #[arg(long, env = "PARALLAX_DATA_DIR")]
-    data_dir: Option<PathBuf>,
-    /// File containing the key that encrypts stored secrets. Defaults to secrets.key in the data
-    /// directory
-    #[arg(long, env = "PARALLAX_SECRETS_KEY_FILE", value_name = "FILE")]
-    secrets_key_file: Option<PathBuf>,
-}
-
 impl DataDirArgs {
     /// Returns the data directory, and the key file if one was specified.
     fn resolve(self) -> anyhow::Result<(PathBuf, Option<PathBuf>)> {
@@ -157,7 +122,7 @@ fn match_directory_owner(folder: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn rotate_key(folder: DataDirArgs, new: Option<&Path>) -> anyhow::Result<String> {
+pub(super) fn rotate_key(folder: DataDirArgs, new: Option<&Path>) -> anyhow::Result<String> {
     let (folder, current) = folder.resolve()?;
     let key = store_rocksdb::rotate_key(&folder, current.as_deref(), new)?;
     match_directory_owner(&folder)?;

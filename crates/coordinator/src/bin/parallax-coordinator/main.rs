@@ -10,6 +10,7 @@ mod import;
 mod local_agent;
 mod notification_proxy;
 mod offline;
+mod rotate_key;
 mod storage;
 
 use std::ffi::OsString;
@@ -36,7 +37,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Three more commands work on a data directory while the coordinator is stopped:
 /// `parallax-coordinator rotate-key` replaces its encryption key, `parallax-coordinator restore
 /// FROM` creates it from a backup, and `parallax-coordinator import` copies it into PostgreSQL.
-/// `parallax-coordinator migrate` creates or upgrades the schema of a PostgreSQL database.
+/// `parallax-coordinator migrate` creates or upgrades the schema of a PostgreSQL database, and
+/// `rotate-key` also replaces the key of a database.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "parallax-coordinator", version = telemetry::build::version(env!("CARGO_PKG_VERSION"), option_env!("PARALLAX_REVISION")))]
 struct Cli {

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::Write as _;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
@@ -12,7 +13,7 @@ use tokio::runtime::Runtime;
 use crate::cluster::DatabaseArgs;
 
 /// The commands that only a build with the embedded store has.
-const EMBEDDED_COMMANDS: [&str; 3] = ["rotate-key", "restore", "import"];
+const EMBEDDED_COMMANDS: [&str; 2] = ["restore", "import"];
 
 /// Maintain a coordinator's data directory or database
 #[derive(Debug, Parser)]
@@ -23,9 +24,24 @@ enum Offline {
         #[command(flatten)]
         database: DatabaseArgs,
     },
+    /// Replace the key that encrypts the secrets in a data directory or a database. All secrets are
+    /// re-encrypted, so the old key no longer decrypts them. If the command is interrupted, run it
+    /// again to resume
+    RotateKey(crate::rotate_key::Args),
     #[cfg(feature = "rocksdb")]
     #[command(flatten)]
     Embedded(crate::embedded::Command),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct DataDirArgs {
+    /// The coordinator's data directory. Under systemd, defaults to the unit's state directory
+    #[arg(long, env = "PARALLAX_DATA_DIR")]
+    pub(super) data_dir: Option<PathBuf>,
+    /// File containing the key that encrypts stored secrets. Defaults to secrets.key in the data
+    /// directory
+    #[arg(long, env = "PARALLAX_SECRETS_KEY_FILE", value_name = "FILE")]
+    pub(super) secrets_key_file: Option<PathBuf>,
 }
 
 /// Runs the offline command in `args` and returns its exit status, or `None` if there is no such
@@ -39,7 +55,7 @@ pub(crate) fn run(args: impl Iterator<Item = OsString>) -> Option<ExitCode> {
     }
     let command = args.get(1)?.to_str()?;
     let needs_embedded_store = EMBEDDED_COMMANDS.contains(&command);
-    if command != "migrate" && !needs_embedded_store {
+    if !["migrate", "rotate-key"].contains(&command) && !needs_embedded_store {
         return None;
     }
     if needs_embedded_store && !cfg!(feature = "rocksdb") {
@@ -49,6 +65,7 @@ pub(crate) fn run(args: impl Iterator<Item = OsString>) -> Option<ExitCode> {
     }
     let result = match settings::flags::parse::<Offline>(args) {
         Ok(Offline::Migrate { database }) => migrate(&database),
+        Ok(Offline::RotateKey(args)) => args.run(),
         #[cfg(feature = "rocksdb")]
         Ok(Offline::Embedded(command)) => command.run(),
         Err(error) => {
@@ -79,9 +96,13 @@ pub(super) fn runtime() -> std::io::Result<Runtime> {
 
 fn migrate(database: &DatabaseArgs) -> anyhow::Result<String> {
     let url = database.required_url()?;
-    let migration = runtime()?.block_on(store_postgres::migrate(&url));
-    Ok(match migration.context("database-url")? {
+    let migration = runtime()?.block_on(store_postgres::internal::migrate_and_repair(&url));
+    let (migration, has_added_keys) = migration.context("database-url")?;
+    Ok(match migration {
         Migration { from: 0, to } => format!("Created schema version {to} in {url}."),
+        Migration { from, to } if from == to && has_added_keys => {
+            format!("{url} already has schema version {to}; added two missing primary keys.")
+        }
         Migration { from, to } if from == to => {
             format!("{url} already has schema version {to}; nothing was changed.")
         }

@@ -123,12 +123,13 @@ impl Owners {
                     ToLeader::Progress {
                         shards,
                         stored_before,
+                        is_backlog_stalled,
                         last_evidence,
                     } => {
                         if self.is_misrouted(link, &shards, Instant::now()) {
                             return;
                         }
-                        self.record_progress(link, &shards, stored_before);
+                        self.record_progress(link, &shards, stored_before, is_backlog_stalled);
                         self.last_evidence
                             .fetch_max(last_evidence.unwrap_or_default(), Ordering::Relaxed);
                     }
@@ -179,7 +180,13 @@ impl Owners {
         served.iter().filter_map(route_of).any(is_misrouted)
     }
 
-    fn record_progress(&self, link: &Arc<Link>, shards: &[u16], stored_before: Ms) {
+    fn record_progress(
+        &self,
+        link: &Arc<Link>,
+        shards: &[u16],
+        stored_before: Ms,
+        is_stalled: bool,
+    ) {
         let is_routed =
             |route: &&mut Route| route.link.as_ref().is_some_and(|it| Arc::ptr_eq(it, link));
         let mut routes = self.routes.lock();
@@ -187,6 +194,7 @@ impl Owners {
         for shard in shards {
             if let Some(route) = routes.get_mut(usize::from(*shard)).filter(is_routed) {
                 route.reported = Some(Instant::now());
+                route.is_backlog_stalled = is_stalled;
                 if std::mem::take(&mut route.is_stale) {
                     was_stale = true;
                 } else {

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use verdict::Transition;
 
@@ -20,6 +20,9 @@ pub(crate) const MAX_BACKLOG: usize = 10_000;
 /// Transitions that each monitor can have waiting even in a full backlog. This lets a fault that
 /// affects a large number of monitors be reported for all of them at once.
 const RESERVED_PER_MONITOR: usize = 4;
+/// The backlog counts as stalled when one write has not succeeded for this long. A replica that has
+/// lost the database gives up its leases sooner.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A transition that is waiting to be stored.
 #[derive(Debug)]
@@ -29,6 +32,8 @@ pub(crate) struct UnstoredTransition {
     /// Number of the monitor's previous transition, set by the first attempt to store this one.
     /// Retries reuse it, so that they cannot store the transition twice.
     pub(crate) previous_number: OnceLock<u64>,
+    /// When the first attempt to store it began.
+    pub(crate) first_attempt: OnceLock<Instant>,
 }
 
 /// One monitor's share of the backlog.
@@ -83,6 +88,7 @@ impl MonitorStates {
             monitor: monitor.clone(),
             transition: transition.clone(),
             previous_number: OnceLock::new(),
+            first_attempt: OnceLock::new(),
         }));
         drop(state);
         self.backlog_signal.notify_one();
@@ -102,6 +108,14 @@ impl MonitorStates {
     /// Returns the oldest transition in the backlog. It stays there until [`Self::mark_stored`].
     pub(crate) fn oldest_unstored(&self) -> Option<Arc<UnstoredTransition>> {
         self.lock().unstored.front().cloned()
+    }
+
+    /// Returns whether the store keeps rejecting the oldest transition, so that no incident opens.
+    pub(crate) fn is_backlog_stalled(&self, now: Instant) -> bool {
+        let began = self
+            .oldest_unstored()
+            .and_then(|it| it.first_attempt.get().copied());
+        began.is_some_and(|began| now.saturating_duration_since(began) >= STALL_TIMEOUT)
     }
 
     /// Returns up to `limit` of the oldest transitions in the backlog. The group ends before the
