@@ -136,10 +136,11 @@ async fn a_stopped_server_opens_and_resolves_once_on_every_channel() {
     rig.until("deliveries?state=pending", 30, is_idle).await;
 
     for (name, lines) in receivers.headlines().await {
+        let down = "CRITICAL: docs is down: connection refused";
         let expected = match name.as_str() {
             "Webhook" => ["incident.opened", "incident.resolved"],
-            "PagerDuty" => ["CRITICAL: docs is down from ", "resolve"],
-            _ => ["CRITICAL: docs is down from ", "RESOLVED: docs is down"],
+            "PagerDuty" => [down, "resolve"],
+            _ => [down, "RESOLVED: docs is down"],
         };
         assert_eq!(lines.len(), 2, "{name}: {lines:#?}");
         let matches = lines
@@ -150,10 +151,10 @@ async fn a_stopped_server_opens_and_resolves_once_on_every_channel() {
     }
     let mail = receivers.mailpit.messages().await[0]["Text"].to_string();
     for part in [
-        "tcp_refused",
+        "Next step: Nothing is listening on the port",
         "independent witnesses",
         // The agents have no canaries.
-        "Caution: This is weak evidence",
+        "This is weak evidence",
         "no deploy in the preceding 30 minutes",
         "Owner: Docs team",
         "Runbook: https://wiki.example.com/docs",

@@ -134,8 +134,8 @@ pub struct Incident {
     pub regions: Vec<String>,
     /// The failure reason, such as `server_5xx`, or a condition such as `contract_drift`.
     pub reason: Option<String>,
-    /// The evidence in one sentence, such as `4 of 4 independent witnesses fail: server_5xx at
-    /// initialize`. It can contain text from a target.
+    /// The evidence in one sentence, such as `Connection refused, seen by 4 of 4 independent
+    /// witnesses`. It can contain text from a target.
     pub summary: String,
     /// What each agent reported. Null unless a verdict opened the incident.
     pub evidence: Option<IncidentEvidence>,

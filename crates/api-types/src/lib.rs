@@ -22,6 +22,7 @@ pub mod agents;
 pub mod apply;
 pub mod audit;
 pub mod authority;
+mod closure;
 pub mod contract;
 pub mod credential;
 pub mod deliveries;
@@ -51,6 +52,12 @@ pub mod status_pages;
 pub mod summary;
 mod time;
 pub mod transitions;
+
+/// Internal to Parallax. These items can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::closure::is_closed_without_recovery;
+}
 
 pub use lenient::Lenient;
 pub use problem::{FieldError, Problem};

@@ -6,6 +6,7 @@
 
 mod actions;
 mod conditions;
+mod contracts;
 mod counts;
 mod inconclusive;
 mod listing;
@@ -37,6 +38,7 @@ pub(crate) use verdicts::Consumer;
 use crate::credentials::Credentials;
 use crate::deploys::Deploys;
 use crate::fleet::connections::Fleet;
+use crate::monitors::contracts::Contracts;
 use crate::notifications::{IncidentSource, Notifier};
 use crate::resources::Resources;
 use crate::slos::Slos;
@@ -52,6 +54,7 @@ pub(crate) struct Sources {
     pub(crate) status: StatusReader,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) credentials: Arc<Credentials>,
+    pub(crate) contracts: Arc<Contracts>,
     pub(crate) resources: Arc<Resources>,
     pub(crate) notifier: Arc<Notifier>,
     pub(crate) deploys: Arc<Deploys>,

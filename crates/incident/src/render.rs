@@ -146,7 +146,8 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
         && header.is_hosting_outage
         && servers.len() > 1
     {
-        title += &format!(" ({} servers at {hosting})", servers.len());
+        let place = model::internal::hosted(hosting);
+        title += &format!(" ({} servers {place})", servers.len());
     }
     let is_affected = |member: &Member| match header.resolved_at {
         Some(_) => !member.has_left(),

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity, WitnessState};
 use model::Reason;
+use model::internal::failure;
 use model::verdict::Verdict;
 
+use crate::internal::access::is_refusal;
 use crate::{Condition, Details, Group, MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
 
 /// How long `degraded` and `rate_limited` must last to open an incident, unless probes fail.
@@ -14,6 +16,8 @@ const UNHEALTHY_DELAY: Ms = 10 * MINUTE;
 const UNKNOWN_DELAY: Ms = 15 * MINUTE;
 /// What a refusal means for the monitor.
 const BLIND: &str = "so Parallax cannot see the server";
+/// How the explanation of a verdict starts if a credential has stopped working.
+const USED_TO_WORK: &str = "The monitor's credential used to work";
 
 /// A transition of a monitor's verdict.
 #[derive(Debug, Clone)]
@@ -173,8 +177,8 @@ impl VerdictChange {
         regions.into_iter().collect()
     }
 
-    /// Returns the count of failing witnesses with their most common error, or the verdict's own
-    /// explanation where a count would mislead.
+    /// Returns the most common error with the count of witnesses, or the verdict's own explanation
+    /// where a count would mislead. Messages divide the text at `, seen by`.
     fn summary(&self) -> String {
         if let Some(share) = self.share().filter(|_| self.verdict != Verdict::Partial) {
             return share.to_owned();
@@ -182,19 +186,28 @@ impl VerdictChange {
         let evidence = &self.evidence;
         let mut errors: BTreeMap<String, usize> = BTreeMap::new();
         for witness in &evidence.witnesses {
-            if let (Some(reason), Some(step)) = (&witness.reason, &witness.step) {
-                *errors.entry(format!("{reason} at {step}")).or_default() += 1;
+            if let Some(reason) = witness.reason.as_ref().and_then(|it| it.known()) {
+                let step = witness.step.as_ref().and_then(|it| it.known()).copied();
+                *errors.entry(failure(*reason, None, step)).or_default() += 1;
             }
         }
         let error = errors.into_iter().max_by_key(|(_, count)| *count);
         let (failing, all) = (evidence.independent_failing, evidence.independent);
-        let is_counted = matches!(self.verdict, Verdict::Outage | Verdict::Regional) && failing > 0;
-        let Some((error, _)) = error.filter(|_| is_counted) else {
+        let is_counted = failing > 0
+            && (is_refusal(self.verdict)
+                || matches!(self.verdict, Verdict::Outage | Verdict::Regional));
+        let Some((mut error, _)) = error.filter(|_| is_counted) else {
             return evidence.why.clone();
         };
+        if let Some(first) = error.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
         let witnesses = if all == 1 { "witness" } else { "witnesses" };
-        let fail = if failing == 1 { "fails" } else { "fail" };
-        format!("{failing} of {all} independent {witnesses} {fail}: {error}")
+        let summary = format!("{error}, seen by {failing} of {all} independent {witnesses}");
+        if evidence.why.starts_with(USED_TO_WORK) {
+            return format!("{summary}. {USED_TO_WORK}");
+        }
+        summary
     }
 }
 

@@ -65,7 +65,10 @@ pub mod internal {
 
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};
-    pub use crate::words::{failure, next_step, phrase, phrase_of_code, region_name, verdict_name};
+    pub use crate::words::{
+        change, changed_tools, changes, class_name, failure, hosted, next_step, phrase,
+        phrase_of_code, region_name, verdict_name,
+    };
 }
 
 pub use check::{CheckId, Profile, Severity};

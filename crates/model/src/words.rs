@@ -2,10 +2,15 @@
 //!
 //! JSON and metrics keep the codes.
 
+mod changes;
 mod table;
+
+use std::net::IpAddr;
 
 use crate::verdict::Verdict;
 use crate::{Reason, RegionState, Step};
+
+pub use changes::{change, changed_tools, changes, class_name};
 
 /// Returns the phrase for a failure, such as `connection refused` or `HTTP 503 from the gateway`.
 /// `http_status` is the status of the failing response, if it is known.
@@ -28,6 +33,7 @@ pub fn phrase(reason: Reason, http_status: Option<u16>) -> String {
 pub fn failure(reason: Reason, http_status: Option<u16>, step: Option<Step>) -> String {
     let phrase = phrase(reason, http_status);
     let request = match step {
+        Some(Step::Authorize) if reason.class() == crate::Class::Refused => return phrase,
         Some(Step::Authorize) => "the token request",
         // Neither "connection refused" nor "the tool returned an error" depends on the method.
         Some(_) if matches!(reason.class(), crate::Class::Network | crate::Class::Tool) => {
@@ -93,6 +99,16 @@ pub const fn region_name(state: RegionState, verdict: Option<Verdict>) -> &'stat
     }
 }
 
+/// Says where a hosting provider's servers are. Without a name, the provider is a network.
+#[must_use]
+pub fn hosted(hosting: &str) -> String {
+    match hosting.parse() {
+        Ok(IpAddr::V4(_)) => format!("in the network {hosting}/24"),
+        Ok(IpAddr::V6(_)) => format!("in the network {hosting}/48"),
+        Err(_) => format!("at {hosting}"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -129,9 +145,10 @@ mod tests {
                 "HTTP 5xx from the server on tools/list",
                 "connection refused",
                 "JSON-RPC error on ping",
-                "no token for the credential (HTTP 400) on the token request",
+                "no token for the credential (HTTP 400)",
             ]
         );
+        assert_eq!(hosted("127.0.0.0"), "in the network 127.0.0.0/24");
         assert_eq!(phrase_of_code("from_the_future"), "from the future");
     }
 }

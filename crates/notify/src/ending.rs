@@ -2,6 +2,7 @@
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, MemberState, TimelineEntry, TimelineEvent};
+use api_types::internal::is_closed_without_recovery;
 use serde::{Deserialize, Serialize};
 
 /// Why a destination receives a resolution. Webhooks receive it as `data.resolution`.
@@ -50,20 +51,18 @@ impl Ending {
         }
         let members = &incident.members;
         let has = |state| members.iter().any(|member| member.state == state);
-        // An incident about the mesh has no members that could show a recovery.
-        let continues = members.is_empty() || members.iter().any(is_ongoing);
-        if incident.drill || incident.manual {
+        if !is_closed_without_recovery(incident) {
             Self::Recovered
-        } else if continues && incident.resolved_by.is_some() {
+        } else if incident.resolved_by.is_some()
+            && (members.is_empty() || members.iter().any(is_ongoing))
+        {
             Self::ClosedByUser
         } else if has(MemberState::Moved) {
             Self::Moved
         } else if has(MemberState::Paused) {
             Self::Paused
-        } else if has(MemberState::Deleted) {
-            Self::Deleted
         } else {
-            Self::Recovered
+            Self::Deleted
         }
     }
 

@@ -5,7 +5,7 @@
 
 mod incident;
 mod other;
-mod reason;
+mod problem;
 
 use api_types::Time;
 use url::Url;
@@ -15,7 +15,7 @@ use crate::notification::{Change, Event, Notification};
 use crate::text::{fit, inert};
 
 /// The maximum length of a fact, in characters.
-const MAX_FACT: usize = 400;
+const MAX_FACT: usize = 600;
 /// Longer links are left out, because a truncated URL is useless.
 const MAX_LINK_BYTES: usize = 600;
 
@@ -30,9 +30,9 @@ pub(crate) enum Tone {
 
 #[derive(Debug)]
 pub(crate) struct Message {
-    /// The state and the subject, such as `CRITICAL: docs is down`.
+    /// The state and what failed, such as `CRITICAL: docs is down: connection refused`.
     pub(crate) title: String,
-    /// The title, followed by where and since when.
+    /// The title, followed by how and when the incident ended, if it has.
     pub(crate) headline: String,
     pub(crate) tone: Tone,
     /// At most 25 labels and values, most important first.
@@ -108,6 +108,14 @@ impl Message {
             && url.as_str().len() <= MAX_LINK_BYTES
         {
             self.links.push((label, url));
+        }
+    }
+
+    /// Returns the headline with the server's words, for a service that shows only one line.
+    pub(crate) fn one_line(&self) -> String {
+        match self.facts.iter().find(|(label, _)| label == problem::QUOTE) {
+            Some((_, words)) => format!("{}: {words}", self.headline),
+            None => self.headline.clone(),
         }
     }
 

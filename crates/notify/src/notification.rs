@@ -159,6 +159,9 @@ impl Change {
     }
 }
 
+/// Ends the title of a digest's entry, which has no field for this.
+const CLOSED: &str = " (closed without a recovery)";
+
 /// An incident in a digest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DigestEntry {
@@ -176,11 +179,20 @@ impl DigestEntry {
     /// Summarises `incident`.
     #[must_use]
     pub fn of(incident: &Incident) -> Self {
+        let mut title = incident.title.clone();
+        if api_types::internal::is_closed_without_recovery(incident) {
+            title += CLOSED;
+        }
         Self {
             id: incident.id,
             severity: incident.severity.to_string(),
-            title: incident.title.clone(),
+            title,
             is_resolved: incident.is_resolved(),
         }
+    }
+
+    /// Returns whether the incident is resolved because its problem ended.
+    pub(crate) fn has_recovered(&self) -> bool {
+        self.is_resolved && !self.title.ends_with(CLOSED)
     }
 }

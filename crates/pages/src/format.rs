@@ -222,6 +222,10 @@ pub(crate) trait Text {
     fn sentence(&self) -> String;
     /// Converts the first letter to upper case.
     fn capitalized(&self) -> String;
+    /// Converts the code of a failure reason to its plain phrase.
+    fn phrase(&self) -> String;
+    /// Shows the parts between backticks as code.
+    fn prose(&self) -> Prose;
 }
 
 impl Text for str {
@@ -244,7 +248,37 @@ impl Text for str {
         let first = letters.next().map(|c| c.to_ascii_uppercase());
         first.into_iter().chain(letters).collect()
     }
+
+    fn phrase(&self) -> String {
+        model::internal::phrase_of_code(self)
+    }
+
+    fn prose(&self) -> Prose {
+        let (mut parts, mut rest) = (Vec::new(), self);
+        while let Some((plain, tail)) = rest.split_once('`')
+            && let Some((code, tail)) = tail.split_once('`')
+        {
+            parts.push((plain.to_owned(), code.to_owned()));
+            rest = tail;
+        }
+        let rest = rest.to_owned();
+        Prose { parts, rest }
+    }
 }
+
+/// Escaped text in which some parts are code.
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = "{% for (plain, code) in parts %}{{ plain }}<code>{{ code }}</code>{% endfor %}{{ rest }}"
+)]
+pub(crate) struct Prose {
+    /// Each piece of code, after the text that precedes it.
+    parts: Vec<(String, String)>,
+    rest: String,
+}
+
+impl HtmlSafe for Prose {}
 
 /// Percent-encodes a path segment or a query value.
 pub(crate) fn encode(text: &str) -> String {
@@ -285,6 +319,12 @@ mod tests {
             durations,
             ["0s", "59s", "3m 20s", "12m", "1h", "12h 30m", "1d 1h"]
         );
+    }
+
+    #[test]
+    fn backticks_become_code_and_markup_stays_text() {
+        let html = "<b> `<i>` and `".prose().to_string();
+        assert_eq!(html, "&#60;b&#62; <code>&#60;i&#62;</code> and `");
     }
 
     #[test]

@@ -19,18 +19,30 @@ use crate::{Frame, Notice};
 pub const PAGE_SIZE: usize = 50;
 const MAX_REGION_COLUMNS: usize = 6;
 
-/// The groups that monitors are counted and filtered by, in the order of the list: the value of
-/// `verdict`, the tone and the word.
-const GROUPS: [(&str, Tone, &str); 6] = [
-    ("outage", Tone::Down, "Outage"),
-    ("regional", Tone::Warn, "Regional"),
-    ("degraded", Tone::Degraded, "Degraded"),
-    ("unknown", Tone::Unknown, "Unknown"),
-    ("up", Tone::Up, "Up"),
-    ("paused", Tone::Paused, "Paused"),
+/// The states that monitors are counted and filtered by, in the order of the list. `None` is paused.
+const GROUPS: [Option<Verdict>; 10] = [
+    Some(Verdict::Outage),
+    Some(Verdict::Partial),
+    Some(Verdict::Regional),
+    Some(Verdict::AuthWalled),
+    Some(Verdict::RateLimited),
+    Some(Verdict::Degraded),
+    Some(Verdict::Unknown),
+    Some(Verdict::Up),
+    Some(Verdict::Maintenance),
+    None,
 ];
 /// The groups before this index are problems.
-const UP: usize = 4;
+const UP: usize = 7;
+
+/// Returns a group's value of the `verdict` parameter.
+fn value(group: Option<Verdict>) -> &'static str {
+    group.map_or("paused", Verdict::as_str)
+}
+
+fn state(group: Option<Verdict>) -> State {
+    group.map_or_else(|| Tone::Paused.named("Paused"), |verdict| verdict.shown())
+}
 
 /// The query parameters of the overview. An empty parameter matches all monitors.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -38,8 +50,7 @@ const UP: usize = 4;
 pub struct Query {
     /// Words that must each occur in the name, the URL or a label's value, ignoring ASCII case.
     pub q: String,
-    /// `problems`, `paused` or a verdict. `regional` includes `partial`, `degraded` includes
-    /// `auth_walled` and `rate_limited`, and `paused` includes `maintenance`.
+    /// `problems`, `paused` or a verdict.
     pub verdict: String,
     /// Required labels as `NAME=VALUE` or `NAME`, separated by commas.
     pub label: String,
@@ -63,15 +74,9 @@ pub struct Entry<'a> {
 }
 
 impl Entry<'_> {
-    const fn group(&self) -> usize {
-        match (self.paused, self.verdict) {
-            (false, Verdict::Outage) => 0,
-            (false, Verdict::Regional | Verdict::Partial) => 1,
-            (false, Verdict::Degraded | Verdict::AuthWalled | Verdict::RateLimited) => 2,
-            (false, Verdict::Unknown) => 3,
-            (false, Verdict::Up) => UP,
-            (true, _) | (_, Verdict::Maintenance) => 5,
-        }
+    fn group(&self) -> usize {
+        let own = (!self.paused).then_some(self.verdict);
+        GROUPS.iter().position(|group| *group == own).unwrap_or(0)
     }
 
     fn mentions(&self, word: &str) -> bool {
@@ -174,10 +179,7 @@ impl Query {
         let has_verdict = match self.verdict.as_str() {
             "" => true,
             "problems" => entry.group() < UP,
-            verdict => {
-                verdict == GROUPS[entry.group()].0
-                    || !entry.paused && verdict == entry.verdict.as_str()
-            }
+            verdict => verdict == value(GROUPS[entry.group()]),
         };
         // A single label's value may itself contain a comma.
         let has_labels = || {
@@ -219,7 +221,7 @@ impl Row {
             .regions
             .iter()
             .find(|found| found.region == region)?;
-        Some(match (found.state.shown(), &found.latency) {
+        Some(match (found.shown(), &found.latency) {
             (state, Some(latency)) if state.tone == Tone::Up => Tone::Up.named(latency.p50_ms.ms()),
             (state, _) => state,
         })
@@ -238,7 +240,7 @@ impl Row {
     fn note(&self, now: &Time) -> String {
         let (status, age) = (&self.status, self.status.since.until(now));
         match status.reason.as_ref().filter(|_| !status.paused) {
-            Some(reason) => format!("{age} · {}", reason.cut(32)),
+            Some(reason) => format!("{age} · {}", reason.phrase()),
             None if status.contract_drift.is_some() => format!("{age} · tools changed"),
             None => age,
         }
@@ -291,26 +293,31 @@ impl OverviewPage<'_> {
 
     fn headline(&self) -> State {
         let counts = &self.selection.counts;
-        let parts = [
-            counts[0].of("outage"),
-            counts[1].of("regional fault"),
-            format!("{} degraded", counts[2].grouped()),
-            format!("{} unknown", counts[3].grouped()),
-        ];
+        let describe = |group: &usize| match (GROUPS[*group], counts[*group]) {
+            (Some(Verdict::Outage), count) => count.of("outage"),
+            (Some(Verdict::Partial), count) => count.of("partial outage"),
+            (Some(Verdict::Regional), count) => count.of("regional fault"),
+            (other, count) => format!("{} {}", count.grouped(), state(other).word.to_lowercase()),
+        };
         let problems: Vec<_> = (0..UP).filter(|group| counts[*group] > 0).collect();
-        let words: Vec<_> = problems.iter().map(|group| &*parts[*group]).collect();
+        let words: Vec<_> = problems.iter().map(describe).collect();
         match (problems.first(), counts[UP]) {
-            (Some(worst), _) => GROUPS[*worst].1.named(words.join(", ")),
+            (Some(worst), _) => state(GROUPS[*worst]).tone.named(words.join(", ")),
             (None, 0) => Tone::Paused.named("All monitors are paused or in maintenance"),
             (None, up) if up == self.total() => Tone::Up.named("All monitors are up"),
             (None, _) => Tone::Up.named("All active monitors are up"),
         }
     }
 
-    /// Returns the value of `verdict`, the state and the count of each group.
+    /// Returns the value of `verdict`, the state and the count of each group. The rarer states
+    /// are left out while no monitor has them.
     fn groups(&self) -> impl Iterator<Item = (String, State, usize)> {
         let groups = GROUPS.into_iter().zip(self.selection.counts);
-        groups.map(|((value, tone, word), count)| (value.to_owned(), tone.named(word), count))
+        let shown = groups.filter(|(group, count)| {
+            let rare = ["partial", "auth_walled", "rate_limited", "maintenance"];
+            *count > 0 || self.query.verdict == value(*group) || !rare.contains(&value(*group))
+        });
+        shown.map(|(group, count)| (value(group).to_owned(), state(group), count))
     }
 
     fn worst_incidents(&self) -> Vec<&Incident> {

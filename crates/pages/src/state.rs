@@ -5,13 +5,15 @@ use std::fmt;
 use api_types::Lenient;
 use api_types::deliveries::{ChannelState, DeliveryState};
 use api_types::incidents::{Incident, IncidentSeverity, MemberState, WitnessState};
-use api_types::status::Status;
+use api_types::internal::is_closed_without_recovery;
+use api_types::status::{RegionStatus, Status};
 use askama::Template;
 use askama::filters::HtmlSafe;
 use model::contract::ChangeClass;
 use model::credential::CredentialState;
+use model::internal::{region_name, verdict_name};
 use model::verdict::Verdict;
-use model::{Outcome, RegionState};
+use model::{Outcome, Reason, RegionState};
 use serde::Serialize;
 
 use crate::format::{Number as _, Text as _};
@@ -150,24 +152,6 @@ macro_rules! states {
 pub(crate) use states;
 
 states! {
-    Verdict {
-        Self::Up => Up "Up",
-        Self::Degraded => Degraded "Degraded",
-        Self::Regional => Warn "Regional",
-        Self::Partial => Warn "Partial",
-        Self::Outage => Down "Outage",
-        Self::AuthWalled => Degraded "Access denied",
-        Self::RateLimited => Degraded "Rate limited",
-        Self::Unknown => Unknown "Unknown",
-        Self::Maintenance => Paused "Maintenance",
-    }
-    RegionState {
-        Self::Ok => Up "OK",
-        Self::Degraded => Degraded "Degraded",
-        Self::Failing => Down "Failing",
-        Self::Blocked => Degraded "Blocked",
-        Self::Unknown => Unknown "No data",
-    }
     Outcome {
         Self::Ok => Up "OK",
         Self::Degraded { .. } => Degraded "Degraded",
@@ -219,6 +203,44 @@ states! {
     }
 }
 
+impl Stateful for Verdict {
+    fn shown(&self) -> State {
+        let tone = match self {
+            Self::Up => Tone::Up,
+            Self::Degraded | Self::AuthWalled | Self::RateLimited => Tone::Degraded,
+            Self::Regional | Self::Partial => Tone::Warn,
+            Self::Outage => Tone::Down,
+            Self::Unknown => Tone::Unknown,
+            Self::Maintenance => Tone::Paused,
+        };
+        tone.named(verdict_name(*self))
+    }
+}
+
+impl Stateful for RegionState {
+    fn shown(&self) -> State {
+        let tone = match self {
+            Self::Ok => Tone::Up,
+            Self::Degraded | Self::Blocked => Tone::Degraded,
+            Self::Failing => Tone::Down,
+            Self::Unknown => Tone::Unknown,
+        };
+        tone.named(region_name(*self, None))
+    }
+}
+
+impl Stateful for RegionStatus {
+    fn shown(&self) -> State {
+        let reason = self.reason.as_ref();
+        if self.state == RegionState::Blocked
+            && reason.is_some_and(|it| it == Reason::RateLimited.as_str())
+        {
+            return Verdict::RateLimited.shown();
+        }
+        self.state.shown()
+    }
+}
+
 impl Stateful for Status {
     fn shown(&self) -> State {
         if self.paused {
@@ -231,7 +253,9 @@ impl Stateful for Status {
 
 impl Stateful for Incident {
     fn shown(&self) -> State {
-        if self.is_resolved() {
+        if is_closed_without_recovery(self) {
+            Tone::Paused.named("Closed")
+        } else if self.is_resolved() {
             Tone::Up.named("Resolved")
         } else {
             self.severity.shown()

@@ -193,7 +193,10 @@ fn pages_state_the_essential_facts() {
         ("monitor", "<td>Deploy 1.5.0 (Nov 20, 13:59)</td>"),
         ("monitor", "<td>Incident #42 (Nov 20, 14:00)</td>"),
         ("monitor", "61 days"),
-        ("monitor-drift", "the argument `currency` is now required"),
+        (
+            "monitor-drift",
+            "the argument <code>currency</code> is now required",
+        ),
         ("monitor-regional", "last shared"),
         ("add-rejected", "aria-invalid"),
         (
@@ -298,7 +301,7 @@ fn overview_filters_and_sorts_problems_first() {
     let rows = MONITORS.map(|monitor| row(PLAIN, monitor));
     let cases = [
         ("", "problems", "", "docs tickets search"),
-        ("", "paused", "", "legacy-erp"),
+        ("", "paused", "", ""),
         ("", "maintenance", "", "legacy-erp"),
         ("", "nonsense", "", ""),
         (" PLATFORM ", "", "", "search code-review"),

@@ -177,7 +177,7 @@ async fn internal_twin_shows_which_side_is_failing() {
     for _ in 0..300 {
         by_rule = coordinator.status("docs").await;
         let why = by_rule["why"].as_str().unwrap();
-        if why.starts_with("The target is failing for 3 of 3 agents: tcp_refused during ") {
+        if why.starts_with("The target is failing for 3 of 3 agents: connection refused") {
             break;
         }
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;

@@ -257,7 +257,7 @@ impl Service {
         };
         content.is_critical = headline.starts_with("CRITICAL");
         let has_severity = content.is_critical || headline.starts_with("WARNING");
-        if headline.starts_with("RESOLVED") {
+        if headline.starts_with("RESOLVED") || headline.starts_with("CLOSED") {
             self.close(&key, headline);
         } else if let Some(alert) = self.find(&key) {
             alert.content.monitors |= content.monitors;

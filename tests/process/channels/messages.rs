@@ -41,12 +41,15 @@ pub(super) fn digest(title: &str) -> Notification {
 fn an_outage_says_what_where_and_since_when_and_then_the_evidence() {
     assert_eq!(
         opened().text(),
-        "CRITICAL: docs is down from ap, eu and us since 14:02:11 UTC\n\
+        "CRITICAL: docs is down: HTTP 5xx from the server\n\
          \n\
-         Reason: server_5xx (the server returns an HTTP 5xx error)\n\
-         Evidence: 4 of 4 independent witnesses fail: server_5xx at initialize\n\
          Monitor: docs (mcp.example.com:443)\n\
+         Failing from: ap, eu and us\n\
+         Since: 14:02:11 UTC\n\
          Deploy: began 41 s after deploy 1.5.0 by ci\n\
+         Next step: Suspect the deploy 1.5.0 first, and undo it if in doubt. Fix what the server's \
+         error names. Its log has the details. To try it now: parallax monitor probe docs\n\
+         Evidence: seen by 4 of 4 independent witnesses\n\
          Owner: Docs team\n\
          Incident: 42 (to acknowledge: parallax incident ack 42)\n\
          Runbook: https://wiki.example.com/docs\n\
@@ -83,8 +86,8 @@ fn each_incident_event_is_recognisable() {
         ),
         (
             about(Change::Opened, regional),
-            "CRITICAL: docs is down in eu since",
-            "",
+            "CRITICAL: docs is down in eu: HTTP 5xx",
+            "Failing from: eu\n",
         ),
         (
             about(Change::Opened, undeployed),
@@ -113,10 +116,10 @@ fn each_incident_event_is_recognisable() {
         ),
         (
             about(Change::Resolved, outage()),
-            "RESOLVED for this channel",
+            "CLOSED for this channel",
             "is still open",
         ),
-        (next_day, "CRITICAL", "since 2025-03-01 14:02:11 UTC"),
+        (next_day, "CRITICAL", "Since: 2025-03-01 14:02:11 UTC"),
     ]);
 }
 
@@ -128,14 +131,18 @@ fn a_resolution_without_a_recovery_does_not_read_as_one() {
         incident.resolved_by = actor.map(str::to_owned);
         about(Change::Resolved, incident)
     };
-    let closed = "RESOLVED: docs is down (closed 14:06:23 UTC without a recovery)";
+    let closed = "CLOSED: docs is down (at 14:06:23 UTC, without a recovery)";
     let recovered = "RESOLVED: docs is down (ended 14:05:23 UTC";
     assert_texts([
         (ended(MemberState::Paused, None), closed, "was paused"),
         (ended(MemberState::Deleted, None), closed, "was deleted"),
         (ended(MemberState::Moved, None), closed, "another incident"),
         (ended(MemberState::Failing, Some("ci")), closed, "by ci"),
-        (ended(MemberState::Recovered, None), recovered, "Reason was"),
+        (
+            ended(MemberState::Recovered, None),
+            recovered,
+            "Problem was",
+        ),
     ]);
 }
 

@@ -207,7 +207,7 @@ fn render_list(list: &KeyList) -> String {
             join(&key.scopes, ","),
             monitors.map_or_else(|| "-".to_owned(), |monitors| join(monitors, ",")),
             text(key.created_at),
-            optional(key.expires_at),
+            optional(key.expires_at.map(crate::table::seconds)),
             optional(key.last_used_at),
         ]);
     }
@@ -226,7 +226,7 @@ async fn rotate(
     print_secret(output, &response, key.key.as_deref(), "key")?;
     let id = text(&key.id);
     style::eprint(&match key.overlap_until {
-        Some(until) => format!("key {id}: the previous value is valid until {until}\n"),
+        Some(until) => format!("key {id}: the previous value is valid until {until:.0}\n"),
         None => format!("key {id}: the previous value is no longer valid\n"),
     });
     Ok(())

@@ -59,6 +59,6 @@ pub(crate) async fn maintenance(args: MaintenanceArgs) -> Result<(), Error> {
     });
     let response = args.api.send(&request).await?;
     let Maintenance { until, .. } = response.parse()?;
-    let text = format!("{monitor}: maintenance until {until}\n");
+    let text = format!("{monitor}: maintenance until {until:.0}\n");
     Ok(args.output.print(&response.parse::<Value>()?, &text)?)
 }

@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use api_types::Lenient;
+use api_types::contract::Contract;
 use api_types::status::{RegionStatus, Status};
 use api_types::transitions::{Transition, TransitionList};
 use clap::Args;
+use model::Reason;
+use model::internal::{changes, class_name, phrase_of_code, region_name, verdict_name};
 use model::report::Edge;
 use model::verdict::Verdict;
 use serde::Deserialize;
@@ -92,10 +95,30 @@ async fn one_monitor(args: &StatusArgs, monitor: &str) -> Result<String, Error> 
 
 /// Returns a monitor's status and its recent transitions as text.
 pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Error> {
-    let status = fetch(api, monitor).await?.parse()?;
+    let status: Status = fetch(api, monitor).await?.parse()?;
+    let mut text = render_details(&status);
+    if status.contract_drift.is_some() {
+        let path = monitor_path(monitor, "/contract");
+        text += &tool_changes(&api.call(&Request::get(&path)).await?);
+    }
     let path = monitor_path(monitor, &format!("/transitions?limit={RECENT_TRANSITIONS}"));
     let recent: TransitionList = api.call(&Request::get(&path)).await?;
-    Ok(render_details(&status) + &render_transitions(&recent.transitions))
+    Ok(text + &render_transitions(&recent.transitions))
+}
+
+/// Names the changes in each tool list that differs from the pinned one.
+fn tool_changes(contract: &Contract) -> String {
+    let groups = contract.seen.iter();
+    let drifts = groups.filter_map(|group| group.changes.as_ref()?.known());
+    let lines = drifts.filter_map(|drift| {
+        let (class, changes) = (class_name(drift.worst()?), prose(&changes(drift)));
+        Some(format!("tools changed ({class}): {changes}\n"))
+    });
+    format!(
+        "\n{}review the tool list with `parallax contract diff {}`\n",
+        lines.collect::<String>(),
+        text(&contract.monitor)
+    )
 }
 
 /// Returns the list of monitors, and whether it is empty.
@@ -194,8 +217,8 @@ fn render_details(status: &Status) -> String {
         let latency = region.latency.as_ref();
         rows.push([
             text(&region.region),
-            text(&region.state),
-            optional(region.reason.as_ref()),
+            region_word(region),
+            optional(region.reason.as_deref().map(phrase_of_code)),
             optional(region.since.map(seconds)),
             millis(latency.map(|latency| latency.p50_ms)),
             millis(latency.map(|latency| latency.p95_ms)),
@@ -235,7 +258,17 @@ fn verdict_word(verdict: &Lenient<Verdict>, reason: Option<&str>) -> String {
     if *verdict == Verdict::Unknown && reason == Some("paused") {
         return "PAUSED".to_owned();
     }
-    text(verdict).to_uppercase()
+    let name = verdict.known().map(|known| verdict_name(*known));
+    name.map_or_else(|| text(verdict), str::to_owned)
+        .to_uppercase()
+}
+
+/// Formats a region's state with the names that verdicts have.
+fn region_word(region: &RegionStatus) -> String {
+    let is_limited = (region.reason.as_ref()).is_some_and(|it| it == Reason::RateLimited.as_str());
+    let verdict = is_limited.then_some(Verdict::RateLimited);
+    let name = region.state.known().map(|it| region_name(*it, verdict));
+    name.map_or_else(|| text(&region.state), str::to_lowercase)
 }
 
 /// Formats the verdict, noting a suspected failure if there is one.
@@ -255,6 +288,10 @@ fn suspicion(status: &Status) -> String {
         return String::new();
     };
     let by = status.suspected_by.as_ref();
+    if by.is_none_or(|by| by.failing == 0) {
+        let since = seconds(since);
+        return format!("a probe failed at {since}, and the agents are trying again\n");
+    }
     format!(
         "failure suspected since {}: seen by {} of {} independent witnesses, not yet \
          confirmed\n",
@@ -342,10 +379,10 @@ url: https://mcp.example.com/mcp
 2 agents, 2 independent witnesses; an outage needs 2 failing witnesses
 throttled: probed every 2m instead of every 1m to stay within 600 requests/min
 
-REGION  STATE    REASON    SINCE                 P50    P95
-ap      unknown  no_agent  -                     17 ms  18 ms
-eu      ok       -         2026-12-26T01:40:06Z  18 ms  26 ms
-us      ok       -         2026-12-26T01:40:10Z  17 ms  27 ms
+REGION  STATE    REASON                 SINCE                 P50    P95
+ap      no data  no agent can probe it  -                     17 ms  18 ms
+eu      ok       -                      2026-12-26T01:40:06Z  18 ms  26 ms
+us      ok       -                      2026-12-26T01:40:10Z  17 ms  27 ms
 
 AGENT  REGION  SERVER              INSTANCE  EDGE
 ap-1   ap      parallax-testbed 1  -

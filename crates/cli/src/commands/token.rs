@@ -119,7 +119,7 @@ pub(crate) async fn token(args: TokenArgs) -> Result<(), Error> {
         None => print_secret(create.output, &response, Some(&token.token), "token")?,
     }
     style::eprint(&format!(
-        "start agent {} with this token (--token-file) before it expires at {}\n",
+        "start agent {} with this token (--token-file) before it expires at {:.0}\n",
         text(&token.agent),
         token.expires_at
     ));

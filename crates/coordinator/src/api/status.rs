@@ -36,6 +36,14 @@ pub(super) struct StatusWithShare {
     failing_share: Option<Share>,
 }
 
+/// Returns a sentence to append if changed tools degrade the monitor. The evaluator knows only that
+/// a check fails.
+fn tool_change(view: &MonitorDetail) -> Option<String> {
+    let class = model::internal::class_name(view.contract.as_ref()?.worst()?);
+    let is_cause = view.verdict.reason.as_deref() == Some("checks");
+    is_cause.then(|| format!(". Its tool list has changed ({class})"))
+}
+
 pub(super) async fn monitor(
     State(state): Shared,
     Id(id): Id,
@@ -47,7 +55,8 @@ pub(super) async fn monitor(
     let view = view.ok_or_else(|| Problem::no_monitor(&id))?;
     let trace = traceroute::current_comparison(&state.store, &monitor.id, &view.verdict).await?;
     let warnings = from_detail(&state, &monitor, &view);
-    let explanation = explain_verdict(&state, &monitor, &view, &warnings);
+    let mut explanation = explain_verdict(&state, &monitor, &view, &warnings);
+    explanation.why += &tool_change(&view).unwrap_or_default();
     let current = view.verdict;
     let evidence = current.evidence;
     let mut flags = current.flags;

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use incident::{Condition, Details, Group, MINUTE, Ms, Signal, Subject};
 use jiff::Timestamp;
+use model::contract::ChangeClass;
 use model::verdict::{Fault, Verdict};
 
 use super::Sources;
+use super::contracts::drift;
 use crate::control::voters::live_voters;
 use crate::status::summaries::{Summaries, Summary};
 
-/// How long contract drift must last to open an incident.
-const DRIFT_DELAY: Ms = 5 * MINUTE;
 /// How long an agent must be silent to open an incident.
 const SILENCE_DELAY: Ms = 5 * MINUTE;
 /// How long before its expiry a certificate opens an incident, in seconds.
@@ -29,11 +29,13 @@ pub(super) struct Findings {
     pub(super) signals: BTreeMap<Subject, Signal>,
     /// The subjects of a scanned kind whose monitor has no current state.
     pub(super) skipped: BTreeSet<Subject>,
+    /// The monitors whose tools have changed, with the most severe class of change if it is known.
+    pub(super) drifting: Vec<(String, Option<ChangeClass>)>,
     /// Number of contracts, certificates and credentials that were examined.
     pub(super) examined: usize,
 }
 
-fn warning(reason: &str, headline: String, summary: String, since: Ms) -> Condition {
+pub(super) fn warning(reason: &str, headline: String, summary: String, since: Ms) -> Condition {
     Condition {
         severity: IncidentSeverity::Warning,
         since,
@@ -143,16 +145,8 @@ impl Findings {
             let Some(class) = summary.filter(|it| it.is_drifting).map(|it| it.drift_class) else {
                 continue;
             };
-            let class = class.map_or_else(String::new, |class| format!(" ({class})"));
-            let headline = format!("has tools that differ from the pinned contract{class}");
-            let summary = format!(
-                "The server's tool list has changed{class}. Review it with `parallax contract \
-                 diff {name}`"
-            );
-            let condition = Condition {
-                delay: DRIFT_DELAY,
-                ..warning("contract_drift", headline, summary, now)
-            };
+            let condition = drift(class, None, now);
+            self.drifting.push((name.to_string(), class));
             self.add(IncidentKind::Contract, &*name, Signal::Failing(condition));
         }
     }

@@ -11,6 +11,7 @@ use store::{Store as _, StoreError, Transaction};
 
 use super::Incidents;
 use super::conditions::Findings;
+use super::contracts::Descriptions;
 use super::rows::{self, Summary};
 
 /// How often timers are checked.
@@ -36,9 +37,12 @@ impl Incidents {
     /// Runs the timers, scans and retention. Returns only after a permanent store error.
     pub(crate) async fn run(self: Arc<Self>) -> anyhow::Result<()> {
         let opens_from = self.now() + STARTUP_GRACE;
-        let mut examine_at = 0;
+        let (mut examine_at, mut contracts) = (0, Descriptions::new());
         for tick in 0.. {
-            match self.tick(tick, opens_from, &mut examine_at).await {
+            match self
+                .tick(tick, opens_from, &mut examine_at, &mut contracts)
+                .await
+            {
                 Ok(()) => {}
                 Err(error) if error.is_retryable() => {
                     tracing::warn!(%error, "cannot update incidents; retrying");
@@ -56,6 +60,7 @@ impl Incidents {
         tick: u64,
         opens_from: Ms,
         examine_at: &mut u64,
+        contracts: &mut Descriptions,
     ) -> Result<(), StoreError> {
         let is_scan = tick % SCAN_TICKS == SCAN_TICKS - 1;
         let findings = if is_scan {
@@ -65,7 +70,8 @@ impl Incidents {
                 .await?;
             let service = Arc::clone(self);
             let scan = tokio::task::spawn_blocking(move || service.scan(known.as_ref()));
-            let findings = scan.await.map_err(StoreError::permanent)?;
+            let mut findings = scan.await.map_err(StoreError::permanent)?;
+            self.describe_contracts(&mut findings, contracts).await;
             if is_due {
                 *examine_at =
                     tick + (findings.examined / EXAMINED_PER_SCAN + 1) as u64 * SCAN_TICKS;

@@ -40,8 +40,8 @@ fn active_maintenance(span: Span, declared_by: DeclaredBy) -> ActiveMaintenance 
 pub(crate) fn explanation(maintenance: &ActiveMaintenance) -> String {
     let until = maintenance.until;
     match &maintenance.reason {
-        Some(reason) => format!("The monitor is in maintenance until {until}: {reason}"),
-        None => format!("The monitor is in maintenance until {until}"),
+        Some(reason) => format!("The monitor is in maintenance until {until:.0}: {reason}"),
+        None => format!("The monitor is in maintenance until {until:.0}"),
     }
 }
 

@@ -71,12 +71,12 @@ pub(super) async fn test_channel(
         Err(failure) => return page(visit.rejected(&failure)).await,
     };
     // A proxy would replace the page of a 502 response with its own.
-    let (status, result) = if test.ok {
-        (StatusCode::OK, "was delivered")
-    } else {
-        (StatusCode::FAILED_DEPENDENCY, "failed")
+    let (status, result) = match (test.ok, test.detail.as_str()) {
+        (true, "delivered") => (StatusCode::OK, "was delivered.".to_owned()),
+        (true, detail) => (StatusCode::OK, format!("was delivered: {detail}")),
+        (false, detail) => (StatusCode::FAILED_DEPENDENCY, format!("failed: {detail}")),
     };
-    let text = format!("The test message to {name} {result}: {}", test.detail);
+    let text = format!("The test message to {name} {result}");
     visit.outcome = Some((status, text));
     page(visit).await
 }

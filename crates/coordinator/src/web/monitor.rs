@@ -94,7 +94,16 @@ pub(super) async fn resume(Extension(visit): Extension<Visit>, Path(name): Path<
 pub(super) async fn approve(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
     let comment = Some(visit.form.get("comment").trim()).filter(|text| !text.is_empty());
     let body = json!({ "fingerprint": visit.form.get("fingerprint"), "comment": comment });
-    act(visit, &name, "contract/approve", body, "approved").await
+    let Ok(incident) = visit.form.get("incident").parse::<u64>() else {
+        return act(visit, &name, "contract/approve", body, "approved").await;
+    };
+    let path = format!("/monitors/{}/contract/approve", encode(&name));
+    match visit.api.post(&path, &body).await {
+        Ok(_) => done(&format!("/ui/incidents/{incident}"), "approved"),
+        Err(failure) => {
+            super::incidents::page(visit.rejected(&failure), &incident.to_string()).await
+        }
+    }
 }
 
 async fn act(visit: Visit, name: &str, action: &str, body: Value, notice: &str) -> Page {

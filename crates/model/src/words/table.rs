@@ -15,7 +15,7 @@ const HANG: &str =
 const PROXY: &str =
     "Check for a proxy that changes requests or responses, then the server's last release.";
 const URL: &str = "Check the monitor's URL, and the routes of the proxy in front of the server.";
-const LOG: &str = "Read the server's log for this error.";
+const LOG: &str = "Fix what the server's error names. Its log has the details.";
 const CREDENTIAL: &str = "Give the monitor a credential, or check why the server now asks for one.";
 const RELEASE: &str = "Check the server's last release, and any update of its MCP SDK.";
 const SESSION: &str = "Check that the load balancer sends a session's requests to one instance.";
@@ -93,7 +93,7 @@ pub(super) const fn row(reason: Reason) -> Row {
     }
 }
 
-/// Returns the row for a reason that only a verdict can have.
+/// Returns the row for a reason that only a verdict or an incident can have.
 #[rustfmt::skip]
 pub(super) fn verdict_row(code: &str) -> Option<Row> {
     Some(match code {
@@ -109,6 +109,9 @@ pub(super) fn verdict_row(code: &str) -> Option<Row> {
         "weakly_attested" => ("failures that self-tests cannot confirm", "Try the server yourself, then give each agent at least 3 canaries."),
         "no_evidence" => ("no results yet", "Check the agents with: parallax agents list"),
         "no_agent" => ("no agent can probe it", "Check the monitor's regions, and the agents' allow setting."),
+        "burn_rate" => ("error budget burning", "Find the failing or slow probes on the monitor's page."),
+        "certificate_expiry" => ("certificate expiring", "Renew the certificate and reload the server or its load balancer."),
+        "credential_expiry" => ("credential expiring", "Replace the monitor's credential."),
         _ => return None,
     })
 }

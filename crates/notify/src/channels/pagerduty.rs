@@ -145,16 +145,21 @@ fn action(action: &str, key: &str) -> Value {
 /// Returns the fields that alerts and change events share.
 fn event(notification: &Notification, message: &Message) -> Value {
     let facts = message.facts.iter();
-    let details: Map<_, _> = facts
+    let mut details: Map<_, _> = facts
         .map(|(label, value)| (label.clone(), json!(value)))
         .collect();
+    // Event rules match the code.
+    let incident = notification.event.incident();
+    if let Some(reason) = incident.and_then(|(_, incident)| incident.reason.as_ref()) {
+        details.insert("Reason".to_owned(), json!(crate::text::inert(reason, 64)));
+    }
     let links = message.links.iter();
     let links: Vec<_> = links
         .map(|(text, href)| json!({ "href": href, "text": text }))
         .collect();
     json!({
         "payload": {
-            "summary": fit(&message.headline, MAX_SUMMARY),
+            "summary": fit(&message.one_line(), MAX_SUMMARY),
             "source": "parallax",
             "timestamp": Time::from_unix_ms(notification.at_ms),
             "custom_details": details,

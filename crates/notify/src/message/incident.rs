@@ -1,4 +1,5 @@
-//! The message about one incident.
+//! The message about one incident. It gives what failed, the server's words, where, since when,
+//! what changed and a next step, in that order.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +8,10 @@ use api_types::incidents::{
     Incident, IncidentMember, IncidentSeverity, IncidentState, MemberState, TimelineEvent,
     WitnessState,
 };
+use model::internal::{hosted, phrase_of_code};
 
-use super::{Message, Tone, clock, elapsed, reason};
+use super::problem::Problem;
+use super::{Message, Tone, clock, elapsed};
 use crate::context::Context;
 use crate::ending::{Ending, over_since};
 use crate::notification::Change;
@@ -20,7 +23,10 @@ pub(super) fn message(
     context: &Context,
     now: Time,
 ) -> Message {
-    let mut message = heading(change, incident, now);
+    let problem = Problem::of(incident, context);
+    let is_current = change != Change::Resolved && recovering_since(change, incident).is_none();
+    let cause = problem.cause().filter(|_| is_current);
+    let mut message = heading(change, incident, cause.as_deref(), now);
     if incident.drill {
         let explanation = "This is a drill that tests alerting. Nothing is down.";
         message.fact("Drill", explanation);
@@ -32,31 +38,22 @@ pub(super) fn message(
     }
     message.fact("Snooze", snooze(change, incident));
     message.fact("Note", latest_note(incident).as_deref());
-    if let Some(failure) = context.failures.first() {
-        let parts = failure
-            .status()
-            .into_iter()
-            .chain([failure.excerpt.clone()]);
-        let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
-        message.fact("Response", &*parts.join(": "));
-        message.fact("Request ID", failure.request_id.as_deref());
-    }
-    let reason = incident.reason.as_deref().map(reason::explain);
-    let has_recovered = change == Change::Resolved && Ending::of(incident) == Ending::Recovered;
-    if has_recovered || recovering_since(change, incident).is_some() {
-        // The labels keep the last failure from being read as the current state.
-        message.fact("Reason was", reason.as_deref());
-        message.fact("Evidence was", incident.summary.as_str());
+    if is_current {
+        problem.describe(&mut message);
     } else {
-        message.fact("Reason", reason.as_deref());
-        message.fact("Evidence", incident.summary.as_str());
-    }
-    if change != Change::Resolved && recovering_since(change, incident).is_none() {
-        message.fact("Caution", weakness(incident));
-        message.fact("Still reachable from", &*healthy_regions(incident));
+        problem.recall(&mut message);
     }
     affected(&mut message, incident);
+    if is_current {
+        message.fact("Failing from", &*list(&incident.regions, 8));
+        message.fact("Still reachable from", &*healthy_regions(incident));
+    }
+    message.fact("Since", &*clock(incident.since, now));
     message.fact("Deploy", &*deploy(incident));
+    if is_current && !incident.drill {
+        message.fact("Next step", &*problem.next_step());
+        message.fact("Evidence", &*problem.evidence());
+    }
     contacts(&mut message, incident);
     let id = incident.id;
     if change != Change::Resolved && incident.state == IncidentState::Open {
@@ -68,8 +65,8 @@ pub(super) fn message(
     message
 }
 
-/// Creates a message whose first line gives the state, the subject, where and since when.
-fn heading(change: Change, incident: &Incident, now: Time) -> Message {
+/// Creates a message whose first line gives the state and what failed.
+fn heading(change: Change, incident: &Incident, cause: Option<&str>, now: Time) -> Message {
     let severity = incident.severity.to_string().to_uppercase();
     let urgent = if incident.severity == IncidentSeverity::Critical {
         Tone::Critical
@@ -83,8 +80,8 @@ fn heading(change: Change, incident: &Incident, now: Time) -> Message {
         Change::Resolved if ending == Some(Ending::Recovered) => {
             (Tone::Good, "RESOLVED".to_owned())
         }
-        Change::Resolved if incident.is_resolved() => (Tone::Neutral, "RESOLVED".to_owned()),
-        Change::Resolved => (Tone::Neutral, "RESOLVED for this channel".to_owned()),
+        Change::Resolved if incident.is_resolved() => (Tone::Neutral, "CLOSED".to_owned()),
+        Change::Resolved => (Tone::Neutral, "CLOSED for this channel".to_owned()),
         _ if recovering_since.is_some() && is_acknowledged => {
             (Tone::Neutral, "RECOVERING (acknowledged)".to_owned())
         }
@@ -99,7 +96,7 @@ fn heading(change: Change, incident: &Incident, now: Time) -> Message {
         Change::Reminder => (urgent, format!("{severity} (reminder)")),
         Change::Escalation => (urgent, format!("{severity} (escalated)")),
     };
-    let title = if incident.drill {
+    let mut title = if incident.drill {
         let subject = incident.title.trim_start_matches("DRILL");
         format!(
             "[DRILL] {state}: {}",
@@ -108,6 +105,9 @@ fn heading(change: Change, incident: &Incident, now: Time) -> Message {
     } else {
         format!("{state}: {}", incident.title)
     };
+    if let Some(cause) = cause {
+        title = format!("{title}: {cause}");
+    }
     let continuation = match (ending, incident.resolved_at, recovering_since) {
         (Some(Ending::Recovered), resolved_at, _) => {
             let end = recovery(incident).or(resolved_at).unwrap_or(now);
@@ -116,11 +116,11 @@ fn heading(change: Change, incident: &Incident, now: Time) -> Message {
         }
         (Some(ending), Some(resolved_at), _) => {
             let (time, reason) = (clock(resolved_at, now), explain(ending, incident));
-            format!("(closed {time} without a recovery): {reason}")
+            format!("(at {time}, without a recovery): {reason}")
         }
         (Some(ending), None, _) => format!("({})", ending.text()),
         (None, _, Some(since)) => format!("(recovering since {})", clock(since, now)),
-        (None, _, None) => format!("{}since {}", origin(incident), clock(incident.since, now)),
+        (None, _, None) => String::new(),
     };
     Message::new(tone, &title, &continuation)
 }
@@ -161,33 +161,18 @@ fn explain(ending: Ending, incident: &Incident) -> String {
 /// Describes a resolution by a user, and when Parallax alerts again.
 fn closure(incident: &Incident, actor: &str, now: Time) -> String {
     let time = clock(incident.resolved_at.unwrap_or(now), now);
-    let mut text = format!("resolved by {actor} at {time}");
-    if Ending::of(incident) == Ending::ClosedByUser {
+    let ending = Ending::of(incident);
+    let verb = if ending == Ending::Recovered {
+        "resolved"
+    } else {
+        "closed"
+    };
+    let mut text = format!("{verb} by {actor} at {time}");
+    if ending == Ending::ClosedByUser {
         text += " while it was still failing; Parallax alerts again if it gets worse, or if it \
                  still fails when the snooze ends";
     }
     text
-}
-
-/// Returns the sentence in which the verdict calls its own evidence weak, if there is one.
-fn weakness(incident: &Incident) -> Option<&str> {
-    let mut sentences = incident.evidence.as_ref()?.why.split(". ");
-    sentences.find(|sentence| sentence.starts_with("This is weak evidence"))
-}
-
-/// Returns `from REGIONS `, unless there are none or the title names them.
-fn origin(incident: &Incident) -> String {
-    let is_named = |region: &String| {
-        incident
-            .title
-            .split([' ', ',', ':'])
-            .skip(1)
-            .any(|it| it == region)
-    };
-    if incident.regions.iter().all(is_named) {
-        return String::new();
-    }
-    format!("from {} ", list(&incident.regions, 5))
 }
 
 fn status(change: Change, incident: &Incident, now: Time) -> Option<String> {
@@ -257,11 +242,16 @@ fn affected(message: &mut Message, incident: &Incident) {
         let members = incident.members.iter();
         let names: Vec<_> = members
             .filter(|member| member.state == state)
-            .map(|member| &member.monitor)
+            .map(|member| match &member.reason {
+                Some(own) if state == MemberState::Failing && member.reason != incident.reason => {
+                    format!("{} ({})", member.monitor, phrase_of_code(own))
+                }
+                Some(_) | None => member.monitor.clone(),
+            })
             .collect();
         message.fact(label, &*list(&names, 8));
     }
-    message.fact("Hosting", incident.hosting.as_deref());
+    message.fact("Hosted", incident.hosting.as_deref().map(hosted).as_deref());
 }
 
 fn deploy(incident: &Incident) -> String {

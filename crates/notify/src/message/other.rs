@@ -16,7 +16,7 @@ pub(super) fn digest(incidents: &[DigestEntry], total: usize) -> Message {
     let total = total.max(incidents.len());
     let is_critical = |entry: &DigestEntry| !entry.is_resolved && entry.severity == "critical";
     let critical = incidents.iter().filter(|entry| is_critical(entry)).count();
-    let resolved = incidents.iter().filter(|entry| entry.is_resolved).count();
+    let resolved = incidents.iter().filter(|it| it.has_recovered()).count();
     let (tone, continuation) = match critical {
         0 if resolved == total => (Tone::Good, "(all resolved)".to_owned()),
         0 => (Tone::Warning, String::new()),
@@ -30,8 +30,10 @@ pub(super) fn digest(incidents: &[DigestEntry], total: usize) -> Message {
     entries.sort_by_key(|entry| (entry.is_resolved, !is_critical(entry), entry.id));
     entries.truncate(MAX_DIGEST_LINES);
     for entry in &entries {
-        let state = if entry.is_resolved {
+        let state = if entry.has_recovered() {
             "resolved"
+        } else if entry.is_resolved {
+            "closed"
         } else {
             &entry.severity
         };

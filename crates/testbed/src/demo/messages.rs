@@ -105,7 +105,9 @@ pub(super) fn unexpected_pages(all: &[Message], since: u64, verdicts: &[Verdict]
 /// Returns whether `message` is about an incident whose resolution has not been received.
 fn is_unresolved(message: &Message, all: &[Message]) -> bool {
     let resolves = |later: &Message| {
-        let is_resolution = later.headline.starts_with("RESOLVED");
+        let is_resolution = ["RESOLVED", "CLOSED"]
+            .iter()
+            .any(|it| later.headline.starts_with(it));
         is_resolution && later.seq > message.seq && later.page == message.page
     };
     !message.page.starts_with("gates/") && !all.iter().any(resolves)

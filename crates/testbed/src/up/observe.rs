@@ -33,14 +33,14 @@ pub(super) async fn run(plan: &Plan<'_>, when: Observe) -> anyhow::Result<()> {
         );
         if when == Observe::Auto {
             line(&format!(
-                " · Alerts are off. To enable them, install Prometheus and Alertmanager: {install}"
+                " · Parallax sends its own alerts. To also run its Prometheus rules: {install}"
             ));
         }
         return Ok(());
     };
     match ensure_running(plan, &found).await {
         Err(error) if when == Observe::Auto => {
-            line(&format!(" · Alerts are off: {error:#}"));
+            line(&format!(" · Prometheus is not running, but Parallax sends its own alerts: {error:#}"));
             crate::down::stop(plan.folder, &[PROMETHEUS, ALERTMANAGER]).await?;
             Ok(())
         }

@@ -1,6 +1,6 @@
 //! Builds the explanation of a verdict that users read in `why`.
 
-use model::Reason;
+use model::internal::{failure, hosted, phrase_of_code};
 use model::monitor::OutageRule;
 use model::verdict::{Flag, Verdict};
 
@@ -39,7 +39,8 @@ pub fn sentence_with_share(standing: &Standing, share: Option<&Share>) -> String
             targets,
             ..
         }) => format!(
-            "{text}. {failing} of {targets} targets hosted on {hosting} are failing together"
+            "{text}. {failing} of {targets} targets {} are failing together",
+            hosted(hosting)
         ),
         None => text,
     }
@@ -71,7 +72,9 @@ fn explain_verdict(standing: &Standing) -> String {
         tool(scope(standing)).map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
     match standing.verdict {
         Verdict::Up if evidence.independent_ok == 0 => {
-            "No agent currently reports a success. The verdict changes if this continues".to_owned()
+            "The target was up until recently, but no agent has a current success. \
+             The next probes will decide"
+                .to_owned()
         }
         Verdict::Up => format!(
             "{} can reach the target",
@@ -144,10 +147,7 @@ fn explain_outage(standing: &Standing) -> String {
              The outage ends when at least 2 witnesses succeed and outnumber those that fail"
         )
     } else {
-        format!(
-            "{subject} is failing for {failing} ({error}){protocol}. \
-             Any other explanation requires {count} regions or providers to fail at the same time"
-        )
+        format!("{subject} is failing for {failing} ({error}){protocol}")
     }
 }
 
@@ -206,8 +206,9 @@ fn explain_degraded(standing: &Standing) -> String {
             scope(standing),
         ),
         Some("checks") => "The target responds, but fails checks that affect users".to_owned(),
-        Some(_) | None => format!(
-            "The target is failing intermittently ({})",
+        Some("errors") | None => "Some probes fail and others succeed".to_owned(),
+        Some(_) => format!(
+            "Some probes fail ({}) and others succeed",
             common_error(standing)
         ),
     }
@@ -250,7 +251,7 @@ fn explain_unknown(standing: &Standing) -> String {
                 "The target is failing for {} ({}), but their self-tests cannot rule out their own \
                  networks. Give each agent at least 3 canaries, or set `accept_weak`",
                 witnesses(evidence.independent_failing),
-                reason.map_or(UNKNOWN_REASON, Reason::as_str),
+                phrase_of_code(reason.map_or(UNKNOWN_REASON, model::Reason::as_str)),
             )
         }
         Some(_) | None if evidence.independent == 1 => {
@@ -288,14 +289,14 @@ fn explain_alternative_rule(standing: &Standing, rule: OutageRule) -> String {
     }
 }
 
-/// Returns the verdict's reason, and the step at which a failing agent reported it.
+/// Returns the verdict's reason in plain words, with the request that a failing agent reported.
 fn common_error(standing: &Standing) -> String {
     let reason = standing.reason.as_deref().unwrap_or(UNKNOWN_REASON);
     let has_reason = |agent: &&Said| agent.reason.is_some_and(|known| known.as_str() == reason);
     let agent = standing.evidence.failing.iter().find(has_reason);
-    match agent.and_then(|agent| agent.step) {
-        Some(step) => format!("{reason} during {step}"),
-        None => reason.to_owned(),
+    match reason.parse() {
+        Ok(reason) => failure(reason, None, agent.and_then(|agent| agent.step)),
+        Err(_) => phrase_of_code(reason),
     }
 }
 

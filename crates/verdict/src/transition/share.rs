@@ -43,11 +43,10 @@ impl fmt::Display for Share {
         } = self;
         // So few probes do not support more precision than a tenth.
         let percent = ((self.ratio() * 10.0).round() * 10.0).clamp(10.0, 90.0);
-        write!(f, "About {percent}% of probes fail with ")?;
-        match http_status {
-            Some(status) => write!(f, "HTTP {status} ({reason} during {step}, ")?,
-            None => write!(f, "{reason} (during {step}, ")?,
-        }
-        write!(f, "{failures} of the last {probes})")
+        let error = model::internal::failure(*reason, *http_status, Some(*step));
+        write!(
+            f,
+            "About {percent}% of probes fail with {error} ({failures} of the last {probes})"
+        )
     }
 }

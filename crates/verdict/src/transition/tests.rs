@@ -72,19 +72,19 @@ fn sentences() -> Vec<(Standing, &'static str)> {
         ),
         (
             example(Up, "", "", &QUORUM),
-            "No agent currently reports a success. The verdict changes if this continues",
+            "The target was up until recently, but no agent has a current success. The next probes will decide",
         ),
         (
             example(Outage, "protocol", "tcp_refused", &QUORUM),
-            "The target is failing for 4 independent witnesses (tcp_refused during initialize). Any other explanation requires 4 regions or providers to fail at the same time",
+            "The target is failing for 4 independent witnesses (connection refused)",
         ),
         (
             example(Outage, "tool lookup", "server_5xx", &QUORUM),
-            "Tool `lookup` is failing for 4 independent witnesses (server_5xx during initialize), but the protocol works. Any other explanation requires 4 regions or providers to fail at the same time",
+            "Tool `lookup` is failing for 4 independent witnesses (HTTP 5xx from the server on initialize), but the protocol works",
         ),
         (
             example(Outage, "protocol", "tcp_refused", &QUORUM[..1]),
-            "The target is still failing for 1 independent witness (tcp_refused during initialize). The outage ends when at least 2 witnesses succeed and outnumber those that fail",
+            "The target is still failing for 1 independent witness (connection refused). The outage ends when at least 2 witnesses succeed and outnumber those that fail",
         ),
         (
             with(
@@ -98,18 +98,18 @@ fn sentences() -> Vec<(Standing, &'static str)> {
                     });
                 },
             ),
-            "The target is failing for 4 independent witnesses (tcp_refused during initialize). Any other explanation requires 4 regions or providers to fail at the same time. 5 of 6 targets hosted on example.com are failing together",
+            "The target is failing for 4 independent witnesses (connection refused). 5 of 6 targets at example.com are failing together",
         ),
         (
             example(Regional, "region:eu", "tls_timeout", &EU),
-            "The target is failing for eu-a, eu-b (tls_timeout during initialize), but 2 independent witnesses can reach it. Likely cause: region:eu. An outage requires confirmation by 3 independent witnesses",
+            "The target is failing for eu-a, eu-b (TLS handshake timed out), but 2 independent witnesses can reach it. Likely cause: region:eu. An outage requires confirmation by 3 independent witnesses",
         ),
         (
             with(
                 example(Regional, "region:eu", "server_5xx", &EU),
                 about_lookup,
             ),
-            "Tool `lookup` is failing for eu-a, eu-b (server_5xx during initialize), but 2 independent witnesses can reach it. Likely cause: region:eu. An outage requires confirmation by 3 independent witnesses",
+            "Tool `lookup` is failing for eu-a, eu-b (HTTP 5xx from the server on initialize), but 2 independent witnesses can reach it. Likely cause: region:eu. An outage requires confirmation by 3 independent witnesses",
         ),
         (
             example(
@@ -118,23 +118,23 @@ fn sentences() -> Vec<(Standing, &'static str)> {
                 "tcp_timeout",
                 &["a", "b", "c", "d", "e", "f", "g", "h"],
             ),
-            "The target is failing for a, b, c, d, e, f and 2 more (tcp_timeout during initialize), and no other witness is known to reach it. No small set of regions or providers explains this. An outage requires confirmation by 3 independent witnesses",
+            "The target is failing for a, b, c, d, e, f and 2 more (connection timed out), and no other witness is known to reach it. No small set of regions or providers explains this. An outage requires confirmation by 3 independent witnesses",
         ),
         (
             example(Partial, "edge:192.0.2.7", "server_5xx", &EU),
-            "Requests served by edge:192.0.2.7 are failing for eu-a, eu-b (server_5xx during initialize), but 2 independent witnesses can reach the target through other edges",
+            "Requests served by edge:192.0.2.7 are failing for eu-a, eu-b (HTTP 5xx from the server on initialize), but 2 independent witnesses can reach the target through other edges",
         ),
         (
             example(Partial, "instance:web-3", "server_5xx", &QUORUM),
-            "Every request served by instance:web-3 fails (server_5xx during initialize), while other instances work. Users see intermittent failures",
+            "Every request served by instance:web-3 fails (HTTP 5xx from the server on initialize), while other instances work. Users see intermittent failures",
         ),
         (
             example(AuthWalled, "protocol", "forbidden", &QUORUM),
-            "The target is denying access to 4 independent witnesses (forbidden during initialize)",
+            "The target is denying access to 4 independent witnesses (access forbidden on initialize)",
         ),
         (
             example(AuthWalled, "tool lookup", "forbidden", &QUORUM),
-            "The target is denying access to 4 independent witnesses on calls to `lookup` (forbidden during initialize)",
+            "The target is denying access to 4 independent witnesses on calls to `lookup` (access forbidden on initialize)",
         ),
         (
             with(
@@ -143,15 +143,15 @@ fn sentences() -> Vec<(Standing, &'static str)> {
                     standing.flags = vec![Flag::CredentialRefused];
                 },
             ),
-            "The monitor's credential used to work but is now rejected for 4 independent witnesses (auth_token_rejected during initialize)",
+            "The monitor's credential used to work but is now rejected for 4 independent witnesses (credential rejected on initialize)",
         ),
         (
             example(RateLimited, "protocol", "rate_limited", &QUORUM),
-            "The target is rate-limiting 4 independent witnesses (rate_limited during initialize)",
+            "The target is rate-limiting 4 independent witnesses (rate limit reached on initialize)",
         ),
         (
             example(Degraded, "protocol", "server_5xx", &QUORUM),
-            "The target is failing intermittently (server_5xx during initialize)",
+            "Some probes fail (HTTP 5xx from the server on initialize) and others succeed",
         ),
         (
             example(Degraded, "", "latency", &[]),
@@ -208,7 +208,7 @@ fn sentences() -> Vec<(Standing, &'static str)> {
                     }
                 },
             ),
-            "The target is failing for 4 independent witnesses (tcp_refused), but their self-tests cannot rule out their own networks. Give each agent at least 3 canaries, or set `accept_weak`",
+            "The target is failing for 4 independent witnesses (connection refused), but their self-tests cannot rule out their own networks. Give each agent at least 3 canaries, or set `accept_weak`",
         ),
         (
             example(Unknown, "", "mesh_anomaly", &[]),
@@ -241,13 +241,13 @@ fn weak_sentences() -> Vec<(Standing, &'static str)> {
         ),
         (
             single(Verdict::Outage, "tcp_refused", RULE_WEAK_OUTAGE, 2),
-            "The target keeps failing for eu-a (tcp_refused during initialize). This is weak evidence, because only 1 of 2 independent witnesses reports. A working agent at a second provider would show whether a failure is the target's or only that of one network path. Waiting for us-b (silent)",
+            "The target keeps failing for eu-a (connection refused). This is weak evidence, because only 1 of 2 independent witnesses reports. A working agent at a second provider would show whether a failure is the target's or only that of one network path. Waiting for us-b (silent)",
         ),
         (
             with(without_canaries, |standing| {
                 (standing.flags, standing.evidence.quorum) = (vec![Flag::WeaklyAttested], 2);
             }),
-            "The target is failing for 2 independent witnesses (tcp_refused during initialize). Any other explanation requires 2 regions or providers to fail at the same time. This is weak evidence, because the agents' self-tests cannot rule out their own networks. Give each agent at least 3 canaries",
+            "The target is failing for 2 independent witnesses (connection refused). This is weak evidence, because the agents' self-tests cannot rule out their own networks. Give each agent at least 3 canaries",
         ),
         (
             single(
@@ -294,7 +294,7 @@ fn share_replaces_the_count_of_witnesses() {
     };
     let standing = example(Verdict::Degraded, "protocol", "server_5xx", &QUORUM);
     let expected =
-        "About 30% of probes fail with HTTP 500 (server_5xx during initialize, 11 of the last 37)";
+        "About 30% of probes fail with HTTP 500 from the server on initialize (11 of the last 37)";
     assert_eq!(sentence_with_share(&standing, Some(&share)), expected);
     assert!(DOCS.contains(expected));
 }

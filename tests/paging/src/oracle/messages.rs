@@ -151,10 +151,11 @@ impl Oracle {
         {
             return Ok(());
         }
+        let is_claimed = headline.starts_with("RESOLVED");
         for index in indices(alert.content.monitors) {
             let watch = &mut self.watches[index];
             // An alert that a further page replaces does not report a recovery.
-            let is_recovery = headline.starts_with("RESOLVED")
+            let is_recovery = (is_claimed || headline.starts_with("CLOSED"))
                 && watch.condition == Condition::Healthy
                 && alert.content.monitors.count_ones() == 1
                 && watch.visible_since.saturating_add(MINUTE) <= now
@@ -167,8 +168,6 @@ impl Oracle {
         // A problem can end while its first message is on the way.
         let failed_by = shown_at - detection(truth) - 2 * MINUTE;
         let has_not_recovered = |index: usize| truth.monitors[index].succeeded_at < failed_by;
-        let is_claimed =
-            headline.starts_with("RESOLVED:") && !headline.contains("without a recovery");
         if is_claimed && indices(named_monitors(headline)).any(has_not_recovered) {
             let rule = "a message reports a recovery, although no probe has succeeded";
             return Err((Promise::ResolvedMeansRecovered, rule));

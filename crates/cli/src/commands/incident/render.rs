@@ -32,6 +32,9 @@ pub(super) fn list(list: &IncidentList) -> String {
 pub(super) fn incident(incident: &Incident, now: Time) -> String {
     let length = duration(incident, now);
     let state = match (&incident.acknowledged_by, incident.is_resolved()) {
+        _ if api_types::internal::is_closed_without_recovery(incident) => {
+            format!("closed after {length} without a recovery")
+        }
         (_, true) => format!("resolved after {length}"),
         (Some(by), false) => format!("open for {length}, acknowledged by {}", text(by)),
         (None, false) => format!("open for {length}"),
@@ -72,7 +75,9 @@ pub(super) fn incident(incident: &Incident, now: Time) -> String {
     if incident.members.len() > 1 {
         out += &format!("\n{}", members(&incident.members));
     }
-    let entries: Vec<_> = incident.timeline.iter().map(entry).collect();
+    // `Notified` sums up the deliveries, which would hide the notes and changes.
+    let changes = (incident.timeline.iter()).filter(|it| it.event != TimelineEvent::Delivery);
+    let entries: Vec<_> = changes.map(entry).collect();
     out += &format!("\n{}", table(&entries));
     if incident.timeline_dropped > 0 {
         let dropped = incident.timeline_dropped;

@@ -24,6 +24,7 @@ pub(super) async fn build(
         status: parts.monitors.status.clone(),
         fleet: parts.agents.fleet.clone(),
         credentials: parts.monitors.credentials.clone(),
+        contracts: parts.monitors.contracts.clone(),
         resources: parts.resources.clone(),
         notifier: notifier.clone(),
         deploys: deploys.clone(),

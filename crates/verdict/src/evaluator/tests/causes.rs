@@ -152,14 +152,12 @@ fn outage_has_an_explanation() {
     let table = [
         (
             Behavior::Refused,
-            "The target is failing for 4 independent witnesses (tcp_refused during initialize). \
-             Any other explanation requires 4 regions or providers to fail at the same time",
+            "The target is failing for 4 independent witnesses (connection refused)",
         ),
         (
             Behavior::ToolFails,
-            "Tool `lookup` is failing for 4 independent witnesses (tool_error during tools_call), \
-             but the protocol works. Any other explanation requires 4 regions or providers to \
-             fail at the same time",
+            "Tool `lookup` is failing for 4 independent witnesses (error from the tool), \
+             but the protocol works",
         ),
     ];
     for (behavior, why) in table {

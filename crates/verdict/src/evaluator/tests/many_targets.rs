@@ -179,7 +179,7 @@ fn failures_at_one_hosting_provider_form_one_group() {
     );
     let why = &targets.0[0].log.last().unwrap().why;
     assert!(
-        why.ends_with(". 3 of 3 targets hosted on x are failing together"),
+        why.ends_with(". 3 of 3 targets at x are failing together"),
         "{why}"
     );
 

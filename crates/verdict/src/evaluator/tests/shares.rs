@@ -51,7 +51,7 @@ fn three_failures_in_ten_are_degraded_and_state_the_share() {
     assert_eq!(wrong_seeds(30, 20, |world| outages(world) > 0), [0; 0]);
     let is_stated = |world: &World| {
         let last = world.log.last().unwrap();
-        last.verdict == Verdict::Degraded && last.why.contains("% of probes fail with tcp_")
+        last.verdict == Verdict::Degraded && last.why.contains("% of probes fail with connection ")
     };
     // A single agent has ten scheduled probes in that time, which may all succeed.
     let late = wrong_seeds(30, 5, |world| !is_stated(world));

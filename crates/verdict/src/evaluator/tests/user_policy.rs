@@ -145,27 +145,27 @@ fn alternative_rules_give_the_expected_verdicts() {
             Rule::AnyRegion,
             &[3],
             &out,
-            "The target is failing for 1 of 8 agents: tcp_refused during initialize (rule any_region)",
+            "The target is failing for 1 of 8 agents: connection refused (rule any_region)",
         ),
         (
             Rule::KOfN { k: 2, n: 5 },
             &[0, 1],
             &out,
-            "The target is failing for 2 of 5 agents: tcp_refused during initialize (rule k_of_n)",
+            "The target is failing for 2 of 5 agents: connection refused (rule k_of_n)",
         ),
         (Rule::KOfN { k: 2, n: 5 }, &[0, 7], &vec![UP], ""),
         (
             Rule::Majority,
             &[0, 1, 2, 3, 4],
             &out,
-            "The target is failing for 5 of 8 agents: tcp_refused during initialize (rule majority)",
+            "The target is failing for 5 of 8 agents: connection refused (rule majority)",
         ),
         (Rule::Majority, &[0, 1, 2, 3], &vec![UP], ""),
         (
             Rule::Consecutive,
             &[0],
             &out,
-            "The target failed 3 times in a row for agent-0: tcp_refused during initialize (rule consecutive)",
+            "The target failed 3 times in a row for agent-0: connection refused (rule consecutive)",
         ),
     ];
     for (rule, affected, expected, why) in table {

@@ -1,0 +1,181 @@
+//! What failed, in the server's words where there are any, and what to do first.
+
+use api_types::failures::IncidentFailure;
+use api_types::incidents::{Incident, IncidentKind};
+use model::Reason;
+use model::internal::{next_step, phrase};
+use model::verdict::Verdict;
+
+use super::Message;
+use crate::context::Context;
+
+/// The label of the server's own words.
+pub(super) const QUOTE: &str = "Server said";
+/// Divides a summary that counts witnesses into the error and the count.
+const SEEN_BY: &str = ", seen by ";
+/// Starts the sentence in which a verdict doubts its own evidence.
+const WEAK: &str = "This is weak evidence";
+/// The first step when only some regions or providers fail.
+const REGIONAL: &str = "The server works from elsewhere, so check the network path, DNS and any \
+                        CDN or replica that serves the failing regions.";
+
+/// The problem of one incident.
+pub(super) struct Problem<'a> {
+    incident: &'a Incident,
+    /// The failed probe that is quoted.
+    failure: Option<&'a IncidentFailure>,
+    /// The error of the probes, which a verdict such as `flapping` does not name itself.
+    reason: Option<Reason>,
+    /// How many witnesses see the error.
+    count: Option<&'a str>,
+    /// What the summary says besides the error and the witnesses.
+    remark: &'a str,
+}
+
+impl<'a> Problem<'a> {
+    pub(super) fn of(incident: &'a Incident, context: &'a Context) -> Self {
+        let is_probed = incident.kind == IncidentKind::Availability && !incident.drill;
+        let own = incident.reason.as_ref().filter(|_| is_probed);
+        let own: Option<Reason> = own.and_then(|code| code.parse().ok());
+        let is_slow = matches!(incident.reason.as_deref(), Some("latency" | "checks"));
+        // An earlier failure of another kind would mislead.
+        let mut failures = context.failures.iter();
+        let failure = failures.find(|it| own.map_or(!is_slow, |reason| it.reason == reason));
+        let summary = incident.summary.as_str();
+        let (count, remark) = match summary.split_once(SEEN_BY).filter(|_| own.is_some()) {
+            Some((_, rest)) => {
+                let (count, remark) = rest.split_once(". ").unwrap_or((rest, ""));
+                (Some(count), remark)
+            }
+            None if is_probed => (None, summary.split(WEAK).next().unwrap_or(summary)),
+            None => (None, summary),
+        };
+        Self {
+            incident,
+            failure,
+            reason: own.or_else(|| failure?.reason.known().copied()),
+            count,
+            remark: remark.trim_end_matches(['.', ' ']),
+        }
+    }
+
+    /// Returns the error in a few words, for the headline.
+    pub(super) fn cause(&self) -> Option<String> {
+        let status = self.failure.and_then(|it| it.http_status);
+        Some(phrase(self.reason?, status))
+    }
+
+    /// Adds the facts about a problem that continues.
+    pub(super) fn describe(&self, message: &mut Message) {
+        let is_contract = self.incident.kind == IncidentKind::Contract;
+        let label = if is_contract { "Changes" } else { "Problem" };
+        // Facts are plain text, in which backticks would look like broken markup.
+        message.fact(label, &*self.remark.replace('`', "\""));
+        let Some(failure) = self.failure else {
+            return;
+        };
+        if failure.excerpt.is_empty() {
+            message.fact("Probe saw", observation(failure));
+        } else {
+            message.fact(QUOTE, &*format!("\"{}\"", failure.excerpt));
+        }
+        message.fact("Failed request", &*self.request(failure));
+    }
+
+    /// Adds the problem to a message about its end. The label shows that it is not current.
+    pub(super) fn recall(&self, message: &mut Message) {
+        let mut text = self
+            .cause()
+            .unwrap_or_else(|| self.remark.replace('`', "\""));
+        if let Some(failure) = self.failure.filter(|it| !it.excerpt.is_empty()) {
+            text = format!("{text}: \"{}\"", failure.excerpt);
+        }
+        message.fact("Problem was", &*text);
+        let id = self.failure.and_then(|it| it.request_id.as_deref());
+        message.fact("Request ID", id);
+    }
+
+    /// Describes the request, unless the failure came before any was sent.
+    fn request(&self, failure: &IncidentFailure) -> String {
+        if self
+            .reason
+            .is_some_and(|it| it.class() == model::Class::Network)
+        {
+            return String::new();
+        }
+        let mut parts = Vec::from_iter(match (&failure.method, &failure.tool) {
+            (Some(method), Some(tool)) => Some(format!("{method} of {tool}")),
+            (method, _) => method.clone(),
+        });
+        if self.incident.members.len() > 1 {
+            parts.push(format!("monitor {}", failure.monitor));
+        }
+        parts.extend(
+            failure
+                .rpc_code
+                .map(|code| format!("JSON-RPC error {code}")),
+        );
+        parts.extend(
+            failure
+                .request_id
+                .iter()
+                .map(|id| format!("request ID {id}")),
+        );
+        parts.join(", ")
+    }
+
+    /// Returns what to do first.
+    pub(super) fn next_step(&self) -> String {
+        let incident = self.incident;
+        let monitor = self.failure.map(|it| &it.monitor);
+        let monitor = monitor
+            .or(incident.monitors.first())
+            .map_or("NAME", |it| it);
+        if incident.kind == IncidentKind::Contract {
+            return format!(
+                "If the change is not intended, roll the server back. If it is, approve it on the \
+                 incident's page. To see all of it: parallax contract diff {monitor}"
+            );
+        }
+        let mut steps = Vec::new();
+        let deploy = incident.deploy.as_ref();
+        let is_expiry = incident.kind == IncidentKind::Expiry;
+        if let Some(deploy) = deploy.filter(|it| it.at <= incident.since && !is_expiry) {
+            let version = deploy.version.as_deref().unwrap_or_default();
+            let name = format!("{} {version}", deploy.kind);
+            let name = name.trim_end();
+            steps.push(format!(
+                "Suspect the {name} first, and undo it if in doubt."
+            ));
+        }
+        let code = self.reason.map(Reason::as_str);
+        let advice = code.or(incident.reason.as_deref()).and_then(next_step);
+        let verdict = incident.evidence.as_ref().map(|it| &it.verdict);
+        if verdict.is_some_and(|it| *it == Verdict::Regional) {
+            steps.push(REGIONAL.to_owned());
+        } else {
+            steps.extend(advice.map(str::to_owned));
+        }
+        if self.reason.is_some() {
+            steps.push(format!("To try it now: parallax monitor probe {monitor}"));
+        }
+        steps.join(" ")
+    }
+
+    /// Returns the one line about witnesses.
+    pub(super) fn evidence(&self) -> String {
+        let why = self.incident.evidence.as_ref().map_or("", |it| &it.why);
+        let weakness = why.split(". ").find(|sentence| sentence.starts_with(WEAK));
+        let count = self.count.map(|count| format!("seen by {count}"));
+        let parts = count.into_iter().chain(weakness.map(str::to_owned));
+        parts.collect::<Vec<_>>().join(". ")
+    }
+}
+
+/// Returns the probe's own description of a failure, without the step and the code before it.
+fn observation(failure: &IncidentFailure) -> Option<&str> {
+    let (_, detail) = failure
+        .detail
+        .split_once(&format!("{}: ", failure.reason))?;
+    Some(detail)
+}
