@@ -201,7 +201,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The coordinator's store is not accepting writes"
-          description: "The usual cause is a full disk. Verdicts are still evaluated, and agents buffer their results until writes succeed again."
+          description: "Verdicts are still evaluated, but no incident opens until writes succeed again, and agents buffer their results. The usual cause is a full disk, and the log has the error."
           runbook_url: https://runbooks.example.com/ParallaxStoreRefuses.md
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
 

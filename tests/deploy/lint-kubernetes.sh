@@ -83,6 +83,12 @@ output_lacks -migrate
 quietly helm template mesh "$chart" --values deploy/helm/parallax/examples/cluster.yaml
 for text in "kind: HorizontalPodAutoscaler" "port: 5432" "secretName: \"parallax-database-ca\""; do output_has "$text"; done
 output_lacks "replicas: 3"
+output_lacks '"0.0.0.0:'
+output_has "[::]:7445"
+for policy in coordinator agent; do
+  quietly helm template mesh "$chart" --set-json "networkPolicy.${policy}Egress=[{\"ports\": [{\"port\": 443}]}]"
+  for protocol in UDP TCP; do output_has "{port: 5353, protocol: $protocol}"; done
+done
 
 autoscaling=$database,coordinator.autoscaling.enabled=true
 rejects "$chart" coordinator.replicas=3 "coordinator.replicas: the embedded store supports only one replica"
@@ -106,8 +112,16 @@ rejects "$work/example" parallax.gates=true "parallax.gates: is not a known valu
 rejects "$work/example" parallax.gate=yes "parallax.gate: must be true or false"
 rejects "$work/example" parallax.gate=true "parallax.monitor: is required"
 rejects "$work/example" parallax.monitor=docs "parallax.api: is required"
-quietly helm template docs "$work/example" --set parallax.monitor=docs,parallax.gate=true,parallax.api=https://mesh.example.com
-output_has --deploy-key=helm:1:1.5.0
+# Argo CD renders every release as revision 1, so only the values tell two releases of a version apart.
+deploy_key() {
+  helm template docs "$work/example" --set "parallax.monitor=docs,parallax.api=https://mesh.example.com,$1" |
+    grep -oE -- '--deploy-key=helm:1:1\.5\.0:[0-9a-f]+' || fail "the hook has no deploy key with $1"
+}
+for gate in parallax.gate={true,false}; do
+  first=$(deploy_key "$gate") again=$(deploy_key "$gate") other=$(deploy_key "$gate,image=example.com/other")
+  [ "$first" = "$again" ] || fail "the deploy key differs between two renderings"
+  [ "$first" != "$other" ] || fail "the deploy key does not depend on the values"
+done
 
 deploy/kustomize/generate.sh --check
 grep -rlx 'kind: Kustomization' deploy --include kustomization.yaml | while read -r file; do

@@ -78,9 +78,9 @@ spec:
             - name: PARALLAX_ENDPOINT
               value: parallax.$(POD_NAMESPACE).svc:7443
             - name: PARALLAX_GRPC_LISTEN
-              value: 0.0.0.0:7443
+              value: '[::]:7443'
             - name: PARALLAX_HTTP_LISTEN
-              value: 0.0.0.0:8443
+              value: '[::]:8443'
             - name: PARALLAX_HTTP_TLS_CERT
               value: /etc/parallax/tls/tls.crt
             - name: PARALLAX_HTTP_TLS_KEY
@@ -90,7 +90,7 @@ spec:
             - name: PARALLAX_MONITORS_DIR
               value: /etc/parallax/config
             - name: PARALLAX_PUBLIC_LISTEN
-              value: 0.0.0.0:7081
+              value: '[::]:7081'
             - name: PARALLAX_SECRETS_KEY_FILE
               value: /etc/parallax/keys/secrets.key
           ports:

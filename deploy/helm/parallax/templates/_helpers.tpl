@@ -157,3 +157,8 @@ followed by the extra variables, which replace those of the same name.
   secret: {secretName: {{ quote . }}, defaultMode: 288}
 {{- end }}
 {{- end }}
+
+{{/* A policy sees the port of the DNS Pods, which is 5353 on OpenShift. */}}
+{{- define "parallax.dnsPorts" -}}
+[{port: 53, protocol: UDP}, {port: 53, protocol: TCP}, {port: 5353, protocol: UDP}, {port: 5353, protocol: TCP}]
+{{- end }}

@@ -166,7 +166,7 @@ spec:
   policyTypes: [Ingress{{ if $egress }}, Egress{{ end }}]
   {{- with $egress }}
   egress:
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - ports: {{ include "parallax.dnsPorts" . }}
     - ports: [{port: 7443}, {port: 8443}]
       to:
         - podSelector:

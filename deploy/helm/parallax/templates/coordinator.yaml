@@ -77,6 +77,7 @@ spec:
           {{- end }}
           env:
             {{- include "parallax.namespaceEnv" . | nindent 12 }}
+            {{- /* [::] accepts both IP versions, or only IPv4 on a node without IPv6. */}}
             {{- $settings := dict
               "DATA_DIR" "/var/lib/parallax/data"
               "MONITORS_DIR" "/etc/parallax/config"
@@ -84,10 +85,10 @@ spec:
               "SECRETS_KEY_FILE" "/etc/parallax/keys/secrets.key"
               "CONFIG" (and $values.settings "/etc/parallax/settings/coordinator.toml")
               "LOG_FORMAT" "json"
-              "GRPC_LISTEN" "0.0.0.0:7443"
-              "HTTP_LISTEN" "0.0.0.0:8443"
-              "PUBLIC_LISTEN" "0.0.0.0:7081"
-              "METRICS_LISTEN" (and $metrics "0.0.0.0:9090")
+              "GRPC_LISTEN" "[::]:7443"
+              "HTTP_LISTEN" "[::]:8443"
+              "PUBLIC_LISTEN" "[::]:7081"
+              "METRICS_LISTEN" (and $metrics "[::]:9090")
               "OPEN_METRICS" $metrics
               "HTTP_TLS_CERT" (and .Values.tls.enabled "/etc/parallax/tls/tls.crt")
               "HTTP_TLS_KEY" (and .Values.tls.enabled "/etc/parallax/tls/tls.key")
@@ -103,7 +104,7 @@ spec:
             {{- $settings = merge $settings (dict
               "DATABASE_URL_FILE" "/etc/parallax/database/url"
               "NO_MIGRATE" (ne .Values.database.migration "replicas")
-              "CLUSTER_LISTEN" "0.0.0.0:7445"
+              "CLUSTER_LISTEN" "[::]:7445"
               "CLUSTER_ADVERTISE" "$(POD_IP):7445") }}
             {{- end }}
             {{- include "parallax.env" (list $settings $values.extraEnv) | nindent 12 }}

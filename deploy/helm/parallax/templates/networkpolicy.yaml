@@ -28,7 +28,7 @@ spec:
     {{- end }}
   {{- with $policy.coordinatorEgress }}
   egress:
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - ports: {{ include "parallax.dnsPorts" . }}
     {{- toYaml . | nindent 4 }}
     {{- if $cluster }}
     {{- $toReplicas := dict "ports" (list (dict "port" "cluster")) "to" $replicas }}

@@ -7,7 +7,7 @@ spec:
       containers:
         - name: coordinator
           env:
-            - {name: PARALLAX_METRICS_LISTEN, value: "0.0.0.0:9090"}
+            - {name: PARALLAX_METRICS_LISTEN, value: "[::]:9090"}
             - {name: PARALLAX_OPEN_METRICS, value: "true"}
           ports: [{name: metrics, containerPort: 9090}]
 ---

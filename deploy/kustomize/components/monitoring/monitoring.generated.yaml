@@ -421,8 +421,9 @@ spec:
       - alert: ParallaxStoreRefuses
         annotations:
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
-          description: The usual cause is a full disk. Verdicts are still evaluated, and
-            agents buffer their results until writes succeed again.
+          description: Verdicts are still evaluated, but no incident opens until writes
+            succeed again, and agents buffer their results. The usual cause is a full
+            disk, and the log has the error.
           runbook_url: https://runbooks.example.com/ParallaxStoreRefuses.md
           summary: The coordinator's store is not accepting writes
         expr: max by (job, instance) (parallax_coordinator_store_ok) == 0
