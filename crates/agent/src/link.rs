@@ -224,6 +224,9 @@ impl Link {
         {
             request.metadata_mut().insert(rpc::ALLOW_METADATA, allow);
         }
+        let is_set = tonic::metadata::MetadataValue::from_static("1");
+        let metadata = request.metadata_mut();
+        metadata.insert(rpc::COMPLETE_ON_DEMAND_METADATA, is_set);
         let stream = client.watch(request).await?.into_inner();
         Ok((sender, stream))
     }

@@ -28,6 +28,26 @@ pub struct ProbeRequest {
     pub spec: Map<String, Value>,
 }
 
+/// The reports of an on-demand probe of a monitor.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct MonitorProbe {
+    /// The reports.
+    #[serde(flatten)]
+    pub probe: RegionalProbe,
+    /// A sentence for each way in which this probe differed from the monitor's scheduled probes.
+    #[serde(default)]
+    pub notes: Vec<String>,
+}
+
+impl MonitorProbe {
+    /// Combines the reports with their notes.
+    #[must_use]
+    pub const fn new(probe: RegionalProbe, notes: Vec<String>) -> Self {
+        Self { probe, notes }
+    }
+}
+
 const fn default_agents_per_region() -> u32 {
     1
 }

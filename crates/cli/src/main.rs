@@ -210,7 +210,7 @@ fn main() -> ExitCode {
         Command::Login(args) => finish(runtime.block_on(commands::login::login(args))),
         Command::Logout => finish(commands::login::logout()),
         Command::Monitor(args) => match runtime.block_on(monitor::run(*args)) {
-            Ok(()) => ExitCode::SUCCESS,
+            Ok(code) => ExitCode::from(code),
             Err(error) => fail(error.exit_code(), &error.to_string()),
         },
         Command::Auth(args) => match runtime.block_on(auth::run(args)) {

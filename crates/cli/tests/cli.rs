@@ -52,7 +52,7 @@ fn invalid_input_gives_an_exit_status_and_a_hint() {
     let missing = missing.to_str().unwrap();
     let empty = tempfile::NamedTempFile::new().unwrap();
     let empty = empty.path().to_str().unwrap();
-    let table: [(&[&str], i32, &str); 19] = [
+    let table: [(&[&str], i32, &str); 20] = [
         (&[], 2, "Usage: parallax"),
         (&["frobnicate"], 2, "unrecognized subcommand 'frobnicate'"),
         (&["probe"], 2, "<URL>"),
@@ -65,6 +65,11 @@ fn invalid_input_gives_an_exit_status_and_a_hint() {
             &["probe", "x.example/mcp"],
             2,
             "has no scheme; use https://x.example/mcp",
+        ),
+        (
+            &["probe", "billing"],
+            2,
+            "run `parallax monitor probe billing`",
         ),
         (
             &["probe", "https://u:hunter2@x/"],

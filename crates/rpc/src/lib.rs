@@ -56,6 +56,10 @@ pub const ALLOW_METADATA: &str = "parallax-allow";
 /// Maximum length of that list in bytes. An agent with a longer list omits it.
 pub const MAX_ALLOW_METADATA_BYTES: usize = 4096;
 
+/// The gRPC metadata key that an agent sets on its watch stream if its on-demand probes use an
+/// access token, a client certificate and an HTTP version. Release 0.2.0 ignores these fields.
+pub const COMPLETE_ON_DEMAND_METADATA: &str = "parallax-complete-on-demand";
+
 /// The encoded `FileDescriptorSet` of `proto/`, as compiled into this build.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.binpb"));
 

@@ -64,6 +64,8 @@ struct ParsedRequest {
     /// Whether the request has neither credentials, headers nor network overrides, and so reaches the target
     /// like any unauthenticated client.
     is_anonymous: bool,
+    /// Whether the credential is an access token that the coordinator renews.
+    is_renewed: bool,
 }
 
 impl ParsedRequest {
@@ -144,7 +146,8 @@ impl Core {
         // credential.
         let requester = parsed.is_anonymous.then(|| parsed.requester());
         let (template, wall) = (parsed.template, telemetry::clock::wall());
-        let job = template.job(template.plan.clone(), &self.config.contact, wall);
+        let mut job = template.job(template.plan.clone(), &self.config.contact, wall);
+        job.is_renewed = parsed.is_renewed;
         let (dialer, cancel) = (template.dialer(&self.dialer), self.cancel.child_token());
         let run = Run {
             id,
@@ -222,6 +225,7 @@ fn read(request: &v1::OnDemandRequest) -> Result<ParsedRequest, ConvertError> {
     let has_overrides = !spec.connect_to.is_empty() || overrides.iter().any(|it| it.is_some());
     Ok(ParsedRequest {
         is_anonymous: !has_overrides && template.headers().is_empty(),
+        is_renewed: !probe.access_token.is_empty(),
         template,
     })
 }

@@ -4,6 +4,7 @@ mod add;
 mod edit;
 mod export;
 mod list;
+mod probe;
 pub(super) mod settings;
 
 use clap::{Args, Subcommand};
@@ -32,6 +33,8 @@ enum Command {
     List(list::ListArgs),
     /// Show a monitor's status and definition
     Show(list::ShowArgs),
+    /// Probe a monitor now from its agents, with its credential, and show the waterfall
+    Probe(probe::ProbeArgs),
     /// Change a monitor in your editor, or with the given options. Stored secrets are kept
     Edit(edit::EditArgs),
     /// Stop probing monitors. A paused monitor raises no alerts, and `apply` does not resume it
@@ -71,6 +74,9 @@ pub(crate) enum Error {
     /// A file or the editor cannot be used, or the edited definition is invalid.
     #[error("{0}")]
     File(String),
+    /// A probe returned no reports.
+    #[error(transparent)]
+    Probe(super::probe::Error),
     /// An edit failed, and the edited file was kept.
     #[error("{error}\nyour edits are saved in {path}; continue with `{command}`")]
     Unsaved {
@@ -90,6 +96,7 @@ impl Error {
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Api(error) => error.exit_code(),
+            Self::Probe(error) => error.exit_code(),
             Self::Usage(_) => exit::USAGE,
             Self::Conflict(_) => exit::UNHEALTHY,
             Self::File(_) => exit::CONFIG,
@@ -98,9 +105,10 @@ impl Error {
     }
 }
 
-/// Runs `parallax monitor`.
-pub(crate) async fn run(args: MonitorArgs) -> Result<(), Error> {
+/// Runs `parallax monitor`, and returns the exit status.
+pub(crate) async fn run(args: MonitorArgs) -> Result<u8, Error> {
     match args.command {
+        Command::Probe(args) => return probe::probe(&args).await,
         Command::Add(args) => add::add(&args).await,
         Command::List(args) => list::list(&args).await,
         Command::Show(args) => list::show(&args).await,
@@ -109,7 +117,8 @@ pub(crate) async fn run(args: MonitorArgs) -> Result<(), Error> {
         Command::Resume(args) => set_paused(&args, "/resume", "resumed").await,
         Command::Delete(args) => Ok(delete::delete(args).await?),
         Command::Export(args) => export::export(&args).await,
-    }
+    }?;
+    Ok(exit::HEALTHY)
 }
 
 async fn set_paused(args: &PauseArgs, action: &str, result: &str) -> Result<(), Error> {

@@ -13,7 +13,7 @@ use crate::style::Canvas;
 /// Renders a run in the given format.
 pub(crate) fn render(run: &RegionalRun, format: Format, canvas: Canvas) -> String {
     let text = match format {
-        Format::Human => human::render(run, canvas),
+        Format::Human => human::render(run, canvas, false),
         Format::Json => pretty(&run.document),
         Format::Ndjson => line(&run.document),
         Format::Junit => machine::junit(run),
@@ -24,6 +24,11 @@ pub(crate) fn render(run: &RegionalRun, format: Format, canvas: Canvas) -> Strin
         Format::Sarif => sarif::render(run),
     };
     escape_commands(text, format)
+}
+
+/// Renders a run for a terminal. If no probe is unhealthy, the slowest one is shown in full.
+pub(crate) fn render_with_waterfall(run: &RegionalRun, canvas: Canvas) -> String {
+    escape_commands(human::render(run, canvas, true), Format::Human)
 }
 
 /// Returns the exit status of a run, which depends on the format.

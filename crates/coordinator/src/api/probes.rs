@@ -3,27 +3,26 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api_types::probes::{ProbeRequest, RegionalProbe};
+use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
 use axum::Extension;
 use axum::extract::State;
 use http::StatusCode;
-use model::MonitorSpec;
 use model::internal::{Usage, affects_result};
 use model::monitor::FieldError;
 use model::period::Period;
+use model::{Monitor, MonitorSpec};
 use store::{DynStore, Store as _};
 
 use super::Shared;
 use super::keys::{Caller, restricted_key};
 use super::monitors::parse_id;
 use super::problem::{Id, Json, Problem, parse_spec};
+use super::query::{Query, quoted};
 use crate::diagnostics::on_demand::{
-    self, AgentSelection, MAX_PER_REGION, MAX_TIMEOUT, OnDemandError,
+    self, AgentSelection, MAX_PER_REGION, MAX_TIMEOUT, MonitorRun, OVERHEAD, OnDemandError,
 };
 
-/// Time allowed in addition to the probe's own timeout, for closing the session and for the round
-/// trip to the agent.
-const OVERHEAD: Duration = Duration::from_secs(10);
+const MIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of names in `agents`.
 const MAX_AGENTS: usize = 64;
 
@@ -50,15 +49,53 @@ pub(super) async fn probe_monitor(
     let monitor = state.store.monitor(&parse_id(&id)?).await?;
     let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
     let runner = &state.diagnostics.on_demand_runner;
+    if !monitor.spec.is_paused() && runner.probe_monitor(caller.as_str(), &monitor).await? {
+        return Ok(StatusCode::ACCEPTED);
+    }
+    Err(no_agent(&monitor))
+}
+
+/// Probes a monitor on demand, with its secrets, and returns the reports.
+pub(super) async fn report_on_monitor(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Id(id): Id,
+    query: Result<Query, Problem>,
+) -> Result<axum::Json<MonitorProbe>, Problem> {
+    let monitor = state.store.monitor(&parse_id(&id)?).await?;
+    let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
+    let query = query?;
+    let regions = query.get("regions").unwrap_or_default().split(',');
+    let regions = regions.map(str::trim).filter(|name| !name.is_empty());
+    let run = MonitorRun {
+        monitor: &monitor,
+        regions: regions.map(str::to_owned).collect(),
+        timeout: query.value("timeout", parse_timeout)?,
+        may_write: caller.may_write,
+    };
+    let (assignments, credentials) = (&state.scheduling.assignments, &state.monitors.credentials);
+    let runner = &state.diagnostics.on_demand_runner;
+    let found = runner.run_monitor(caller.as_str(), run, assignments, credentials);
+    let (probe, notes) = found.await?.ok_or_else(|| no_agent(&monitor))?;
+    Ok(axum::Json(MonitorProbe::new(probe, notes)))
+}
+
+fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = input::duration::parse(text).ok();
+    let timeout = timeout.filter(|timeout| (MIN_TIMEOUT..=MAX_TIMEOUT).contains(timeout));
+    timeout.ok_or_else(|| quoted(text, "is not a duration between 2s and 120s"))
+}
+
+/// Returns the error for a monitor that no agent can probe.
+fn no_agent(monitor: &Monitor) -> Problem {
+    let id = &monitor.id;
     let (kind, detail) = if monitor.spec.is_paused() {
         ("paused", format!("monitor {id} is paused; resume it first"))
-    } else if runner.probe_monitor(caller.as_str(), &monitor).await? {
-        return Ok(StatusCode::ACCEPTED);
     } else {
         let detail = format!("no agent of monitor {id} is available; see `parallax agents`");
         ("no-agent", detail)
     };
-    Err(Problem::new(StatusCode::CONFLICT, kind, detail))
+    Problem::new(StatusCode::CONFLICT, kind, detail)
 }
 
 /// Checks that a restricted key probes only the target of one of its `monitors`.
@@ -120,7 +157,7 @@ pub(super) fn validate(request: ProbeRequest) -> Result<on_demand::ProbeRequest,
         problems.push(FieldError::new("/total_timeout", detail));
     }
     let timeout = request.timeout.map_or(total + OVERHEAD, Period::duration);
-    if !(Duration::from_secs(2)..=MAX_TIMEOUT).contains(&timeout) {
+    if !(MIN_TIMEOUT..=MAX_TIMEOUT).contains(&timeout) {
         let timeout = Period::seconds(timeout.as_secs());
         let detail = format!("must be between 2s and 120s, but is {timeout}");
         problems.push(FieldError::new("/timeout", detail));

@@ -20,7 +20,7 @@ use api_types::health::{Health, MonitorsDir};
 use api_types::history::History;
 use api_types::maintenance::{Maintenance, MaintenanceRequest};
 use api_types::peers::PeerMatrix;
-use api_types::probes::{ProbeRequest, RegionalProbe};
+use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
 use api_types::summary::Summary;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
@@ -65,7 +65,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(monitors::batches_and_pauses());
     all.extend(results());
     all.extend(maintenance());
-    all.extend([probe(), monitor_probe()]);
+    all.extend([probe(), monitor_probe(), monitor_reports()]);
     all.extend(contracts());
     all.extend(resources::operations());
     all.extend(incidents::operations());
@@ -201,6 +201,32 @@ fn monitor_probe() -> Operation {
          towards the verdict.",
     )
     .response_with(StatusCode::ACCEPTED, Body::Empty)
+    .errors(&[StatusCode::CONFLICT, INVALID])
+}
+
+fn monitor_reports() -> Operation {
+    Operation::post(
+        "/api/v1/monitors/{id}/reports",
+        Key(Probe, MonitorInPath),
+        probes::report_on_monitor,
+    )
+    .named(
+        "runMonitorProbe",
+        "Probe a monitor once, with its credential, and wait for the agents' reports. The results \
+         do not count towards the verdict.",
+    )
+    .query_param(
+        "regions",
+        "Comma-separated regions to probe from. Default: those of the monitor's agents",
+        text(),
+    )
+    .query_param(
+        "timeout",
+        "How long to wait for the reports, 2s to 120s. Default: `total_timeout` plus 10s",
+        text(),
+    )
+    .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
+    .response::<MonitorProbe>(OK)
     .errors(&[StatusCode::CONFLICT, INVALID])
 }
 

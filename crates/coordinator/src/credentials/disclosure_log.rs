@@ -123,6 +123,28 @@ impl DisclosureLog {
         }
     }
 
+    /// Records that one item is about to be sent outside the agent's schedule. The log is loaded
+    /// only if this version of the monitor is not on record yet.
+    pub(crate) async fn record_one(
+        store: &DynStore,
+        agent: &str,
+        item: &ScheduleItem,
+    ) -> Result<(), StoreError> {
+        if !has_secrets(item) {
+            return Ok(());
+        }
+        let mut log = Self::new(agent);
+        let known = DISCLOSURES
+            .get(store, &log.entry_id(&item.monitor_id))
+            .await?;
+        if known.is_some_and(|times| times.generation == item.generation) {
+            return Ok(());
+        }
+        let withheld = log.record(store, std::slice::from_ref(item)).await;
+        let error = withheld.error.filter(|_| !withheld.monitors.is_empty());
+        error.map_or(Ok(()), Err)
+    }
+
     async fn write(
         &mut self,
         store: &DynStore,

@@ -5,6 +5,7 @@
 //! votes. The request can contain credentials, and exists only in the memory of the coordinator and
 //! the agents during the run.
 
+mod monitor;
 mod quota;
 mod request;
 mod response;
@@ -27,6 +28,7 @@ use tokio::sync::oneshot;
 use crate::base::token_hash;
 use quota::{Quota, QuotaExceeded};
 
+pub(crate) use monitor::MonitorRun;
 pub(crate) use runner::OnDemandRunner;
 pub(crate) use selection::{AgentSelection, MAX_PER_REGION};
 
@@ -36,6 +38,9 @@ const MAX_RUNS: usize = 16;
 const MAX_RUNS_PER_KEY: usize = 4;
 /// Maximum duration of a run.
 pub(crate) const MAX_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time allowed in addition to the probe's own timeout, for closing the session and for the round
+/// trip to the agent.
+pub(crate) const OVERHEAD: Duration = Duration::from_secs(10);
 
 /// A request for an on-demand probe.
 #[derive(Debug)]

@@ -21,6 +21,8 @@ struct Stream {
     sender: mpsc::Sender<Message>,
     /// Whether the agent supports on-demand probes.
     runs_on_demand: bool,
+    /// See [`rpc::COMPLETE_ON_DEMAND_METADATA`].
+    has_complete_on_demand: bool,
     /// Whether the agent can run a traceroute to a target.
     supports_traces: bool,
     /// Whether the agent renews its certificate on request.
@@ -44,6 +46,7 @@ impl Commands {
         &self,
         agent: &str,
         hello: &v1::WatchHello,
+        metadata: &tonic::metadata::MetadataMap,
     ) -> (u64, mpsc::Receiver<Message>) {
         let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
         let number = self.next_stream.fetch_add(1, Ordering::Relaxed);
@@ -51,6 +54,7 @@ impl Commands {
             number,
             sender,
             runs_on_demand: hello.runs_on_demand,
+            has_complete_on_demand: metadata.contains_key(rpc::COMPLETE_ON_DEMAND_METADATA),
             supports_traces: hello.traces,
             supports_renewal: hello.renews,
         };
@@ -99,6 +103,13 @@ impl Commands {
     /// Returns whether an agent supports on-demand probes, or `None` if it is not connected.
     pub(crate) fn runs_on_demand(&self, agent: &str) -> Option<bool> {
         self.lock().get(agent).map(|stream| stream.runs_on_demand)
+    }
+
+    /// Returns whether an agent is connected and applies all of a monitor's fields on demand.
+    pub(crate) fn has_complete_on_demand(&self, agent: &str) -> bool {
+        self.lock()
+            .get(agent)
+            .is_some_and(|stream| stream.has_complete_on_demand)
     }
 
     /// Returns whether an agent is connected and supports traceroutes.

@@ -69,7 +69,8 @@ impl ScheduleService for Schedule {
         let state = Arc::clone(&self.0);
         tokio::spawn(async move {
             let boot_id = model::text::line(&hello.boot_id, 64);
-            let (stream, commands) = state.agents.commands.open(&identity.agent, &hello);
+            let queues = &state.agents.commands;
+            let (stream, commands) = queues.open(&identity.agent, &hello, &metadata);
             state
                 .agents
                 .ca_rotation

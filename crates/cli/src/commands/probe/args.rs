@@ -152,6 +152,12 @@ pub(crate) enum UsageError {
     /// The URL is invalid. It is not parsed by clap, whose error would repeat any password in it.
     #[error("{0}")]
     Url(#[from] TargetUrlError),
+    /// The URL looks like the name of a monitor.
+    #[error(
+        "url: `{0}` is not a URL; to probe the monitor of this name, run `parallax monitor probe \
+         {0}`, or give a server's URL, such as https://{0}/mcp"
+    )]
+    MonitorName(model::MonitorId),
     /// `--arg` without `=`.
     #[error("--arg: `{0}` is missing `=`; use a value such as --arg city=Berlin")]
     Arg(String),
@@ -224,7 +230,10 @@ pub(crate) enum UsageError {
 impl Args {
     /// Parses the target URL.
     pub(crate) fn target(&self) -> Result<TargetUrl, UsageError> {
-        Ok(self.url.parse()?)
+        match self.url.parse() {
+            Ok(name) => Err(UsageError::MonitorName(name)),
+            Err(_) => Ok(self.url.parse()?),
+        }
     }
 
     /// Returns whether the probe authenticates itself.

@@ -15,8 +15,9 @@ use crate::table::table;
 /// Maximum number of reports shown in full. The JSON output has the rest.
 const MAX_REPORTS: usize = 4;
 
-/// Renders a run. The text ends with a newline.
-pub(super) fn render(run: &RegionalRun, canvas: Canvas) -> String {
+/// Renders a run. The text ends with a newline. With `needs_report`, the slowest report is shown if
+/// none is unhealthy.
+pub(super) fn render(run: &RegionalRun, canvas: Canvas, needs_report: bool) -> String {
     let Regional { probe, wait, .. } = &run.document;
     let url = canvas.paint(Tone::Bold, probe.url.as_url().as_str());
     let mut out = format!(" {url}\n\n");
@@ -28,10 +29,14 @@ pub(super) fn render(run: &RegionalRun, canvas: Canvas) -> String {
     }
     let is_bad = |result: &&RegionalResult| run.evaluator.code(result) != exit::HEALTHY;
     let bad: Vec<&RegionalResult> = probe.results.iter().filter(is_bad).collect();
-    let drawn = bad
-        .iter()
-        .filter_map(|result| Some((*result, result.report.as_ref()?)));
-    for (result, report) in drawn.take(MAX_REPORTS) {
+    let reports = probe.results.iter();
+    let reports = reports.filter_map(|result| Some((result, result.report.as_ref()?)));
+    let mut drawn: Vec<_> = reports.clone().filter(|(it, _)| is_bad(it)).collect();
+    let shows_healthy = needs_report && drawn.is_empty();
+    if shows_healthy {
+        drawn.extend(reports.max_by_key(|(_, report)| report.total_us));
+    }
+    for (result, report) in drawn.into_iter().take(MAX_REPORTS) {
         let heading = canvas.paint(Tone::Bold, &format!("from {}", from(result)));
         out.push_str(&format!("\n {heading}\n"));
         out.push_str(&human::render(report, canvas));
@@ -41,7 +46,9 @@ pub(super) fn render(run: &RegionalRun, canvas: Canvas) -> String {
         let text = format!("{}: {}", from(result), describe(result));
         out.push_str(&human::sentence(&text, Tone::Warn, canvas));
     }
-    out.push_str(&client_lines(run, canvas));
+    if !shows_healthy {
+        out.push_str(&client_lines(run, canvas));
+    }
     let (mark, tone) = match run.code {
         exit::HEALTHY => (canvas.pick("\u{2714}", "ok"), Tone::Good),
         _ => (canvas.pick("\u{2718}", "X"), Tone::Bad),

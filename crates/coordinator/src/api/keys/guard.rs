@@ -29,9 +29,20 @@ pub(in crate::api) struct Caller {
     pub(in crate::api) monitors: Option<BTreeSet<String>>,
     /// Whether the key has the scope `admin`.
     pub(in crate::api) is_admin: bool,
+    /// Whether the key may change its monitors.
+    pub(in crate::api) may_write: bool,
 }
 
 impl Caller {
+    fn new(id: &str, record: &KeyRecord) -> Self {
+        Self {
+            id: id.to_owned(),
+            monitors: record.monitors.clone(),
+            is_admin: record.scopes.contains(&Scope::Admin),
+            may_write: Scope::Write.is_granted_by(&record.scopes),
+        }
+    }
+
     pub(in crate::api) fn as_str(&self) -> &str {
         &self.id
     }
@@ -162,11 +173,7 @@ pub(in crate::api) async fn guard(
         Ok(()) => {
             request.extensions_mut().insert(key);
             request.extensions_mut().insert(Actor(record.name.clone()));
-            request.extensions_mut().insert(Caller {
-                id: id.clone(),
-                monitors: record.monitors.clone(),
-                is_admin: record.scopes.contains(&Scope::Admin),
-            });
+            request.extensions_mut().insert(Caller::new(&id, &record));
             let response = if operation.policy.is_audited {
                 let change = AuditedChange {
                     id,

@@ -11,7 +11,7 @@ use rpc::v1;
 use store::{DynStore, StoreError};
 use tokio_util::sync::CancellationToken;
 
-use super::selection::{Availability, Candidate};
+use super::selection::{Availability, Candidate, Choice};
 use super::{OnDemand, OnDemandError, ProbeRequest};
 use crate::base::token_hash;
 use crate::fleet::commands::Commands;
@@ -55,6 +55,18 @@ impl OnDemandRunner {
             .selection
             .choose(&members)
             .map_err(OnDemandError::Fields)?;
+        let encoded = rpc::internal::encode_probe(&probe.spec.clone().into());
+        self.dispatch(key, probe, encoded, choices).await
+    }
+
+    /// Sends `encoded`, which is the spec of `probe`, to the chosen agents within the quotas.
+    pub(super) async fn dispatch(
+        &self,
+        key: &str,
+        probe: &ProbeRequest,
+        encoded: v1::ProbeSpec,
+        choices: Vec<Choice>,
+    ) -> Result<RegionalProbe, OnDemandError> {
         let began = tokio::time::Instant::now();
         let origin = probe.spec.url.origin();
         let available = choices
@@ -79,7 +91,7 @@ impl OnDemandRunner {
         let url = &probe.spec.url;
         let request = v1::OnDemandRequest {
             run_id: id.clone(),
-            probe: Some(rpc::internal::encode_probe(&probe.spec.clone().into())),
+            probe: Some(encoded),
             timeout_ms: millis(probe.timeout.saturating_sub(DELIVERY_MARGIN)),
         };
         let started_at = telemetry::clock::wall().to_string();
@@ -190,7 +202,7 @@ impl OnDemandRunner {
     }
 
     /// Returns all agents that are not revoked, with their availability.
-    async fn members(&self) -> Result<Vec<Candidate>, StoreError> {
+    pub(super) async fn members(&self) -> Result<Vec<Candidate>, StoreError> {
         let now = tokio::time::Instant::now().into_std();
         let availability = |agent: &str| match self.commands.runs_on_demand(agent) {
             None => Availability::Unavailable(Absence::NoAgent, "is not connected"),
