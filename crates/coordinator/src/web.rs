@@ -18,6 +18,7 @@ mod login;
 mod mesh;
 mod monitor;
 mod overview;
+mod probes;
 mod responses;
 mod session;
 mod slos;
@@ -42,6 +43,7 @@ struct Web {
     api: Router,
     overview: overview::Caches,
     charts: charts::ChartCache,
+    probes: probes::ProbeCache,
 }
 
 /// Returns the routes of the web UI, which the API's listener serves without requiring an API key.
@@ -52,6 +54,7 @@ pub(crate) fn router(state: Arc<AppState>) -> Router {
         state,
         overview: overview::Caches::default(),
         charts: charts::ChartCache::default(),
+        probes: probes::ProbeCache::default(),
     });
     let login = get(login::show).post(login::submit).layer(anonymous);
     session_routes()

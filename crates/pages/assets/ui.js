@@ -1,5 +1,5 @@
-// Progressive enhancement of the operator pages: live refresh, chart values and copy buttons.
-// Every page works without this script.
+// Progressive enhancement of the operator pages: live refresh, local times, chart values and copy
+// buttons. Every page works without this script.
 "use strict";
 
 (() => {
@@ -16,6 +16,74 @@
     return node;
   }
 
+  // Local times. The server renders UTC, which remains in each time's tooltip.
+
+  const MONTHS = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(" ");
+  const DAY_SECONDS = 86400;
+  const zones = new Intl.DateTimeFormat(undefined, { timeZoneName: "short" });
+
+  /** Formats a date like `strftime`, in the browser's zone. `UTC` stands for that zone's name. */
+  function formatTime(date, pattern) {
+    const two = (number) => String(number).padStart(2, "0");
+    const directives = {
+      "%Y": () => date.getFullYear(),
+      "%b": () => MONTHS[date.getMonth()],
+      "%-d": () => date.getDate(),
+      "%H": () => two(date.getHours()),
+      "%M": () => two(date.getMinutes()),
+      "%F": () => `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`,
+      "%T": () => [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(":"),
+      UTC: () => zones.formatToParts(date).find((part) => part.type === "timeZoneName").value,
+    };
+    return pattern.replace(/%-?\w|UTC/g, (name) => directives[name]?.() ?? name);
+  }
+
+  /** Returns the pattern that omits the parts of a date that are the same as `now`. */
+  function clockPattern(date, now) {
+    if (date.toDateString() === now.toDateString()) return "%T";
+    return date.getFullYear() === now.getFullYear() ? "%b %-d, %H:%M" : "%b %-d, %Y, %H:%M";
+  }
+
+  /** Replaces the labels of a time axis with those of round local times. */
+  function localizeAxis(axis) {
+    const [from, seconds, step] = ["from", "seconds", "step"].map((name) => Number(axis.dataset[name]));
+    const offset = (time) => new Date(time * 1000).getTimezoneOffset() * -60;
+    const labels = [];
+    for (let index = Math.ceil((from + offset(from)) / step); labels.length < 10; index++) {
+      const wall = index * step;
+      const time = wall - offset(wall - offset(from));
+      const x = (time - from) / seconds;
+      if (x > 0.99) break;
+      const label = document.createElementNS(axis.namespaceURI, "text");
+      const attributes = { x: `${(x * 100).toFixed(2)}%`, y: "100%", dy: 18, "text-anchor": "middle" };
+      for (const [name, value] of Object.entries(attributes)) label.setAttribute(name, value);
+      label.classList.toggle("minor", index % 2 === 1);
+      label.textContent = formatTime(new Date(time * 1000), wall % DAY_SECONDS === 0 ? "%b %-d" : "%H:%M");
+      labels.push(label);
+    }
+    axis.replaceChildren(...labels);
+  }
+
+  function localize(page) {
+    const now = new Date(page.querySelector("#as-of time")?.dateTime ?? Date.now());
+    for (const time of page.querySelectorAll("time[data-format]")) {
+      const [date, pattern] = [new Date(time.dateTime), time.dataset.format];
+      time.textContent = formatTime(date, pattern === "clock" ? clockPattern(date, now) : pattern);
+    }
+    for (const input of page.querySelectorAll("input[data-at]")) {
+      input.defaultValue = formatTime(new Date(input.dataset.at), "%FT%H:%M");
+    }
+    for (const zone of page.querySelectorAll("[data-zone]")) zone.textContent = zones.resolvedOptions().timeZone;
+    page.querySelectorAll("g[data-step]").forEach(localizeAxis);
+  }
+
+  /** Adds the zone to the local times that a form sends. */
+  function sendAsUtc({ target, formData }) {
+    for (const { name, value } of target.querySelectorAll("input[data-at]")) {
+      if (value) formData.set(name, new Date(value).toISOString());
+    }
+  }
+
   // Updating the page in place
 
   /** Returns whether replacing `node` would disturb the user's text selection. */
@@ -28,6 +96,11 @@
   function hasDraft(node) {
     const fields = node.querySelectorAll?.("textarea, input[type=text]") ?? [];
     return [...fields].some((f) => f === document.activeElement || f.value !== f.defaultValue);
+  }
+
+  /** Returns whether `node` is a list that must not move, because the user has opened an entry. */
+  function isHeld(node) {
+    return node.hasAttribute("data-hold") && node.querySelector("details[open]") !== null;
   }
 
   function morphAttributes(current, next) {
@@ -45,7 +118,7 @@
   function morph(current, next) {
     if (current.nodeType !== Node.ELEMENT_NODE) {
       if (current.data !== next.data && !isSelected(current)) current.data = next.data;
-    } else if (!current.matches("[data-keep], select, textarea, input:not([type=hidden])")) {
+    } else if (!current.matches("[data-keep], select, textarea, input:not([type=hidden])") && !isHeld(current)) {
       morphAttributes(current, next);
       morphChildren(current, next);
     }
@@ -129,6 +202,7 @@
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     if (!response.ok || !page.getElementById("app")) throw new Error(`HTTP ${response.status}`);
     if (live.isPaused) return;
+    localize(page);
     morph(byId("app"), page.getElementById("app"));
     document.title = page.title;
     if (hover.chart) showValues(hover.chart, hover.fraction);
@@ -187,7 +261,8 @@
     const distance = (row) => Math.abs(row.dataset.x / 100 - fraction);
     const row = rows.reduce((best, other) => (distance(other) < distance(best) ? other : best));
     const { tip, rule } = Object.assign(hover, { chart, fraction });
-    tip.replaceChildren(element("strong", "", row.cells[0].textContent));
+    const time = row.querySelector("time");
+    tip.replaceChildren(element("strong", "", time.textContent), element("small", "muted", time.title));
     for (const cell of [...row.cells].slice(1).filter((cell) => cell.textContent)) {
       const name = table.tHead.rows[0].cells[cell.cellIndex].textContent;
       tip.append(element("span", "muted", name), element("span", "num", cell.textContent));
@@ -223,6 +298,8 @@
   }
 
   document.documentElement.classList.add("js");
+  localize(document);
+  document.addEventListener("formdata", sendAsUtc);
   hover.tip.setAttribute("aria-hidden", "true");
   document.addEventListener("pointermove", followPointer);
   document.addEventListener("pointerdown", followPointer);

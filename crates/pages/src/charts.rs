@@ -5,6 +5,7 @@
 
 mod days;
 mod latency;
+mod regions;
 
 use std::fmt::Write as _;
 
@@ -12,10 +13,11 @@ use api_types::Time;
 use askama::Template;
 use askama::filters::HtmlSafe;
 
-use crate::format::{Number as _, decimal};
+use crate::format::{Moment as _, Number as _, decimal};
 use crate::state::Tone;
 pub(crate) use days::Days;
 pub use latency::Histogram;
+pub use regions::RegionHistory;
 
 const SIDE: f64 = 1000.0;
 const DAY: i64 = 86_400;
@@ -41,8 +43,8 @@ impl TimeAxis {
         (at.0.as_second() - self.from) as f64 / self.seconds as f64
     }
 
-    /// Returns at most eight ticks at round times.
-    fn ticks(self) -> Vec<Tick> {
+    /// Returns the round number of seconds that gives at most eight ticks.
+    fn step(self) -> i64 {
         let steps = [
             60,
             300,
@@ -56,7 +58,12 @@ impl TimeAxis {
             5 * DAY,
         ];
         let fitting = steps.into_iter().find(|step| self.seconds / step < 8);
-        let step = fitting.unwrap_or((self.seconds / 7 / DAY + 1) * DAY);
+        fitting.unwrap_or((self.seconds / 7 / DAY + 1) * DAY)
+    }
+
+    /// Returns the ticks at round times in UTC. The script replaces them for other time zones.
+    fn ticks(self) -> Vec<Tick> {
+        let step = self.step();
         let first = (self.from + step - 1).div_euclid(step);
         let ticks = (first..=(self.from + self.seconds) / step).map(|index| {
             let at = Time::from_unix_ms((index * step).unsigned_abs() * 1000);
@@ -106,8 +113,10 @@ struct Marker {
 /// A row of a chart's table.
 struct Row {
     x: f64,
-    time: String,
+    time: Time,
     cells: Vec<String>,
+    /// The deploys and incidents that are nearest to this row.
+    events: Vec<(String, Time)>,
 }
 
 /// A chart and its table.
@@ -127,6 +136,8 @@ pub(crate) struct Chart {
     bands: Vec<Band>,
     markers: Vec<Marker>,
     columns: Vec<String>,
+    /// Whether the table has a column for deploys and incidents.
+    has_events: bool,
     rows: Vec<Row>,
 }
 
@@ -228,22 +239,34 @@ impl Chart {
         self.series.push(Series { class, line, area });
     }
 
-    fn add_row(&mut self, x: f64, at: Time, cells: Vec<String>) {
-        let time = at.0.strftime("%b %-d, %H:%M").to_string();
-        self.rows.push(Row { x, time, cells });
+    /// Adds a line through the intervals with results. It is interrupted where an interval has no
+    /// value, and where results are missing for longer than usual.
+    fn add_line(&mut self, class: &'static str, points: &[(f64, Option<f64>)], is_filled: bool) {
+        // A monitor that is probed less than once per interval still gets a line.
+        let gaps = points.windows(2).map(|pair| pair[1].0 - pair[0].0);
+        let usual = gaps.fold(1.0, f64::min);
+        let runs = points.chunk_by(|a, b| a.1.and(b.1).is_some() && b.0 - a.0 < usual * 2.5);
+        let runs = runs.map(|run| run.iter().filter_map(|(x, y)| Some((*x, (*y)?))).collect());
+        self.add_series(class, &runs.collect::<Vec<_>>(), is_filled);
     }
 
-    /// Lists an event in the last column of the row that is nearest to its time.
+    fn add_row(&mut self, x: f64, time: Time, cells: Vec<String>) {
+        let events = Vec::new();
+        self.rows.push(Row {
+            x,
+            time,
+            cells,
+            events,
+        });
+    }
+
+    /// Lists an event in the row that is nearest to its time.
     fn note(&mut self, at: Time, event: &str) {
         let x = self.axis.position(at);
         let distance = |row: &Row| (row.x - x).abs();
-        let nearest = self
-            .rows
-            .iter_mut()
-            .min_by(|a, b| distance(a).total_cmp(&distance(b)));
-        if let Some(cell) = nearest.and_then(|row| row.cells.last_mut()) {
-            *cell += if cell.is_empty() { "" } else { "; " };
-            let _ = write!(cell, "{event} ({})", at.0.strftime("%b %-d, %H:%M"));
+        let rows = self.rows.iter_mut();
+        if let Some(row) = rows.min_by(|a, b| distance(a).total_cmp(&distance(b))) {
+            row.events.push((event.to_owned(), at));
         }
     }
 

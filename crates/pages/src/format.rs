@@ -158,34 +158,41 @@ pub(crate) fn ratio(part: u64, whole: u64) -> Option<f64> {
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = r#"<time datetime="{{ "{:.0}"|format(at) }}" title="{{ at.0.strftime("%F %T UTC") }}">{{ text }}</time>"#
+    source = r#"<time datetime="{{ "{:.0}"|format(at) }}" title="{{ at.0.strftime("%F %T UTC") }}"{% if !pattern.is_empty() %} data-format="{{ pattern }}"{% endif %}>{{ text }}</time>"#
 )]
 pub(crate) struct TimeElement {
     at: Time,
     text: String,
+    /// How the script formats the time in the browser's zone: a `strftime` pattern, or `clock`.
+    /// Empty for a relative time.
+    pattern: &'static str,
 }
 
 impl HtmlSafe for TimeElement {}
 
-/// A point in time. All times are shown in UTC.
+/// A point in time. It is rendered in UTC, and the script converts it to the browser's zone.
 pub(crate) trait Moment {
     /// Returns the time.
     fn time(&self) -> Time;
 
-    /// Formats the time with a `strftime` pattern.
-    fn shown_as(&self, pattern: &str) -> TimeElement {
+    /// Formats the time with a `strftime` pattern. `ui.js` lists the supported directives.
+    fn shown_as(&self, pattern: &'static str) -> TimeElement {
         let at = self.time();
         let text = at.0.strftime(pattern).to_string();
-        TimeElement { at, text }
+        TimeElement { at, text, pattern }
     }
 
     /// Formats the time of day if the time is on the same day as `now`, and otherwise the date too.
     fn clock(&self, now: &Time) -> TimeElement {
         let is_same = |pattern| self.shown_as(pattern).text == now.shown_as(pattern).text;
-        match (is_same("%Y"), is_same("%F")) {
+        let element = match (is_same("%Y"), is_same("%F")) {
             (_, true) => self.shown_as("%T"),
             (true, false) => self.shown_as("%b %-d, %H:%M"),
             (false, false) => self.shown_as("%b %-d, %Y, %H:%M"),
+        };
+        TimeElement {
+            pattern: "clock",
+            ..element
         }
     }
 
@@ -202,7 +209,11 @@ pub(crate) trait Moment {
         } else {
             format!("{} ago", at.until(now))
         };
-        TimeElement { at, text }
+        TimeElement {
+            at,
+            text,
+            pattern: "",
+        }
     }
 }
 

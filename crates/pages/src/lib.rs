@@ -26,6 +26,13 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+/// Internal to Parallax. These items can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::charts::RegionHistory;
+    pub use crate::monitor::{MonitorView, Period, Probes, STRIP_INTERVALS, StoredProbe};
+}
+
 pub use askama::Template;
 pub use assets::{ASSETS, Asset};
 pub use charts::Histogram;

@@ -1,6 +1,8 @@
 //! The page of one monitor.
 
 mod breakdown;
+mod period;
+mod probes;
 
 use api_types::Time;
 use api_types::contract::{Contract, LockFile};
@@ -16,13 +18,15 @@ use askama::Template;
 use model::MonitorSpec;
 use model::verdict::Flag;
 
-use crate::charts::{Chart, Histogram};
+use crate::charts::{Chart, Histogram, RegionHistory};
 use crate::deploys::Named as _;
 use crate::evidence::Traces;
 use crate::format::{MISSING, Moment as _, Number as _, Text as _, encode};
 use crate::state::{State, Stateful as _, Tone};
 use crate::{Frame, Notice};
 pub(crate) use breakdown::{PHASES, phase_group};
+pub use period::Period;
+pub use probes::{Probes, STRIP_INTERVALS, StoredProbe};
 
 /// The period that a monitor's charts cover.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -84,7 +88,7 @@ impl Range {
 /// | `/probe`, answered with a [`ProbePage`](crate::ProbePage) or this page | | `probe` |
 /// | `/approve` | `fingerprint`, `comment` | `write` |
 #[derive(Debug, Clone, Copy, Template)]
-#[template(path = "monitor.html")]
+#[template(ext = "html", source = "{{ self.view()|safe }}")]
 pub struct MonitorPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -112,6 +116,42 @@ pub struct MonitorPage<'a> {
     pub slos: &'a [SloStatus],
 }
 
+/// A [`MonitorPage`] with the parts that were added after its release.
+///
+/// | Parameter | Selects |
+/// |---|---|
+/// | `range=1h\|24h\|7d\|30d`, `incident=ID`, or `from` and `to` | The period |
+/// | `probes=failures` | Only the probes that were not OK |
+/// | `until=KEY`, `probe=KEY` | Where the list starts. `probe` also expands that probe. |
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "monitor.html")]
+pub struct MonitorView<'a> {
+    /// The other parts. Its `range` is ignored.
+    pub page: MonitorPage<'a>,
+    /// The selected period.
+    pub period: Period,
+    /// The history of each region over the period.
+    pub regions: &'a [RegionHistory],
+    /// Single probes.
+    pub probes: Option<Probes<'a>>,
+    /// Who would be told of an outage.
+    pub recipients: Option<&'a Recipients>,
+}
+
+impl<'a> std::ops::Deref for MonitorView<'a> {
+    type Target = MonitorPage<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.page
+    }
+}
+
+impl MonitorView<'_> {
+    fn region_chart(&self) -> Option<Chart> {
+        Some(self.with_events(Chart::by_region(self.history, self.regions)?))
+    }
+}
+
 /// Returns each recipient with the event that it receives.
 fn recipient_rows(recipients: &Recipients) -> Vec<(&'static str, &Recipient)> {
     let outage = recipients.outage.iter().map(|it| ("Outage", it));
@@ -120,12 +160,15 @@ fn recipient_rows(recipients: &Recipients) -> Vec<(&'static str, &Recipient)> {
 }
 
 impl MonitorPage<'_> {
-    /// Renders the page with a section about who would be told of an outage.
-    ///
-    /// # Errors
-    /// If a value cannot be formatted.
-    pub fn render_with_recipients(&self, recipients: &Recipients) -> askama::Result<String> {
-        self.render_with_values(&("recipients", recipients as &dyn std::any::Any))
+    fn view(&self) -> MonitorView<'_> {
+        let period = Period::last(self.range.as_str(), self.frame.now);
+        MonitorView {
+            page: *self,
+            period: period.unwrap_or_default(),
+            regions: &[],
+            probes: None,
+            recipients: None,
+        }
     }
 
     fn path(&self) -> String {
@@ -144,7 +187,11 @@ impl MonitorPage<'_> {
     }
 
     fn latency_chart(&self) -> Option<Chart> {
-        let mut chart = Chart::percentiles(self.history, self.histograms)?;
+        Some(self.with_events(Chart::percentiles(self.history, self.histograms)?))
+    }
+
+    /// Marks the deploys and incidents on a chart.
+    fn with_events(&self, mut chart: Chart) -> Chart {
         for deploy in self.deploys {
             chart.add_marker(deploy.at, deploy.name().cut(10), &deploy.heading().cut(48));
         }
@@ -153,7 +200,7 @@ impl MonitorPage<'_> {
             let event = format!("Incident #{}", incident.id);
             chart.add_band(incident.since, end, incident.severity.tone(), &event);
         }
-        Some(chart)
+        chart
     }
 
     fn heatmap(&self) -> Option<Chart> {
@@ -166,7 +213,7 @@ impl MonitorPage<'_> {
         [50, 95, 99].map(|percent| all.percentile(percent).ms())
     }
 
-    fn probes(&self) -> u64 {
+    fn probe_count(&self) -> u64 {
         let results = self.history.total.results.iter();
         results
             .filter(|count| count.outcome != "missed")

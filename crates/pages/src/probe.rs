@@ -8,7 +8,7 @@ use model::report::StepReport;
 use model::{Phase, Report};
 use serde::Deserialize;
 
-use crate::format::{Moment as _, Number as _, Text as _, ratio};
+use crate::format::{Moment as _, Number as _, Text as _};
 use crate::monitor::{PHASES, phase_group};
 use crate::state::{Stateful as _, Tone};
 use crate::{Frame, Notice};
@@ -90,12 +90,36 @@ struct Results<'a>(&'a RegionalProbe);
 
 impl HtmlSafe for Results<'_> {}
 
-/// A phase in a waterfall. `start` and `width` are shares of the time of the slowest probe.
-struct Segment {
-    class: &'static str,
-    title: String,
-    start: Option<f64>,
-    width: Option<f64>,
+/// A phase in a waterfall. `start` and `width` are shares of the waterfall's width.
+pub(crate) struct Segment {
+    pub(crate) class: &'static str,
+    pub(crate) title: String,
+    pub(crate) start: f64,
+    pub(crate) width: f64,
+}
+
+impl Segment {
+    /// Places a phase in a waterfall that is `scale_ms` wide.
+    pub(crate) fn new(phase: Phase, start_ms: f64, ms: f64, scale_ms: f64) -> Self {
+        let (class, group) = PHASES[phase_group(phase)];
+        let name = if matches!(phase, Phase::Send | Phase::Receive) {
+            phase.as_str().capitalized()
+        } else {
+            group.to_owned()
+        };
+        Self {
+            class,
+            title: format!("{name} {}", ms.ms()),
+            start: start_ms / scale_ms,
+            width: ms / scale_ms,
+        }
+    }
+}
+
+/// Returns the words for a report's failure.
+fn problem(report: &Report, failure: &model::Failure) -> String {
+    let status = report.failed_step().and_then(|step| step.http_status);
+    model::internal::failure(failure.reason, status, Some(failure.step))
 }
 
 impl Results<'_> {
@@ -122,21 +146,10 @@ impl Results<'_> {
         let mut elapsed = 0_u64;
         let steps = report.steps.iter().map(|step| {
             let segments = step.phases_us.iter().map(|(phase, us)| {
-                let start = ratio(elapsed, scale);
+                let start = elapsed;
                 elapsed = elapsed.saturating_add(*us);
-                let (class, group) = PHASES[phase_group(*phase)];
-                let is_transfer = matches!(phase, Phase::Send | Phase::Receive);
-                let name = if is_transfer {
-                    phase.as_str().capitalized()
-                } else {
-                    group.to_owned()
-                };
-                Segment {
-                    class,
-                    title: format!("{name} {}", us.us()),
-                    start,
-                    width: ratio(*us, scale),
-                }
+                let ms = |us: u64| us as f64 / 1000.0;
+                Segment::new(*phase, ms(start), ms(*us), ms(scale))
             });
             (step, segments.collect())
         });

@@ -190,8 +190,18 @@ fn pages_state_the_essential_facts() {
         ("overview", "1 outage, 1 regional fault, 1 degraded"),
         ("overview-empty", "parallax monitor add"),
         ("monitor", "Outage for 4m 14s"),
-        ("monitor", "<td>Deploy 1.5.0 (Nov 20, 13:59)</td>"),
-        ("monitor", "<td>Incident #42 (Nov 20, 14:00)</td>"),
+        (
+            "monitor",
+            r#"<td>Deploy 1.5.0 (<time datetime="2026-11-20T13:59"#,
+        ),
+        (
+            "monitor",
+            r#"<td>Incident #42 (<time datetime="2026-11-20T14:00"#,
+        ),
+        ("monitor", "HTTP 502 from the gateway on initialize"),
+        ("monitor", "Connect 30 ms · TLS 60 ms · Server 90 ms"),
+        ("monitor", "Median latency by region"),
+        ("incident", "/ui/monitors/docs?incident=42"),
         ("monitor", "61 days"),
         (
             "monitor-drift",

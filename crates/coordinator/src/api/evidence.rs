@@ -176,7 +176,11 @@ fn base_record(batch: &Kept, at: u64, slot: u64) -> EvidenceRecord {
     clippy::cast_precision_loss,
     reason = "milliseconds are only for display"
 )]
-fn probe_record(batch: &Kept, at: u64, probe: v1::ProbeOutcome) -> Option<EvidenceRecord> {
+pub(crate) fn probe_record(
+    batch: &Kept,
+    at: u64,
+    probe: v1::ProbeOutcome,
+) -> Option<EvidenceRecord> {
     let millis = |us: u64| us as f64 / 1000.0;
     // A record that violates the protocol is not counted anywhere, so it is omitted here too.
     let outcome = convert::outcome_from(&probe).ok()?;
@@ -200,7 +204,7 @@ fn probe_record(batch: &Kept, at: u64, probe: v1::ProbeOutcome) -> Option<Eviden
     })
 }
 
-fn missed_record(batch: &Kept, at: u64, missed: &v1::Missed) -> Option<EvidenceRecord> {
+pub(crate) fn missed_record(batch: &Kept, at: u64, missed: &v1::Missed) -> Option<EvidenceRecord> {
     let reason = crate::history::rollups::missed_reason(missed)?;
     Some(EvidenceRecord {
         missed: Some(reason.as_str().to_owned()),

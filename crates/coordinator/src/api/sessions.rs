@@ -21,7 +21,8 @@ use crate::access::keys::KeyProof;
 use crate::base::clock::unix_ms;
 use crate::state::AppState;
 
-pub(crate) use super::history::{Aggregate, summary};
+pub(crate) use super::evidence::{missed_record, probe_record};
+pub(crate) use super::history::{Aggregate, ByRegion, summary};
 pub(crate) use super::keys::{AuthError, authenticate, reject};
 pub(crate) use super::load_shedding::limit_anonymous;
 pub(crate) use super::scraping::{accepts_gzip, compress};

@@ -1,4 +1,4 @@
-//! Reads the data of a monitor's charts: its history, histograms and time by phase.
+//! Reads the data of a monitor's charts: its history, histograms, regions and time by phase.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,8 @@ use api_types::Time;
 use api_types::history::History;
 use http::StatusCode;
 use model::MonitorId;
-use pages::{Histogram, Range};
+use pages::Histogram;
+use pages::internal::{Period, RegionHistory};
 use prost::Message as _;
 use rpc::v1::Record;
 use rpc::v1::record::Kind;
@@ -18,8 +19,8 @@ use window::{Distribution, Level, Rollup};
 use super::cache::Cache;
 use super::client::decode;
 use super::failure::Failure;
-use super::visit::{Visit, offset};
-use crate::api::sessions::{Aggregate, summary};
+use super::visit::Visit;
+use crate::api::sessions::{Aggregate, ByRegion, summary};
 use crate::base::clock::unix_ms;
 use crate::base::latencies::parse_window;
 use crate::state::AppState;
@@ -29,6 +30,8 @@ const PAGE_SIZE: usize = 256;
 /// Maximum age of the raw evidence that is read for the time by phase, in milliseconds. Hourly
 /// rollups normally lag by at most two hours.
 const MAX_EVIDENCE_MS: u64 = 3 * store::PIECE_MS;
+/// The time by phase covers at most this much of the end of a period, in milliseconds.
+const MAX_PHASES_MS: u64 = 31 * 24 * store::PIECE_MS;
 
 pub(super) type ChartCache = Cache<Charts, 32>;
 
@@ -37,39 +40,69 @@ pub(super) type ChartCache = Cache<Charts, 32>;
 pub(super) struct Charts {
     pub(super) history: History,
     pub(super) histograms: Vec<Histogram>,
+    pub(super) regions: Vec<RegionHistory>,
 }
 
 /// Returns the charts of a monitor that the key has been allowed to read.
 pub(super) async fn load(
     visit: &Visit,
     monitor: &MonitorId,
-    range: Range,
+    period: Period,
 ) -> Result<Arc<Charts>, Failure> {
-    let key = format!("{monitor} {}", range.as_str());
-    let max_age = Duration::from_secs(if range == Range::Hour { 10 } else { 60 });
+    let key = format!("{monitor} {}", period.query());
+    let is_short = period.to.0.duration_since(period.from.0).as_hours() < 3;
+    let max_age = Duration::from_secs(if is_short { 10 } else { 60 });
     let cached = visit.web.charts.get(&key, max_age);
     if let Some(charts) = cached.filter(|charts| !charts.history.points.is_empty()) {
         return Ok(charts);
     }
-    let now = telemetry::clock::wall();
-    let from = offset(now, -range.seconds().cast_signed());
-    let path = format!("/monitors/{monitor}/history?from={from}");
-    let preferred = format!("{path}&step={}m", range.step_seconds() / 60);
-    let mut response = match visit.api.fetch(&preferred).await {
+    let (from, to) = (period.from.0, period.to.0);
+    let path = format!("/monitors/{monitor}/history?from={from}&to={to}");
+    let step = period
+        .step_seconds()
+        .map(|step| format!("&step={}m", step / 60));
+    let (api, preferred) = (
+        visit.api.with(ByRegion),
+        path.clone() + &step.unwrap_or_default(),
+    );
+    let mut response = match api.fetch(&preferred).await {
         // With a short retention, only a coarser step is available.
-        Err(failure) if failure.status == StatusCode::BAD_REQUEST => visit.api.fetch(&path).await?,
+        Err(failure) if failure.status == StatusCode::BAD_REQUEST => api.fetch(&path).await?,
         result => result?,
     };
     let rollups = response.extensions_mut().remove::<Arc<Aggregate>>();
     let histograms = rollups.as_deref().map(histograms).unwrap_or_default();
+    let regions = rollups.as_deref().map(regions).unwrap_or_default();
     let mut history: History = decode(response).await?;
-    let period = unix_ms(history.from.0)..unix_ms(now);
+    let oldest = unix_ms(to).saturating_sub(MAX_PHASES_MS);
+    let period = unix_ms(history.from.0).max(oldest)..unix_ms(to);
     history.total.phases = summary(&phases(visit.state(), monitor, period).await?).phases;
     let charts = Charts {
         history,
         histograms,
+        regions,
     };
     Ok(visit.web.charts.insert(&key, charts))
+}
+
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "milliseconds are only for display"
+)]
+fn regions(rollups: &Aggregate) -> Vec<RegionHistory> {
+    let point = |(at, rollup): (&u64, &Rollup)| {
+        let median = rollup.duration.quantile(0.5).map(|us| us as f64 / 1000.0);
+        let results = rollup.results.iter();
+        let failed = results.filter(|(result, _)| result.words().0 == "failed");
+        let failed = failed.map(|(_, count)| count).sum();
+        (Time::from_unix_ms(at * 1000), (median, failed))
+    };
+    let regions = rollups.by_region.iter().flatten();
+    let regions = regions.map(|(region, points)| RegionHistory {
+        region: region.clone(),
+        points: points.iter().map(point).collect(),
+    });
+    regions.collect()
 }
 
 fn histograms(rollups: &Aggregate) -> Vec<Histogram> {
@@ -109,10 +142,12 @@ async fn phases(
     let (store, level) = (&state.store, Level::Hour);
     let complete_until = state.evidence.rollups.complete_until();
     let mut total = Rollup::default();
-    let mut at = period.start / 1000;
-    while at < complete_until {
+    // A rollup counts if any part of its hour is in the period.
+    let mut at = period.start / store::PIECE_MS * level.seconds();
+    let rolled_up = complete_until.min(period.end / 1000);
+    while at < rolled_up {
         let end = (at + 1).next_multiple_of(level.piece_seconds());
-        let end = end.min(complete_until);
+        let end = end.min(rolled_up.next_multiple_of(level.seconds()));
         for (_, mut rollup) in store.rollups(level, monitor, at, end).await? {
             rollup.duration = Distribution::default();
             total.merge(&rollup);
@@ -131,7 +166,7 @@ async fn phases(
             after = last.key.position;
             let recent = page
                 .iter()
-                .filter(|it| it.provenance.received_at_ms >= from_ms);
+                .filter(|it| (from_ms..=period.end).contains(&it.provenance.received_at_ms));
             recent.for_each(|batch| add_windows(&mut total, batch, monitor));
             tokio::task::yield_now().await;
         }

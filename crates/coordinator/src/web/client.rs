@@ -36,6 +36,13 @@ impl Client {
         Self { api, extensions }
     }
 
+    /// Returns a client whose requests have another extension.
+    pub(super) fn with(&self, extension: impl Clone + Send + Sync + 'static) -> Self {
+        let mut client = self.clone();
+        client.extensions.insert(extension);
+        client
+    }
+
     /// Sends a request. Returns the response if it is a success.
     pub(super) async fn send(
         &self,

@@ -1,45 +1,50 @@
 //! The page of a monitor, and its forms.
 
+use api_types::Time;
 use api_types::contract::{Contract, LockFile};
 use api_types::deploys::DeployList;
+use api_types::history::History;
 use api_types::incidents::IncidentList;
 use api_types::monitors::Monitor;
-use api_types::probes::RegionalProbe;
+use api_types::probes::{MonitorProbe, RegionalProbe};
 use api_types::recipients::Recipients;
 use api_types::slos::{SloStatus, SloStatusList};
 use api_types::status::Status;
 use api_types::transitions::TransitionList;
 use axum::Extension;
 use axum::extract::Path;
-use model::MonitorDefinition;
-use model::internal::Usage;
-use model::monitor::HttpVersions;
+use pages::internal::{MonitorView, Period};
 use pages::{MonitorPage, Notice, ProbePage, Range};
 use serde_json::{Map, Value, json};
 
-use super::charts;
 use super::client::{decode, encode};
 use super::failure::Failure;
 use super::visit::{Page, Visit, done};
+use super::{charts, probes};
+use crate::base::clock::unix_ms;
 
 /// How long a page waits for the agents' reports. The request itself times out after 30 s.
 const PROBE_TIMEOUT: &str = "25s";
+/// The query parameters, which a refresh repeats.
+const PARAMETERS: [&str; 7] = [
+    "range", "incident", "from", "to", "probes", "until", "probe",
+];
+/// The charts of a new monitor have at least this many steps.
+const MIN_STEPS: u64 = 5;
 
 pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
     page(visit, &name).await
 }
 
 async fn page(visit: Visit, name: &str) -> Page {
-    let range = match visit.query.get("range") {
-        "" => Range::default(),
-        text => Range::parse(text)
-            .ok_or_else(|| Failure::bad_request("range: must be 1h, 24h or 30d"))?,
-    };
     let (api, path) = (&visit.api, format!("/monitors/{}", encode(name)));
     let monitor: Monitor = api.get(&path).await?;
     let status: Status = api.get(&format!("{path}/status")).await?;
-    let charts = charts::load(&visit, &monitor.id, range).await?;
+    let period = period(&visit).await?;
+    let charts = charts::load(&visit, &monitor.id, period).await?;
     let transitions: TransitionList = api.get(&format!("{path}/transitions?limit=20")).await?;
+    let probes = probes::load(&visit, &monitor.id, period, &charts.history).await?;
+    let trimmed = since_creation(&charts.history, &transitions).filter(|_| period.is_rolling());
     let contract: Option<Contract> = api.find(&format!("{path}/contract")).await?;
     let mut tools: Option<LockFile> = None;
     if let Some(pin) = contract.as_ref().and_then(|contract| contract.pin.as_ref()) {
@@ -53,14 +58,14 @@ async fn page(visit: Visit, name: &str) -> Page {
     let deploys: DeployList = api.get(&format!("/deploys?monitor={id}")).await?;
     let slos = slos(&visit, id.as_str()).await?;
     let recipients: Recipients = api.get(&format!("{path}/recipients")).await?;
-    let url = visit.url(&format!("/ui{path}"), &["range"]);
+    let url = visit.url(&format!("/ui{path}"), &PARAMETERS);
     let frame = visit.frame(&url).await?;
     let page = MonitorPage {
         frame,
         monitor: &monitor,
         status: &status,
-        range,
-        history: &charts.history,
+        range: Range::default(),
+        history: trimmed.as_ref().unwrap_or(&charts.history),
         histograms: &charts.histograms,
         transitions: &transitions.transitions,
         contract: contract.as_ref(),
@@ -69,8 +74,49 @@ async fn page(visit: Visit, name: &str) -> Page {
         deploys: &deploys.deploys,
         slos: &slos,
     };
-    let html = page.render_with_recipients(&recipients);
-    visit.respond(html.map_err(Failure::internal)?)
+    visit.render(&MonitorView {
+        page,
+        period,
+        regions: &charts.regions,
+        probes: probes.as_ref().map(probes::Loaded::view),
+        recipients: Some(&recipients),
+    })
+}
+
+/// Returns the period that the query selects.
+async fn period(visit: &Visit) -> Result<Period, Failure> {
+    let now = telemetry::clock::wall().into();
+    let [range, incident, from, to, ..] = PARAMETERS.map(|name| visit.query.get(name));
+    match (range, incident, from, to) {
+        ("", "", "", "") => Period::last("1h", now).ok_or_else(String::new),
+        (_, "", "", "") => {
+            Period::last(range, now).ok_or_else(|| "range: must be 1h, 24h, 7d or 30d".to_owned())
+        }
+        ("", _, "", "") => {
+            let incident = visit
+                .api
+                .get(&format!("/incidents/{}", encode(incident)))
+                .await?;
+            Ok(Period::around(&incident, now))
+        }
+        ("", "", _, _) => Period::between(from, to, now),
+        _ => Err("range: give only one of range, incident, or from and to".to_owned()),
+    }
+    .map_err(Failure::bad_request)
+}
+
+/// Returns a history that starts with the monitor's first verdict, if that is within its range.
+/// The results of a new monitor then fill the charts, instead of being a dot at their edge.
+fn since_creation(history: &History, transitions: &TransitionList) -> Option<History> {
+    let first = transitions.transitions.first().filter(|it| it.seq <= 1)?;
+    let start = unix_ms(first.at.min(history.points.first()?.at).0);
+    let step = history.step_seconds.max(1) * 1000;
+    let latest = unix_ms(history.to.0).saturating_sub(MIN_STEPS * step);
+    let from = Time::from_unix_ms(start.min(latest) / step * step);
+    (from > history.from).then(|| History {
+        from,
+        ..history.clone()
+    })
 }
 
 /// Returns the SLOs that include a monitor and that the key may read.
@@ -114,39 +160,22 @@ async fn act(visit: Visit, name: &str, action: &str, body: Value, notice: &str) 
     }
 }
 
-/// Probes a monitor's target on demand, and shows the reports with the fields that they lack.
-///
-/// An on-demand probe cannot use a monitor's secrets or choose the HTTP version, so it could fail
-/// where the monitor succeeds. Such a monitor is probed by its own agents, without a report.
+/// Probes a monitor on demand, and shows the reports.
 pub(super) async fn probe(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
-    let path = format!("/monitors/{}", encode(&name));
-    let monitor: Monitor = visit.api.get(&path).await?;
-    let spec = monitor.spec.known().filter(|spec| {
-        !spec.has_credential() && spec.headers.is_empty() && spec.http == HttpVersions::Any
-    });
-    let Some(definition) = spec.cloned().map(MonitorDefinition::from) else {
-        return act(visit, &name, "probe", json!({}), "probing").await;
-    };
-    let (mut spec, mut omitted) = (definition.written(), Usage::OnDemand.omitted(&definition));
-    spec.retain(|field, _| Usage::OnDemand.accepts(field));
-    // The page cannot wait for this test.
-    omitted.extend(spec.remove_entry("idle_stream").map(|(field, _)| field));
-    let probe = match run_probe(&visit, spec).await {
-        Ok(probe) => probe,
+    let path = format!(
+        "/monitors/{}/reports?timeout={PROBE_TIMEOUT}",
+        encode(&name)
+    );
+    let result: MonitorProbe = match visit.api.post(&path, &json!({})).await {
+        Ok(response) => decode(response).await?,
         Err(failure) => return page(visit.rejected(&failure), &name).await,
     };
-    let mut frame = visit.frame("").await?;
-    let notice = format!(
-        "This probe did not apply: {}. Scheduled probes apply every field.",
-        omitted.join(", ")
-    );
-    if !omitted.is_empty() {
-        frame.notice = Some(Notice::Done(&notice));
-    }
+    let (mut frame, notes) = (visit.frame("").await?, result.notes.join(" "));
+    frame.notice = (!notes.is_empty()).then_some(Notice::Done(&notes));
     visit.render(&ProbePage {
         frame,
         monitor: &name,
-        probe: &probe,
+        probe: &result.probe,
     })
 }
 

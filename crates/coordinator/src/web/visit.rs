@@ -18,14 +18,10 @@ use crate::state::AppState;
 pub(super) type Page = Result<Response, Failure>;
 
 /// The notice for each value of the `done` parameter. A link cannot put other text on a page.
-const NOTICES: [(&str, &str); 10] = [
+const NOTICES: [(&str, &str); 9] = [
     ("added", "The monitor was added."),
     ("paused", "The monitor was paused."),
     ("resumed", "The monitor was resumed."),
-    (
-        "probing",
-        "The agents were asked to probe now. Their results appear under Regions.",
-    ),
     ("approved", "The tool list was approved."),
     ("acknowledged", "The incident was acknowledged."),
     ("noted", "The note was added."),

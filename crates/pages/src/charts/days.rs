@@ -41,8 +41,11 @@ impl Days {
                 };
             }
         }
+        // The monitor may not have existed before its first result.
+        let start = tones.iter().position(|tone| *tone != Tone::Unknown);
+        let start = start.unwrap_or(tones.len() - 1);
         let mut paths = BTreeMap::<_, String>::new();
-        for (index, tone) in tones.iter().enumerate() {
+        for (index, tone) in tones.iter().enumerate().skip(start) {
             let height = match tone {
                 Tone::Down => 22,
                 Tone::Warn | Tone::Degraded => 17,
@@ -62,7 +65,7 @@ impl Days {
             (Tone::Unknown, "without data"),
         ];
         let parts = kinds.into_iter().filter_map(|(kind, words)| {
-            let count = tones.iter().filter(|tone| **tone == kind).count();
+            let count = tones[start..].iter().filter(|tone| **tone == kind).count();
             (count > 0).then(|| format!("{count} {words}"))
         });
         Self {

@@ -62,11 +62,12 @@ impl Chart {
         history.points.first()?;
         let axis = TimeAxis::new(history.from, history.to);
         let width = history.step_seconds as f64 / axis.seconds as f64;
-        let columns = ["p50", "p95", "p99", "Probes", "Failed", "Events"];
+        let columns = ["p50", "p95", "p99", "Probes", "Failed"];
         let mut chart = Self {
             title: "Latency percentiles and failed probes over time",
             axis,
             columns: columns.map(str::to_owned).into(),
+            has_events: true,
             ..Self::default()
         };
         let highest = histograms
@@ -76,18 +77,13 @@ impl Chart {
         let y = chart.scale(0.0, highest.unwrap_or(100.0), |ms| ms.ms());
         for (class, percent) in [("p99", 99), ("p95", 95), ("p50", 50)] {
             let point = |h: &Histogram| {
-                Some((axis.position(h.at) + width / 2.0, y(h.percentile(percent)?)))
+                (
+                    axis.position(h.at) + width / 2.0,
+                    h.percentile(percent).map(&y),
+                )
             };
-            let points: Vec<_> = histograms.iter().filter_map(point).collect();
-            // A monitor that is probed less than once per interval still gets a line.
-            let gaps = points.windows(2).map(|pair| pair[1].0 - pair[0].0);
-            let usual = gaps.reduce(f64::min).unwrap_or(width);
-            let runs = points.chunk_by(|a, b| b.0 - a.0 < usual * 2.5);
-            chart.add_series(
-                class,
-                &runs.map(<[_]>::to_vec).collect::<Vec<_>>(),
-                percent == 95,
-            );
+            let points: Vec<_> = histograms.iter().map(point).collect();
+            chart.add_line(class, &points, percent == 95);
         }
         let histograms: BTreeMap<_, _> = histograms.iter().map(|h| (h.at, h)).collect();
         for point in &history.points {
@@ -108,14 +104,7 @@ impl Chart {
                     .and_then(|h| h.percentile(percent))
                     .ms()
             };
-            let cells = [
-                ms(50),
-                ms(95),
-                ms(99),
-                probes.grouped(),
-                failed.grouped(),
-                String::new(),
-            ];
+            let cells = [ms(50), ms(95), ms(99), probes.grouped(), failed.grouped()];
             chart.add_row(x + width / 2.0, point.at, cells.into());
         }
         Some(chart)

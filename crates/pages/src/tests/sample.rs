@@ -3,6 +3,7 @@
 
 mod history;
 mod monitors;
+mod probes;
 mod records;
 
 use api_types::Time;
@@ -11,6 +12,7 @@ use serde_json::{Value, json};
 
 pub(super) use history::{histograms, history};
 pub(super) use monitors::*;
+pub(super) use probes::{probes, regions};
 pub(super) use records::*;
 
 /// 2026-11-20T14:05:02Z.

@@ -8,6 +8,7 @@ use api_types::deploys::Deploy;
 use api_types::history::History;
 use api_types::incidents::Incident;
 use api_types::monitors::Monitor;
+use api_types::recipients::Recipients;
 use api_types::slos::SloStatus;
 use api_types::status::Status;
 use model::verdict::Verdict;
@@ -190,12 +191,33 @@ impl Site {
                     .collect::<Vec<_>>(),
             };
             let recipients = decoder.decode(sample::recipients(name));
-            let html = page.render_with_recipients(&recipients).unwrap();
-            self.pages.push((file.to_owned(), html));
+            self.add_monitor(file, page, &recipients);
             if file == "monitor" {
                 self.add_new_monitor(page);
             }
         }
+    }
+
+    fn add_monitor(&mut self, file: &str, page: MonitorPage<'_>, recipients: &Recipients) {
+        let (probes, regions) = (
+            sample::probes(self.decoder),
+            sample::regions(self.decoder, page.history),
+        );
+        let view = internal::MonitorView {
+            page,
+            period: internal::Period::last(page.range.as_str(), page.frame.now).unwrap(),
+            regions: &regions,
+            probes: Some(internal::Probes {
+                recent: &probes,
+                interval_seconds: 60,
+                listed: &probes[..15],
+                expanded: &probes[0].key,
+                retention_hours: 48,
+                ..internal::Probes::default()
+            }),
+            recipients: Some(recipients),
+        };
+        self.add(file, &view);
     }
 
     fn add_new_monitor(&mut self, full: MonitorPage<'_>) {

@@ -1,0 +1,61 @@
+//! Single probes, and the history of each region.
+
+use api_types::history::History;
+use serde_json::json;
+
+use super::{Decoder, ago};
+use crate::internal::{RegionHistory, StoredProbe};
+
+const REGIONS: [&str; 6] = [
+    "ap-south",
+    "ca-central",
+    "eu-west",
+    "sa-east",
+    "us-east",
+    "us-west",
+];
+
+/// Returns an hour of probes from three regions, newest first. Those of the last minutes failed.
+pub(in crate::tests) fn probes(decoder: Decoder) -> Vec<StoredProbe> {
+    let probes = (0..180_u8).filter(|index| !(90..99).contains(index)).map(|index| {
+        let at = ago(i64::from(index) * 20 + 5);
+        let mut record = json!({
+            "at": at, "received_at": at, "agent": "agent-1", "provider": "alpha", "slot": 1,
+            "region": REGIONS[usize::from(index % 3) * 2], "confirmation": index == 2,
+            "outcome": { "kind": "ok" }, "total_ms": 180 + u32::from(index), "phases": [],
+        });
+        if index < 12 {
+            let phase = |phase, ms| json!({ "step": "initialize", "phase": phase, "ms": ms });
+            record["phases"] = json!([phase("connect", 30), phase("tls", 60), phase("wait", 90)]);
+            record["outcome"] = json!({
+                "kind": "failed", "step": "initialize", "phase": "wait", "reason": "upstream_5xx",
+            });
+        }
+        let mut probe = StoredProbe {
+            key: index.to_string(),
+            record: serde_json::from_value(record).unwrap(),
+            http_status: (index < 12).then_some(502),
+            address: format!("192.0.2.1:443{}", decoder.suffix),
+            tool: decoder.suffix.to_owned(),
+        };
+        probe.record.region += decoder.suffix;
+        probe.record.detail = (index < 12).then(|| format!("no upstream{}", decoder.suffix));
+        probe
+    });
+    probes.collect()
+}
+
+pub(in crate::tests) fn regions(decoder: Decoder, history: &History) -> Vec<RegionHistory> {
+    let regions = (2..).zip(REGIONS).map(|(factor, region)| {
+        let points = history.points.iter().map(|point| {
+            let median = point.summary.latency.as_ref().map(|it| it.p50_ms);
+            let median = median.map(|ms| ms * f64::from(factor) / 4.0);
+            (point.at, (median, u64::from(median.is_none())))
+        });
+        RegionHistory {
+            region: format!("{region}{}", decoder.suffix),
+            points: points.collect(),
+        }
+    });
+    regions.collect()
+}
