@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::incidents::Incident;
+use crate::problem::FieldError;
 use crate::{Lenient, Time};
 
 model::closed_words! {
@@ -59,4 +61,23 @@ pub struct ComponentStatus {
     /// Percentage of the page's period without an outage, excluding maintenance and time without
     /// data. Null if nothing was measured.
     pub uptime: Option<f64>,
+}
+
+/// An incident after an action that can add a public note.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ChangedIncident {
+    /// The incident.
+    #[serde(flatten)]
+    pub incident: Incident,
+    /// Why no status page shows the action's public note. Absent if one does, or if there is none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<FieldError>,
+}
+
+impl From<Incident> for ChangedIncident {
+    fn from(incident: Incident) -> Self {
+        let warnings = Vec::new();
+        Self { incident, warnings }
+    }
 }

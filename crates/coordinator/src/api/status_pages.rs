@@ -1,6 +1,8 @@
-//! The handler that reports what a status page currently shows.
+//! Reports what status pages currently show.
 
-use api_types::status_pages::{ComponentStatus, PublicState, StatusPageStatus};
+use api_types::FieldError;
+use api_types::incidents::Incident;
+use api_types::status_pages::{ChangedIncident, ComponentStatus, PublicState, StatusPageStatus};
 use axum::Json;
 use axum::extract::State;
 use http::StatusCode;
@@ -68,6 +70,41 @@ fn warnings(state: &AppState, spec: &StatusPageSpec, is_served: bool) -> Vec<Str
         }
     }
     warnings
+}
+
+/// Returns an incident after an action, with a warning if no page shows the action's public note.
+pub(super) fn check_note(
+    state: &AppState,
+    incident: Incident,
+    is_public: bool,
+) -> Json<ChangedIncident> {
+    let mut changed = ChangedIncident::from(incident);
+    if is_public && let Some(cause) = why_unpublished(state, &changed.incident) {
+        changed.warnings.push(FieldError {
+            pointer: "/public".to_owned(),
+            detail: format!("no status page shows this note, because {cause}"),
+        });
+    }
+    Json(changed)
+}
+
+fn why_unpublished(state: &AppState, incident: &Incident) -> Option<&'static str> {
+    if incident.drill {
+        return Some("drills are never published");
+    }
+    if incident.monitors.is_empty() {
+        return Some("the incident has no monitor; open one that names a monitor on a page");
+    }
+    let resources = state.resources.snapshot();
+    let page = resources.status_pages.values().find(|page| {
+        let mut monitors = page.spec.components.iter().flat_map(|it| &it.monitors);
+        monitors.any(|id| incident.monitors.iter().any(|name| name == id.as_str()))
+    });
+    match page.map(|page| state.features.status_pages.url(&page.name)) {
+        None => Some("no page has one of the incident's monitors; add one to a component"),
+        Some(None) => Some("the coordinator has no public listener; start it with --public-listen"),
+        Some(Some(_)) => None,
+    }
 }
 
 const fn convert(state: status_page::State) -> PublicState {
