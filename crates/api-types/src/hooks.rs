@@ -40,7 +40,7 @@ pub struct FlaggerMetadata {
     #[serde(default)]
     pub expect_version: Option<String>,
     /// Time at the start in which results are ignored.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "model::internal::deserialize_warmup")]
     pub warmup: Option<Period>,
     /// Minimum time to observe after the warm-up before promoting.
     #[serde(default, rename = "for")]
@@ -92,6 +92,39 @@ pub struct ArgoCdHook {
     /// An HTTP or HTTPS link to the application. Any other text is ignored.
     #[serde(default)]
     pub url: Option<String>,
+}
+
+/// The state of an Argo CD application. Each field names its source in the Application.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ArgoCdHook", extend("additionalProperties" = true))]
+#[non_exhaustive]
+pub struct ArgoCdReport {
+    /// The application and its latest sync.
+    #[serde(flatten)]
+    pub hook: ArgoCdHook,
+    /// `status.operationState.operation.initiatedBy.automated`.
+    #[serde(default)]
+    pub automated: Option<bool>,
+    /// `status.operationState.operation.sync.resources`. An automated sync lists resources only if
+    /// it corrects their drift.
+    #[serde(default)]
+    pub resources: Option<Vec<serde_json::Value>>,
+}
+
+/// An event from a Flux `generic` Provider.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "FluxHook", extend("additionalProperties" = true))]
+#[non_exhaustive]
+pub struct FluxEvent {
+    /// The object, the cause and the revision.
+    #[serde(flatten)]
+    pub hook: FluxHook,
+    /// The text of the event. It lists the resources that a Kustomization has changed.
+    #[serde(default)]
+    pub message: Option<String>,
+    /// When the event happened, in RFC 3339 format. It orders events that arrive late.
+    #[serde(default)]
+    pub timestamp: Option<String>,
 }
 
 /// An event from a Flux `generic` Provider.

@@ -32,6 +32,7 @@ pub mod evidence;
 pub mod failures;
 pub mod gate_evidence;
 pub mod gates;
+pub mod gitops;
 pub mod health;
 pub mod history;
 pub mod hooks;
