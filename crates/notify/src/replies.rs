@@ -101,6 +101,10 @@ pub(crate) fn check(response: &Response) -> Result<(), Outcome> {
         _ if phrases.iter().any(|phrase| text.contains(phrase)) => {
             Outcome::disable(format!("{error}; {fix}"))
         }
+        // These are usually self-hosted, and a proxy such as Traefik answers 404 while they restart.
+        404 if [ChannelType::Ntfy, ChannelType::Alertmanager].contains(&response.service) => {
+            Outcome::retry(format!("{error}; if this lasts, check the channel's URL"))
+        }
         401..=405 | 410 => {
             Outcome::disable(format!("{error}; check the channel's URL and credentials"))
         }

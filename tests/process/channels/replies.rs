@@ -184,3 +184,16 @@ async fn a_relay_without_discord_versions_still_receives_messages() {
     channel.deliver(&opened()).await;
     assert_eq!(relay.messages()[0].path, "/api/webhooks/1/token?wait=true");
 }
+
+#[tokio::test]
+async fn a_404_from_the_proxy_of_a_self_hosted_service_is_retried() {
+    let proxy = Receiver::start(Service::Webhook).await.unwrap();
+    for spec in [
+        json!({ "type": "ntfy", "url": proxy.url() }),
+        json!({ "type": "alertmanager", "urls": [proxy.url()] }),
+    ] {
+        proxy.fail_next(Reply::text(404, "404 page not found"));
+        let outcome = Channel::new(spec.clone()).send(&opened()).await;
+        assert_eq!(class(&outcome), "retry", "{spec}");
+    }
+}
