@@ -22,7 +22,7 @@ mod assign;
 mod backoff;
 mod ballot;
 mod budget;
-mod classify;
+pub(crate) mod classify;
 mod confirm;
 mod decide;
 mod edge;

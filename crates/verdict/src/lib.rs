@@ -33,6 +33,7 @@ pub use witness::{Panel, Place, Witness};
 /// Items for other Parallax crates. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::evaluator::classify::is_refusal;
     pub use crate::evaluator::late::is_past_outage;
 }
 

@@ -2,7 +2,7 @@
 
 use model::verdict::{Fault, Flag, Verdict};
 
-use super::classify::RULE_UNNOTICED;
+use super::classify::{RULE_UNNOTICED, is_refusal};
 use super::decide::Finding;
 use super::tally::Tally;
 use super::{Evaluator, Standing};
@@ -28,7 +28,7 @@ impl Evaluator {
         let is_same_verdict = finding.verdict == self.standing.verdict
             && finding.scope == self.standing.scope
             && (finding.rule == RULE_UNNOTICED) == (self.standing.evidence.rule == RULE_UNNOTICED)
-            && self.has_same_unknown_reason(&finding);
+            && self.has_same_meaning(&finding);
         let is_outage = finding.verdict == Verdict::Outage;
         let may_page = is_outage && self.may_page(&finding, now);
         let is_page_due = self.is_page_deferred && may_page;
@@ -122,10 +122,13 @@ impl Evaluator {
         since.is_some_and(|since| now.saturating_sub(since) < SHRINK_DELAY)
     }
 
-    /// Returns `false` if the finding is `unknown` with a new reason, which needs its own
-    /// transition.
-    fn has_same_unknown_reason(&self, finding: &Finding) -> bool {
-        finding.verdict != Verdict::Unknown || finding.reason == self.standing.reason
+    /// Returns `false` if the reason changes what the verdict means: why it is `unknown`, or whether
+    /// some agents fail or are only turned away.
+    fn has_same_meaning(&self, finding: &Finding) -> bool {
+        let (new, old) = (finding.reason.as_deref(), self.standing.reason.as_deref());
+        let is_partial = matches!(finding.verdict, Verdict::Regional | Verdict::Partial);
+        (finding.verdict != Verdict::Unknown || new == old)
+            && (!is_partial || is_refusal(new) == is_refusal(old))
     }
 
     /// Computes up-to-date evidence for the current verdict. Returns `None` if the verdict still

@@ -76,6 +76,13 @@ impl Evaluator {
     }
 }
 
+/// Returns whether a verdict's reason is that the target turns the monitor away.
+#[must_use]
+pub fn is_refusal(reason: Option<&str>) -> bool {
+    let reason = reason.and_then(|code| code.parse::<Reason>().ok());
+    reason.is_some_and(|reason| reason.class() == Class::Refused)
+}
+
 const fn failed(is_unnoticed: bool) -> Checks {
     if is_unnoticed {
         Checks::Unnoticed
