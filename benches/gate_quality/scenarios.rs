@@ -25,6 +25,10 @@ pub(crate) enum Fault {
     RollingRestart,
     /// Only three agents probe, each in its own region.
     ThreeAgents,
+    /// Only one agent probes, so the evidence is weak.
+    OneAgent,
+    /// Only three agents probe, all from one region and provider, so the evidence is weak.
+    OneCluster,
 }
 
 /// The required result. Shares are in percent.
@@ -118,4 +122,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     row("Three agents, good", &[Fault::ThreeAgents], Target::None),
     row("Three agents, one sick", &[Fault::ThreeAgents, Fault::SickAgent], Target::None),
     row("Three agents, 10% errors", &[Fault::ThreeAgents, Fault::Errors(0.1)], Target::None),
+    row("One agent, good", &[Fault::OneAgent], passes(1.0, 85.0)),
+    row("One agent, sick", &[Fault::OneAgent, Fault::SickAgent], Target::None),
+    row("One agent, 10% errors", &[Fault::OneAgent, Fault::Errors(0.1)], blocks(1.0)),
+    row("One agent, all probes fail", &[Fault::OneAgent, Fault::Errors(1.0)], rolls_back(99.0, 100)),
+    row("One agent, p95 doubled", &[Fault::OneAgent, Fault::Slower(2.0)], blocks(1.0)),
+    row("One cluster, good", &[Fault::OneCluster], passes(1.0, 85.0)),
+    row("One cluster, one sick agent", &[Fault::OneCluster, Fault::SickAgent], passes(1.0, 0.0)),
+    row("One cluster, 10% errors", &[Fault::OneCluster, Fault::Errors(0.1)], blocks(1.0)),
 ];

@@ -56,13 +56,25 @@ impl World {
             faults: scenario.faults,
             rng,
         };
-        let is_small = world.faults.iter().any(|f| matches!(f, Fault::ThreeAgents));
-        let numbers = if is_small {
+        let has = |is_fault: fn(&Fault) -> bool| scenario.faults.iter().any(is_fault);
+        let is_cluster = has(|f| matches!(f, Fault::OneCluster));
+        let numbers = if has(|f| matches!(f, Fault::OneAgent)) {
+            (0..1).step_by(1)
+        } else if is_cluster || has(|f| matches!(f, Fault::ThreeAgents)) {
             (0..6).step_by(2)
         } else {
             (0..8).step_by(1)
         };
         numbers.for_each(|n| world.add_agent(n));
+        if is_cluster {
+            // The agents share a network path, and with it its trouble.
+            let (first, trouble) = (world.agents[0].clone(), world.paths[0].trouble.clone());
+            for (agent, path) in world.agents.iter_mut().zip(&mut world.paths) {
+                agent.region.clone_from(&first.region);
+                agent.provider.clone_from(&first.provider);
+                path.trouble = trouble.clone();
+            }
+        }
         world
     }
 
@@ -133,6 +145,8 @@ impl World {
                 | Fault::SlowTail
                 | Fault::RollingRestart
                 | Fault::HeavyTail
+                | Fault::OneAgent
+                | Fault::OneCluster
                 | Fault::ThreeAgents => {}
             }
         }

@@ -83,7 +83,8 @@ impl DeployResult {
 }
 
 /// A request to record a deploy. If it repeats the `key` of the monitors' latest deploy, it updates
-/// the fields that it sets. Each text is one line of at most 200 bytes.
+/// the fields that it sets, unless it names another version or revision or is a new attempt after a
+/// rollback. Each text is one line of at most 200 bytes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Deploy")]

@@ -43,7 +43,8 @@ pub struct GateEvidence {
     pub timeout_at: Time,
     /// Until when the gate can still roll back after its promotion. Null if it is not armed.
     pub armed_until: Option<Time>,
-    /// Whether agents that differ in both region and provider have reported. A promotion needs this.
+    /// Whether agents that differ in both region and provider have reported. If not, a promotion or
+    /// a rollback rests on weak evidence.
     pub has_independent_witnesses: bool,
     /// The test of failed probes.
     pub errors: ShareTest,

@@ -6,8 +6,8 @@ use std::time::Duration;
 use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
 
-use crate::Ms;
 use crate::statistics::Count;
+use crate::{Ms, ms};
 
 /// Default for `p95_factor`.
 const DEFAULT_P95_FACTOR: f64 = 1.3;
@@ -53,7 +53,8 @@ pub enum ProbeResult {
     ServerError,
     /// The connection failed or timed out, which the network may have caused.
     NetworkError,
-    /// The result is not a vote: the probe was refused or inconclusive, or the agent is unhealthy.
+    /// The result is not a vote, because the probe was refused or inconclusive. Too many such probes
+    /// prevent a promotion.
     Uncounted,
 }
 
@@ -92,9 +93,19 @@ impl Sample {
 pub(crate) struct Tally {
     pub(crate) failed: Count,
     pub(crate) slow: Count,
+    #[serde(default)]
+    pub(crate) refused: u64,
 }
 
 impl Tally {
+    /// Returns the refused probes among all probes.
+    pub(crate) const fn refusals(&self) -> Count {
+        Count {
+            probes: self.failed.probes + self.refused,
+            bad: self.refused,
+        }
+    }
+
     pub(crate) fn add(&mut self, sample: Sample) {
         self.failed.add(sample.has(Symptom::Failed) == Some(true));
         if let Some(is_slow) = sample.has(Symptom::Slow) {
@@ -137,8 +148,14 @@ pub(crate) struct Participant {
     pub(crate) seen: Tally,
     /// Omits the successes of other versions than the expected one.
     pub(crate) candidate: Candidate,
-    /// When the latest counted probe arrived.
+    /// When the latest counted probe ended.
     pub(crate) counted_at: Option<Ms>,
+    /// The duration of the latest counted probe. `None` if it failed.
+    #[serde(default)]
+    pub(crate) last_success: Option<Ms>,
+    /// When the latest probe started. Agents upload in order, so the earlier ones have arrived too.
+    #[serde(default)]
+    pub(crate) heard_until: Option<Ms>,
     /// Whether the latest probe was not counted.
     #[serde(default)]
     pub(crate) is_uncounted: bool,
@@ -158,6 +175,8 @@ impl Participant {
             seen: Tally::default(),
             candidate: Candidate::default(),
             counted_at: None,
+            last_success: None,
+            heard_until: None,
             is_uncounted: false,
             queue: VecDeque::new(),
             skips: [0; 3],
@@ -165,7 +184,8 @@ impl Participant {
     }
 
     /// Counts a probe and queues it for the next round. Returns `None` if it does not count.
-    pub(crate) fn record(&mut self, result: ProbeResult) -> Option<Sample> {
+    pub(crate) fn record(&mut self, result: ProbeResult, started: Ms) -> Option<Sample> {
+        self.heard_until = self.heard_until.max(Some(started));
         self.is_uncounted = result == ProbeResult::Uncounted;
         let sample = match (result, self.slow_after) {
             (ProbeResult::Ok(took), Some(limit)) if took > limit => Sample::Slow,
@@ -175,12 +195,24 @@ impl Participant {
             (ProbeResult::NetworkError, _) => Sample::NetworkError,
             (ProbeResult::Uncounted, _) => return None,
         };
+        self.last_success = match result {
+            ProbeResult::Ok(took) => Some(ms(took)),
+            ProbeResult::ServerError | ProbeResult::NetworkError | ProbeResult::Uncounted => None,
+        };
+        self.counted_at = Some(started.saturating_add(self.last_success.unwrap_or(0)));
         self.seen.add(sample);
         if self.queue.len() == MAX_QUEUED {
             self.queue.pop_front();
         }
         self.queue.push_back(sample);
         Some(sample)
+    }
+
+    pub(crate) fn add_refusal(&mut self) {
+        let Candidate { all, spaced, .. } = &mut self.candidate;
+        for tally in [&mut self.seen, all, spaced] {
+            tally.refused += 1;
+        }
     }
 
     /// Takes the agent's contribution to a round, by [`Symptom`]. A round has at most one probe of

@@ -1,4 +1,4 @@
-//! Reads the state of a gate: the reasons for and against a promotion, and the counts.
+//! Reads the state of a gate: the reasons for a decision, and the counts.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,11 @@ use api_types::gate_evidence::{
     ConditionState, Decision, GateCondition, GateEvidence, GateRegion, ShareTest,
 };
 
-use crate::agent::{Participant, has_independent_pair};
+use crate::agent::{Agent, Participant, Tally, has_independent_pair};
 use crate::gate::Gate;
 use crate::promotion::Support;
 use crate::statistics::{Count, Shares};
-use crate::{Ms, text};
-
-/// A result is recent for three probe intervals and this long.
-const RECENT_MARGIN: Ms = 60_000;
+use crate::text;
 
 impl Gate {
     /// Returns what the gate has observed.
@@ -32,15 +29,22 @@ impl Gate {
             .rollback
             .worst_region()
             .map_or(0.0, |(_, progress)| progress);
-        let failing = self.rollback.failed().max(regional);
-        let latency = |support| test(self.slow(), Shares::SLOW, support, self.rollback.slow());
+        let failing = self.rollback.failed(self.is_weak).max(regional);
+        let latency = |support| {
+            test(
+                self.slow(),
+                Shares::SLOW,
+                support,
+                self.rollback.slow(self.is_weak),
+            )
+        };
         let is_undecided = matches!(self.decision, Decision::Pending | Decision::Inconclusive);
         GateEvidence {
             warmup_until: Time::from_unix_ms(self.warmup_until),
             observe_until: Time::from_unix_ms(self.observe_until()),
             timeout_at: Time::from_unix_ms(self.timeout_at()),
             armed_until: self.armed_until.map(Time::from_unix_ms),
-            has_independent_witnesses: self.has_witnesses(),
+            has_independent_witnesses: has_independent_pair(self.reporting()),
             errors: test(
                 self.failed(),
                 self.error_shares(),
@@ -63,14 +67,21 @@ impl Gate {
     /// Returns the reason for a rollback, if a rule requires one.
     pub(crate) fn rollback_reason(&self) -> Option<String> {
         let acceptable = self.error_shares().acceptable;
-        let anywhere = "when any one region or provider is excluded";
-        if self.rollback.failed() >= 1.0 {
+        let remain = |what: &str| {
+            let place = "when any one region or provider is excluded";
+            if self.is_weak {
+                String::new()
+            } else {
+                format!(" {what} remain {place}.")
+            }
+        };
+        if self.rollback.failed(self.is_weak) >= 1.0 {
             let share = text::share(self.failed(), "failed", acceptable);
-            return Some(format!("{share}. Failures remain {anywhere}."));
+            return Some(format!("{share}.{}", remain("Failures")));
         }
-        if self.rollback.slow() >= 1.0 {
+        if self.rollback.slow(self.is_weak) >= 1.0 {
             let share = text::share(self.slow(), "were slow", Shares::SLOW.acceptable);
-            return Some(format!("{share}. Slow probes remain {anywhere}."));
+            return Some(format!("{share}.{}", remain("Slow probes")));
         }
         if let Some((region, 1.0..)) = self.rollback.worst_region() {
             let agents = self.agents.iter().filter(|p| p.agent.region == region);
@@ -103,63 +114,11 @@ impl Gate {
         format!("{errors}. {slow}.")
     }
 
-    /// Returns one sentence for each thing that a promotion still needs, apart from time. During
-    /// the warm-up, it returns only what the schedule cannot provide.
-    pub(crate) fn missing(&self) -> Vec<String> {
-        if self.now < self.warmup_until {
-            return self.obstacle().into_iter().collect();
-        }
-        let mut missing = Vec::new();
-        let is_blind = self.is_blind();
-        if self.lacks_agents() {
-            missing.extend(self.obstacle());
-        } else if self.agents.is_empty() {
-            missing.push("No agent probes this monitor.".to_owned());
-        } else if self.could_have_witnesses() && !self.has_witnesses() && self.uncounted > 0 {
-            missing.push("Too few probes were counted for a promotion.".to_owned());
-        } else if !self.has_witnesses() {
-            missing.push("A promotion needs results from two agents that differ in both region and provider.".to_owned());
-        } else if !self.has_recent_witnesses() {
-            missing.push(
-                "The latest results of independent agents are too old for a promotion.".to_owned(),
-            );
-        } else if let Some(version) = self
-            .expect_version
-            .as_ref()
-            .filter(|_| !self.is_version_seen)
-        {
-            missing.push(format!(
-                "No probe has seen version {}.",
-                model::text::line(version, 128)
-            ));
-        } else {
-            let (shares, support) = (self.error_shares(), self.error_support());
-            missing.extend(shortfall(&support, shares, self.failed(), "failed"));
-            let support = self.latency_support();
-            missing.extend(
-                support.and_then(|s| shortfall(&s, Shares::SLOW, self.slow(), "were slow")),
-            );
-            missing.extend(self.obstacle().filter(|_| !missing.is_empty()));
-        }
-        if is_blind || !missing.is_empty() && self.uncounted > self.failed().probes {
-            missing.push(format!(
-                "{} probes were not counted, because the target refused them or their agents had no vote.",
-                self.uncounted
-            ));
-        }
-        for GateCondition {
-            name,
-            state,
-            detail,
-        } in self.condition_states()
-        {
-            if state == ConditionState::NoData {
-                missing.push(format!("The rule `{name}` has no data: {detail}."));
-            } else if state != ConditionState::Passing {
-                missing.push(format!("The rule `{name}` is failing: {detail}."));
-            }
-        }
-        missing
+    /// Returns a sentence about the evidence if it is weak.
+    pub(crate) fn weakness(&self) -> Option<&'static str> {
+        let sentence = "The evidence is weak, because the monitor has no two agents that differ in \
+                        both region and provider.";
+        self.is_weak.then_some(sentence)
     }
 
     pub(crate) fn error_shares(&self) -> Shares {
@@ -170,9 +129,21 @@ impl Gate {
         }
     }
 
-    /// Returns whether two independent witnesses take part, even if they have not reported yet.
+    /// Returns whether a promotion can rest on these agents.
+    pub(crate) fn are_witnesses<'a>(
+        &self,
+        mut agents: impl Iterator<Item = &'a Agent> + Clone,
+    ) -> bool {
+        if self.is_weak {
+            agents.next().is_some()
+        } else {
+            has_independent_pair(agents)
+        }
+    }
+
+    /// Returns whether the witnesses take part, even if they have not reported yet.
     pub(crate) fn could_have_witnesses(&self) -> bool {
-        has_independent_pair(self.agents.iter().map(|p| &p.agent))
+        self.are_witnesses(self.agents.iter().map(|p| &p.agent))
     }
 
     /// Returns whether the latest probes of most agents were not counted.
@@ -183,28 +154,27 @@ impl Gate {
         uncounted.len() > counted.len()
     }
 
-    fn has_witnesses(&self) -> bool {
+    /// Returns the agents that have a counted probe.
+    pub(crate) fn reporting(&self) -> impl Iterator<Item = &Agent> + Clone {
         let reporting = self.agents.iter().filter(|p| p.seen.failed.probes > 0);
-        has_independent_pair(reporting.map(|p| &p.agent))
+        reporting.map(|p| &p.agent)
     }
 
-    fn has_recent_witnesses(&self) -> bool {
-        let max_age = 3 * self.schedule.interval + RECENT_MARGIN;
-        let is_recent = |p: &&Participant| p.counted_at.is_some_and(|at| at + max_age >= self.now);
-        has_independent_pair(self.agents.iter().filter(is_recent).map(|p| &p.agent))
-    }
-
-    fn failed(&self) -> Count {
+    pub(crate) fn failed(&self) -> Count {
         self.agents.iter().map(|p| p.seen.failed).sum()
     }
 
-    fn slow(&self) -> Count {
+    pub(crate) fn slow(&self) -> Count {
         self.agents.iter().map(|p| p.seen.slow).sum()
     }
 
-    fn error_support(&self) -> Support<'_> {
+    pub(crate) fn support(&self, count: fn(&Tally) -> Count, shares: Shares) -> Support<'_> {
         let agents: Vec<&Participant> = self.agents.iter().collect();
-        Support::of(&agents, |tally| tally.failed, self.error_shares())
+        Support::of(&agents, count, shares, self.is_weak)
+    }
+
+    pub(crate) fn error_support(&self) -> Support<'_> {
+        self.support(|tally| tally.failed, self.error_shares())
     }
 
     /// Returns `None` if latency is not tested, because too few agents have a baseline.
@@ -212,8 +182,8 @@ impl Gate {
         let timed = self.agents.iter().filter(|p| p.slow_after.is_some());
         let timed: Vec<&Participant> = timed.collect();
         let is_tested =
-            self.spec.max_p95.is_some() || has_independent_pair(timed.iter().map(|p| &p.agent));
-        is_tested.then(|| Support::of(&timed, |tally| tally.slow, Shares::SLOW))
+            self.spec.max_p95.is_some() || self.are_witnesses(timed.iter().map(|p| &p.agent));
+        is_tested.then(|| Support::of(&timed, |tally| tally.slow, Shares::SLOW, self.is_weak))
     }
 
     fn regions(&self) -> Vec<GateRegion> {
@@ -231,7 +201,7 @@ impl Gate {
         regions.into_values().collect()
     }
 
-    fn condition_states(&self) -> Vec<GateCondition> {
+    pub(crate) fn condition_states(&self) -> Vec<GateCondition> {
         let thresholds = self.thresholds.iter().map(|threshold| GateCondition {
             name: threshold.name(),
             state: threshold.state().into(),
@@ -244,21 +214,4 @@ impl Gate {
         });
         thresholds.chain(external).collect()
     }
-}
-
-/// Describes why a test does not allow a promotion yet. Returns `None` if it does.
-fn shortfall(support: &Support<'_>, shares: Shares, count: Count, symptom: &str) -> Option<String> {
-    let (place, limit) = match support.weak_regions() {
-        _ if support.fleet < 1.0 => (String::new(), shares.limit),
-        regions if regions.is_empty() => return None,
-        regions => (
-            format!(" in {}", regions.join(", ")),
-            shares.for_one_agent().limit,
-        ),
-    };
-    let share = text::share(count, symptom, shares.acceptable);
-    let limit = text::percent(limit);
-    Some(format!(
-        "{share}. More probes are needed to rule out {limit}{place}."
-    ))
 }

@@ -23,6 +23,12 @@ pub struct Gate {
     pub(crate) warmup_until: Ms,
     pub(crate) agents: Vec<Participant>,
     pub(crate) uncounted: u64,
+    /// Whether the gate decides without independent witnesses, because the monitor has none.
+    #[serde(default)]
+    pub(crate) is_weak: bool,
+    /// The share of probes that were refused before the deploy.
+    #[serde(default)]
+    pub(crate) usual_refusals: f64,
     pub(crate) rollback: RollbackTests,
     pub(crate) thresholds: Vec<Threshold>,
     pub(crate) conditions: Vec<External>,
@@ -50,6 +56,8 @@ impl Gate {
             warmup_until,
             agents: Vec::new(),
             uncounted: 0,
+            is_weak: false,
+            usual_refusals: 0.0,
             rollback: RollbackTests::default(),
             thresholds: spec
                 .thresholds
@@ -90,17 +98,33 @@ impl Gate {
     /// Records a probe that arrived at `now`. Ignores it if it started during the warm-up, or if
     /// the agent does not take part.
     pub fn handle_probe(&mut self, agent: &str, probe: Probe<'_>, now: Ms) {
+        self.record(agent, probe, true, now);
+    }
+
+    /// Like [`Self::handle_probe`]. The probe of an agent that may not vote says nothing about the
+    /// server, so it is neither a result nor a refusal.
+    pub(crate) fn record(&mut self, agent: &str, probe: Probe<'_>, may_vote: bool, now: Ms) {
         if !self.is_running() || probe.started < self.warmup_until {
             return;
         }
         let Some(participant) = self.agents.iter_mut().find(|p| p.agent.name == agent) else {
             return;
         };
-        let Some(sample) = participant.record(probe.result) else {
+        let result = if may_vote {
+            probe.result
+        } else {
+            ProbeResult::Uncounted
+        };
+        let Some(sample) = participant.record(result, probe.started) else {
             self.uncounted += 1;
+            if may_vote {
+                participant.add_refusal();
+            }
             return;
         };
-        participant.counted_at = Some(now);
+        if self.is_weak {
+            self.rollback.add_weak(&participant.agent);
+        }
         let expected = self.expect_version.as_deref();
         let is_expected = expected.is_none() || probe.version == expected;
         self.is_version_seen |= is_expected;
@@ -175,14 +199,8 @@ impl Gate {
         if !self.is_running() {
             return;
         }
-        self.now = self.now.max(now);
+        self.run_tests(now);
         let now = self.now;
-        if now >= self.round_end {
-            self.run_round();
-        }
-        for threshold in &mut self.thresholds {
-            threshold.slide(now.saturating_sub(self.warmup_until));
-        }
         for condition in &mut self.conditions {
             condition.expire(now);
         }
@@ -198,9 +216,28 @@ impl Gate {
         }
     }
 
+    /// Runs the rollback tests as of the earlier time `then`, for probes that arrived late. Only a
+    /// rollback can follow, because a promotion needs the present.
+    pub(crate) fn replay(&mut self, then: Ms, now: Ms) {
+        self.run_tests(then);
+        if let Some(reason) = self.rollback_reason() {
+            self.decide(Decision::Rollback, reason, now);
+        }
+    }
+
+    fn run_tests(&mut self, now: Ms) {
+        self.now = self.now.max(now);
+        if self.now >= self.round_end {
+            self.run_round();
+        }
+        for threshold in &mut self.thresholds {
+            threshold.slide(self.now.saturating_sub(self.warmup_until));
+        }
+    }
+
     fn run_round(&mut self) {
         let interval = self.schedule.interval;
-        // Rounds that passed while the coordinator was stopped are skipped.
+        // Rounds that passed without a call are skipped.
         self.round_end += ((self.now - self.round_end) / interval + 1) * interval;
         // Half of the stake is spread over the rounds. An armed gate divides it between its phases.
         let (timeout, armed_for) = (self.spec.effective_timeout(), self.spec.armed_for);
@@ -226,7 +263,7 @@ impl Gate {
                 .spec
                 .armed_for
                 .map(|period| now + ms(period.duration()));
-        } else if now >= self.timeout_at()
+        } else if (now >= self.timeout_at() && self.late_agents(self.timeout_at()).is_empty())
             || !self.could_have_witnesses()
             || self.conditions.iter().any(External::has_failed_for_good)
         {
@@ -237,7 +274,7 @@ impl Gate {
     fn decide(&mut self, decision: Decision, reason: String, now: Ms) {
         if self.is_running() {
             self.decision = decision;
-            self.reason = reason;
+            self.reason = self.qualified(reason);
             self.decided_at = Some(now);
             self.armed_until = None;
         }
@@ -281,6 +318,16 @@ impl Gate {
             return "The evidence supports a promotion when the observation time ends.".to_owned();
         }
         missing.join(" ")
+    }
+
+    /// Adds to the reason for a promotion or rollback that its evidence is weak, if it is.
+    fn qualified(&self, reason: String) -> String {
+        match self.weakness() {
+            Some(weakness) if self.decision != Decision::Inconclusive => {
+                format!("{reason} {weakness}")
+            }
+            Some(_) | None => reason,
+        }
     }
 
     pub(crate) fn observe_until(&self) -> Ms {

@@ -7,14 +7,18 @@
 //! continues after a restart.
 //!
 //! Invariants:
-//! - The statistical tests cannot roll back on the probes of one provider alone.
-//! - Missing evidence never counts towards a promotion.
+//! - The statistical tests cannot roll back on the probes of one provider alone, unless the
+//!   monitor has no independent witnesses and accepts weak evidence.
+//! - Missing evidence never counts towards a promotion, and refused probes count against it.
 //! - A decision is final, except that an armed gate can replace `promote` with `rollback`.
 
 mod agent;
 mod conditions;
 mod evidence;
 mod gate;
+#[doc(hidden)]
+pub mod internal;
+mod missing;
 mod promotion;
 mod rollback;
 mod schedule;

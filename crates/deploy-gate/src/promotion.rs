@@ -15,18 +15,23 @@ pub(crate) struct Support<'a> {
 }
 
 impl<'a> Support<'a> {
-    /// `count` selects the failed or the slow probes.
+    /// `count` selects the bad probes. With weak evidence, no provider can be spared.
     pub(crate) fn of(
         agents: &[&'a Participant],
         count: fn(&Tally) -> Count,
         shares: Shares,
+        is_weak: bool,
     ) -> Self {
         let providers: BTreeSet<&str> = agents.iter().map(|p| &*p.agent.provider).collect();
         let without = |provider: &str| {
             let others = agents.iter().filter(|p| p.agent.provider != provider);
             shares.support(others.map(|p| count(&p.candidate.all)).sum())
         };
-        let fleet = providers.into_iter().map(without).reduce(f64::max);
+        let fleet = if is_weak {
+            Some(shares.support(agents.iter().map(|p| count(&p.candidate.all)).sum()))
+        } else {
+            providers.into_iter().map(without).reduce(f64::max)
+        };
         let mut regions = BTreeMap::new();
         for Participant {
             agent, candidate, ..

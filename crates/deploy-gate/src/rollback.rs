@@ -1,4 +1,5 @@
-//! The statistical tests that roll back. Each must hold without any one region or provider.
+//! The statistical tests that roll back. Each must hold without any one region or provider,
+//! or with weak evidence without any one agent.
 
 use std::collections::BTreeMap;
 
@@ -14,6 +15,9 @@ struct LeaveOneOut {
     all: EProcess,
     without_region: BTreeMap<String, EProcess>,
     without_provider: BTreeMap<String, EProcess>,
+    /// The agents that have reported. It is used only with weak evidence.
+    #[serde(default)]
+    without_agent: BTreeMap<String, EProcess>,
 }
 
 impl LeaveOneOut {
@@ -35,6 +39,9 @@ impl LeaveOneOut {
             kept.map(|(_, count)| *count).sum()
         };
         self.all.update(sum(&|_| true), acceptable, stake);
+        for (name, process) in &mut self.without_agent {
+            process.update(sum(&|agent| agent.name != *name), acceptable, stake);
+        }
         for (region, process) in &mut self.without_region {
             process.update(sum(&|agent| agent.region != *region), acceptable, stake);
         }
@@ -51,6 +58,22 @@ impl LeaveOneOut {
             .chain(self.without_provider.values());
         let progress = sets.map(|process| process.progress(threshold));
         progress.reduce(f64::min).unwrap_or(0.0)
+    }
+
+    /// Like [`Self::progress`], for agents that are not independent. A single one decides alone.
+    fn weak_progress(&self, threshold: f64) -> f64 {
+        let sets = self.without_agent.values();
+        let sets = sets.filter(|_| self.without_agent.len() > 1);
+        let progress = sets.map(|process| process.progress(threshold));
+        progress.fold(self.all.progress(threshold), f64::min)
+    }
+
+    fn fleet_progress(&self, is_weak: bool) -> f64 {
+        if is_weak {
+            self.weak_progress(ROLLBACK_THRESHOLD)
+        } else {
+            self.progress(ROLLBACK_THRESHOLD)
+        }
     }
 }
 
@@ -71,6 +94,15 @@ impl RollbackTests {
         }
         let region = self.regions.entry(agent.region.clone()).or_default();
         region.add_provider(&agent.provider);
+    }
+
+    /// Adds the sets without an agent that has reported to a gate with weak evidence.
+    pub(crate) fn add_weak(&mut self, agent: &Agent) {
+        for test in [&mut self.failed, &mut self.slow] {
+            test.without_agent
+                .entry(agent.name.clone())
+                .or_insert(test.all);
+        }
     }
 
     /// Takes one probe from each agent and updates every test.
@@ -96,13 +128,13 @@ impl RollbackTests {
     }
 
     /// Returns the progress of the test of failed probes. At 1, it rolls back.
-    pub(crate) fn failed(&self) -> f64 {
-        self.failed.progress(ROLLBACK_THRESHOLD)
+    pub(crate) fn failed(&self, is_weak: bool) -> f64 {
+        self.failed.fleet_progress(is_weak)
     }
 
     /// Returns the progress of the test of slow probes.
-    pub(crate) fn slow(&self) -> f64 {
-        self.slow.progress(ROLLBACK_THRESHOLD)
+    pub(crate) fn slow(&self, is_weak: bool) -> f64 {
+        self.slow.fleet_progress(is_weak)
     }
 
     /// Returns the region with the most evidence of server errors, and its progress.

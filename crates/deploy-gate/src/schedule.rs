@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::agent::{Agent, has_independent_pair};
+use crate::agent::Agent;
 use crate::gate::Gate;
 use crate::statistics::Shares;
 use crate::{Ms, ms, text};
@@ -20,8 +20,8 @@ pub(crate) struct Schedule {
     pub(crate) interval: Ms,
     /// The time from the end of the warm-up to the timeout.
     pub(crate) timeout: Ms,
-    /// The time in which faultless probes allow a promotion. `None` if the assigned agents are not
-    /// two independent witnesses.
+    /// The time in which faultless probes allow a promotion. `None` if the assigned agents
+    /// cannot supply the witnesses.
     pub(crate) promotion_time: Option<Ms>,
 }
 
@@ -44,23 +44,24 @@ impl Gate {
     }
 
     fn rounds_to_promote(&self, assigned: &[Agent]) -> Option<u64> {
-        if !has_independent_pair(assigned.iter()) {
+        if !self.are_witnesses(assigned.iter()) {
             return None;
         }
         let mut providers: BTreeMap<&str, u64> = BTreeMap::new();
         for agent in assigned {
             *providers.entry(&agent.provider).or_default() += 1;
         }
-        let without_one = providers.values().sum::<u64>() - providers.values().min()?;
+        let spared = providers.values().min().filter(|_| !self.is_weak);
+        let counted = providers.values().sum::<u64>() - spared.unwrap_or(&0);
         let rounds = |shares: Shares| {
-            let fleet = shares.probes_to_promote().div_ceil(without_one);
+            let fleet = shares.probes_to_promote().div_ceil(counted);
             fleet.max(shares.for_one_agent().probes_to_promote())
         };
         let latency = self.latency_support().map(|_| rounds(Shares::SLOW));
         Some(rounds(self.error_shares()).max(latency.unwrap_or(0)))
     }
 
-    /// Returns whether two independent witnesses are neither assigned nor taking part.
+    /// Returns whether the witnesses are neither assigned nor taking part.
     pub(crate) fn lacks_agents(&self) -> bool {
         self.schedule.promotion_time.is_none() && !self.could_have_witnesses()
     }
@@ -70,7 +71,8 @@ impl Gate {
         if self.lacks_agents() {
             return Some(
                 "The gate cannot promote without two agents that differ in both region and \
-                 provider. Assign such agents to the monitor."
+                 provider. Assign such agents to the monitor. A monitor without them can use weak \
+                 evidence, unless its `policy` sets `strict` or `quorum`."
                     .to_owned(),
             );
         }
@@ -83,5 +85,23 @@ impl Gate {
                 text::duration(time)
             )
         })
+    }
+
+    /// Returns sentences with the cause and the fix if a promotion takes longer than `for`.
+    pub(crate) fn delay(&self) -> Option<String> {
+        let Schedule {
+            interval,
+            promotion_time,
+            ..
+        } = self.schedule;
+        let time = promotion_time.filter(|time| *time > ms(self.spec.effective_observe()))?;
+        Some(format!(
+            "A promotion takes at least {}, which is longer than `for`, because it needs {} probes \
+             from each agent, one every {}. To decide sooner, shorten `interval`, raise \
+             `error_rate.limit` or add agents.",
+            text::duration(time),
+            time / interval,
+            text::duration(interval),
+        ))
     }
 }

@@ -62,6 +62,15 @@ impl Shares {
         Self { limit, ..self }
     }
 
+    /// Returns these shares on top of a share that is `usual`. The limit also rises with the
+    /// variance of that share, so that a similar number of probes can rule it out.
+    pub(crate) fn above(self, usual: f64) -> Self {
+        Self {
+            acceptable: (self.acceptable + usual).min(0.8),
+            limit: (self.limit + usual + usual * (1.0 - usual)).min(0.9),
+        }
+    }
+
     /// Returns the logarithm of Wald's likelihood ratio for `acceptable` against `limit`, scaled so
     /// that 1 is enough for a promotion.
     pub(crate) fn support(self, count: Count) -> f64 {

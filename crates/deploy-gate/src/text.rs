@@ -3,11 +3,13 @@
 use crate::Ms;
 use crate::statistics::Count;
 
-/// Formats a duration in seconds, or from two minutes on in whole minutes, rounded up.
+/// Formats a duration as `45s`, `5m` or `6m05s`, rounded up to a second.
 pub(crate) fn duration(duration: Ms) -> String {
-    match duration.div_ceil(1000) {
-        seconds @ ..120 => format!("{seconds}s"),
-        seconds => format!("{}m", seconds.div_ceil(60)),
+    let seconds = duration.div_ceil(1000);
+    match (seconds / 60, seconds % 60) {
+        (0, seconds) => format!("{seconds}s"),
+        (minutes, 0) => format!("{minutes}m"),
+        (minutes, seconds) => format!("{minutes}m{seconds:02}s"),
     }
 }
 

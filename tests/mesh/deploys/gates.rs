@@ -209,7 +209,7 @@ async fn outage_pages_during_a_gate_and_rolls_it_back() {
 }
 
 #[tokio::test]
-async fn request_without_a_key_follows_the_latest_deploy_which_rolls_back_once() {
+async fn request_without_a_key_follows_the_latest_deploy_and_each_attempt_has_an_event() {
     let coordinator = coordinator_with(&["docs"]).await;
     let receiver = webhook(&coordinator).await;
     let decide = async |route: &str, decision: &str| {
@@ -227,19 +227,19 @@ async fn request_without_a_key_follows_the_latest_deploy_which_rolls_back_once()
         assert_eq!(polled.json()["decision"], decision);
     }
     let retry = start(&coordinator, json!({ "version": "2" })).await;
-    assert_eq!(decide(&retry, "rollback").await, Some(2));
+    assert_eq!(decide(&retry, "rollback").await, None);
     for key in ["unmarked-1", "unmarked-2"] {
         let route = start(&coordinator, json!({ "key": key })).await;
         assert_eq!(decide(&route, "rollback").await, None);
     }
-    let mut events = events(&receiver, 11).await;
+    let mut events = events(&receiver, 12).await;
     events.retain(|event| event.starts_with("gate.rollback"));
-    let expected = ["gate.rollback 2", "gate.rollback 4", "gate.rollback 5"];
+    let expected = [2, 3, 4, 5].map(|id| format!("gate.rollback {id}"));
     assert_eq!(events, expected);
 }
 
 #[tokio::test]
-async fn gate_ends_early_if_its_version_is_replaced_or_it_has_one_agent() {
+async fn gate_ends_early_if_its_version_is_replaced_or_it_is_strict_and_has_one_agent() {
     let scene = Scene::start().await;
     let coordinator = &scene.coordinator;
     let deploy = |version| json!({ "monitors": ["docs"], "version": version });
@@ -250,7 +250,8 @@ async fn gate_ends_early_if_its_version_is_replaced_or_it_has_one_agent() {
     let gate = decided(coordinator, &route, "inconclusive").await;
     assert_eq!(gate["why"], "A later deploy has started.");
 
-    let spec = json!({ "url": scene.server.url(), "regions": ["eu"] });
+    let spec =
+        json!({ "url": scene.server.url(), "regions": ["eu"], "policy": { "strict": true } });
     assert_eq!(coordinator.put("docs", &spec).await.status, 200);
     let route = start(coordinator, json!({ "warmup": "1h" })).await;
     let gate = decided(coordinator, &route, "inconclusive").await;

@@ -52,7 +52,7 @@ impl Deploys {
     /// Evaluates each condition in its own loop, beside the gate's ticks, so that a slow query
     /// delays nothing else. It is cancelled when the gate ends.
     pub(super) async fn poll_conditions(&self, running: &RunningGate) -> Infallible {
-        let rules = running.progress.lock().await.core.spec().clone();
+        let rules = running.progress.lock().await.watch.core.spec().clone();
         let interval = rules.effective_interval().min(MAX_QUERY_INTERVAL);
         let queries = rules.promql.iter().enumerate();
         let queries = queries.map(|(n, query)| self.poll_query(running, n, query, interval));
@@ -86,7 +86,7 @@ impl Deploys {
             return;
         };
         let monitor = check.monitor.as_ref().unwrap_or(&running.monitor);
-        let deployed_ms = running.progress.lock().await.deployed_ms;
+        let deployed_ms = running.progress.lock().await.watch.deployed_ms;
         let fixed_end_ms = (*monitor == running.monitor).then_some(deployed_ms);
         let interval = (check.window.duration() / 10).min(MAX_HISTORY_INTERVAL);
         while running.view.borrow().decision == Decision::Pending {
@@ -108,6 +108,7 @@ impl Deploys {
 async fn report(running: &RunningGate, condition: Condition, result: (ConditionState, String)) {
     let mut progress = running.progress.lock().await;
     progress
+        .watch
         .core
         .handle_condition(condition, result.0, &result.1, now_ms());
 }

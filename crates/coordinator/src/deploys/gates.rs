@@ -1,12 +1,12 @@
 //! Reads, lists and overrides gates.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::Time;
 use api_types::gate_evidence::Decision;
 use api_types::gates::{Gate, GateList, GateOverride, GateOverrideRequest};
+use deploy_gate::internal::History;
 use model::MonitorId;
 use model::monitor::{FieldError, GateSpec};
 use notify::Event;
@@ -19,8 +19,10 @@ use super::{DeployError, Deploys, RecordFilter, Requester, now_ms};
 use crate::base::clock::unix_ms;
 use crate::base::table::{OnCorrupt, Table};
 
-/// Number of a monitor's latest gates that are searched for promotions and rollbacks.
-const MAX_SEARCHED_GATES: usize = 200;
+/// Number of a monitor's latest gates, and of its markers, that a new or decided gate reads.
+pub(super) const LONG_HISTORY: usize = 200;
+/// The same number for requests and ticks, which are repeated and need only the present release.
+pub(super) const SHORT_HISTORY: usize = 32;
 
 impl Record for Gate {
     const NOUN: &'static str = "gate";
@@ -196,7 +198,7 @@ impl Deploys {
         self.save(transaction, &before, &mut gate).await?;
         if let (Some(running), Some(progress)) = (&running, &mut progress) {
             progress.has_ended |= has_ended;
-            progress.gate = gate.clone();
+            progress.watch.gate = gate.clone();
             running.view.send_replace(gate.clone());
         }
         Ok(gate)
@@ -212,7 +214,8 @@ impl Deploys {
         let decision = gate.decision.known().copied();
         let decision = decision.filter(|decision| before.decision != *decision);
         if decision.is_some() {
-            gate.last_promoted_version = self.last_promoted(gate).await?;
+            let history = self.history(&gate.monitor, LONG_HISTORY, &[]).await?;
+            gate.last_promoted_version = history.version_to_restore(gate);
             let event = Event::Gate {
                 gate: Box::new(gate.clone()),
             };
@@ -230,17 +233,22 @@ impl Deploys {
         Ok(())
     }
 
-    /// Returns the version to restore if `gate` rolls back.
-    pub(super) async fn last_promoted(&self, gate: &Gate) -> Result<Option<String>, StoreError> {
-        let gates = self.recent_gates(&gate.monitor).await?;
-        Ok(last_promoted(gate.version.as_deref(), &gates))
-    }
-
-    /// Returns a monitor's latest gates as they are stored, newest first.
-    pub(super) async fn recent_gates(&self, monitor: &str) -> Result<Vec<Gate>, StoreError> {
-        self.gates
-            .until(Some(monitor), u64::MAX, MAX_SEARCHED_GATES)
-            .await
+    /// Returns up to `limit` of a monitor's latest markers and stored gates, and the `named` markers.
+    pub(super) async fn history(
+        &self,
+        monitor: &str,
+        limit: usize,
+        named: &[Option<u64>],
+    ) -> Result<History, StoreError> {
+        let mut deploys = self.deploys.until(Some(monitor), u64::MAX, limit).await?;
+        for id in named.iter().flatten() {
+            if deploys.iter().all(|deploy| deploy.id != *id) {
+                let deploy = self.deploy(*id).await?;
+                deploys.extend(deploy.filter(|it| it.monitors.iter().any(|name| name == monitor)));
+            }
+        }
+        let gates = self.gates.until(Some(monitor), u64::MAX, limit).await?;
+        Ok(History { deploys, gates })
     }
 
     pub(super) fn running_gate(&self, id: u64) -> Option<Arc<RunningGate>> {
@@ -260,43 +268,4 @@ fn conclude(gate: &mut Gate, decision: Decision, why: String) {
     gate.decided_at = Some(Time::from_unix_ms(now_ms()));
     (gate.armed_until, gate.evidence.armed_until) = (None, None);
     gate.evidence.missing.clear();
-}
-
-/// Returns the newest promoted version, other than `own`, that no later gate rolled back. `gates`
-/// are ordered newest first.
-fn last_promoted(own: Option<&str>, gates: &[Gate]) -> Option<String> {
-    let mut rejected: BTreeSet<&str> = own.into_iter().collect();
-    gates.iter().find_map(|gate| {
-        let version = gate.version.as_deref()?;
-        if gate.decision == Decision::Rollback {
-            rejected.insert(version);
-        }
-        let is_good = gate.decision == Decision::Promote && !rejected.contains(version);
-        is_good.then(|| version.to_owned())
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn last_promoted_version_skips_the_own_and_rolled_back_versions() {
-        let gates = [
-            ("5", Decision::Promote),
-            ("4", Decision::Inconclusive),
-            ("3", Decision::Rollback),
-            ("3", Decision::Promote),
-            ("2", Decision::Promote),
-            ("2", Decision::Rollback),
-        ];
-        let gates = gates.map(|(version, decision)| Gate {
-            version: Some(version.to_owned()),
-            decision: decision.into(),
-            ..Gate::new(1, "docs", Time::default())
-        });
-        assert_eq!(last_promoted(Some("6"), &gates).as_deref(), Some("5"));
-        assert_eq!(last_promoted(Some("5"), &gates).as_deref(), Some("2"));
-        assert_eq!(last_promoted(Some("2"), &gates[1..]), None);
-    }
 }

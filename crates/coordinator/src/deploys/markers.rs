@@ -2,11 +2,13 @@
 
 use api_types::Time;
 use api_types::deploys::{Deploy, DeployKind, DeployList, DeployRequest};
+use deploy_gate::internal::{marker_key, update_marker};
 use model::MonitorId;
 use model::monitor::FieldError;
 use notify::Event;
 use store::{Collection, Store as _, StoreError, Transaction};
 
+use super::gates::SHORT_HISTORY;
 use super::records::{Record, Records};
 use super::request::check_texts;
 use super::{DeployError, Deploys, RETENTION_MS, RecordFilter, Requester, Written, now_ms};
@@ -73,7 +75,7 @@ impl Deploys {
         })
     }
 
-    /// Records a deploy, or updates the monitors' latest deploy if the request repeats its key.
+    /// Records a deploy, or updates the one that the request repeats.
     pub(crate) async fn record(
         &self,
         requester: &Requester,
@@ -90,7 +92,7 @@ impl Deploys {
         let _writing = self.marker_writes.lock().await;
         if let Some(before) = self.repeated(requester, &request).await? {
             let mut deploy = before.clone();
-            update(&mut deploy, request);
+            update_marker(&mut deploy, request);
             if deploy == before {
                 return Ok((deploy, Written::Unchanged));
             }
@@ -112,49 +114,35 @@ impl Deploys {
         Ok((deploy, Written::Created))
     }
 
-    /// Returns the deploy that a request repeats: it has the request's key, and is the latest of
-    /// each of the request's monitors or has exactly the request's time.
+    /// Returns the deploy that a request repeats for each of its monitors.
     async fn repeated(
         &self,
         requester: &Requester,
         request: &DeployRequest,
     ) -> Result<Option<Deploy>, StoreError> {
-        let Some(key) = key_of(request) else {
-            return Ok(None);
-        };
-        for exact_ms in [None, request.at.map(|at| unix_ms(at.0))] {
-            let mut latest = Vec::new();
-            for monitor in &request.monitors {
-                let before_ms = exact_ms.unwrap_or(u64::MAX);
-                latest.push(self.latest(monitor.as_str(), before_ms).await?);
-            }
-            latest.dedup();
-            // A restricted key must not change what the deploy reports for other monitors.
-            if let [Some(deploy)] = &latest[..]
-                && deploy.key == key
-                && exact_ms.is_none_or(|at_ms| at_ms == deploy.at_ms())
-                && deploy.monitors.iter().all(|name| requester.allows(name))
-            {
-                return Ok(Some(deploy.clone()));
-            }
+        let mut repeated: Option<Deploy> = None;
+        for monitor in request.monitors.iter().map(MonitorId::as_str) {
+            let addressed = match request.at {
+                Some(at) => self.latest(monitor, unix_ms(at.0)).await?.map(|it| it.id),
+                None => None,
+            };
+            let history = self.history(monitor, SHORT_HISTORY, &[addressed]).await?;
+            let own = history.repeated_marker(request);
+            let Some(own) = own.filter(|own| repeated.as_ref().is_none_or(|it| it.id == own.id))
+            else {
+                return Ok(None);
+            };
+            repeated = Some(own.clone());
         }
-        Ok(None)
+        // A restricted key must not change what the deploy reports for other monitors.
+        Ok(repeated.filter(|deploy| deploy.monitors.iter().all(|name| requester.allows(name))))
     }
-}
-
-fn version_of(request: &DeployRequest) -> Option<&String> {
-    request.version.as_ref().or(request.revision.as_ref())
-}
-
-fn key_of(request: &DeployRequest) -> Option<String> {
-    let kind = request.kind.unwrap_or_default().as_str();
-    let derived = version_of(request).map(|version| format!("{kind}:{version}"));
-    request.key.clone().or(derived)
 }
 
 fn create(id: u64, requester: &Requester, request: DeployRequest) -> Result<Deploy, DeployError> {
     let kind = request.kind.unwrap_or_default();
-    let version = version_of(&request).map_or("", String::as_str);
+    let version = request.version.as_ref().or(request.revision.as_ref());
+    let version = version.map_or("", String::as_str);
     if version.is_empty() && kind == DeployKind::Deploy {
         let detail = "is required for a new deploy; set it or `revision`";
         return Err(DeployError::field("/version", detail));
@@ -167,32 +155,10 @@ fn create(id: u64, requester: &Requester, request: DeployRequest) -> Result<Depl
         .map_or(u64::MAX, |at| unix_ms(at.0))
         .min(now_ms());
     let mut deploy = Deploy::new(id, monitors, version, Time::from_unix_ms(at_ms));
-    deploy.key = key_of(&request).unwrap_or_else(|| format!("{}#{id}", kind.as_str()));
+    deploy.key = marker_key(&request).unwrap_or_else(|| format!("{}#{id}", kind.as_str()));
     deploy.actor = Some(requester.actor.clone());
-    update(&mut deploy, request);
+    update_marker(&mut deploy, request);
     Ok(deploy)
-}
-
-/// Copies the fields that the request sets. The time, key and monitors never change.
-fn update(deploy: &mut Deploy, request: DeployRequest) {
-    if let Some(version) = request.version {
-        deploy.version = version;
-    }
-    if let Some(kind) = request.kind {
-        deploy.kind = kind.into();
-    }
-    if let Some(result) = request.result {
-        deploy.result = result.into();
-    }
-    for (field, value) in [
-        (&mut deploy.revision, request.revision),
-        (&mut deploy.actor, request.actor),
-        (&mut deploy.url, request.url),
-        (&mut deploy.sync, request.sync),
-        (&mut deploy.health, request.health),
-    ] {
-        *field = value.or(field.take());
-    }
 }
 
 fn problems(request: &DeployRequest, now_ms: u64) -> Vec<FieldError> {

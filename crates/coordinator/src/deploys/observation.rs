@@ -1,220 +1,77 @@
-//! Passes a monitor's probes and state to the core of its gate.
+//! Reads a monitor's probes and state for the core of its gate.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api_types::deploys::{Deploy, DeployKind};
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
-use deploy_gate::{Agent, MIN_BASELINE_PROBES, Probe, ProbeResult};
+use deploy_gate::MIN_BASELINE_PROBES;
+use deploy_gate::internal::{AgentState, History, Interruption, Observation, UsualRefusals, Watch};
 use model::contract::ChangeClass;
-use model::verdict::Verdict;
-use model::{Class, MonitorId, Outcome};
-use serde::{Deserialize, Serialize};
+use model::verdict::{Fault, Verdict};
+use model::{Monitor, MonitorId, Outcome};
 use store::{Store as _, StoreError};
 use verdict::Witness;
 use window::Distribution;
 
 use super::Deploys;
-use super::hooks::is_from_hook;
+use super::gates::{LONG_HISTORY, SHORT_HISTORY};
 use super::records::Record as _;
 use super::runner::Progress;
-use crate::base::clock::{duration_ms, unix_ms};
+use crate::base::clock::unix_ms;
 use crate::control::transitions;
 use crate::history::probes::{self, Stored, StoredProbe};
 use crate::status::detail::MonitorDetail;
 
 /// Length of the baseline before a deploy, in milliseconds.
 const BASELINE_MS: u64 = 3 * 3_600_000;
-/// How long a failure waits for its agent's self-test before it is not counted, in milliseconds.
-const SELF_TEST_TIMEOUT_MS: u64 = 10_000;
 /// Number of transitions that are searched for the verdict at the time of the deploy.
 const MAX_TRANSITIONS: usize = 50;
 
-/// A probe that waits for its own self-test, or for that of the agent's earlier probe.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct QueuedProbe {
-    agent: String,
-    seq: u64,
-    started_ms: u64,
-    read_ms: u64,
-    result: QueuedResult,
-    is_self_tested: bool,
-}
-
-/// The stored form of a [`ProbeResult`].
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-enum QueuedResult {
-    Ok(Duration),
-    ServerError,
-    NetworkError,
-    Uncounted,
-}
-
-impl QueuedProbe {
-    fn new(probe: &StoredProbe<'_>, read_ms: u64) -> Self {
-        let result = match &probe.outcome {
-            Outcome::Ok | Outcome::Degraded { .. } => {
-                QueuedResult::Ok(Duration::from_micros(probe.total_us))
-            }
-            Outcome::Inconclusive { .. } => QueuedResult::Uncounted,
-            Outcome::Failed(failure) => match failure.class() {
-                Class::Refused | Class::Ours => QueuedResult::Uncounted,
-                Class::Network => QueuedResult::NetworkError,
-                Class::Http | Class::Protocol | Class::Tool | Class::Contract => {
-                    if failure.reason.is_timeout() {
-                        QueuedResult::NetworkError
-                    } else {
-                        QueuedResult::ServerError
-                    }
-                }
-            },
-        };
-        Self {
-            agent: probe.from.agent.clone(),
-            seq: probe.seq,
-            started_ms: probe.at_ms,
-            read_ms,
-            result,
-            is_self_tested: false,
-        }
-    }
-
-    /// Returns the result for the core, or `None` while the self-test may still arrive.
-    fn result(&self, now_ms: u64) -> Option<ProbeResult> {
-        let failure = match self.result {
-            QueuedResult::Ok(duration) => return Some(ProbeResult::Ok(duration)),
-            QueuedResult::Uncounted => return Some(ProbeResult::Uncounted),
-            QueuedResult::ServerError => ProbeResult::ServerError,
-            QueuedResult::NetworkError => ProbeResult::NetworkError,
-        };
-        if self.is_self_tested {
-            return Some(failure);
-        }
-        (now_ms.abs_diff(self.read_ms) > SELF_TEST_TIMEOUT_MS).then_some(ProbeResult::Uncounted)
-    }
-}
-
 impl Deploys {
-    /// Queues the probes that were stored since the last call.
+    /// Passes on the probes that were stored since the last call.
     pub(super) async fn read_probes(
         &self,
         progress: &mut Progress,
         now_ms: u64,
     ) -> Result<(), StoreError> {
-        if progress.baseline.is_none() {
-            progress.baseline = Some(self.baseline(progress).await?);
+        let Progress {
+            monitor,
+            watch,
+            cursor,
+            ..
+        } = progress;
+        if watch.needs_baseline() {
+            self.read_baseline(monitor, watch).await?;
         }
-        let (queue, started_ms) = (&mut progress.queue, progress.gate.at_ms());
-        let enqueue = |record: Stored<'_>| match record {
-            Stored::Probe(probe) if probe.at_ms < started_ms => {}
-            Stored::Probe(probe) => queue.push(QueuedProbe::new(&probe, now_ms)),
-            Stored::SelfTest { agent, of_seq } => {
-                let mut newest_first = queue.iter_mut().rev();
-                if let Some(probe) = newest_first.find(|p| p.seq == of_seq && p.agent == agent) {
-                    probe.is_self_tested = true;
-                }
+        let handle = |record: Stored<'_>| match record {
+            Stored::Probe(probe) => {
+                let (agent, took) = (&probe.from.agent, Duration::from_micros(probe.total_us));
+                watch.handle_probe(agent, probe.seq, probe.at_ms, &probe.outcome, took, now_ms);
             }
+            Stored::SelfTest { agent, of_seq } => watch.handle_self_test(agent, of_seq),
         };
-        progress
-            .cursor
-            .read(&self.store, &progress.monitor, now_ms, enqueue)
-            .await?;
-        Ok(())
+        cursor.read(&self.store, monitor, now_ms, handle).await
     }
 
-    /// Passes the queued probes that no longer wait for a self-test to the core.
-    pub(super) fn count_probes(
-        &self,
-        progress: &mut Progress,
-        detail: Option<&MonitorDetail>,
-        now_ms: u64,
-    ) {
-        let mut waiting = BTreeSet::new();
-        progress.queue.retain(|probe| {
-            let agent = &probe.agent;
-            let Some(result) = probe.result(now_ms).filter(|_| !waiting.contains(agent)) else {
-                waiting.insert(agent.clone());
-                return true;
-            };
-            // A failed self-test has given the agent a fault by now.
-            let may_vote = self.status.fault(agent).0.is_none();
-            // Agents report the server's version only when it changes.
-            let latest = detail.and_then(|detail| detail.last_probes.get(agent));
-            let probe = Probe {
-                started: probe.started_ms,
-                result: if may_vote {
-                    result
-                } else {
-                    ProbeResult::Uncounted
-                },
-                version: latest.and_then(|latest| latest.server_version.as_deref()),
-            };
-            progress.core.handle_probe(agent, probe, now_ms);
-            false
-        });
-    }
-
-    /// Adds the assigned agents that are connected, may vote and are not excluded.
-    pub(super) fn add_agents(&self, progress: &mut Progress, witnesses: &[Witness]) {
-        for witness in witnesses.iter().cloned() {
-            let name = witness.agent;
-            let is_new = !progress.core.has_agent(&name);
-            if is_new
-                && !progress.gate.excluded_agents.contains(&name)
-                && self.assigner.fleet.is_connected(&name)
-                && self.status.fault(&name).0.is_none()
-            {
-                let baseline = progress.baseline.as_ref();
-                progress.core.add_agent(Agent {
-                    baseline_p95: baseline.and_then(|p95s| p95s.get(&name).copied()),
-                    name,
-                    region: witness.region,
-                    provider: witness.provider,
-                });
-            }
-        }
-    }
-
-    /// Reports the monitor's probe interval and agents. The interval changes whenever another gate
-    /// on the same origin starts or ends.
-    pub(super) fn observe_schedule(&self, progress: &mut Progress, witnesses: &[Witness]) {
-        let (budgets, monitor) = (&self.assigner.budgets, &progress.monitor);
-        let Some(interval) = budgets.gate_interval(monitor).or(budgets.interval(monitor)) else {
-            return;
-        };
-        let assigned: Vec<Agent> = witnesses
-            .iter()
-            .filter(|witness| !progress.gate.excluded_agents.contains(&witness.agent))
-            .cloned()
-            .map(|witness| Agent {
-                name: witness.agent,
-                region: witness.region,
-                provider: witness.provider,
-                baseline_p95: None,
-            })
-            .collect();
-        progress.core.handle_schedule(interval, &assigned);
-        progress.gate.interval_ms = duration_ms(interval);
-    }
-
-    /// Returns the p95 of each agent that had enough successful probes before the deploy.
+    /// Reads the refusals, and the p95 of each agent that had enough successes before the deploy.
     ///
     /// Probes from gates that rolled back are skipped. There are enough of them to raise the p95,
     /// so a second attempt with the same slow version would be promoted.
-    async fn baseline(
-        &self,
-        progress: &Progress,
-    ) -> Result<BTreeMap<String, Duration>, StoreError> {
-        let monitor = progress.core.spec().baseline.as_ref();
-        let monitor = monitor.unwrap_or(&progress.monitor);
-        let mut gates = self.recent_gates(monitor.as_str()).await?;
-        gates.retain(|gate| gate.decision == Decision::Rollback);
+    async fn read_baseline(&self, gated: &MonitorId, watch: &mut Watch) -> Result<(), StoreError> {
+        let monitor = watch.core.spec().baseline.as_ref().unwrap_or(gated);
+        let history = self.history(monitor.as_str(), LONG_HISTORY, &[]).await?;
+        let rolled_back = history
+            .gates
+            .iter()
+            .filter(|gate| gate.decision == Decision::Rollback);
         let period = |gate: &Gate| Some(gate.at_ms()..=unix_ms(gate.decided_at?.0));
-        let skipped: Vec<_> = gates.iter().filter_map(period).collect();
-        let range = progress.deployed_ms.saturating_sub(BASELINE_MS)..progress.deployed_ms;
+        let skipped: Vec<_> = rolled_back.filter_map(period).collect();
+        let range = watch.deployed_ms.saturating_sub(BASELINE_MS)..watch.deployed_ms;
+        let mut refusals = UsualRefusals::new(&history);
         let mut durations: BTreeMap<String, Distribution> = BTreeMap::new();
         let add = |probe: StoredProbe<'_>| {
+            refusals.add(probe.at_ms, &probe.outcome);
             if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. })
                 && !skipped.iter().any(|period| period.contains(&probe.at_ms))
             {
@@ -229,7 +86,8 @@ impl Deploys {
         let p95 = |(agent, durations): (String, Distribution)| {
             Some((agent, Duration::from_micros(durations.quantile(0.95)?)))
         };
-        Ok(durations.into_iter().filter_map(p95).collect())
+        watch.set_baseline(durations.into_iter().filter_map(p95).collect(), &refusals);
+        Ok(())
     }
 
     /// Returns the agents that a `regional` verdict covered at the time of a deploy.
@@ -265,72 +123,82 @@ impl Deploys {
         Ok(failing.map(|witness| witness.agent.clone()).collect())
     }
 
-    /// Reports an outage, a lockout, breaking drift, or anything that ends the observation.
-    pub(super) async fn observe_monitor(
+    /// Returns a monitor's agents, probe interval and policy.
+    pub(super) fn observe_schedule(
         &self,
-        progress: &mut Progress,
-        detail: Option<&MonitorDetail>,
-        now_ms: u64,
-    ) -> Result<(), StoreError> {
-        let monitor = self.store.monitor(&progress.monitor).await?;
-        let interruption = match (monitor, detail) {
-            (None, _) | (_, None) => Some("The monitor was deleted."),
-            (Some(monitor), _) if monitor.spec.is_paused() => Some("The monitor is paused."),
-            (_, Some(view)) if view.verdict.verdict == Verdict::Maintenance => {
-                Some("The monitor is in maintenance.")
-            }
-            (_, Some(view)) if view.witnesses.is_empty() => {
-                Some("No agent is assigned to the monitor.")
-            }
-            _ if self.is_superseded(&progress.gate).await? => Some("A later deploy has started."),
-            (Some(monitor), Some(view)) => {
-                if view.verdict.verdict == Verdict::AuthWalled {
-                    self.observe_refusal(progress, &monitor, now_ms).await?;
-                }
-                if view.verdict.verdict == Verdict::Outage {
-                    // Verdicts use the monotonic clock, and gates the wall clock.
-                    let age_ms = self.status.now().saturating_sub(view.verdict.since);
-                    progress
-                        .core
-                        .handle_outage(now_ms.saturating_sub(age_ms), now_ms);
-                }
-                None
-            }
+        id: &MonitorId,
+        monitor: Option<&Monitor>,
+        witnesses: &[Witness],
+    ) -> Observation {
+        let state = |witness: &Witness| AgentState {
+            name: witness.agent.clone(),
+            region: witness.region.clone(),
+            provider: witness.provider.clone(),
+            is_connected: self.assigner.fleet.is_connected(&witness.agent),
+            // A failed self-test has given the agent a fault by now.
+            may_vote: matches!(
+                self.status.fault(&witness.agent).0,
+                None | Some(Fault::Silent)
+            ),
+            server_version: None,
         };
-        if let Some(reason) = interruption {
-            progress.core.interrupt(reason, now_ms);
+        let budgets = &self.assigner.budgets;
+        Observation {
+            agents: witnesses.iter().map(state).collect(),
+            interval: budgets.gate_interval(id).or(budgets.interval(id)),
+            is_strict: monitor.is_some_and(|it| it.spec.policy.is_strict()),
+            ..Observation::default()
         }
-        let contract = detail.and_then(|detail| detail.contract.as_ref());
-        let breaking = contract.filter(|contract| contract.worst() == Some(ChangeClass::Breaking));
-        let Some(since_ms) = breaking.and_then(contract::Standing::drift_since_ms) else {
-            progress.was_compatible = true;
-            return Ok(());
-        };
-        if progress.was_compatible || since_ms >= progress.deployed_ms {
-            progress.core.handle_breaking_drift(now_ms);
-        }
-        Ok(())
     }
 
-    /// Returns whether another version has replaced the gate's, so that the probes no longer show
-    /// the gated version.
-    async fn is_superseded(&self, gate: &Gate) -> Result<bool, StoreError> {
-        let is_other =
-            |version: Option<&String>| version.is_none() || version != gate.version.as_ref();
-        let deploy = self.latest(&gate.monitor, u64::MAX).await?;
-        let deploy = deploy.filter(|deploy| {
-            (deploy.kind == DeployKind::Deploy || deploy.kind == DeployKind::Rollback)
-                && is_other(Some(&deploy.version))
-        });
-        let Some(promoted_ms) = gate.decided_at.map(|at| unix_ms(at.0)) else {
-            // A controller's marker can describe the gated release by another name, and so can any
-            // marker if the gate has none of its own.
-            let is_later = |deploy: Deploy| deploy.at_ms() > gate.at_ms() && !is_from_hook(&deploy);
-            return Ok(gate.deploy.is_some() && deploy.is_some_and(is_later));
+    /// Returns the state of a gate's monitor. `detail` is `None` if the monitor was deleted.
+    pub(super) async fn observe(
+        &self,
+        progress: &Progress,
+        detail: Option<&MonitorDetail>,
+        now_ms: u64,
+    ) -> Result<Observation, StoreError> {
+        let monitor = self.store.monitor(&progress.monitor).await?;
+        let Some((monitor, detail)) = monitor.zip(detail) else {
+            let interruption = Some(Interruption::Deleted);
+            return Ok(Observation {
+                interruption,
+                ..Observation::default()
+            });
         };
-        let newest = self.gates.until(Some(&gate.monitor), u64::MAX, 1);
-        let newest = newest.await?.pop();
-        Ok(deploy.is_some_and(|deploy| deploy.at_ms() > promoted_ms)
-            || newest.is_some_and(|it| it.at_ms() > promoted_ms && is_other(it.version.as_ref())))
+        let mut seen = self.observe_schedule(&monitor.id, Some(&monitor), &detail.witnesses);
+        for agent in &mut seen.agents {
+            let latest = detail.last_probes.get(&agent.name);
+            agent.server_version = latest.and_then(|it| it.server_version.clone());
+        }
+        let verdict = detail.verdict.verdict;
+        if monitor.spec.is_paused() {
+            seen.interruption = Some(Interruption::Paused);
+        } else if verdict == Verdict::Maintenance {
+            seen.interruption = Some(Interruption::Maintenance);
+        } else if verdict == Verdict::AuthWalled {
+            seen.lockout = self.lockout(&monitor, progress.watch.deployed_ms).await?;
+        } else if verdict == Verdict::Outage {
+            // Verdicts use the monotonic clock, and gates the wall clock.
+            let age_ms = self.status.now().saturating_sub(detail.verdict.since);
+            seen.outage_since = Some(now_ms.saturating_sub(age_ms));
+        }
+        let contract = detail.contract.as_ref();
+        let breaking = contract.filter(|contract| contract.worst() == Some(ChangeClass::Breaking));
+        seen.breaking_since = breaking.and_then(contract::Standing::drift_since_ms);
+        Ok(seen)
+    }
+
+    /// Returns a gate's own marker, and the markers and gates that were recorded after its start.
+    pub(super) async fn later_history(&self, watch: &Watch) -> Result<History, StoreError> {
+        let (monitor, newest) = (Some(watch.gate.monitor.as_str()), (u64::MAX, u64::MAX));
+        let mut markers = self.deploys.places(monitor, newest, LONG_HISTORY).await?;
+        markers.retain(|(at_ms, id)| watch.needs_marker(*id, *at_ms));
+        let mut gates = self.gates.places(monitor, newest, SHORT_HISTORY).await?;
+        gates.retain(|(_, id)| *id > watch.gate.id);
+        Ok(History {
+            deploys: self.deploys.read_all(&markers).await?,
+            gates: self.gates.read_all(&gates).await?,
+        })
     }
 }

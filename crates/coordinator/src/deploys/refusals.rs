@@ -11,7 +11,6 @@ use verdict::{Ms, Transition};
 
 use super::Deploys;
 use super::records::Record as _;
-use super::runner::Progress;
 use crate::control::transitions::{self, first_failure};
 use crate::history::probes::{self, StoredProbe};
 
@@ -36,31 +35,25 @@ impl Deploys {
         self.access_after(monitor, transition, &past, known).await
     }
 
-    /// Rolls a gate back if the monitor's users have been locked out since its deploy.
-    pub(super) async fn observe_refusal(
+    /// Describes the lockout of a monitor's users, if it began with the deploy at `deployed_ms`.
+    pub(super) async fn lockout(
         &self,
-        progress: &mut Progress,
         monitor: &Monitor,
-        now_ms: u64,
-    ) -> Result<(), StoreError> {
+        deployed_ms: u64,
+    ) -> Result<Option<String>, StoreError> {
         let past = self.transitions(&monitor.id).await?;
         let (Some(latest), Some(first)) = (past.first(), first_denial(&past)) else {
-            return Ok(());
+            return Ok(None);
         };
-        if first.at + LATE_DEPLOY < progress.deployed_ms {
-            return Ok(());
+        if first.at + LATE_DEPLOY < deployed_ms {
+            return Ok(None);
         }
-        let access = self.access_after(monitor, latest, &past, Known::default());
-        let reason = latest.reason.as_deref();
-        if let Some(lockout) =
-            access
-                .await?
-                .lockout(latest.verdict, reason, latest.scope.as_deref())
-        {
-            let why = format!("The server {}. {}.", lockout.headline(), latest.why);
-            progress.core.handle_lockout(&why, now_ms);
-        }
-        Ok(())
+        let access = self
+            .access_after(monitor, latest, &past, Known::default())
+            .await?;
+        let (reason, scope) = (latest.reason.as_deref(), latest.scope.as_deref());
+        let lockout = access.lockout(latest.verdict, reason, scope);
+        Ok(lockout.map(|it| format!("The server {}. {}.", it.headline(), latest.why)))
     }
 
     /// Returns a monitor's recent transitions, newest first.

@@ -1,20 +1,18 @@
 //! Drives the running gates, and stores their progress so that they continue after a restart.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api_types::Time;
 use api_types::gates::Gate;
+use deploy_gate::internal::Watch;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use model::MonitorId;
-use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
 use store::{StoreError, Transaction};
 use tokio::sync::{Mutex, watch};
 
-use super::observation::QueuedProbe;
 use super::records::{Record as _, Records};
 use super::{Deploys, now_ms};
 use crate::base::table::{Entries, OnCorrupt, Table};
@@ -27,67 +25,37 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// How often a gate's progress is stored, in milliseconds. Later probes are read again after a
 /// restart.
 const CHECKPOINT_INTERVAL_MS: u64 = 5000;
-/// How long a gate does not decide after a restart or after its monitor was unavailable, in
-/// milliseconds. Agents need this time to reconnect and upload the results that they buffered.
-const RESTART_GRACE_MS: u64 = 15_000;
 
 /// Everything that is needed to continue a gate.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Progress {
     pub(super) monitor: MonitorId,
-    pub(super) gate: Gate,
-    pub(super) core: deploy_gate::Gate,
-    /// When the deploy happened, or else when the gate started.
-    pub(super) deployed_ms: u64,
-    /// The p95 of each agent before the deploy. `None` until it has been read.
-    pub(super) baseline: Option<BTreeMap<String, Duration>>,
-    /// Whether the gate has seen the contract without a breaking change.
-    pub(super) was_compatible: bool,
+    #[serde(flatten)]
+    pub(super) watch: Watch,
     pub(super) cursor: EvidenceCursor,
-    /// Probes that were read but not passed to the core yet, oldest first.
-    pub(super) queue: Vec<QueuedProbe>,
     /// Whether the final state is stored.
     #[serde(skip)]
     pub(super) has_ended: bool,
     #[serde(skip)]
     stored_ms: u64,
-    /// The gate makes no decision before this time.
-    #[serde(skip)]
-    resume_ms: u64,
 }
 
 impl Progress {
-    pub(super) fn new(monitor: MonitorId, gate: Gate, rules: GateSpec, deployed_ms: u64) -> Self {
-        let started_ms = gate.at_ms();
+    pub(super) fn new(monitor: MonitorId, watch: Watch) -> Self {
+        let started_ms = watch.gate.at_ms();
         Self {
             monitor,
-            core: deploy_gate::Gate::new(rules, gate.expect_version.clone(), started_ms),
-            gate,
-            deployed_ms,
-            baseline: None,
-            was_compatible: false,
+            watch,
             cursor: EvidenceCursor::new(started_ms),
-            queue: Vec::new(),
             has_ended: false,
             stored_ms: started_ms,
-            resume_ms: 0,
         }
     }
 
     /// Adds the gate and its progress to a transaction.
     pub(super) fn store(&self, transaction: Transaction) -> Result<Transaction, StoreError> {
-        let transaction = Records::put(transaction, &self.gate)?;
-        RUNNING_GATES.put(transaction, self.gate.id.to_string(), self)
-    }
-
-    /// Copies the core's decision and evidence to the gate.
-    pub(super) fn update_gate(&mut self) {
-        let (gate, core) = (&mut self.gate, &self.core);
-        gate.decision = core.decision().into();
-        gate.why = core.why();
-        gate.decided_at = core.decided_at().map(Time::from_unix_ms);
-        gate.evidence = core.evidence();
-        gate.armed_until = gate.evidence.armed_until;
+        let transaction = Records::put(transaction, &self.watch.gate)?;
+        RUNNING_GATES.put(transaction, self.watch.gate.id.to_string(), self)
     }
 }
 
@@ -103,12 +71,11 @@ pub(super) struct RunningGate {
 }
 
 impl RunningGate {
-    pub(super) fn new(mut progress: Progress, resume_ms: u64) -> Self {
-        progress.resume_ms = resume_ms;
+    pub(super) fn new(progress: Progress) -> Self {
         Self {
             monitor: progress.monitor.clone(),
-            requested_interval: progress.core.spec().effective_interval(),
-            view: watch::Sender::new(progress.gate.clone()),
+            requested_interval: progress.watch.core.spec().effective_interval(),
+            view: watch::Sender::new(progress.watch.gate.clone()),
             progress: Mutex::new(progress),
         }
     }
@@ -125,13 +92,14 @@ impl Deploys {
                 continue;
             };
             // The key may have been released since the progress was stored.
-            progress.gate = self
+            progress.watch.gate = self
                 .gates
-                .read(progress.gate.id)
+                .read(progress.watch.gate.id)
                 .await?
-                .unwrap_or(progress.gate);
-            let (id, monitor) = (progress.gate.id, progress.monitor.clone());
-            let running = RunningGate::new(progress, now_ms() + RESTART_GRACE_MS);
+                .unwrap_or(progress.watch.gate);
+            let (id, monitor) = (progress.watch.gate.id, progress.monitor.clone());
+            progress.watch.resume(now_ms());
+            let running = RunningGate::new(progress);
             self.running.lock().insert(id, Arc::new(running));
             let interval = self.shortest_interval(&monitor);
             self.assigner
@@ -199,33 +167,26 @@ impl Deploys {
         }
         let now_ms = now_ms();
         self.read_probes(progress, now_ms).await?;
-        // The detail is read second, so that its server versions are as new as the probes.
+        // The rest is read after the probes, so that it is as new as they are.
         let Ok(detail) = self.status.detail(&running.monitor, None).await else {
-            // An outage would go unseen. Afterwards, agents need time to upload their results.
-            progress.resume_ms = now_ms + RESTART_GRACE_MS;
+            progress.watch.resume(now_ms);
             return Ok(false);
         };
-        let witnesses = detail.as_ref().map_or(&[][..], |detail| &detail.witnesses);
-        self.add_agents(progress, witnesses);
-        self.count_probes(progress, detail.as_ref(), now_ms);
-        if now_ms >= progress.resume_ms {
-            self.observe_monitor(progress, detail.as_ref(), now_ms)
-                .await?;
-            self.observe_schedule(progress, witnesses);
-            progress.core.advance(now_ms);
-        }
-        progress.update_gate();
+        let seen = self.observe(progress, detail.as_ref(), now_ms).await?;
+        let history = self.later_history(&progress.watch).await?;
+        progress.watch.tick(&seen, &history, now_ms);
         let before = running.view.borrow().clone();
-        let is_running = progress.core.is_running();
+        let is_running = progress.watch.core.is_running();
         let is_due = now_ms.abs_diff(progress.stored_ms) >= CHECKPOINT_INTERVAL_MS;
-        if is_due || !is_running || before.decision != progress.gate.decision {
+        if is_due || !is_running || before.decision != progress.watch.gate.decision {
             let state = is_running.then_some(&*progress);
             let transaction =
                 RUNNING_GATES.write(Transaction::new(), before.id.to_string(), state)?;
-            self.save(transaction, &before, &mut progress.gate).await?;
+            self.save(transaction, &before, &mut progress.watch.gate)
+                .await?;
             (progress.stored_ms, progress.has_ended) = (now_ms, !is_running);
         }
-        running.view.send_replace(progress.gate.clone());
+        running.view.send_replace(progress.watch.gate.clone());
         Ok(progress.has_ended)
     }
 

@@ -1,0 +1,33 @@
+//! Internal to Parallax. These items can change in any release.
+//!
+//! The decisions around a [`Gate`](crate::Gate). [`History`] tells a monitor's releases apart, and
+//! [`Watch`] turns what the coordinator sees into the evidence of one gate.
+
+mod history;
+mod queue;
+mod refusals;
+mod requests;
+mod restore;
+mod watch;
+
+pub use history::History;
+pub use refusals::UsualRefusals;
+pub use requests::{NotRunning, gate_key, marker_key, update_marker};
+pub use watch::{AgentState, Interruption, Observation, Watch};
+
+use crate::agent::has_independent_pair;
+use crate::{Agent, Gate, Ms};
+
+/// Lets a gate decide on weak evidence if its monitor is not strict and has no independent
+/// witnesses. Agents that are `assigned` count even while they are down or excluded.
+pub fn set_fleet(gate: &mut Gate, assigned: &[Agent], is_strict: bool) {
+    let agents = assigned.iter().chain(gate.agents.iter().map(|p| &p.agent));
+    gate.is_weak = !is_strict && !assigned.is_empty() && !has_independent_pair(agents);
+}
+
+fn unix_ms(time: api_types::Time) -> Ms {
+    Ms::try_from(time.0.as_millisecond()).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests;

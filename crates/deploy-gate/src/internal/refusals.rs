@@ -1,0 +1,67 @@
+//! Measures how often a monitor's probes were refused before a deploy.
+
+use std::ops::Range;
+
+use api_types::gate_evidence::Decision;
+use model::Outcome;
+
+use super::history::History;
+use super::queue::QueuedResult;
+use super::unix_ms;
+use crate::statistics::Count;
+use crate::{MIN_BASELINE_PROBES, Ms};
+
+/// Counts the refusals among the probes before a deploy.
+#[derive(Debug, Clone, Default)]
+pub struct UsualRefusals {
+    /// When releases ran that no gate promoted. A second attempt must not inherit their refusals.
+    skipped: Vec<Range<Ms>>,
+    count: Count,
+}
+
+impl UsualRefusals {
+    /// Starts a count for the monitor with this history.
+    #[must_use]
+    pub fn new(history: &History) -> Self {
+        let promoted = history
+            .gates
+            .iter()
+            .filter(|it| it.decision == Decision::Promote);
+        let promoted: Vec<Ms> = promoted.map(|it| unix_ms(it.started_at)).collect();
+        let others = history
+            .gates
+            .iter()
+            .filter(|it| it.decision != Decision::Promote);
+        let skipped = others.map(|gate| {
+            let start = unix_ms(
+                history
+                    .deploy(gate.deploy)
+                    .map_or(gate.started_at, |it| it.at),
+            );
+            let end = promoted.iter().copied().filter(|at| *at >= start).min();
+            start..end.unwrap_or(Ms::MAX)
+        });
+        Self {
+            skipped: skipped.collect(),
+            count: Count::default(),
+        }
+    }
+
+    /// Counts a probe that started at `started`, before the deploy.
+    pub fn add(&mut self, started: Ms, outcome: &Outcome) {
+        if let Some(result) = QueuedResult::of(outcome, std::time::Duration::ZERO)
+            && !self.skipped.iter().any(|period| period.contains(&started))
+        {
+            self.count.add(matches!(result, QueuedResult::Uncounted));
+        }
+    }
+
+    /// Returns the share of refusals, or 0 if there are too few probes to excuse any.
+    pub(super) fn share(&self) -> f64 {
+        if self.count.probes < MIN_BASELINE_PROBES {
+            0.0
+        } else {
+            self.count.share()
+        }
+    }
+}

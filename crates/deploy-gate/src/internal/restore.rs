@@ -1,0 +1,109 @@
+//! Finds the version to restore after a rollback.
+
+use std::collections::BTreeSet;
+
+use api_types::deploys::{Deploy, DeployKind, DeployResult};
+use api_types::gate_evidence::Decision;
+use api_types::gates::Gate;
+
+use super::history::{History, is_release};
+use super::unix_ms;
+
+/// A marker or a gate that names a version.
+struct Release<'a> {
+    /// Empty for a rollback that names no version.
+    version: &'a str,
+    marker: Option<&'a Deploy>,
+    is_gate: bool,
+    /// The ID of the gate, if it promoted the version.
+    promoted_by: Option<u64>,
+}
+
+impl History {
+    /// Returns the most recently deployed version, other than that of `gate`, that a gate promoted
+    /// and that no later gate or marker shows to be bad.
+    #[must_use]
+    pub fn version_to_restore(&self, gate: &Gate) -> Option<String> {
+        let releases = self.releases();
+        let mut good = BTreeSet::new();
+        for (n, release) in releases.iter().enumerate() {
+            if release
+                .promoted_by
+                .is_some_and(|id| !self.is_rolled_back_after(release.version, id))
+            {
+                good.insert(release.version);
+            }
+            let Some(marker) = release.marker else {
+                continue;
+            };
+            if marker.result == DeployResult::Failed || marker.health.as_deref() == Some("Degraded")
+            {
+                good.remove(release.version);
+            }
+            if marker.kind == DeployKind::Rollback && !release.is_gate {
+                for withdrawn in withdrawn(&releases[..n], release.version) {
+                    good.remove(withdrawn.version);
+                }
+            }
+        }
+        good.remove(gate.version.as_deref().unwrap_or_default());
+        let mut newest_first = releases.iter().rev().map(|release| release.version);
+        newest_first
+            .find(|version| !version.is_empty() && good.contains(version))
+            .map(str::to_owned)
+    }
+
+    fn is_rolled_back_after(&self, version: &str, promoted_by: u64) -> bool {
+        let promotion = self.gates.iter().find(|gate| gate.id == promoted_by);
+        let promoted_at = promotion.and_then(|gate| gate.decided_at);
+        self.gates.iter().any(|gate| {
+            gate.decision == Decision::Rollback
+                && gate.version.as_deref() == Some(version)
+                && (gate.id > promoted_by || gate.decided_at > promoted_at)
+        })
+    }
+
+    /// Returns the releases, oldest first. A gate has the place and the result of its marker.
+    fn releases(&self) -> Vec<Release<'_>> {
+        let timeline = self.timeline();
+        let mut placed = Vec::new();
+        for gate in &self.gates {
+            let own = timeline
+                .iter()
+                .find(|(_, it)| Some(it.id) == gate.deploy && is_release(it));
+            let place = own.map_or((unix_ms(gate.started_at), u64::MAX), |(at, it)| {
+                (*at, it.id)
+            });
+            let Some(version) = &gate.version else {
+                continue;
+            };
+            let release = Release {
+                version,
+                marker: own.map(|(_, it)| *it),
+                is_gate: true,
+                promoted_by: (gate.decision == Decision::Promote).then_some(gate.id),
+            };
+            placed.push(((place, gate.id), release));
+        }
+        for (at, marker) in timeline.into_iter().filter(|(_, it)| is_release(it)) {
+            let release = Release {
+                version: &marker.version,
+                marker: Some(marker),
+                is_gate: false,
+                promoted_by: None,
+            };
+            placed.push((((at, marker.id), 0), release));
+        }
+        placed.sort_by_key(|(place, _)| *place);
+        placed.into_iter().map(|(_, release)| release).collect()
+    }
+}
+
+/// Returns the releases that a rollback to `restored` withdraws: those since that version last ran,
+/// or the latest one if it is unknown.
+fn withdrawn<'a>(earlier: &'a [Release<'a>], restored: &str) -> &'a [Release<'a>] {
+    let last_ran = earlier
+        .iter()
+        .rposition(|it| !restored.is_empty() && it.version == restored);
+    &earlier[last_ran.map_or(earlier.len().saturating_sub(1), |n| n + 1)..]
+}

@@ -1,0 +1,407 @@
+//! Follows one running gate: which probes are its evidence, when they have arrived, and what ends it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use api_types::Time;
+use api_types::gate_evidence::Decision;
+use model::Outcome;
+use model::monitor::GateSpec;
+use serde::{Deserialize, Serialize};
+
+use super::history::History;
+use super::queue::{QueuedProbe, QueuedResult, take_ready};
+use super::refusals::UsualRefusals;
+use super::{set_fleet, unix_ms};
+use crate::missing::{MAX_UPLOAD_WAIT, waiting_for};
+use crate::{Agent, Gate, Ms, Probe, ms};
+
+/// A longer time between two ticks means that the coordinator stood still.
+const MAX_TICK_GAP: Ms = 15_000;
+
+/// An agent that is assigned to the monitor.
+#[derive(Debug, Clone)]
+pub struct AgentState {
+    /// Name of the agent.
+    pub name: String,
+    /// Region of the agent.
+    pub region: String,
+    /// Network provider of the agent.
+    pub provider: String,
+    /// Whether the agent is connected.
+    pub is_connected: bool,
+    /// False if the agent has a fault other than silence.
+    pub may_vote: bool,
+    /// The server's version in the agent's latest probe.
+    pub server_version: Option<String>,
+}
+
+/// Why a monitor cannot be observed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Interruption {
+    /// The monitor was deleted.
+    Deleted,
+    /// The monitor is paused.
+    Paused,
+    /// The monitor is in maintenance.
+    Maintenance,
+}
+
+/// The state of a monitor at one time.
+#[derive(Debug, Clone, Default)]
+pub struct Observation {
+    /// The assigned agents.
+    pub agents: Vec<AgentState>,
+    /// The probe interval after the request caps, if the monitor is scheduled.
+    pub interval: Option<Duration>,
+    /// Whether the monitor's policy rules out weak evidence.
+    pub is_strict: bool,
+    /// What keeps the monitor from being observed.
+    pub interruption: Option<Interruption>,
+    /// When the current `outage` verdict began.
+    pub outage_since: Option<Ms>,
+    /// Sentences about a lockout of users that began with the deploy and lasts.
+    pub lockout: Option<String>,
+    /// Since when the tool list has had a breaking change.
+    pub breaking_since: Option<Ms>,
+}
+
+/// A running gate. Serialise it, and call [`Self::resume`] after reading it back.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Watch {
+    /// The gate as the API shows it.
+    pub gate: api_types::gates::Gate,
+    /// The statistics. The caller passes the results of conditions to them.
+    pub core: Gate,
+    /// When the deploy happened, or else when the gate started.
+    pub deployed_ms: Ms,
+    /// The p95 of each agent before the deploy. `None` until it has been read.
+    baseline: Option<BTreeMap<String, Duration>>,
+    /// Whether the gate has seen the contract without a breaking change.
+    was_compatible: bool,
+    /// Probes that have arrived and are not counted yet, in the order of arrival.
+    queue: Vec<QueuedProbe>,
+    /// The highest ID of a marker when the gate started. Release 0.2.0 did not store it.
+    #[serde(default)]
+    known_marker: Option<u64>,
+    /// The version that each agent sees, and the start of the first probe known to have seen it.
+    #[serde(default)]
+    versions: BTreeMap<String, (String, Ms)>,
+    /// The end of a time whose evidence may still be with the agents.
+    #[serde(skip)]
+    gap_end: Option<Ms>,
+    #[serde(skip)]
+    ticked: Option<Ms>,
+}
+
+impl Watch {
+    /// Starts a gate from [`History::new_gate`], once it has its ID. `rules` must be valid.
+    #[must_use]
+    pub fn start(
+        gate: api_types::gates::Gate,
+        deployed_ms: Ms,
+        mut rules: GateSpec,
+        history: &History,
+        seen: &Observation,
+    ) -> Self {
+        if let Some(check) = &mut rules.history {
+            check
+                .monitor
+                .take_if(|named| named.as_str() == gate.monitor);
+        }
+        let started = unix_ms(gate.started_at);
+        let mut watch = Self {
+            core: Gate::new(rules, gate.expect_version.clone(), started),
+            gate,
+            deployed_ms,
+            baseline: None,
+            was_compatible: false,
+            queue: Vec::new(),
+            known_marker: Some(history.deploys.iter().map(|it| it.id).max().unwrap_or(0)),
+            versions: BTreeMap::new(),
+            gap_end: None,
+            ticked: Some(started),
+        };
+        watch.observe_schedule(seen);
+        watch.update_gate();
+        watch
+    }
+
+    /// Returns whether [`Self::set_baseline`] must be called before the next tick.
+    #[must_use]
+    pub const fn needs_baseline(&self) -> bool {
+        self.baseline.is_none()
+    }
+
+    /// Sets each agent's p95 and the refusals before the deploy.
+    pub fn set_baseline(&mut self, p95s: BTreeMap<String, Duration>, refusals: &UsualRefusals) {
+        self.baseline = Some(p95s);
+        self.core.usual_refusals = refusals.share();
+    }
+
+    /// Returns whether [`Self::tick`] needs the marker with this ID and time.
+    #[must_use]
+    pub fn needs_marker(&self, id: u64, at: Ms) -> bool {
+        self.gate.deploy == Some(id) || self.is_new_marker(id, at)
+    }
+
+    fn is_new_marker(&self, id: u64, at: Ms) -> bool {
+        let is_later = || at > unix_ms(self.gate.started_at);
+        self.known_marker.map_or_else(is_later, |known| id > known)
+    }
+
+    /// Queues a scheduled probe that was read at `now`. Pass each agent's probes in order.
+    pub fn handle_probe(
+        &mut self,
+        agent: &str,
+        seq: u64,
+        started: Ms,
+        outcome: &Outcome,
+        took: Duration,
+        now: Ms,
+    ) {
+        if started >= unix_ms(self.gate.started_at)
+            && let Some(result) = QueuedResult::of(outcome, took)
+        {
+            self.queue.push(QueuedProbe {
+                agent: agent.to_owned(),
+                seq,
+                started_ms: started,
+                read_ms: now,
+                result,
+                is_self_tested: false,
+            });
+        }
+    }
+
+    /// Reports that an agent has run the self-test for its failed probe `seq`.
+    pub fn handle_self_test(&mut self, agent: &str, seq: u64) {
+        let mut newest_first = self.queue.iter_mut().rev();
+        if let Some(probe) = newest_first.find(|it| it.seq == seq && it.agent == agent) {
+            probe.is_self_tested = true;
+        }
+    }
+
+    /// Reports that evidence could not arrive until `now`, as after a restart. The gate decides
+    /// nothing until its agents have uploaded that time.
+    pub fn resume(&mut self, now: Ms) {
+        self.gap_end = Some(now);
+    }
+
+    /// Counts the queued probes and updates [`Self::gate`]. Call it at least every 15 s.
+    ///
+    /// `history` needs only the markers of [`Self::needs_marker`] and the later gates. Read it after
+    /// the probes, so that those of a later release cannot count before its marker is seen.
+    pub fn tick(&mut self, seen: &Observation, history: &History, now: Ms) {
+        if self
+            .ticked
+            .replace(now)
+            .is_some_and(|last| now > last + MAX_TICK_GAP)
+        {
+            self.resume(now);
+        }
+        if self.is_superseded(history) {
+            self.core.interrupt("A later deploy has started.", now);
+        }
+        self.add_agents(seen);
+        let awaited = self.awaited_agents(seen, now);
+        if awaited.is_none() {
+            let is_backlog = self.gap_end.take().is_some();
+            self.count_probes(seen, is_backlog, now);
+            self.observe_monitor(seen, now);
+            self.observe_schedule(seen);
+            self.core.advance(now);
+        }
+        self.update_gate();
+        if let Some(sentence) = awaited.filter(|_| self.gate.decision == Decision::Pending) {
+            self.gate.evidence.missing = vec![sentence.clone()];
+            self.gate.why = sentence;
+        }
+    }
+
+    /// Returns whether another release has replaced the gate's. A gate without a marker adopts the
+    /// first that describes its release.
+    fn is_superseded(&mut self, history: &History) -> bool {
+        let markers = history.deploys.iter();
+        let mut new: Vec<_> = markers
+            .filter(|it| self.is_new_marker(it.id, unix_ms(it.at)))
+            .collect();
+        new.sort_by_key(|marker| marker.id);
+        for marker in new {
+            if history.ends(marker, &self.gate) {
+                return true;
+            }
+            if self.gate.decided_at.is_none() && History::describes(&self.gate, marker) {
+                self.gate.deploy = Some(marker.id);
+                let version = Some(marker.version.clone()).filter(|it| !it.is_empty());
+                self.gate.version = self.gate.version.take().or(version);
+            }
+        }
+        history.has_later_version(&self.gate) || history.has_later_rollout(&self.gate)
+    }
+
+    fn included<'a>(&self, seen: &'a Observation) -> Vec<&'a AgentState> {
+        let is_included = |it: &&AgentState| !self.gate.excluded_agents.contains(&it.name);
+        seen.agents.iter().filter(is_included).collect()
+    }
+
+    /// Adds the agents that report and may vote, and notes the versions that they see.
+    fn add_agents(&mut self, seen: &Observation) {
+        for state in self.included(seen) {
+            let name = &state.name;
+            let newest = self.queue.iter().rfind(|probe| probe.agent == *name);
+            if state.may_vote
+                && (state.is_connected || newest.is_some())
+                && !self.core.has_agent(name)
+            {
+                let baseline = self.baseline.as_ref();
+                let baseline_p95 = baseline.and_then(|p95s| p95s.get(name).copied());
+                self.core.add_agent(Agent {
+                    baseline_p95,
+                    ..state.agent()
+                });
+            }
+            // Only the latest probe has a version. Those before it may have seen the old release.
+            if let Some((version, probe)) = state.server_version.as_ref().zip(newest)
+                && self
+                    .versions
+                    .get(name)
+                    .is_none_or(|(known, _)| known != version)
+            {
+                self.versions
+                    .insert(name.clone(), (version.clone(), probe.started_ms));
+            }
+        }
+    }
+
+    /// Returns a sentence while agents have not uploaded the evidence of a gap.
+    fn awaited_agents(&self, seen: &Observation, now: Ms) -> Option<String> {
+        let gap_end = self.gap_end?;
+        if now >= gap_end + MAX_UPLOAD_WAIT + self.core.schedule.interval {
+            return None;
+        }
+        let assigned = self.included(seen).into_iter().map(|it| it.name.as_str());
+        let participants = self.core.agents.iter().map(|p| p.agent.name.as_str());
+        let mut awaited: BTreeSet<&str> = assigned.chain(participants).collect();
+        let has_agents = !awaited.is_empty();
+        for probe in self
+            .queue
+            .iter()
+            .filter(|it| it.started_ms >= gap_end && it.result(now).is_some())
+        {
+            // A fault that passes, such as lag after a stall, would discard the whole backlog.
+            let is_faulty = |it: &AgentState| it.name == probe.agent && !it.may_vote;
+            if !self.core.has_agent(&probe.agent) || !seen.agents.iter().any(is_faulty) {
+                awaited.remove(probe.agent.as_str());
+            }
+        }
+        let awaited: Vec<&str> = awaited.into_iter().collect();
+        (!has_agents || !awaited.is_empty()).then(|| waiting_for(&awaited))
+    }
+
+    /// Counts the probes that wait for no self-test. A backlog is replayed in the rounds in which
+    /// it was probed, so that it decides as it would have without the gap.
+    fn count_probes(&mut self, seen: &Observation, is_backlog: bool, now: Ms) {
+        for (queued, result) in take_ready(&mut self.queue, now) {
+            let (agent, started) = (&queued.agent, queued.started_ms);
+            if self.core.armed_until.is_some_and(|until| started > until) {
+                continue;
+            }
+            if is_backlog {
+                self.core.replay(started.min(now), now);
+            }
+            let version = self
+                .versions
+                .get(agent)
+                .filter(|(_, since)| started >= *since);
+            let version = version.map(|(version, _)| version.as_str());
+            let may_vote = seen
+                .agents
+                .iter()
+                .any(|it| it.name == *agent && it.may_vote);
+            let at = if is_backlog { started } else { now };
+            self.core.record(
+                agent,
+                Probe {
+                    started,
+                    result,
+                    version,
+                },
+                may_vote,
+                at,
+            );
+        }
+    }
+
+    /// Reports an outage, a lockout, breaking drift, or anything that ends the observation.
+    fn observe_monitor(&mut self, seen: &Observation, now: Ms) {
+        let interruption = match seen.interruption {
+            Some(Interruption::Deleted) => Some("The monitor was deleted."),
+            Some(Interruption::Paused) => Some("The monitor is paused."),
+            Some(Interruption::Maintenance) => Some("The monitor is in maintenance."),
+            None => seen
+                .agents
+                .is_empty()
+                .then_some("No agent is assigned to the monitor."),
+        };
+        if let Some(reason) = interruption {
+            self.core.interrupt(reason, now);
+        }
+        // After a gap, a fault may have begun when the gate was no longer armed.
+        let armed_until = self.core.armed_until;
+        let is_watched = |since: &Ms| armed_until.is_none_or(|until| *since <= until);
+        if let Some(reason) = &seen.lockout {
+            self.core.handle_lockout(reason, now);
+        }
+        // A verdict can still rest on failures of the previous release.
+        if let Some(since) = seen.outage_since.filter(is_watched)
+            && self.core.failed().bad > 0
+        {
+            self.core.handle_outage(since, now);
+        }
+        match seen.breaking_since.filter(is_watched) {
+            None => self.was_compatible = true,
+            Some(since) if self.was_compatible || since >= self.deployed_ms => {
+                self.core.handle_breaking_drift(now);
+            }
+            Some(_) => {}
+        }
+    }
+
+    /// Reports the interval, which changes with the other gates on the origin, and the agents.
+    fn observe_schedule(&mut self, seen: &Observation) {
+        let Some(interval) = seen.interval else {
+            return;
+        };
+        let all: Vec<Agent> = seen.agents.iter().map(AgentState::agent).collect();
+        set_fleet(&mut self.core, &all, seen.is_strict);
+        let included: Vec<Agent> = self
+            .included(seen)
+            .into_iter()
+            .map(AgentState::agent)
+            .collect();
+        self.core.handle_schedule(interval, &included);
+        self.gate.interval_ms = ms(interval);
+    }
+
+    /// Copies the core's decision and evidence to the gate.
+    fn update_gate(&mut self) {
+        let (gate, core) = (&mut self.gate, &self.core);
+        gate.decision = core.decision().into();
+        gate.why = core.why();
+        gate.decided_at = core.decided_at().map(Time::from_unix_ms);
+        gate.evidence = core.evidence();
+        gate.armed_until = gate.evidence.armed_until;
+    }
+}
+
+impl AgentState {
+    fn agent(&self) -> Agent {
+        Agent {
+            name: self.name.clone(),
+            region: self.region.clone(),
+            provider: self.provider.clone(),
+            baseline_p95: None,
+        }
+    }
+}
