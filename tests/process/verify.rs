@@ -121,8 +121,6 @@ async fn marks_a_monitor_from_a_file_without_changing_it() {
 async fn gate_decides_the_exit_status() {
     let rig = Rig::start(&["--max-requests-per-minute", "100000"]).await;
     let (_agent, server) = (rig.agent("a", "eu/a", &ALLOW).await, server().await);
-    // Without two independent agents, a gate is inconclusive before it can be overridden.
-    let _second = rig.agent("b", "us/b", &ALLOW).await;
     for (id, decision, code) in [
         (1, "promote", 0),
         (2, "rollback", 1),

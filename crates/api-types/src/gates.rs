@@ -19,8 +19,9 @@ use crate::{Lenient, Time};
 pub struct GateRequest {
     /// The monitor to gate.
     pub monitor: MonitorId,
-    /// Identifies the gate in repeated requests, until 5 minutes after its decision: one line of at
-    /// most 200 bytes. Default: derived from `deploy`, `version` or `expect_version`.
+    /// Identifies the gate in repeated requests, for the same release and until 5 minutes after its
+    /// decision: one line of at most 200 bytes. Default: derived from `deploy`, `version` or
+    /// `expect_version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// ID of the deploy to judge. Default: the monitor's latest deploy, if it is at most 30 minutes
@@ -35,6 +36,7 @@ pub struct GateRequest {
     pub expect_version: Option<String>,
     /// Time at the start in which results are ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "model::internal::deserialize_warmup")]
     pub warmup: Option<Period>,
     /// Minimum time to observe after the warm-up before promoting.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
@@ -132,8 +134,8 @@ pub struct Gate {
     pub deploy: Option<u64>,
     /// The version under test.
     pub version: Option<String>,
-    /// The most recent other version that a gate of this monitor promoted and did not roll back:
-    /// the version to restore after a rollback.
+    /// The most recent other version that a gate of this monitor promoted, and that no later gate or
+    /// deploy marker shows to be bad: the version to restore after a rollback.
     pub last_promoted_version: Option<String>,
     /// The version that the server must report before the gate promotes.
     pub expect_version: Option<String>,

@@ -7,7 +7,7 @@ mod contract;
 mod definition;
 mod diff;
 mod export;
-mod gate;
+pub(crate) mod gate;
 mod id;
 mod load;
 mod maintenance;

@@ -106,7 +106,7 @@ impl GatePage<'_> {
         let mut all = vec![(
             state(evidence.has_independent_witnesses),
             "Independent witnesses".to_owned(),
-            "Agents that differ in both region and provider must report.",
+            "Without agents that differ in both region and provider, the evidence is weak.",
         )];
         if let Some(version) = &self.gate.expect_version {
             let is_seen = evidence.version_seen == Some(true);

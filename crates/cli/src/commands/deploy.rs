@@ -216,7 +216,10 @@ async fn create_and_gate(args: &CreateArgs) -> Result<u8, Error> {
     for monitor in monitors {
         let mut request = args.rules.request(monitor);
         request.deploy = Some(deploy.id);
-        gates.push(args.wait.start(&args.api, &request).await?);
+        let started = args
+            .wait
+            .start_for_deploy(&args.api, request, args.revision.is_some());
+        gates.push(started.await?);
     }
     let gates = args.wait.until_decided(&args.api, gates).await?;
     let document = json!({ "decision": overall(&gates), "deploy": deploy, "gates": gates });

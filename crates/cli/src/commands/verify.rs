@@ -141,7 +141,11 @@ impl Steps<'_> {
         request.deploy = self.result.deploy.as_ref().and_then(|deploy| deploy.id);
         // Without a marker, nothing shows that an earlier gate judged the same release.
         request.key = request.deploy.is_none().then(gate::unique_key);
-        let started = self.wait.start(api, &request).await?;
+        let has_revision = self.args.deploy.has_revision();
+        let started = self
+            .wait
+            .start_for_deploy(api, request, has_revision)
+            .await?;
         let mut gates = self.wait.until_decided(api, vec![started]).await?;
         if let Some(gate) = gates.pop() {
             self.result.set_gate(gate);

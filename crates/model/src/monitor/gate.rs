@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{FieldError, MonitorId};
-use crate::period::Period;
+use crate::period::{Period, PeriodError};
 
 /// Maximum number of thresholds, and of PromQL conditions.
 const MAX_RULES: usize = 8;
@@ -20,8 +20,12 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GateSpec {
-    /// Time at the start in which results are ignored, so that caches can fill. Default: 30 s.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Time at the start in which results are ignored, so that caches can fill. It can be `0s`.
+    /// Default: 30 s.
+    #[serde(
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "deserialize_warmup"
+    )]
     pub warmup: Option<Period>,
     /// Minimum time to observe after the warm-up before promoting. Default: 5 min.
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
@@ -128,6 +132,25 @@ pub struct PromqlSpec {
     /// How long a bound must be exceeded before the gate rolls back. Default: at once.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub pending: Option<Period>,
+}
+
+/// Parses a warm-up. Zero becomes 1 ms, the shortest that every release can read.
+pub fn parse_warmup(text: &str) -> Result<Period, PeriodError> {
+    if input::duration::parse(text).is_ok_and(|duration| duration.is_zero()) {
+        return Ok(Period::millis(1));
+    }
+    text.parse()
+}
+
+/// Reads an optional warm-up with [`parse_warmup`].
+pub fn deserialize_warmup<'de, D: serde::Deserializer<'de>>(
+    input: D,
+) -> Result<Option<Period>, D::Error> {
+    let text = Option::<String>::deserialize(input)?;
+    text.as_deref()
+        .map(parse_warmup)
+        .transpose()
+        .map_err(serde::de::Error::custom)
 }
 
 impl GateSpec {
@@ -316,6 +339,17 @@ mod tests {
             assert_eq!(pointers, [pointer], "{value}");
         }
         assert_eq!(GateSpec::default().problems(""), []);
+    }
+
+    #[test]
+    fn only_the_warmup_can_be_zero() {
+        assert_eq!(
+            spec(json!({"warmup": "0s"})),
+            spec(json!({"warmup": "1ms"}))
+        );
+        for value in [json!({"for": "0s"}), json!({"warmup": "-1s"})] {
+            assert!(serde_json::from_value::<GateSpec>(value).is_err());
+        }
     }
 
     #[test]

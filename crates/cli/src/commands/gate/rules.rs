@@ -15,7 +15,7 @@ const LIMIT_RATIO: f64 = 5.0;
 #[command(next_help_heading = "Gate rules")]
 pub(crate) struct RuleArgs {
     /// Time at the start in which results are ignored [default: 30s]
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = model::internal::parse_warmup)]
     warmup: Option<Period>,
     /// Minimum time to observe after the warm-up before promoting [default: 5m]
     #[arg(long = "for", value_name = "TIME")]

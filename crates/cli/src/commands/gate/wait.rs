@@ -37,15 +37,43 @@ impl WaitArgs {
 
     /// Starts a gate, or joins the one with the same key.
     pub(crate) async fn start(&self, api: &Options, request: &GateRequest) -> Result<Gate, Error> {
+        let gate = self.post(api, request).await?;
+        Ok(self.announce(gate))
+    }
+
+    /// Starts the gate of a deploy that the command has recorded, or joins it while it is pending.
+    ///
+    /// A version such as `latest` can name several builds. An earlier decision therefore stands only
+    /// if it is a promotion and `has_revision` shows that the build is the same.
+    pub(crate) async fn start_for_deploy(
+        &self,
+        api: &Options,
+        mut request: GateRequest,
+        has_revision: bool,
+    ) -> Result<Gate, Error> {
+        let gate = self.post(api, &request).await?;
+        if gate.decision == Decision::Pending
+            || (gate.decision == Decision::Promote && has_revision)
+        {
+            return Ok(self.announce(gate));
+        }
+        request.key = Some(super::unique_key());
+        self.start(api, &request).await
+    }
+
+    async fn post(&self, api: &Options, request: &GateRequest) -> Result<Gate, Error> {
         let request = Request::post("/api/v1/gates").json(request);
         let limit = self.retry_for.duration().min(START_RETRY_LIMIT);
-        let gate = self.call(api, &request, limit).await?;
+        self.call(api, &request, limit).await
+    }
+
+    fn announce(&self, gate: Gate) -> Gate {
         if gate.decision == Decision::Pending {
             self.note(&text::plan(&gate));
         } else {
             self.note(&text::repeated(&gate));
         }
-        Ok(gate)
+        gate
     }
 
     /// Returns the gates once all are decided, or once one has rolled back.
@@ -55,6 +83,7 @@ impl WaitArgs {
         mut gates: Vec<Gate>,
     ) -> Result<Vec<Gate>, Error> {
         let mut reported = Instant::now();
+        let mut shown = gates.clone();
         loop {
             let is_pending = |gate: &Gate| gate.decision == Decision::Pending;
             let pending = gates.iter().filter(|gate| is_pending(gate)).count();
@@ -65,9 +94,14 @@ impl WaitArgs {
             let wait = if pending == 1 { "?wait=5s" } else { "" };
             let next_round = Instant::now() + RETRY_DELAY;
             let is_due = reported.elapsed() >= PROGRESS_INTERVAL;
-            for gate in gates.iter_mut().filter(|gate| is_pending(gate)) {
-                if is_due {
-                    self.note(&text::progress(gate));
+            for (gate, shown) in gates
+                .iter_mut()
+                .zip(&mut shown)
+                .filter(|it| is_pending(it.0))
+            {
+                if let Some(line) = text::progress(gate, shown).filter(|_| is_due) {
+                    self.note(&line);
+                    shown.clone_from(gate);
                     reported = Instant::now();
                 }
                 let request = Request::get(&format!("/api/v1/gates/{}{wait}", gate.id));
@@ -117,5 +151,5 @@ impl WaitArgs {
 pub(crate) fn is_temporary(error: &Error) -> bool {
     let is_server_error =
         matches!(error, Error::Refused { status, .. } if status.is_server_error());
-    is_server_error || matches!(error, Error::Unreachable { .. })
+    is_server_error || matches!(error, Error::Unreachable { .. } | Error::IdTokenService(_))
 }

@@ -134,6 +134,10 @@ impl MarkerArgs {
             ..DeployRequest::default()
         })
     }
+
+    pub(super) const fn has_revision(&self) -> bool {
+        self.revision.is_some()
+    }
 }
 
 impl VerifyArgs {

@@ -16,7 +16,11 @@ pub(super) async fn mark(
     let latest = latest(api, monitor).await?;
     let repeated = latest.filter(|deploy| request.key.as_ref() == Some(&deploy.key));
     let (id, result) = if dry_run {
-        match repeated {
+        let is_same = |deploy: &Deploy| {
+            let revisions = request.revision.as_ref().zip(deploy.revision.as_ref());
+            revisions.is_none_or(|(new, old)| new == old)
+        };
+        match repeated.filter(is_same) {
             None => (None, Effect::Created),
             Some(deploy) if is_recorded(request, &deploy) => (Some(deploy.id), Effect::Unchanged),
             Some(deploy) => (Some(deploy.id), Effect::Changed),

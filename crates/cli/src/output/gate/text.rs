@@ -117,19 +117,36 @@ pub(crate) fn repeated(gate: &Gate) -> String {
     )
 }
 
-/// Returns a line about a pending gate.
-pub(crate) fn progress(gate: &Gate) -> String {
-    let slow = gate.evidence.latency.as_ref();
-    let slow = slow.map_or_else(
-        || "latency untested".to_owned(),
-        |test| counts(test, "slow"),
-    );
-    let (monitor, failed) = (text(&gate.monitor), counts(&gate.evidence.errors, "failed"));
-    format!(
-        "{monitor} {}: {failed}, {slow}. {}\n",
-        short(elapsed(gate)),
-        prose(&gate.why)
-    )
+/// Returns a line with what has changed about a pending gate since it was `shown`, if anything has.
+pub(crate) fn progress(gate: &Gate, shown: &Gate) -> Option<String> {
+    let totals = |gate: &Gate| {
+        let evidence = &gate.evidence;
+        let mut parts = vec![counts(&evidence.errors, "failed")];
+        parts.extend(evidence.latency.as_ref().map(|test| counts(test, "slow")));
+        parts.extend(
+            (evidence.uncounted > 0).then(|| format!("{} not counted", evidence.uncounted)),
+        );
+        parts.join(", ")
+    };
+    // The totals already have the figures.
+    let words = |sentence: &str| sentence.replace(|c: char| c.is_ascii_digit() || c == '.', "");
+    let known: Vec<String> = shown.why.split(". ").map(words).collect();
+    let is_new = gate
+        .why
+        .split(". ")
+        .any(|sentence| !known.contains(&words(sentence)));
+    let totals_before = totals(shown);
+    let news = match (is_new, totals(gate)) {
+        (true, _) if gate.why.starts_with(|c: char| c.is_ascii_digit()) => prose(&gate.why),
+        (true, totals) => format!("{totals}. {}", prose(&gate.why)),
+        (false, totals) if totals == totals_before => return None,
+        (false, totals) => format!("{totals}."),
+    };
+    Some(format!(
+        "{} {}: {news}\n",
+        text(&gate.monitor),
+        short(elapsed(gate))
+    ))
 }
 
 /// Returns a phrase such as `9 of 96 failed`.
@@ -155,5 +172,29 @@ fn short(duration: Duration) -> String {
         (0, seconds) => format!("{seconds}s"),
         (minutes, 0) => format!("{minutes}m"),
         (minutes, seconds) => format!("{minutes}m{seconds:02}s"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_shows_only_what_has_changed() {
+        let gate = |probes| {
+            let mut gate = Gate::new(1, "docs", Time::default());
+            gate.evidence.errors.probes = probes;
+            gate.why = format!("0 of {probes} probes failed (0.0%). More probes are needed.");
+            gate
+        };
+        let news =
+            |gate: &Gate, shown: &Gate| Some(progress(gate, shown)?.split_once(": ")?.1.to_owned());
+        let start = Gate::new(1, "docs", Time::default());
+        assert_eq!(news(&gate(4), &start), Some(gate(4).why + "\n"));
+        assert_eq!(
+            news(&gate(12), &gate(4)).as_deref(),
+            Some("0 of 12 failed.\n")
+        );
+        assert_eq!(news(&gate(12), &gate(12)), None);
     }
 }
