@@ -90,6 +90,9 @@ pub(crate) enum Error {
          pass a key with --api-key-file"
     )]
     IdToken(String),
+    /// The CI platform's ID token service failed in a way that is likely to pass.
+    #[error("GitHub's ID token service is unavailable: {0}; run the job again")]
+    IdTokenService(String),
     /// The local DNS or TLS configuration is unusable.
     #[error(transparent)]
     Setup(#[from] dial::SetupError),
@@ -135,7 +138,7 @@ impl Error {
             Self::UnexpectedResponse(_) | Self::InvalidResponse(_) | Self::Unsupported(_) => {
                 exit::UNHEALTHY
             }
-            Self::Unreachable { .. } => exit::UNREACHABLE,
+            Self::Unreachable { .. } | Self::IdTokenService(_) => exit::UNREACHABLE,
             Self::Refused { status, .. } => match status.as_u16() {
                 401 | 403 | 429 => exit::REFUSED,
                 400 | 422 => exit::USAGE,

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use api_types::keys::{ExchangeRequest, PipelineKey};
-use fetch::Fetch;
-use http::{Method, header};
+use fetch::{Client, Fetch};
+use http::{HeaderValue, Method, StatusCode, header};
 use model::TargetUrl;
 use serde::Deserialize;
 use tokio::sync::Mutex;
@@ -21,8 +21,15 @@ const REQUEST_TOKEN: &str = "ACTIONS_ID_TOKEN_REQUEST_TOKEN";
 /// Environment variable that selects one of the coordinator's pipeline rules if several match.
 const PIPELINE: &str = "PARALLAX_PIPELINE";
 
-/// Timeout for the request to GitHub's ID token service.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for one request to GitHub's ID token service.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum number of retries of that request. GitHub's own client has the same limit.
+const MAX_RETRIES: u32 = 10;
+/// The delay before the first retry. It doubles up to the maximum, so all retries take 18 s.
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
+/// No retry starts after this time, so that requests that hang do not hold up the job.
+const RETRY_PERIOD: Duration = Duration::from_secs(60);
 /// How long a key is reused. The coordinator accepts it for 15 minutes.
 const KEY_REUSE_PERIOD: Duration = Duration::from_secs(12 * 60);
 
@@ -73,7 +80,7 @@ struct GithubIdToken {
     value: String,
 }
 
-/// Requests an ID token for `audience` from GitHub Actions.
+/// Requests an ID token for `audience` from GitHub Actions, and retries while that is unavailable.
 async fn github_id_token(url: &str, bearer: &str, audience: &str) -> Result<String, Error> {
     let failure = |problem: &str| Error::IdToken(format!("{REQUEST_URL}: {problem}"));
     let mut url = url::Url::parse(url).map_err(|error| failure(&error.to_string()))?;
@@ -89,17 +96,40 @@ async fn github_id_token(url: &str, bearer: &str, audience: &str) -> Result<Stri
     }
     let bearer = api::bearer(bearer)
         .ok_or_else(|| failure("the request token is not a valid HTTP header value"))?;
-    let mut request = Fetch::new(Method::GET, &url);
+    let client = client::build(&to, &[], &client::options(&to)?)?;
+    let (started, mut delay, mut retries) = (Instant::now(), FIRST_RETRY_DELAY, 0);
+    loop {
+        match request_id_token(&client, &url, bearer.clone()).await {
+            Err(Error::IdTokenService(problem))
+                if retries < MAX_RETRIES && started.elapsed() < RETRY_PERIOD =>
+            {
+                tracing::warn!(problem, "GitHub did not issue an ID token; retrying");
+            }
+            result => return result,
+        }
+        tokio::time::sleep(delay).await;
+        (delay, retries) = (MAX_RETRY_DELAY.min(delay * 2), retries + 1);
+    }
+}
+
+async fn request_id_token(
+    client: &Client,
+    url: &url::Url,
+    bearer: HeaderValue,
+) -> Result<String, Error> {
+    let mut request = Fetch::new(Method::GET, url);
     request.headers.insert(header::ACCEPT, api::JSON);
     request.headers.insert(header::AUTHORIZATION, bearer);
-    // The timeout is applied here, because it has a different exit status than other failures.
-    request.patience = Duration::MAX;
-    let client = client::build(&to, &[], &client::options(&to)?)?;
-    let response = tokio::time::timeout(REQUEST_TIMEOUT, client.fetch(request)).await;
-    let response = response.map_err(|_| failure("the request timed out"))?;
-    let response = response.map_err(|error| api::unreachable(&to, error.problem))?;
+    request.patience = REQUEST_TIMEOUT;
+    let response = client.fetch(request).await;
+    let response = response.map_err(|error| Error::IdTokenService(error.problem))?;
+    let status = response.status;
+    let is_temporary = status.is_server_error()
+        || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status);
+    let problem = format!("the server returned {status}");
     match serde_json::from_slice(&response.body) {
-        Ok(GithubIdToken { value }) if response.status.is_success() => Ok(value),
-        Ok(_) | Err(_) => Err(failure(&format!("the server returned {}", response.status))),
+        Ok(GithubIdToken { value }) if status.is_success() => Ok(value),
+        _ if is_temporary => Err(Error::IdTokenService(problem)),
+        Ok(_) | Err(_) => Err(Error::IdToken(format!("{REQUEST_URL}: {problem}"))),
     }
 }

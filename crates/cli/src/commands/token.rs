@@ -146,7 +146,7 @@ async fn send(
 }
 
 fn is_unavailable(error: &Error) -> bool {
-    matches!(error, Error::Unreachable { .. })
+    matches!(error, Error::Unreachable { .. } | Error::IdTokenService(_))
         || matches!(error, Error::Refused { status, .. } if matches!(status.as_u16(), 502..=504))
 }
 

@@ -244,7 +244,7 @@ impl Session<'_> {
 /// Returns `true` if a retry may succeed.
 fn is_transient(error: &api::Error) -> bool {
     match error {
-        api::Error::Unreachable { .. } => true,
+        api::Error::Unreachable { .. } | api::Error::IdTokenService(_) => true,
         api::Error::Refused { status, .. } => status.is_server_error() || is_rate_limited(error),
         api::Error::Key { .. }
         | api::Error::Login(_)
