@@ -31,6 +31,7 @@ use tokio::sync::Notify;
 
 pub(crate) use conditions::first_new_query;
 pub(crate) use promql::Prometheus;
+pub use promql::PrometheusAccess;
 pub(crate) use records::RecordFilter;
 pub(crate) use request::{DeployError, Requester, Written};
 pub(crate) use stats::DeployStats;
@@ -118,7 +119,8 @@ impl Deploys {
                 .delete_until(cutoff_ms, &self.marker_writes)
                 .await;
             let gates = self.gates.delete_until(cutoff_ms, &self.gate_writes).await;
-            if let Err(error) = deploys.and(gates) {
+            let states = self.expire_gitops_states(cutoff_ms).await;
+            if let Err(error) = deploys.and(gates).and(states) {
                 tracing::warn!(%error, "failed to delete expired deploys and gates; retrying later");
             }
         }

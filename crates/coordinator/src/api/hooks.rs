@@ -4,12 +4,15 @@
 //! two hooks therefore succeed only for a stored decision, and every other case is an error.
 
 use api_types::gate_evidence::Decision;
-use api_types::hooks::{ArgoCdHook, FlaggerHook, FluxHook, HookOutcome, HookResponse};
+use api_types::hooks::{
+    ArgoCdHook, ArgoCdReport, FlaggerHook, FluxEvent, FluxHook, HookOutcome, HookResponse,
+};
 use axum::extract::{FromRequest, Request, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderValue, StatusCode, header};
 use model::MonitorId;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::Shared;
 use super::deploys::Key;
@@ -30,6 +33,16 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Payload<T> {
         let json = HeaderValue::from_static("application/json");
         request.headers_mut().insert(header::CONTENT_TYPE, json);
         Ok(Self(Json::from_request(request, state).await?.0))
+    }
+}
+
+impl Payload<Value> {
+    /// Parses a type that flattens `Part`. `Part` is read first, because an error inside a
+    /// flattened type does not name its field.
+    fn parse<Part: DeserializeOwned, T: DeserializeOwned>(self) -> Result<T, Problem> {
+        let body = self.0.to_string();
+        model::fields::read_body::<Part>(body.as_bytes())?;
+        Ok(model::fields::read_body(body.as_bytes())?)
     }
 }
 
@@ -67,12 +80,22 @@ pub(super) async fn flagger_finish(
     Ok(respond(&body, &[hook.metadata.monitor]))
 }
 
+pub(super) async fn flagger_event(
+    State(state): Shared,
+    Key(key): Key,
+    Payload(hook): Payload<FlaggerHook>,
+) -> Result<Response, Problem> {
+    let body = state.features.deploys.note_rollout(&key, &hook).await?;
+    Ok(respond(&body, &[hook.metadata.monitor]))
+}
+
 pub(super) async fn argocd(
     State(state): Shared,
     Key(key): Key,
     query: Query,
-    Payload(hook): Payload<ArgoCdHook>,
+    payload: Payload<Value>,
 ) -> Result<Response, Problem> {
+    let hook = payload.parse::<ArgoCdHook, ArgoCdReport>()?;
     let monitors = monitors(&query)?;
     let body = state.features.deploys.report_argocd(&key, &monitors, hook);
     Ok(respond(&body.await?, &monitors))
@@ -82,8 +105,9 @@ pub(super) async fn flux(
     State(state): Shared,
     Key(key): Key,
     query: Query,
-    Payload(hook): Payload<FluxHook>,
+    payload: Payload<Value>,
 ) -> Result<Response, Problem> {
+    let hook = payload.parse::<FluxHook, FluxEvent>()?;
     let monitors = monitors(&query)?;
     let body = state.features.deploys.report_flux(&key, &monitors, &hook);
     Ok(respond(&body.await?, &monitors))
@@ -96,13 +120,11 @@ async fn confirm(
     hook: FlaggerHook,
     wanted: Decision,
 ) -> Result<Response, Problem> {
-    let (kind, detail) = match deploys.rollout_gate(key, &hook).await? {
+    let mut body = deploys.confirm_rollout(key, &hook, wanted).await?;
+    let is_unchanged = body.outcome == HookOutcome::Unchanged;
+    let (kind, detail) = match body.gate.take() {
         Some(gate) if gate.decision == wanted => {
-            let body = HookResponse {
-                outcome: HookOutcome::Unchanged.into(),
-                deploy: None,
-                gate: Some(gate),
-            };
+            body.gate = Some(gate);
             return Ok(respond(&body, &[hook.metadata.monitor]));
         }
         Some(gate) => (
@@ -120,7 +142,9 @@ async fn confirm(
         ),
     };
     let mut response = Problem::new(StatusCode::CONFLICT, kind, detail).into_response();
-    response.extensions_mut().insert(Unchanged);
+    if is_unchanged {
+        response.extensions_mut().insert(Unchanged);
+    }
     Ok(response)
 }
 

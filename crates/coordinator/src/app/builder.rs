@@ -17,12 +17,14 @@ use super::replica::settings::Cluster;
 use super::{replica, run_supervised};
 use crate::base::tasks::Supervisor;
 use crate::control::feed::FeedConsumers;
+use crate::deploys::PrometheusAccess;
 
 /// All settings of a coordinator: those of [`Config`], and those that only [`Coordinator`] sets.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(crate) base: Config,
     pub(crate) notification_proxy: Option<NotificationProxy>,
+    pub(crate) prometheus_access: PrometheusAccess,
 }
 
 impl From<Config> for Settings {
@@ -30,6 +32,7 @@ impl From<Config> for Settings {
         Self {
             base,
             notification_proxy: None,
+            prometheus_access: PrometheusAccess::default(),
         }
     }
 }
@@ -99,6 +102,12 @@ impl Coordinator {
         self
     }
 
+    /// Sends the credentials and headers in `access` with the PromQL queries of gates.
+    pub fn with_prometheus_access(mut self, access: PrometheusAccess) -> Self {
+        self.settings.prometheus_access = access;
+        self
+    }
+
     /// Sends the listen addresses to `bound` once the coordinator has started.
     pub fn with_bound(mut self, bound: oneshot::Sender<Bound>) -> Self {
         self.bound = Some(bound);
@@ -112,6 +121,9 @@ impl Coordinator {
     pub fn check(mut self) -> Result<Self, String> {
         let base = self.settings.base.check();
         self.settings.base = base.map_err(|error| error.to_string())?;
+        let has_url = self.settings.prometheus_url.is_some();
+        let token_file = self.settings.prometheus_token_file.clone();
+        self.settings.prometheus_access.check(has_url, token_file)?;
         let cluster = self.cluster.map(|cluster| cluster.check(&self.settings));
         self.cluster = cluster.transpose()?;
         self.check_combination()?;

@@ -3,14 +3,19 @@
 //! The key of a marker starts with the controller and the object that it deploys, so that several
 //! objects can report to one monitor without repeating each other's markers.
 
+mod argocd;
 mod flagger;
+mod flux;
 mod gitops;
+mod report;
+mod states;
 
-use api_types::deploys::{Deploy, DeployRequest};
+use api_types::deploys::{Deploy, DeployRequest, DeployResult};
 use api_types::hooks::{HookOutcome, HookResponse};
 use model::MonitorId;
 use store::{Store as _, StoreError};
 
+use super::request::MAX_TEXT_BYTES;
 use super::{DeployError, Deploys, Requester, Written};
 use crate::base::token_hash;
 
@@ -48,6 +53,21 @@ impl Deploys {
             .until(Some(monitor.as_str()), u64::MAX, MAX_SEARCHED);
         Ok(recent.await?.into_iter().find(is_wanted))
     }
+
+    /// Marks a deploy as failed if it is still running, because no result will be reported for it.
+    async fn abandon(
+        &self,
+        requester: &Requester,
+        deploy: &Deploy,
+        monitors: &[MonitorId],
+    ) -> Result<Written, DeployError> {
+        if deploy.result != DeployResult::Running {
+            return Ok(Written::Unchanged);
+        }
+        let mut marker = update_of(deploy, monitors);
+        marker.result = Some(DeployResult::Failed);
+        Ok(self.record(requester, marker).await?.1)
+    }
 }
 
 /// Returns whether a controller's hook created the marker.
@@ -74,6 +94,14 @@ fn key_part(text: &str) -> String {
     } else {
         token_hash::hash(text)
     }
+}
+
+/// Shortens a text to what a marker can hold, because a controller cannot correct a rejected
+/// request. Returns `None` if nothing remains.
+fn short_line(text: &str) -> Option<String> {
+    let line = model::text::line(text.trim(), MAX_TEXT_BYTES);
+    let line = &line[..line.floor_char_boundary(MAX_TEXT_BYTES)];
+    (!line.is_empty()).then(|| line.to_owned())
 }
 
 fn response(written: Written, deploy: Option<Deploy>) -> HookResponse {

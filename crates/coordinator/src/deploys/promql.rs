@@ -3,36 +3,45 @@
 //! Only a complete result of finite numbers can pass. See
 //! <https://prometheus.io/docs/prometheus/latest/querying/api/#instant-queries>.
 
+mod access;
+
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api_types::gate_evidence::ConditionState;
 use dial::{Dialer, Origin};
 use fetch::{CachedConnection, Fetch, fetch_over};
-use http::{HeaderValue, Method, StatusCode, header};
+use http::{Method, StatusCode};
 use model::Reason;
 use model::monitor::PromqlSpec;
 use serde::Deserialize;
+use serde_json::Value;
 use url::Url;
+
+use access::Loaded;
+pub use access::PrometheusAccess;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a response, which is enough for about a thousand series.
 const MAX_RESPONSE_BYTES: usize = 256 << 10;
-/// Sent with each query. Thanos and VictoriaMetrics return partial results unless they are refused,
-/// and Prometheus ignores those two parameters.
-const PARAMETERS: [(&str, &str); 3] = [
-    ("timeout", "10s"),
+/// Thanos and VictoriaMetrics return partial results unless these parameters refuse them. Prometheus
+/// ignores them, and Google's managed service rejects them.
+const EXTENSIONS: [(&str, &str); 2] = [
     ("partial_response", "false"),
     ("deny_partial_response", "1"),
 ];
+/// Maximum length of the server's error message, in characters.
+const MAX_MESSAGE_CHARS: usize = 300;
 
 /// A client for the server in `--prometheus-url`.
 pub(crate) struct Prometheus {
     endpoint: Url,
-    token_file: Option<PathBuf>,
+    access: PrometheusAccess,
     dialer: Dialer,
+    /// Whether a query has succeeded only without [`EXTENSIONS`].
+    rejects_extensions: AtomicBool,
 }
 
 impl fmt::Debug for Prometheus {
@@ -44,8 +53,7 @@ impl fmt::Debug for Prometheus {
 #[derive(Debug, Deserialize)]
 struct QueryResponse {
     status: String,
-    data: Option<serde_json::Value>,
-    error: Option<String>,
+    data: Option<Value>,
     warnings: Option<Vec<String>>,
     /// Set by a VictoriaMetrics cluster.
     #[serde(default, rename = "isPartial")]
@@ -88,14 +96,15 @@ impl Sample {
 
 impl Prometheus {
     /// Creates a client. `base` may have a path prefix.
-    pub(crate) fn new(base: &Url, token_file: Option<PathBuf>, dialer: Dialer) -> Self {
+    pub(crate) fn new(base: &Url, access: PrometheusAccess, dialer: Dialer) -> Self {
         let mut endpoint = base.clone();
         let prefix = base.path().trim_end_matches('/');
         endpoint.set_path(&format!("{prefix}/api/v1/query"));
         Self {
             endpoint,
-            token_file,
+            access,
             dialer,
+            rejects_extensions: AtomicBool::new(false),
         }
     }
 
@@ -116,16 +125,36 @@ impl Prometheus {
         query: &str,
         connection: &mut CachedConnection,
     ) -> Result<Vec<Sample>, String> {
+        let access = self.access.clone();
+        let access = tokio::task::spawn_blocking(move || access.load()).await;
+        let access = access.map_err(|error| error.to_string())??;
         let mut url = self.endpoint.clone();
         url.query_pairs_mut()
-            .append_pair("query", query)
-            .extend_pairs(PARAMETERS);
-        let mut request = Fetch::new(Method::GET, &url);
-        (request.most_bytes, request.patience) = (MAX_RESPONSE_BYTES, QUERY_TIMEOUT);
-        if let Some(path) = self.token_file.clone() {
-            let token = bearer(path).await?;
-            request.headers.insert(header::AUTHORIZATION, token);
+            .extend_pairs([("query", query), ("timeout", "10s")]);
+        if !self.rejects_extensions.load(Ordering::Relaxed) {
+            let mut extended = url.clone();
+            extended.query_pairs_mut().extend_pairs(EXTENSIONS);
+            let (status, body) = self.send(&extended, &access, connection).await?;
+            if ![StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY].contains(&status) {
+                return parse(status, &body, &access.secrets);
+            }
         }
+        // This is safe for any server, because a partial result is marked as such.
+        let (status, body) = self.send(&url, &access, connection).await?;
+        let samples = parse(status, &body, &access.secrets)?;
+        self.rejects_extensions.store(true, Ordering::Relaxed);
+        Ok(samples)
+    }
+
+    async fn send(
+        &self,
+        url: &Url,
+        access: &Loaded,
+        connection: &mut CachedConnection,
+    ) -> Result<(StatusCode, bytes::Bytes), String> {
+        let mut request = Fetch::new(Method::GET, url);
+        (request.most_bytes, request.patience) = (MAX_RESPONSE_BYTES, QUERY_TIMEOUT);
+        request.headers.extend(access.headers.clone());
         let response = fetch_over(connection, &self.dialer, Origin::Remote, request).await;
         let response = response.map_err(|error| {
             if error.problem.starts_with(Reason::DnsBlockedAddr.as_str()) {
@@ -133,37 +162,51 @@ impl Prometheus {
             }
             format!("the query failed: {}", error.problem)
         })?;
-        parse(response.status, &response.body)
+        Ok((response.status, response.body))
     }
 }
 
-/// Reads the token for each query, so that it can be rotated.
-async fn bearer(path: PathBuf) -> Result<HeaderValue, String> {
-    let token = tokio::task::spawn_blocking(|| input::file::secret(path)).await;
-    let token = token.unwrap_or_else(|error| Err(error.into()));
-    let token = token.map_err(|error| format!("cannot read --prometheus-token-file: {error}"))?;
-    let mut value = HeaderValue::from_str(&format!("Bearer {token}")).map_err(
-        |_| "--prometheus-token-file contains characters that are not allowed in an HTTP header",
-    )?;
-    value.set_sensitive(true);
-    Ok(value)
+/// Returns the message of an error response, without `secrets`. Prometheus puts a string into
+/// `error`, Google an object, and gateways such as Mimir's answer in plain text.
+fn message(body: &[u8], secrets: &[String]) -> Option<String> {
+    let mut text = match serde_json::from_slice::<Value>(body) {
+        Ok(json) => {
+            let mut places = ["/error", "/error/message", "/0/error/message", "/message"].iter();
+            places
+                .find_map(|place| json.pointer(place)?.as_str())?
+                .to_owned()
+        }
+        Err(_) => String::from_utf8_lossy(body).trim().to_owned(),
+    };
+    for secret in secrets {
+        text = text.replace(secret, "***");
+    }
+    let is_text = !text.is_empty() && !text.starts_with('<');
+    is_text.then(|| model::text::line(&text, MAX_MESSAGE_CHARS))
 }
 
 /// Returns the samples of a complete, successful response.
-fn parse(status: StatusCode, body: &[u8]) -> Result<Vec<Sample>, String> {
-    // The body of such a response comes from a proxy, and could repeat the token.
+fn parse(status: StatusCode, body: &[u8], secrets: &[String]) -> Result<Vec<Sample>, String> {
+    // The body of such a response comes from a proxy, and could repeat a credential in any form.
     if [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status) {
         return Err(format!(
-            "Prometheus returned {status}; check --prometheus-token-file"
+            "Prometheus returned {status}; check --prometheus-token-file, \
+             --prometheus-username or --prometheus-header"
         ));
     }
-    let response: QueryResponse = serde_json::from_slice(body).map_err(|_| {
-        format!("the response ({status}) is not from the query API; check --prometheus-url")
-    })?;
-    if status != StatusCode::OK || response.status != "success" {
-        let error = response.error.as_deref().unwrap_or("no result");
-        return Err(format!("Prometheus returned {status}: {error}"));
-    }
+    let response = match serde_json::from_slice::<QueryResponse>(body) {
+        Ok(response) if status == StatusCode::OK && response.status == "success" => response,
+        Err(_) if status.as_u16() < 400 || status == StatusCode::NOT_FOUND => {
+            let fix = "check --prometheus-url";
+            return Err(format!(
+                "the response ({status}) is not from the query API; {fix}"
+            ));
+        }
+        Ok(_) | Err(_) => {
+            let message = message(body, secrets).unwrap_or_else(|| "no result".to_owned());
+            return Err(format!("Prometheus returned {status}: {message}"));
+        }
+    };
     // Some releases of Prometheus 2 list advice about the query among the warnings.
     let mut warnings = response.warnings.iter().flatten();
     if let Some(warning) = warnings.find(|text| !text.starts_with("PromQL info:")) {
@@ -228,7 +271,7 @@ mod tests {
     fn state(status: u16, body: &Value) -> ConditionState {
         let condition = json!({ "name": "a", "query": "up", "max": 10 });
         let condition = serde_json::from_value(condition).unwrap();
-        let samples = parse(status.try_into().unwrap(), body.to_string().as_bytes());
+        let samples = parse(status.try_into().unwrap(), body.to_string().as_bytes(), &[]);
         samples.map_or(NoData, |samples| compare(&condition, &samples).0)
     }
 
@@ -244,6 +287,38 @@ mod tests {
             (&[], NoData),
         ] {
             assert_eq!(state(200, &vector(values)), expected, "{values:?}");
+        }
+    }
+
+    #[test]
+    fn error_shows_the_message_of_the_server_without_secrets() {
+        for (status, body, expected) in [
+            (
+                400,
+                r#"{"status":"error","error":"parse error"}"#,
+                ": parse error",
+            ),
+            (
+                400,
+                r#"{"error":{"code":400,"message":"Unknown name"}}"#,
+                ": Unknown name",
+            ),
+            (
+                429,
+                "too many requests for s3cret\n",
+                ": too many requests for ***",
+            ),
+            (
+                502,
+                "<html>Bad Gateway</html>",
+                "502 Bad Gateway: no result",
+            ),
+            (404, "404 page not found", "check --prometheus-url"),
+            (200, "<html>Log in</html>", "check --prometheus-url"),
+        ] {
+            let secrets = ["s3cret".to_owned()];
+            let error = parse(status.try_into().unwrap(), body.as_bytes(), &secrets).unwrap_err();
+            assert!(error.ends_with(expected), "{error}");
         }
     }
 

@@ -1,6 +1,6 @@
 //! The operations for the hooks of deployment controllers.
 
-use api_types::hooks::{ArgoCdHook, FlaggerHook, FluxHook, HookResponse};
+use api_types::hooks::{ArgoCdReport, FlaggerHook, FluxEvent, HookResponse};
 use http::StatusCode;
 use serde_json::json;
 
@@ -23,7 +23,7 @@ pub(super) fn operations() -> Vec<Operation> {
     .collect()
 }
 
-fn flagger() -> [Operation; 4] {
+fn flagger() -> [Operation; 5] {
     let flagger = [
         Operation::post(
             "/api/v1/hooks/flagger/start",
@@ -63,6 +63,15 @@ fn flagger() -> [Operation; 4] {
             "finishFlaggerRollout",
             "Record the result of a rollout, as Flagger's `post-rollout` hook.",
         ),
+        Operation::post(
+            "/api/v1/hooks/flagger/event",
+            Key(Deploy, CheckedByHandler),
+            hooks::flagger_event,
+        )
+        .named(
+            "reportFlaggerEvent",
+            "End the rollouts that another revision has replaced, as Flagger's `event` hook.",
+        ),
     ];
     flagger.map(|operation| {
         operation
@@ -80,9 +89,9 @@ fn gitops() -> [Operation; 2] {
         )
         .named(
             "reportArgoCdState",
-            "Record or update the deploy of an Argo CD application's revision.",
+            "Record or update the deploy of an Argo CD application's latest sync.",
         )
-        .request_body::<ArgoCdHook>(),
+        .request_body::<ArgoCdReport>(),
         Operation::post(
             "/api/v1/hooks/flux",
             Key(Deploy, CheckedByHandler),
@@ -92,7 +101,7 @@ fn gitops() -> [Operation; 2] {
             "reportFluxEvent",
             "Record or update the deploy that a Flux event describes.",
         )
-        .request_body::<FluxHook>(),
+        .request_body::<FluxEvent>(),
     ];
     let with_monitor = |operation: Operation| {
         let description = "The monitor whose server is deployed. Required; repeat it for several.";

@@ -17,7 +17,12 @@ pub(super) async fn build(
     let prometheus = match &parts.config.prometheus_url {
         Some(url) => {
             let token_file = parts.config.prometheus_token_file.clone();
-            Some(Prometheus::new(url, token_file, parts.config.dialer()?))
+            let access = parts
+                .config
+                .prometheus_access
+                .clone()
+                .with_token(token_file);
+            Some(Prometheus::new(url, access, parts.config.dialer()?))
         }
         None => None,
     };

@@ -10,6 +10,7 @@ mod import;
 mod local_agent;
 mod notification_proxy;
 mod offline;
+mod prometheus;
 mod rotate_key;
 mod storage;
 
@@ -68,6 +69,8 @@ struct Cli {
     metrics_listen: Option<SocketAddr>,
     #[command(flatten)]
     urls: flags::UrlArgs,
+    #[command(flatten)]
+    prometheus: prometheus::AccessArgs,
     /// PEM file with the TLS certificate chain for the API and /metrics
     #[arg(long, env = "PARALLAX_HTTP_TLS_CERT", value_name = "FILE")]
     http_tls_cert: Option<OsString>,
@@ -302,6 +305,7 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     if let Some(agent) = local_agent {
         coordinator = coordinator.with_local_agent(agent);
     }
+    coordinator = coordinator.with_prometheus_access(cli.prometheus.parse()?);
     if let Some(proxy) = cli.proxy.check()? {
         coordinator = coordinator.with_notification_proxy(proxy);
     }

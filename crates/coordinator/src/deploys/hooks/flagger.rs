@@ -3,14 +3,20 @@
 use std::slice;
 
 use api_types::deploys::{Deploy, DeployRequest, DeployResult};
+use api_types::gate_evidence::Decision;
 use api_types::gates::{Gate, GateRequest};
 use api_types::hooks::{FlaggerHook, FlaggerMetadata, HookResponse};
 use model::MonitorId;
 use model::monitor::GateSpec;
 
 use super::{MAX_SEARCHED, ignored, key_part, response, update_of};
+use crate::base::clock::unix_ms;
 use crate::deploys::records::Record as _;
-use crate::deploys::{DeployError, Deploys, Requester, Written};
+use crate::deploys::{DeployError, Deploys, Requester, Written, now_ms};
+
+/// How long after its decision a rollback is confirmed again, in case the response was lost. Flagger
+/// acts on the first confirmation, so a later request belongs to a new rollout of the revision.
+const ROLLBACK_REPEAT_MS: u64 = 300_000;
 
 /// One revision of a Canary.
 struct Rollout<'a> {
@@ -68,16 +74,14 @@ impl Deploys {
     ) -> Result<HookResponse, DeployError> {
         let _writing = self.hook_writes.lock().await;
         // Flagger can repeat this hook while it waits for a promotion, long after the decision.
-        if let Some(gate) = self.rollout_gate(requester, hook).await? {
-            let deploy = self.deploy(gate.deploy.unwrap_or_default()).await?;
-            let deploy = deploy.filter(|it| it.monitors.iter().all(|name| requester.allows(name)));
+        let rollout = Rollout::of(hook)?;
+        if let (Some(gate), _) = self.enter_rollout(requester, &rollout).await? {
+            let deploy = self.deploy_of(requester, &gate).await?;
             return Ok(with_gate(response(Written::Unchanged, deploy), gate));
         }
-        let rollout = Rollout::of(hook)?;
         let mut request = gate_request(&hook.metadata)?;
         // Invalid rules must not leave a marker behind.
         self.rules_for(requester, &request).await?;
-        self.end_earlier_rollouts(requester, &rollout).await?;
         let mut marker = rollout.new_deploy(hook);
         marker.result = Some(DeployResult::Running);
         let latest = self.latest(rollout.monitor.as_str(), u64::MAX).await?;
@@ -94,16 +98,38 @@ impl Deploys {
         Ok(with_gate(response(written, Some(deploy)), gate))
     }
 
-    /// Returns the gate of a rollout that has started and not finished.
-    pub(crate) async fn rollout_gate(
+    /// Returns the gate of a rollout that has started and not finished, for a hook that asks whether
+    /// its decision is `wanted`.
+    pub(crate) async fn confirm_rollout(
         &self,
         requester: &Requester,
         hook: &FlaggerHook,
-    ) -> Result<Option<Gate>, DeployError> {
+        wanted: Decision,
+    ) -> Result<HookResponse, DeployError> {
         let rollout = Rollout::of(hook)?;
-        self.require_monitors(requester, rollout.monitors()).await?;
-        self.gate_by_key(requester, rollout.monitor.as_str(), &rollout.gate_key)
-            .await
+        let _writing = self.hook_writes.lock().await;
+        let (gate, mut written) = self.enter_rollout(requester, &rollout).await?;
+        let Some(gate) = gate else {
+            return Ok(response(written, None));
+        };
+        // Flagger sends `post-rollout` only once, so the result must not depend on it.
+        if wanted == Decision::Rollback && gate.decision == wanted {
+            written = self.fail_deploy(requester, &rollout, &gate).await?;
+        }
+        Ok(with_gate(response(written, None), gate))
+    }
+
+    /// Learns the Canary's revision from an event. Flagger calls no other hook for a revision whose
+    /// Pods are not ready.
+    pub(crate) async fn note_rollout(
+        &self,
+        requester: &Requester,
+        hook: &FlaggerHook,
+    ) -> Result<HookResponse, DeployError> {
+        let rollout = Rollout::of(hook)?;
+        let _writing = self.hook_writes.lock().await;
+        let (_, written) = self.enter_rollout(requester, &rollout).await?;
+        Ok(response(written, None))
     }
 
     /// Records the result of a rollout, and releases the key of its gate.
@@ -113,18 +139,22 @@ impl Deploys {
         hook: &FlaggerHook,
     ) -> Result<HookResponse, DeployError> {
         let rollout = Rollout::of(hook)?;
-        self.require_monitors(requester, rollout.monitors()).await?;
+        let _writing = self.hook_writes.lock().await;
+        let (_, written) = self.enter_rollout(requester, &rollout).await?;
         let result = match hook.phase.as_deref() {
             Some("Succeeded") => DeployResult::Succeeded,
             Some("Failed") => DeployResult::Failed,
-            Some(_) | None => return Ok(ignored()),
+            Some(_) | None if written == Written::Unchanged => return Ok(ignored()),
+            Some(_) | None => return Ok(response(written, None)),
         };
-        let _writing = self.hook_writes.lock().await;
         self.release_key(requester, rollout.monitor.as_str(), &rollout.gate_key)
             .await?;
-        // A rollout whose pods never become ready fails before its `pre-rollout` hook.
-        let known = self.find_deploy(rollout.monitor, |deploy| rollout.owns(deploy));
-        let mut marker = known.await?.map_or_else(
+        // A rollout whose pods never become ready fails before its `pre-rollout` hook. It is a new
+        // deploy even if the revision had an earlier one.
+        let start = format!("flagger:{}", rollout.canary);
+        let latest = self.find_deploy(rollout.monitor, |deploy| deploy.key.starts_with(&start));
+        let known = latest.await?.filter(|deploy| rollout.owns(deploy));
+        let mut marker = known.map_or_else(
             || rollout.new_deploy(hook),
             |deploy| update_of(&deploy, rollout.monitors()),
         );
@@ -133,35 +163,64 @@ impl Deploys {
         Ok(response(written, Some(deploy)))
     }
 
-    /// Ends the Canary's unfinished rollouts. Flagger calls no hook when a new revision replaces
-    /// one, and an old decision must not apply if that revision returns.
-    async fn end_earlier_rollouts(
+    /// Returns the gate of the rollout that a hook names. If it has none, the Canary's unfinished
+    /// rollouts are over, and are ended so that their decisions do not apply if a revision returns.
+    async fn enter_rollout(
         &self,
         requester: &Requester,
         rollout: &Rollout<'_>,
-    ) -> Result<(), DeployError> {
-        let monitor = rollout.monitor.as_str();
-        for gate in self
-            .gates
-            .until(Some(monitor), u64::MAX, MAX_SEARCHED)
-            .await?
-        {
-            if gate.key_released
-                || !gate.key.starts_with(&rollout.canary)
-                || !gate.is_visible_to(requester)
-            {
-                continue;
+    ) -> Result<(Option<Gate>, Written), DeployError> {
+        self.require_monitors(requester, rollout.monitors()).await?;
+        let (monitor, mut written) = (rollout.monitor.as_str(), Written::Unchanged);
+        let own = self.gate_by_key(requester, monitor, &rollout.gate_key);
+        if let Some(gate) = own.await? {
+            let deploy = self.deploy_of(requester, &gate).await?;
+            if !is_spent(&gate, deploy.as_ref(), now_ms()) {
+                return Ok((Some(gate), written));
             }
-            let deploy = self.deploy(gate.deploy.unwrap_or_default()).await?;
-            if let Some(deploy) = deploy.filter(|deploy| deploy.result == DeployResult::Running) {
-                let mut marker = update_of(&deploy, rollout.monitors());
-                marker.result = Some(DeployResult::Failed);
-                self.record(requester, marker).await?;
-            }
-            self.release_key(requester, monitor, &gate.key).await?;
         }
-        Ok(())
+        let recent = self.gates.until(Some(monitor), u64::MAX, MAX_SEARCHED);
+        for gate in recent.await? {
+            if !gate.key_released
+                && gate.key.starts_with(&rollout.canary)
+                && gate.is_visible_to(requester)
+            {
+                self.fail_deploy(requester, rollout, &gate).await?;
+                self.release_key(requester, monitor, &gate.key).await?;
+                written = Written::Updated;
+            }
+        }
+        Ok((None, written))
     }
+
+    /// Marks a gate's deploy as failed, if it is running.
+    async fn fail_deploy(
+        &self,
+        requester: &Requester,
+        rollout: &Rollout<'_>,
+        gate: &Gate,
+    ) -> Result<Written, DeployError> {
+        match self.deploy_of(requester, gate).await? {
+            Some(deploy) => self.abandon(requester, &deploy, rollout.monitors()).await,
+            None => Ok(Written::Unchanged),
+        }
+    }
+
+    async fn deploy_of(
+        &self,
+        requester: &Requester,
+        gate: &Gate,
+    ) -> Result<Option<Deploy>, DeployError> {
+        let deploy = self.deploy(gate.deploy.unwrap_or_default()).await?;
+        Ok(deploy.filter(|it| it.monitors.iter().all(|name| requester.allows(name))))
+    }
+}
+
+/// Returns whether Flagger has carried out a gate's rollback, although `finish` never arrived.
+fn is_spent(gate: &Gate, deploy: Option<&Deploy>, now_ms: u64) -> bool {
+    gate.decision == Decision::Rollback
+        && deploy.is_some_and(|deploy| deploy.result == DeployResult::Failed)
+        && (gate.decided_at).is_some_and(|at| unix_ms(at.0) + ROLLBACK_REPEAT_MS <= now_ms)
 }
 
 fn gate_request(metadata: &FlaggerMetadata) -> Result<GateRequest, DeployError> {
@@ -184,4 +243,27 @@ fn gate_request(metadata: &FlaggerMetadata) -> Result<GateRequest, DeployError> 
 fn with_gate(mut response: HookResponse, gate: Gate) -> HookResponse {
     response.gate = Some(gate);
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::Time;
+
+    use super::*;
+
+    #[test]
+    fn confirmed_rollback_expires_and_an_unconfirmed_one_does_not() {
+        let mut gate = Gate::new(1, "docs", Time::from_unix_ms(0));
+        let mut deploy = Deploy::new(1, Vec::new(), "a", Time::from_unix_ms(0));
+        gate.decided_at = Some(Time::from_unix_ms(0));
+        for (decision, result, now_ms, expected) in [
+            (Decision::Rollback, DeployResult::Failed, 299_999, false),
+            (Decision::Rollback, DeployResult::Failed, 300_000, true),
+            (Decision::Rollback, DeployResult::Running, 900_000, false),
+            (Decision::Promote, DeployResult::Failed, 900_000, false),
+        ] {
+            (gate.decision, deploy.result) = (decision.into(), result.into());
+            assert_eq!(is_spent(&gate, Some(&deploy), now_ms), expected, "{now_ms}");
+        }
+    }
 }

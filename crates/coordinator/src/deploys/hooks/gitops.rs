@@ -1,106 +1,25 @@
-//! Records the revisions that Argo CD and Flux apply, with their sync and health state.
+//! Records the changes that Argo CD and Flux make, and the sync and health state of their objects.
 
 use api_types::Time;
-use api_types::deploys::{Deploy, DeployKind, DeployRequest, DeployResult};
-use api_types::hooks::{ArgoCdHook, FluxHook, HookResponse};
+use api_types::deploys::{Deploy, DeployRequest};
+use api_types::hooks::{ArgoCdReport, FluxEvent, HookResponse};
 use model::MonitorId;
 
-use super::{ignored, is_from_hook, key_part, response, update_of};
-use crate::base::clock::unix_ms;
-use crate::deploys::markers::is_link;
-use crate::deploys::request::MAX_TEXT_BYTES;
-use crate::deploys::{DeployError, Deploys, RETENTION_MS, Requester, now_ms};
-
-/// The Flux objects that fetch artifacts. Their events have revisions, but change no server.
-const FLUX_SOURCES: [&str; 6] = [
-    "Bucket",
-    "ExternalArtifact",
-    "GitRepository",
-    "HelmChart",
-    "HelmRepository",
-    "OCIRepository",
-];
-
-/// The state of one object, as its controller reports it.
-#[derive(Debug, Default)]
-struct Report {
-    /// The controller and the object, with which the keys of the object's markers start.
-    object: String,
-    revision: String,
-    kind: DeployKind,
-    result: Option<DeployResult>,
-    at: Option<Time>,
-    version: Option<String>,
-    url: Option<String>,
-    sync: Option<String>,
-    health: Option<String>,
-}
-
-impl Report {
-    /// Returns whether a marker can be the object's current deploy. Besides the object's own
-    /// markers, these are a pipeline's markers with this revision or with a reported state.
-    fn concerns(&self, deploy: &Deploy) -> bool {
-        if is_from_hook(deploy) {
-            return deploy.key.starts_with(&self.object);
-        }
-        deploy.sync.is_some() || self.has_revision_of(deploy)
-    }
-
-    /// Flux writes a Git revision as `main@sha1:COMMIT`, and a pipeline knows only the commit.
-    fn has_revision_of(&self, deploy: &Deploy) -> bool {
-        let known = deploy.revision.as_ref().unwrap_or(&deploy.version);
-        let commit = self.revision.rsplit_once(':').map(|(_, commit)| commit);
-        short_line(&self.revision).as_ref() == Some(known) || commit == Some(known)
-    }
-
-    /// Returns whether the report is about `deploy`, and not about a new change. A successful
-    /// reconciliation of the revision that a rollback restored is no new change.
-    fn repeats(&self, deploy: &Deploy) -> bool {
-        let was_rollback = deploy.kind == DeployKind::Rollback;
-        let is_same_action = if self.kind == DeployKind::Rollback {
-            was_rollback
-        } else {
-            !was_rollback || self.result != Some(DeployResult::Failed) || self.is_argocd()
-        };
-        is_same_action && self.has_revision_of(deploy)
-    }
-
-    fn is_argocd(&self) -> bool {
-        self.object.starts_with("argocd:")
-    }
-
-    fn into_request(self, monitors: &[MonitorId], known: Option<&Deploy>) -> DeployRequest {
-        let (kind, revision) = (self.kind.as_str(), key_part(&self.revision));
-        let new = || DeployRequest {
-            monitors: monitors.to_vec(),
-            key: Some(format!("{}{kind}:{revision}", self.object)),
-            kind: Some(self.kind),
-            at: self.at,
-            revision: short_line(&self.revision),
-            ..DeployRequest::default()
-        };
-        let identity = known.map_or_else(new, |deploy| update_of(deploy, monitors));
-        DeployRequest {
-            result: self.result,
-            version: self.version,
-            url: self.url,
-            sync: self.sync,
-            health: self.health,
-            ..identity
-        }
-    }
-}
+use super::report::{Event, Report, Step};
+use super::states::ObjectState;
+use super::{argocd, flux, ignored, is_from_hook, key_part, response, short_line, update_of};
+use crate::deploys::{DeployError, Deploys, Requester, now_ms};
 
 impl Deploys {
-    /// Records or updates the deploy of an Argo CD application's revision.
+    /// Records or updates the deploy of an Argo CD application's latest sync.
     pub(crate) async fn report_argocd(
         &self,
         requester: &Requester,
         monitors: &[MonitorId],
-        hook: ArgoCdHook,
+        hook: ArgoCdReport,
     ) -> Result<HookResponse, DeployError> {
-        self.report(requester, monitors, argocd(hook, now_ms()))
-            .await
+        let report = argocd::report(hook, now_ms());
+        self.report(requester, monitors, report).await
     }
 
     /// Records or updates the deploy that a Flux event describes.
@@ -108,9 +27,10 @@ impl Deploys {
         &self,
         requester: &Requester,
         monitors: &[MonitorId],
-        hook: &FluxHook,
+        event: &FluxEvent,
     ) -> Result<HookResponse, DeployError> {
-        self.report(requester, monitors, flux(hook)).await
+        let report = flux::report(event, now_ms());
+        self.report(requester, monitors, report).await
     }
 
     async fn report(
@@ -124,88 +44,88 @@ impl Deploys {
             return Ok(ignored());
         };
         let _writing = self.hook_writes.lock().await;
+        let mut state = self.object_state(first, &report.object).await?;
+        let Some(report) = report.reordered(&state) else {
+            return Ok(ignored());
+        };
         let is_current = |deploy: &Deploy| {
             let covers = |monitor: &MonitorId| deploy.monitors.contains(&monitor.to_string());
-            report.concerns(deploy)
+            report.concerns(&state, deploy)
                 && monitors.iter().all(covers)
                 && deploy.monitors.iter().all(|name| requester.allows(name))
         };
         let current = self.find_deploy(first, is_current).await?;
-        let known = current.filter(|deploy| report.repeats(deploy));
-        let request = report.into_request(monitors, known.as_ref());
-        let (deploy, written) = self.record(requester, request).await?;
-        Ok(response(written, Some(deploy)))
-    }
-}
-
-/// Returns `None` if the application has not synced a revision within the retention period.
-fn argocd(hook: ArgoCdHook, now_ms: u64) -> Option<Report> {
-    let revision = hook.revision.filter(|revision| !revision.trim().is_empty());
-    let revision = revision.unwrap_or_else(|| hook.revisions.unwrap_or_default().join(","));
-    short_line(&revision)?;
-    let started_ms = hook.started_at.map(|at| unix_ms(at.0).min(now_ms));
-    if started_ms.is_some_and(|at_ms| at_ms + RETENTION_MS <= now_ms) {
-        return None;
-    }
-    let result = match hook.phase.as_deref() {
-        Some("Succeeded") => Some(DeployResult::Succeeded),
-        Some("Failed" | "Error") => Some(DeployResult::Failed),
-        Some("Running" | "Terminating") => Some(DeployResult::Running),
-        Some(_) | None => None,
-    };
-    Some(Report {
-        object: format!("argocd:{}:", key_part(&hook.app)),
-        revision,
-        kind: DeployKind::Deploy,
-        result,
-        at: started_ms.map(Time::from_unix_ms),
-        version: hook.version.as_deref().and_then(short_line),
-        url: hook.url.filter(|url| is_link(url)),
-        sync: hook.sync.as_deref().and_then(short_line),
-        health: hook.health.as_deref().and_then(short_line),
-    })
-}
-
-/// Returns `None` unless the event reports the result of applying a revision.
-fn flux(hook: &FluxHook) -> Option<Report> {
-    use DeployKind::{Deploy, Rollback};
-    use DeployResult::{Failed, Succeeded};
-
-    let (object, metadata) = (&hook.involved_object, hook.metadata.as_ref()?);
-    if FLUX_SOURCES.contains(&object.kind.as_str()) {
-        return None;
-    }
-    let is_prefixed = |name: &str| name.ends_with(".toolkit.fluxcd.io/revision");
-    let prefixed = metadata.iter().find(|(name, _)| is_prefixed(name));
-    let revision = metadata.get("revision").or(prefixed.map(|entry| entry.1));
-    let revision = revision?.as_str()?;
-    short_line(revision)?;
-    let (kind, result, sync, health) = match (hook.severity.as_str(), hook.reason.as_str()) {
-        ("error", "HealthCheckFailed" | "TestFailed") => (Deploy, Failed, "Synced", "Degraded"),
-        ("error", "RollbackFailed") => (Rollback, Failed, "OutOfSync", "Failed"),
-        ("error", _) => (Deploy, Failed, "OutOfSync", "Failed"),
-        (_, "ReconciliationSucceeded" | "InstallSucceeded" | "UpgradeSucceeded") => {
-            (Deploy, Succeeded, "Synced", "Ready")
+        let step = report.step(&state, current.as_ref(), now_ms());
+        if let (Step::Create(_), Some(replaced)) = (step, &current)
+            && is_from_hook(replaced)
+        {
+            self.abandon(requester, replaced, monitors).await?;
         }
-        (_, "RollbackSucceeded") => (Rollback, Succeeded, "OutOfSync", "Ready"),
-        _ => return None,
-    };
-    let name = format!("{}/{}/{}", object.kind, object.namespace, object.name);
-    Some(Report {
-        object: format!("flux:{}:", key_part(&name)),
-        revision: revision.to_owned(),
-        kind,
-        result: Some(result),
-        sync: Some(sync.to_owned()),
-        health: Some(health.to_owned()),
-        ..Report::default()
-    })
+        let mut answer = ignored();
+        if let Some(request) = marker(&report, step, current.as_ref(), monitors) {
+            let (deploy, written) = self.record(requester, request).await?;
+            if step != Step::Observe {
+                state.deploy = Some(deploy.id);
+                state.release = report.release.clone().or(state.release);
+            }
+            answer = response(written, Some(deploy));
+        }
+        self.save_object_state(monitors, &advance(state, report))
+            .await?;
+        Ok(answer)
+    }
 }
 
-/// Shortens a text to what a marker can hold, because a controller cannot correct a rejected
-/// request. Returns `None` if nothing remains.
-fn short_line(text: &str) -> Option<String> {
-    let line = model::text::line(text.trim(), MAX_TEXT_BYTES);
-    let line = &line[..line.floor_char_boundary(MAX_TEXT_BYTES)];
-    (!line.is_empty()).then(|| line.to_owned())
+/// Returns the request that carries out `step`, or `None` if there is no deploy to update.
+fn marker(
+    report: &Report,
+    step: Step,
+    current: Option<&Deploy>,
+    monitors: &[MonitorId],
+) -> Option<DeployRequest> {
+    let mut request = match step {
+        Step::Update | Step::Observe => update_of(current?, monitors),
+        Step::Create(kind) => {
+            let revision = key_part(&report.revision);
+            let mut key = format!("{}{}:{revision}", report.object, kind.as_str());
+            // With the key of the previous deploy, the request would update that one.
+            if let Some(previous) = current.filter(|deploy| report.has_revision_of(deploy)) {
+                key = format!("{key} {}", previous.id);
+            }
+            let is_sync = matches!(report.event, Event::Sync { .. });
+            let started_ms = report.changed_ms(now_ms()).filter(|_| is_sync);
+            DeployRequest {
+                monitors: monitors.to_vec(),
+                key: Some(key),
+                kind: Some(kind),
+                at: started_ms.map(|at_ms| Time::from_unix_ms(at_ms.min(now_ms()))),
+                revision: short_line(&report.revision),
+                ..DeployRequest::default()
+            }
+        }
+    };
+    (request.sync, request.health) = (report.sync.clone(), report.health.clone());
+    if step != Step::Observe {
+        request.result = report.result;
+        (request.version, request.url) = (report.version.clone(), report.url.clone());
+    }
+    Some(request)
+}
+
+/// Returns an object's state after a report.
+fn advance(state: ObjectState, report: Report) -> ObjectState {
+    let received_ms = now_ms();
+    let changed_ms = report.changed_ms(received_ms).unwrap_or_default();
+    ObjectState {
+        name: short_line(&report.name).unwrap_or_default(),
+        object: report.object,
+        revision: short_line(&report.revision).or(state.revision),
+        result: report.result.or(state.result),
+        sync: report.sync.or(state.sync),
+        health: report.health.or(state.health),
+        changed_ms: changed_ms.max(state.changed_ms),
+        sent_ms: report.sent_ms.max(state.sent_ms),
+        received_ms,
+        ..state
+    }
 }
