@@ -25,6 +25,7 @@ spec:
       - name: parallax-start
         type: pre-rollout
         url: https://mesh.example.com/api/v1/hooks/flagger/start
+        retries: 3
         metadata: {monitor: docs-canary, token: "${PARALLAX_KEY}"}
       - name: parallax-promote
         type: confirm-promotion
@@ -37,4 +38,11 @@ spec:
       - name: parallax-finish
         type: post-rollout
         url: https://mesh.example.com/api/v1/hooks/flagger/finish
+        # Flagger calls this hook only once.
+        retries: 5
+        metadata: {monitor: docs-canary, token: "${PARALLAX_KEY}"}
+      # No other hook is called for a revision that is replaced before its Pods are ready.
+      - name: parallax-event
+        type: event
+        url: https://mesh.example.com/api/v1/hooks/flagger/event
         metadata: {monitor: docs-canary, token: "${PARALLAX_KEY}"}

@@ -9,6 +9,7 @@ spec:
     # The Pod template's hash and a name for the step identify the gate.
     - name: hash
     - name: step
+    # The Secret's value must not end with a newline, because the controller copies it into a header.
     - name: key
       valueFrom: {secretKeyRef: {name: parallax, key: key}}
   metrics:

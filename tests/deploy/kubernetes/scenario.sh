@@ -46,7 +46,7 @@ as_json() { kubectl patch --local --filename "$1" --type merge --patch {} --outp
 
 # share_key NAMESPACE SECRET KEY_OPTION...: creates an API key, and a Secret with it and the API's CA.
 share_key() {
-  "$bin/parallax" key create --name "$1" "${@:3}" >"$work/key" 2>/dev/null
+  "$bin/parallax" key create --name "$1" "${@:3}" 2>/dev/null | tr -d '\n' >"$work/key"
   run kubectl -n "$1" create secret generic "$2" --from-file "$work/key" --from-file "$PARALLAX_API_CA_FILE"
 }
 
@@ -189,11 +189,17 @@ helm_hooks() {
 
 # Sends the requests that the manifests describe, as their controllers would.
 rollouts_decides() {
-  local web
-  web=$(as_json deploy/gitops/rollouts/analysis-template.yaml |
-    sed "s|https://mesh.example.com|$PARALLAX_API|; s/{{args.monitor}}/docs-canary/; s/{{args.\(hash\|step\)}}/a/g" |
-    jq '.spec.metrics[0].provider.web')
-  request --oauth2-bearer "$PARALLAX_API_KEY" --json "$(jq .jsonBody <<<"$web")" "$(jq -r .url <<<"$web")" |
+  local template web header
+  template=$(as_json deploy/gitops/rollouts/analysis-template.yaml |
+    sed "s|https://mesh.example.com|$PARALLAX_API|; s/{{args.monitor}}/docs-canary/; s/{{args.\(hash\|step\)}}/a/g")
+  # The controller copies the Secret's bytes into the header, and Go refuses a control character there.
+  web=$(kubectl -n docs get secrets -o json | jq --argjson spec "$(jq .spec <<<"$template")" '
+    ($spec.args[] | select(.name == "key") | .valueFrom.secretKeyRef) as $ref |
+    (.items[] | select(.metadata.name == $ref.name) | .data[$ref.key] | @base64d) as $key |
+    $spec.metrics[0].provider.web | .headers[0].value |= (split("{{args.key}}") | join($key))')
+  header=$(jq -er '.headers[0] | select(.value | explode | all(. >= 32)) | "\(.key): \(.value)"' <<<"$web") ||
+    { echo "the Secret is missing, or its value is not valid in a header" && return 1; }
+  request --header "$header" --json "$(jq .jsonBody <<<"$web")" "$(jq -r .url <<<"$web")" |
     tee -a /dev/stderr | jq -e --arg decision "$1" '.decision == $decision'
 }
 
@@ -201,7 +207,7 @@ rollouts_decides() {
 flagger_answers() {
   local hook
   hook=$(as_json deploy/gitops/flagger/canary.yaml |
-    sed "s|https://mesh.example.com|$PARALLAX_API|; s/\${PARALLAX_KEY}/$PARALLAX_API_KEY/" |
+    sed "s|https://mesh.example.com|$PARALLAX_API|; s/\${PARALLAX_KEY}/$(secret parallax key docs)/" |
     jq --arg type "$1" '.spec.analysis.webhooks[] | select(.type == $type)')
   request --write-out '\nstatus %{http_code}\n' "$(jq -r .url <<<"$hook")" \
     --json "$(jq --arg phase "$2" '{name: "docs", namespace: "docs", checksum: "b", $phase, metadata}' <<<"$hook")" |
@@ -213,7 +219,9 @@ gitops() {
   run kubectl apply -k deploy/gitops/argocd/rolling
   job_succeeds docs docs-postsync
   run kubectl apply -k deploy/gitops/flux/verify
+  run flagger_answers rollback Progressing 409
   run flagger_answers pre-rollout Progressing 200
+  run flagger_answers event Progressing 200
   eventually rollouts_decides promote
   eventually flagger_answers confirm-promotion Progressing 200
   run flagger_answers rollback Progressing 409

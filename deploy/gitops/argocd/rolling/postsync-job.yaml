@@ -28,8 +28,12 @@ spec:
             # monitors.yaml defines the monitor and its gate's rules.
             - --no-register
             - --deploy-actor=argocd
+            # Each sync is a deploy with its own gate, even if it keeps the version.
+            - --deploy-key=postsync:$(POD_UID)
             - --gate
           env:
+            - name: POD_UID
+              valueFrom: {fieldRef: {fieldPath: metadata.uid}}
             - name: PARALLAX_VERIFY_VERSION
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['app.kubernetes.io/version']"}}
             - {name: PARALLAX_API, value: "https://parallax.parallax.svc:8443"}

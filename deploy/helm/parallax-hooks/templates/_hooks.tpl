@@ -24,9 +24,13 @@ the deploy and optionally gates it. A failure fails the release.
   {{- $args = list (print "--monitor=" (tpl $values.monitor .)) (print "--version=" $version) "--deploy-actor=helm" -}}
   {{- if not $values.register }}{{ $args = append $args "--no-register" }}{{ end -}}
   {{- $args = append $args (ternary "--gate" "--best-effort" $values.gate) -}}
-  {{- /* With the default key, an upgrade that keeps the version would reuse the previous gate. */ -}}
-  {{- if and $values.gate (not (contains "--deploy-key" (join " " $values.monitorArgs))) -}}
-    {{- $args = append $args (printf "--deploy-key=helm:%d:%s" .Release.Revision $version) -}}
+  {{- /*
+  With the default key, an upgrade that keeps the version would update the previous deploy and reuse
+  its gate. Under Argo CD the revision is always 1, so the key also covers the chart and its values.
+  */ -}}
+  {{- if not (contains "--deploy-key" (join " " $values.monitorArgs)) -}}
+    {{- $hash := list .Chart.Version .Values | toJson | sha256sum | trunc 12 -}}
+    {{- $args = append $args (printf "--deploy-key=helm:%d:%s:%s" .Release.Revision $version $hash) -}}
   {{- end -}}
   {{- $args = concat $args $values.monitorArgs -}}
 {{- end -}}
