@@ -117,6 +117,33 @@ impl IncidentFailure {
         }
     }
 
+    /// Returns what failed in plain words, such as `HTTP 502 from the gateway on initialize`.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        let mut headline = match self.reason.known() {
+            Some(reason) => {
+                model::internal::failure(*reason, self.http_status, self.step.known().copied())
+            }
+            None => self.reason.to_string(),
+        };
+        let code = self.rpc_code.map(|code| format!("code {code}"));
+        let parts: Vec<_> = self.tool.clone().into_iter().chain(code).collect();
+        if !parts.is_empty() {
+            headline += &format!(" ({})", parts.join(", "));
+        }
+        headline
+    }
+
+    /// Returns the server's words, or else those of the probe.
+    #[must_use]
+    pub fn words(&self) -> &str {
+        if self.excerpt.is_empty() {
+            &self.detail
+        } else {
+            &self.excerpt
+        }
+    }
+
     /// Returns the failure without its headers and body.
     #[must_use]
     pub fn brief(&self) -> Self {

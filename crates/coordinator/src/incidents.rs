@@ -8,6 +8,7 @@ mod actions;
 mod conditions;
 mod contracts;
 mod counts;
+mod failures;
 mod inconclusive;
 mod listing;
 mod rows;
@@ -18,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::deliveries::{Delivery, DeliveryState};
+use api_types::failures::IncidentDetail;
 use api_types::incidents::{
     Incident, IncidentDelivery, IncidentDeploy, TimelineEntry, TimelineEvent,
 };
@@ -345,10 +347,13 @@ fn describe(monitor: Monitor) -> MonitorInfo {
 }
 
 impl IncidentSource for Incidents {
-    fn incident(&self, id: u64) -> BoxFuture<'_, Result<Option<Incident>, StoreError>> {
+    fn incident(&self, id: u64) -> BoxFuture<'_, Result<Option<IncidentDetail>, StoreError>> {
         let read = async move {
             self.discard_if_outdated().await?;
-            self.get(id).await
+            match self.get(id).await? {
+                Some(incident) => self.for_message(incident).await.map(Some),
+                None => Ok(None),
+            }
         };
         read.boxed()
     }

@@ -12,7 +12,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 
 use api_types::deliveries::{ChannelHealth, ChannelState, ChannelTest, Delivery, DeliveryList};
-use api_types::incidents::Incident;
+use api_types::failures::IncidentDetail;
 use futures_util::future::BoxFuture;
 pub(crate) use notify::outbox::DeliveryFilter;
 use notify::outbox::{ChannelStats, Dispatch, Outbox};
@@ -35,7 +35,7 @@ const MAX_INCIDENT_DELIVERIES: usize = 200;
 pub(crate) trait IncidentSource: Send + Sync {
     /// Returns an incident with all its members. The result must include every change whose commit
     /// has finished.
-    fn incident(&self, id: u64) -> BoxFuture<'_, Result<Option<Incident>, StoreError>>;
+    fn incident(&self, id: u64) -> BoxFuture<'_, Result<Option<IncidentDetail>, StoreError>>;
 }
 
 /// Why a delivery was not retried.

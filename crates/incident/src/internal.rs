@@ -1,6 +1,7 @@
 //! Items that only other Parallax crates use. They are not part of the stable API.
 
 pub mod access;
+pub mod affected;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

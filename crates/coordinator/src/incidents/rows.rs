@@ -212,6 +212,7 @@ pub(super) async fn deletion(store: &DynStore, id: u64) -> Result<Transaction, S
     while let Some((key, _)) = rows.next().await? {
         if let Some(name) = key.strip_prefix(&members) {
             transaction = transaction.delete(BY_MONITOR, monitor_key(name, id));
+            transaction = super::failures::delete(transaction, id, name);
         }
         transaction = transaction.delete(ROWS, key);
     }

@@ -55,6 +55,8 @@ impl BatchConsumer for Consumer {
                 record_past_outage(&mut loaded.engine, change, transition.since, now);
             }
         }
+        let kept = service.keep_lead_failures(&loaded.engine, transitions, cursor);
+        let cursor = kept.await?;
         edit.commit(cursor).await
     }
 }

@@ -18,7 +18,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use delivery::{Applied, Refused, Span};
-use prost::Message as _;
 use rpc::{limits, v1};
 use smallvec::SmallVec;
 use store::{Batch, DynStore, Position, Provenance, Store as _, StoreError};
@@ -247,7 +246,7 @@ impl Ledger {
             });
             // Gaps are already in the lane state, and are not rate-limited, so do not store them.
             if is_admitted && !matches!(record.kind, Some(v1::record::Kind::Gap(_)) | None) {
-                to_store.push((seq, record.encode_to_vec()));
+                to_store.push((seq, dispatch::encode(record)));
             }
         }
         let batch = Batch {

@@ -29,7 +29,9 @@ impl Notifier {
         let tracked = self.lock().outbox.tracked_incidents();
         for id in tracked {
             let incident = with_retries(TASK, || self.incident(id)).await?;
-            self.lock().outbox.handle_incident(id, incident, self.now());
+            self.lock()
+                .outbox
+                .handle_incident_detail(id, incident, self.now());
         }
         let (mut attempts, mut poll_interval) = (Attempts::new(), MIN_POLL_INTERVAL);
         loop {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use api_types::incidents::Incident;
+use api_types::failures::IncidentDetail;
 use model::MonitorId;
 use notify::Event;
 use notify::outbox::Subject;
@@ -68,7 +68,7 @@ impl Notifier {
         let (is_full, now) = (page.len() == PAGE_SIZE, self.now());
         let mut state = self.lock();
         for (id, incident) in incidents {
-            state.outbox.handle_incident(id, incident, now);
+            state.outbox.handle_incident_detail(id, incident, now);
         }
         for (subjects, event) in events {
             state.outbox.handle_event(&event, &subjects, now);
@@ -78,7 +78,7 @@ impl Notifier {
     }
 
     /// Returns an incident, or `None` if it does not exist or can never be read.
-    pub(super) async fn incident(&self, id: u64) -> Result<Option<Incident>, StoreError> {
+    pub(super) async fn incident(&self, id: u64) -> Result<Option<IncidentDetail>, StoreError> {
         let source = self.source.get().and_then(Weak::upgrade);
         let source = source.ok_or_else(|| StoreError::retryable("incidents are not available"))?;
         match source.incident(id).await {

@@ -14,6 +14,7 @@ use verdict::evaluator::Standing;
 use verdict::transition::Share;
 use verdict::{Ms, Witness};
 
+use super::failures::Example;
 use super::monitor_states::{LastProbe, MonitorStates, Percentiles, RegionView, TwinState};
 
 /// Names the monitor whose detail is requested.
@@ -22,6 +23,9 @@ pub(crate) struct DetailRequest {
     pub(crate) monitor: MonitorId,
     /// The twin to compare the monitor with, if the reader needs the comparison.
     pub(crate) twin: Option<MonitorId>,
+    /// Whether the reader needs [`MonitorDetail::failures`], which can be large.
+    #[serde(default)]
+    pub(crate) with_failures: bool,
 }
 
 /// A snapshot of one monitor.
@@ -49,6 +53,9 @@ pub(crate) struct MonitorDetail {
     pub(crate) twin: Option<(Twin, Option<String>)>,
     /// What a monitor that names this one as its twin is compared with.
     pub(crate) as_twin: TwinState,
+    /// Empty unless they were requested. Replicas of release 0.2.0 do not send them.
+    #[serde(default)]
+    pub(crate) failures: Vec<Example>,
 }
 
 /// The parts of an agent's latest probe that warnings and gates use.
@@ -88,6 +95,7 @@ impl MonitorDetail {
             independent: view.independent,
             quorum: view.quorum,
             as_twin: view.as_twin,
+            failures: Vec::new(),
             regions: view.regions.into_iter().map(region).collect(),
             verdict: view.verdict,
         })
@@ -100,17 +108,17 @@ pub(crate) async fn answer(
     requests: &[DetailRequest],
 ) -> Vec<Option<MonitorDetail>> {
     let mut details = Vec::with_capacity(requests.len());
-    for DetailRequest { monitor, twin } in requests {
+    for request in requests {
         if details.len() % 16 == 15 {
             tokio::task::yield_now().await;
         }
         let now = tokio::time::Instant::now().into_std();
-        details.push(MonitorDetail::read(
-            states,
-            monitor.as_str(),
-            twin.as_ref(),
-            now,
-        ));
+        let monitor = request.monitor.as_str();
+        let mut detail = MonitorDetail::read(states, monitor, request.twin.as_ref(), now);
+        if let Some(detail) = detail.as_mut().filter(|_| request.with_failures) {
+            detail.failures = states.failures(monitor);
+        }
+        details.push(detail);
     }
     details
 }

@@ -89,6 +89,7 @@ async fn read_component(
         let requests = requests.map(|monitor| DetailRequest {
             monitor: monitor.clone(),
             twin: None,
+            with_failures: false,
         });
         let requests: Vec<_> = requests.collect();
         let details = sources.status.details(&requests).await;

@@ -38,6 +38,8 @@ pub(super) async fn build(
 
 pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
     tasks.spawn_fallible("incidents", state.features.incidents.clone().run());
+    let failures = state.features.incidents.clone().run_failures();
+    tasks.spawn_fallible("incident failures", failures);
 }
 
 pub(super) fn add_consumer(state: &AppState, consumers: FeedConsumers) -> FeedConsumers {

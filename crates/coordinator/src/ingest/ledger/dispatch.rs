@@ -106,6 +106,12 @@ pub(crate) fn replay(states: &MonitorStates, admission: &Admission, stored: Kept
     }
 }
 
+/// Encodes a record for the store, without the response to a failed probe. Its incident keeps that.
+pub(super) fn encode(record: &v1::Record) -> Vec<u8> {
+    let stripped = rpc::internal::without_response(record);
+    stripped.as_ref().unwrap_or(record).encode_to_vec()
+}
+
 /// Returns whether a stored record is a latency window, without decoding it. The ledger encodes the
 /// record's kind as its first field.
 pub(crate) fn is_window(stored: &[u8]) -> bool {

@@ -1,5 +1,6 @@
 use delivery::SEQUENCES;
 use model::{MonitorId, MonitorSpec};
+use prost::Message as _;
 use store::MemoryStore;
 use verdict::Witness;
 

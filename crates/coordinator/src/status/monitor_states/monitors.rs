@@ -42,6 +42,8 @@ pub(super) struct MonitorEntry {
     pub(super) health_changes: u64,
     pub(super) contract: contract::Contract,
     pub(super) backlog: backlog::MonitorBacklog,
+    /// `None` unless a probe has failed recently.
+    pub(super) failures: Option<Box<crate::status::failures::Examples>>,
     /// The summary that the table has.
     pub(super) published: Option<Summary>,
 }
@@ -65,6 +67,7 @@ impl MonitorEntry {
             health_changes: 0,
             contract: contract::Contract::default(),
             backlog: backlog::MonitorBacklog::default(),
+            failures: None,
             published: None,
         }
     }

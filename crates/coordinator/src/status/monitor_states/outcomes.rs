@@ -14,6 +14,7 @@ use super::responder::Responder;
 use super::{MonitorEntry, MonitorStates, RecordContext, monitor_name};
 use crate::base::clock::unix_ms;
 use crate::base::gate_slots;
+use crate::status::failures::Example;
 
 impl MonitorStates {
     /// Counts a probe outcome and, if it is current, passes it to the evaluator.
@@ -40,6 +41,7 @@ impl MonitorStates {
             self.clock.ms(context.observed),
         );
         seen.server = responder.as_ref().and_then(|it| it.server.clone());
+        let example = Example::of(context, record, &seen);
 
         let mut guard = self.lock();
         let state = &mut *guard;
@@ -59,6 +61,7 @@ impl MonitorStates {
         let Some(names) = entry.record(context, report, &mut state.shared, now) else {
             return Ok(());
         };
+        entry.note_failure(example, now);
         (seen.edge, seen.instance) = names;
         let agent = &context.identity.agent;
         seen.outcome = entry.contract.degrade_on_drift(agent, seen.outcome);
@@ -84,9 +87,31 @@ impl MonitorStates {
         }
         Ok(())
     }
+
+    /// Returns examples of the ways in which a monitor has recently failed.
+    pub(crate) fn failures(&self, monitor: &str) -> Vec<Example> {
+        let state = self.lock();
+        let examples = state
+            .monitors
+            .get(monitor)
+            .and_then(|it| it.failures.as_ref());
+        examples.map(|it| it.to_vec()).unwrap_or_default()
+    }
 }
 
 impl MonitorEntry {
+    /// Remembers the example of a failed probe. Any other probe frees the expired ones.
+    fn note_failure(&mut self, example: Option<Box<Example>>, now: Ms) {
+        let Some(mut example) = example else {
+            self.failures.take_if(|it| it.is_expired(now));
+            return;
+        };
+        if !model::internal::response::is_captured(&self.labels) {
+            example.omit_response();
+        }
+        self.failures.get_or_insert_default().add(*example, now);
+    }
+
     /// Returns another agent's copy of a responder if there is one. Usually all agents reach the
     /// same server.
     fn share_responder(&self, responder: Responder) -> Arc<Responder> {

@@ -219,7 +219,7 @@ struct Owners(Vec<Arc<MonitorStates>>);
 
 impl RemoteDetails for Owners {
     fn details<'a>(&'a self, requests: &'a [DetailRequest]) -> BoxFuture<'a, Vec<DetailResult>> {
-        let detail = |DetailRequest { monitor, twin }: &DetailRequest| {
+        let detail = |DetailRequest { monitor, twin, .. }: &DetailRequest| {
             let mut owners = self.0.iter();
             let found = owners
                 .find_map(|it| MonitorDetail::read(it, monitor.as_str(), twin.as_ref(), now()));

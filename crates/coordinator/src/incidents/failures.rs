@@ -1,0 +1,227 @@
+//! Keeps examples of the failures behind each incident for as long as the incident is stored.
+//!
+//! Those of an incident's lead monitor are stored together with its transition, so that the first
+//! message has them. A background task adds those of the other monitors, and later ones.
+
+mod kept;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use api_types::failures::IncidentDetail;
+use api_types::incidents::{Incident, IncidentKind, MemberState};
+use incident::Engine;
+use incident::internal::affected::{self, Affected};
+use model::internal::response::probe_command;
+use store::{Store as _, StoreError, Transaction};
+
+use self::kept::Kept;
+use super::Incidents;
+use crate::base::table::{OnCorrupt, Table};
+use crate::control::feed::FeedTransition;
+use crate::status::detail::DetailRequest;
+use crate::status::failures::MAX_FAILURES;
+
+/// The failures of each monitor in each incident, by `ID NAME`.
+const FAILURES: Table<Vec<Kept>> = Table::named("incident-failures", OnCorrupt::Skip);
+/// How long a transition waits for the replica that has its monitor's failures.
+const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
+/// Number of monitors that the background task handles at once, and the pause after them. It gets
+/// through 10,000 before the first of them could resolve its incident.
+const PAGE_SIZE: usize = 64;
+const PAGE_DELAY: Duration = Duration::from_millis(100);
+/// The pause after all monitors.
+const PASS_DELAY: Duration = Duration::from_secs(2);
+/// Maximum number of monitors from which an incident's failures are chosen.
+const MAX_SOURCES: usize = 8;
+
+/// A hash of the failures that were last offered to each row, so that an unchanged one is not read.
+type Offered = BTreeMap<String, u64>;
+
+fn row_key(id: u64, monitor: &str) -> String {
+    format!("{id:020} {monitor}")
+}
+
+/// Adds the deletion of a monitor's failures in an incident to `transaction`.
+pub(super) fn delete(transaction: Transaction, id: u64, monitor: &str) -> Transaction {
+    FAILURES.delete(transaction, row_key(id, monitor))
+}
+
+fn summarise(affected: &Affected, found: &[Kept]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    let kinds = found
+        .iter()
+        .map(|it| (it.key, &it.failure.regions, it.failure.headers.len()));
+    (&affected.reason, kinds.collect::<BTreeSet<_>>()).hash(&mut hasher);
+    hasher.finish()
+}
+
+impl Incidents {
+    /// Adds up to three distinct failures of the incident's monitors, which are those that its
+    /// reader may see. Those with its reason come first, and then the widest and the latest.
+    pub(crate) async fn with_failures(
+        &self,
+        incident: Incident,
+    ) -> Result<IncidentDetail, StoreError> {
+        let lead = incident.evidence.as_ref().map(|it| &it.monitor);
+        let mut members: Vec<_> = incident.members.iter().collect();
+        members.retain(|_| incident.kind == IncidentKind::Availability);
+        members.sort_by_key(|it| (Some(&it.monitor) != lead, it.state != MemberState::Failing));
+        let mut all = Vec::new();
+        for member in members.into_iter().take(MAX_SOURCES) {
+            let key = row_key(incident.id, &member.monitor);
+            let row = FAILURES.get(&self.sources.store, &key).await?;
+            let mut row = row.unwrap_or_default();
+            row.sort_by_key(|it| Reverse((it.failure.regions.len(), it.failure.at)));
+            all.extend(row);
+        }
+        all.sort_by_key(|it| Some(it.failure.reason.to_string()) != incident.reason);
+        let mut keys = BTreeSet::new();
+        let distinct = all.into_iter().filter(|it| keys.insert(it.key));
+        let mut detail = IncidentDetail::from(incident);
+        detail.failures = distinct.map(|it| it.failure).take(MAX_FAILURES).collect();
+        Ok(detail)
+    }
+
+    /// Like [`Self::with_failures`], for a message. It must not pass off an earlier failure as the
+    /// present one.
+    pub(super) async fn for_message(
+        &self,
+        incident: Incident,
+    ) -> Result<IncidentDetail, StoreError> {
+        let reason = incident.reason.clone();
+        let reason = reason.and_then(|it| it.parse::<model::Reason>().ok());
+        let mut detail = self.with_failures(incident).await?;
+        let first = detail.failures.first();
+        if reason
+            .zip(first)
+            .is_some_and(|(reason, it)| it.reason != reason)
+        {
+            detail.failures.clear();
+        }
+        Ok(detail)
+    }
+
+    /// Adds to `transaction` the failures of the monitors that have a transition and lead an incident.
+    pub(super) async fn keep_lead_failures(
+        &self,
+        engine: &Engine,
+        transitions: &[FeedTransition],
+        mut transaction: Transaction,
+    ) -> Result<Transaction, StoreError> {
+        let names: BTreeSet<&str> = transitions.iter().map(|it| it.monitor.as_str()).collect();
+        let leads = affected::leads(engine, |name| names.contains(name));
+        let found = tokio::time::timeout(FETCH_TIMEOUT, self.recent_failures(&leads)).await;
+        for (affected, found) in found.unwrap_or_default() {
+            if let Some((_, row)) = self.updated_row(affected, found).await? {
+                let key = row_key(affected.incident, &affected.monitor);
+                transaction = FAILURES.put(transaction, key, &row)?;
+            }
+        }
+        Ok(transaction)
+    }
+
+    /// Keeps the failures of all monitors in current incidents. Returns only after a permanent store
+    /// error.
+    pub(crate) async fn run_failures(self: Arc<Self>) -> anyhow::Result<()> {
+        let mut offered = Offered::new();
+        loop {
+            tokio::time::sleep(PASS_DELAY).await;
+            match self.keep_all_failures(&offered).await {
+                Ok(now_offered) => offered = now_offered,
+                Err(error) if error.is_retryable() => {
+                    tracing::warn!(%error, "cannot store the failures of incidents; retrying");
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    async fn keep_all_failures(&self, before: &Offered) -> Result<Offered, StoreError> {
+        let (notifier, mut offered) = (&self.sources.notifier, Offered::new());
+        for page in self.read(affected::all).await?.chunks(PAGE_SIZE) {
+            let (mut transaction, mut hashes) = (Transaction::new(), Vec::new());
+            for (affected, found) in self.recent_failures(page).await {
+                let key = row_key(affected.incident, &affected.monitor);
+                let hash = summarise(affected, &found);
+                if before.get(&key) != Some(&hash)
+                    && let Some((stored, row)) = self.updated_row(affected, found).await?
+                {
+                    transaction = transaction.require(FAILURES.collection(), &key, stored);
+                    transaction = FAILURES.put(transaction, &key, &row)?;
+                    if affected.is_lead {
+                        transaction = notifier.incident_changed(transaction, affected.incident);
+                    }
+                }
+                hashes.push((key, hash));
+            }
+            // After a conflict, the next pass repeats the work.
+            if transaction.is_empty()
+                || self.sources.store.commit(transaction).await?.is_committed()
+            {
+                offered.extend(hashes);
+            }
+            tokio::time::sleep(PAGE_DELAY).await;
+        }
+        Ok(offered)
+    }
+
+    /// Returns the failures that the monitors have had during their problems.
+    async fn recent_failures<'a>(
+        &self,
+        monitors: &'a [Affected],
+    ) -> Vec<(&'a Affected, Vec<Kept>)> {
+        let (status, mut asked, mut requests) = (&self.sources.status, Vec::new(), Vec::new());
+        for affected in monitors {
+            // A request for a stale monitor would wait for its replica.
+            let row = status.summaries().get(&affected.monitor);
+            if let (Some(false), Ok(id)) = (row.map(|it| it.is_stale), affected.monitor.parse()) {
+                asked.push(affected);
+                requests.push(DetailRequest {
+                    monitor: id,
+                    twin: None,
+                    with_failures: true,
+                });
+            }
+        }
+        let details = asked.into_iter().zip(status.details(&requests).await);
+        let found = details.filter_map(|(affected, detail)| {
+            let found = kept::during(affected, detail.ok()??.failures);
+            (!found.is_empty()).then_some((affected, found))
+        });
+        found.collect()
+    }
+
+    /// Returns a row as it is stored and with `found` added, or `None` if that changes nothing.
+    async fn updated_row(
+        &self,
+        affected: &Affected,
+        found: Vec<Kept>,
+    ) -> Result<Option<(Option<Vec<u8>>, Vec<Kept>)>, StoreError> {
+        let key = row_key(affected.incident, &affected.monitor);
+        let stored = self
+            .sources
+            .store
+            .read_entry(FAILURES.collection(), &key)
+            .await?;
+        let before = stored.as_ref().map(|row| FAILURES.decode(&key, row));
+        let before = before.transpose()?.flatten().unwrap_or_default();
+        let mut row = before.clone();
+        for new in found {
+            kept::merge(&mut row, new, affected.reason.as_deref());
+        }
+        if row.iter().any(|it| it.failure.command.is_empty())
+            && let Some(monitor) = self.monitor(&affected.monitor).await?
+        {
+            let failures = row.iter_mut().map(|it| &mut it.failure);
+            for failure in failures.filter(|it| it.command.is_empty()) {
+                failure.command = probe_command(&monitor.spec, failure.tool.as_deref());
+            }
+        }
+        kept::fit(&mut row);
+        Ok((row != before).then_some((stored, row)))
+    }
+}

@@ -1,0 +1,127 @@
+//! The stored failures of one monitor in one incident.
+
+use api_types::failures::IncidentFailure;
+use incident::internal::affected::Affected;
+use model::internal::response::shorten;
+use serde::{Deserialize, Serialize};
+
+use crate::status::failures::{Example, MAX_FAILURES, MAX_REGIONS};
+
+/// Maximum size of a row as JSON. With the incident's other rows, an outage stays below 20 KB for
+/// each monitor.
+const MAX_ROW_BYTES: usize = 12_000;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Kept {
+    pub(super) key: u64,
+    has_response: bool,
+    pub(super) failure: IncidentFailure,
+}
+
+/// Returns the examples from the time of a monitor's problem, oldest first.
+pub(super) fn during(affected: &Affected, mut examples: Vec<Example>) -> Vec<Kept> {
+    examples.sort_by_key(|example| example.began);
+    let kept = examples.into_iter().filter_map(|mut example| {
+        example.seen.retain(|_, at| *at >= affected.since);
+        let is_later = affected.until.is_some_and(|until| example.began > until);
+        example.failure.regions = example.seen.into_keys().collect();
+        (!is_later && !example.failure.regions.is_empty()).then_some(Kept {
+            key: example.key,
+            has_response: example.has_response,
+            failure: example.failure,
+        })
+    });
+    kept.collect()
+}
+
+/// Adds a failure to a row. The first example of each kind stays, because messages have quoted it.
+/// A full row gives its last place to a failure with the present `reason` if it has no other.
+pub(super) fn merge(row: &mut Vec<Kept>, mut new: Kept, reason: Option<&str>) {
+    let explains = |it: &Kept| Some(it.failure.reason.to_string().as_str()) == reason;
+    if let Some(known) = row.iter_mut().find(|known| known.key == new.key) {
+        if new.has_response && !known.has_response {
+            std::mem::swap(known, &mut new);
+        }
+        let regions = &mut known.failure.regions;
+        regions.extend(new.failure.regions);
+        regions.sort_unstable();
+        regions.dedup();
+        regions.truncate(MAX_REGIONS);
+    } else if row.len() < MAX_FAILURES {
+        row.push(new);
+    } else if explains(&new) && !row.iter().any(explains) {
+        row[MAX_FAILURES - 1] = new;
+    }
+}
+
+/// Shortens the longest bodies until a row fits its limit, and then drops its last failures.
+pub(super) fn fit(row: &mut Vec<Kept>) {
+    while serde_json::to_vec(row).is_ok_and(|json| json.len() > MAX_ROW_BYTES) {
+        let failures = row.iter_mut().map(|it| &mut it.failure);
+        match failures.max_by_key(|it| it.body.len()) {
+            Some(longest) if !longest.body.is_empty() => {
+                let max = longest.body.len().saturating_sub(512);
+                shorten(&mut longest.body, &mut longest.body_note, max);
+            }
+            Some(_) | None => drop(row.pop()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Reason;
+
+    use super::*;
+    use crate::status::failures::tests::example;
+
+    fn kept(examples: Vec<Example>) -> Vec<Kept> {
+        let affected = Affected {
+            incident: 1,
+            monitor: "docs".to_owned(),
+            since: 100,
+            until: Some(200),
+            reason: None,
+            is_lead: true,
+        };
+        during(&affected, examples)
+    }
+
+    #[test]
+    fn keeps_the_first_response_of_three_failures_from_the_time_of_the_problem() {
+        let mut refused = example(7, "eu", 170, "");
+        refused.failure.reason = Reason::TcpRefused.into();
+        let mut row = Vec::new();
+        for new in kept(vec![
+            example(9, "eu", 99, "before"),
+            example(1, "eu", 100, ""),
+            example(1, "us", 110, "first"),
+            example(1, "ap", 120, "again"),
+            example(2, "eu", 130, "second"),
+            example(3, "eu", 140, "third"),
+            example(4, "eu", 150, "fourth"),
+            example(8, "eu", 201, "after"),
+        ]) {
+            merge(&mut row, new, Some("server_5xx"));
+        }
+        assert!(
+            row.iter()
+                .map(|it| &it.failure.body)
+                .eq(["first", "second", "third"])
+        );
+        assert_eq!(row[0].failure.regions, ["ap", "eu", "us"]);
+        merge(&mut row, kept(vec![refused]).remove(0), Some("tcp_refused"));
+        assert!(row.iter().map(|it| it.key).eq([1, 2, 7]));
+    }
+
+    #[test]
+    fn row_of_the_largest_bodies_fits_its_limit() {
+        // A quote takes two bytes in JSON.
+        let body = "\"".repeat(4096);
+        let mut row = kept((0..3).map(|key| example(key, "eu", 100, &body)).collect());
+        fit(&mut row);
+        assert!(serde_json::to_vec(&row).unwrap().len() <= MAX_ROW_BYTES);
+        let notes = row.iter().map(|it| it.failure.body_note.as_deref());
+        assert!(notes.eq([Some("shortened"); 3]));
+    }
+}
