@@ -14,6 +14,10 @@ use crate::witness::{Witness, told};
 /// How long a regional or partial fault must affect fewer agents before its scope is updated.
 const SHRINK_DELAY: Ms = 30_000;
 
+const fn is_partial(verdict: Verdict) -> bool {
+    matches!(verdict, Verdict::Regional | Verdict::Partial)
+}
+
 impl Evaluator {
     /// Makes `finding` the current verdict. Emits a transition if it differs or a deferred page is
     /// due.
@@ -24,6 +28,10 @@ impl Evaluator {
         }
         if self.is_shrinking(&finding, now) {
             finding.scope.clone_from(&self.standing.scope);
+        }
+        // A partial fault can outlast its failing votes, and keeps its reason meanwhile.
+        if is_partial(finding.verdict) && is_partial(self.standing.verdict) {
+            finding.reason = finding.reason.or_else(|| self.standing.reason.clone());
         }
         let is_same_verdict = finding.verdict == self.standing.verdict
             && finding.scope == self.standing.scope
@@ -126,9 +134,8 @@ impl Evaluator {
     /// some agents fail or are only turned away.
     fn has_same_meaning(&self, finding: &Finding) -> bool {
         let (new, old) = (finding.reason.as_deref(), self.standing.reason.as_deref());
-        let is_partial = matches!(finding.verdict, Verdict::Regional | Verdict::Partial);
         (finding.verdict != Verdict::Unknown || new == old)
-            && (!is_partial || is_refusal(new) == is_refusal(old))
+            && (!is_partial(finding.verdict) || is_refusal(new) == is_refusal(old))
     }
 
     /// Computes up-to-date evidence for the current verdict. Returns `None` if the verdict still
