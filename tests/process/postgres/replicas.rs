@@ -217,6 +217,11 @@ async fn key_is_rotated_in_a_running_cluster_across_a_crash() {
 
     let command = [&command[..], &["--new-key-file", &new]].concat();
     let log = folder.path().join("rotation.log");
+    // The command keeps retrying this error, so it is killed before it has finished.
+    let stall = "CREATE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql
+            AS 'BEGIN RAISE lock_not_available; END';
+        CREATE TRIGGER stall BEFORE UPDATE ON parallax.monitors FOR EACH ROW EXECUTE FUNCTION stall()";
+    postgres.sql("parallax", stall).unwrap();
     let rotation = Daemon::start("parallax-coordinator", &command, &log);
     let state = || postgres.sql("parallax", "SELECT key_id FROM parallax.schema_info");
     until("the rotation starts", async || {
@@ -224,6 +229,9 @@ async fn key_is_rotated_in_a_running_cluster_across_a_crash() {
     })
     .await;
     drop(rotation);
+    postgres
+        .sql("parallax", "DROP FUNCTION stall CASCADE")
+        .unwrap();
     cluster.call(1, "PUT", "monitors/during", &spec).await;
     cluster.stop_replica(0).await;
     cluster.start_replica(0);

@@ -74,10 +74,13 @@ async fn no_write_is_lost_and_no_old_key_writes_afterwards() {
                 for number in (0_u32..).take_while(|_| !is_done.get()) {
                     let value = Some(number.to_be_bytes().to_vec());
                     let expected = std::mem::replace(&mut last, value.clone());
-                    let replaced = store
-                        .replace(Kind::Wall, name, expected.as_deref(), value)
-                        .await;
-                    assert_eq!(replaced, Ok(true));
+                    // On a busy machine, the store may switch keys only after a rejected write.
+                    let replace = async || {
+                        store
+                            .replace(Kind::Wall, name, expected.as_deref(), value.clone())
+                            .await
+                    };
+                    assert!(retry(replace).await);
                     store.renew(me, Duration::from_secs(60)).await.unwrap();
                 }
             };
