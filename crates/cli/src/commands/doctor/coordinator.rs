@@ -15,6 +15,7 @@ const MAX_SKEW: SignedDuration = SignedDuration::from_secs(5);
 
 /// Data from the coordinator's `/health` response.
 pub(super) struct Health {
+    is_degraded: bool,
     version: String,
     revision: Option<String>,
     /// How far this host's clock is ahead of the coordinator's.
@@ -32,6 +33,7 @@ pub(super) async fn health(api: Option<&Options>) -> Option<Result<Health, Error
         let date = response.headers.get(header::DATE);
         let date = date.and_then(|date| date.to_str().ok());
         Ok(Health {
+            is_degraded: health.status == "degraded",
             version: model::text::line(&health.version, 40),
             revision: health
                 .revision
@@ -89,6 +91,11 @@ pub(super) fn clock(health: &Option<Result<Health, Error>>) -> CheckResult {
 pub(super) fn api(health: &Option<Result<Health, Error>>) -> CheckResult {
     match health {
         None => CheckResult::skipped(Check::Api, NO_API, PASS_API_HINT),
+        Some(Ok(health)) if health.is_degraded => CheckResult::fail(
+            Check::Api,
+            "the coordinator cannot store changes of verdicts, so no incident opens".to_owned(),
+            "look for `cannot store a transition` in the coordinator's log",
+        ),
         Some(Ok(health)) => {
             let revision = health
                 .revision
@@ -225,6 +232,7 @@ mod tests {
             let ahead = Some(SignedDuration::from_millis(millis));
             let (version, revision) = ("0.1.0".to_owned(), None);
             clock(&Some(Ok(Health {
+                is_degraded: false,
                 version,
                 revision,
                 ahead,
