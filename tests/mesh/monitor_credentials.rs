@@ -508,7 +508,7 @@ async fn agents_show_the_client_certificate_of_a_monitor() {
     assert_eq!(coordinator.put("docs", &spec).await.status, 201);
     let status = coordinator.until_verdict("docs", "auth_walled").await;
     let why = status["why"].as_str().unwrap();
-    assert!(why.contains("auth_client_certificate"), "{why}");
+    assert!(why.contains("client certificate missing"), "{why}");
 
     let ((cert, key), (_, other)) = (ca.client().unwrap(), ca.client().unwrap());
     spec["client_cert"] = cert.into();

@@ -96,7 +96,7 @@ async fn failing_server_and_failing_tool_are_outages_until_they_recover() {
         outage_status["why"]
             .as_str()
             .unwrap()
-            .contains("upstream_5xx"),
+            .contains("HTTP 5xx from the gateway"),
         "{outage_status:#}"
     );
     assert!(outage_status["witnesses"]["independent_failing"].as_u64() >= Some(2));

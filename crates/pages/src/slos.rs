@@ -152,7 +152,7 @@ impl SloPage<'_> {
         [
             row("Maintenance", |all| all.maintenance),
             row("Regional network faults", |all| all.regional),
-            row("Blocked or rate limited", |all| all.blocked),
+            row("Access denied or rate limited", |all| all.blocked),
             row("Agent had no vote", |all| all.no_vote),
             row("Inconclusive probes", |all| all.inconclusive),
             row("Mesh anomalies", |all| all.mesh_anomaly),

@@ -23,7 +23,7 @@ async fn ntfy_shows_every_notification_as_a_message() {
     }
     let count = notifications.len();
     let messages = until(30, async || ntfy.messages().await, |all| all.len() == count).await;
-    assert_eq!(messages[0]["title"], "CRITICAL: docs is down");
+    assert_eq!(messages[0]["title"], opened().headline());
     assert_eq!(messages[0]["message"], opened().text());
     assert_eq!(messages[0]["priority"], 5);
     for (message, notification) in messages.iter().zip(&notifications) {

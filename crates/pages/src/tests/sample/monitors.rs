@@ -20,9 +20,9 @@ pub(in crate::tests) const MONITORS: [(&str, &str, &str, i64); 12] = [
     ("warehouse", "data", "up", 19 * DAY),
 ];
 
-pub(super) const OUTAGE: &str = "The target is failing for 4 independent witnesses (server_5xx during \
-    initialize). Any other explanation requires 4 regions or providers to fail at the same time.";
-pub(super) const REGIONAL: &str = "The target is failing for eu-1, eu-2 (tls_timeout during initialize), \
+pub(super) const OUTAGE: &str = "The target is failing for 4 independent witnesses (HTTP 5xx from \
+    the server on initialize)";
+pub(super) const REGIONAL: &str = "The target is failing for eu-1, eu-2 (TLS handshake timed out), \
     but 3 independent witnesses can reach it. Likely cause: region:eu.";
 const UP: &str = "4 independent witnesses can reach the target.";
 
