@@ -1,33 +1,33 @@
 //! Builds and caches the public status pages.
 //!
-//! This layer decides what is public. It copies that into a [`status_page::Page`], from which all
-//! public responses are rendered.
+//! `status_page::internal` decides what is public. This layer stores its state and supplies its
+//! input. All public responses are rendered from the resulting [`status_page::Page`].
 
 mod current;
 mod files;
-mod history;
-mod incidents;
+mod recorder;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use model::MonitorId;
+use api_types::incidents::Incident;
 use parking_lot::Mutex;
 use resource::{Resource, StatusPageSpec};
-use status_page::{Page, State};
-use store::DynStore;
+use status_page::Page;
+use status_page::internal::View;
+use store::{DynStore, StoreError};
 use tokio::time::Instant;
 use url::Url;
 
-use crate::incidents::Incidents;
+use crate::base::clock::unix_ms;
+use crate::incidents::{Filter, Incidents};
 use crate::monitors::maintenance::MaintenanceSchedule;
 use crate::resources::Resources;
 use crate::status::reader::StatusReader;
-use current::Current;
 pub(crate) use files::{File, Files};
-use history::Histories;
+use recorder::Recorder;
 
 /// A page is rendered again at this age, even if nothing has changed.
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(30);
@@ -36,8 +36,10 @@ const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The next check waits this many times as long as the last one took, so that a large page uses
 /// about 2% of a core.
 const CHECK_BACKOFF: u32 = 50;
-/// Time until the next attempt after a page could not be built.
+/// Time until the next attempt after the store could not be read.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// Maximum number of incidents that are read for a page, including those that it does not publish.
+const MAX_INCIDENTS: usize = 1000;
 
 type Spec = Arc<Resource<StatusPageSpec>>;
 type SharedCache = Arc<tokio::sync::Mutex<Cache>>;
@@ -56,6 +58,7 @@ pub(crate) struct Sources {
 #[derive(Debug)]
 pub(crate) struct StatusPages {
     sources: Sources,
+    recorder: Recorder,
     public_url: Option<Url>,
     /// The origin of the public listener, once it is serving.
     listener: OnceLock<String>,
@@ -65,20 +68,31 @@ pub(crate) struct StatusPages {
 /// The cached state of one version of one page's spec.
 #[derive(Debug, Default)]
 struct Cache {
-    /// The latest files, and the data that they show.
-    built: Option<(Arc<Files>, Current)>,
+    /// The latest files, and their page without its history.
+    built: Option<(Arc<Files>, Page)>,
     next_check: Option<Instant>,
-    histories: Histories,
+    /// The internal incidents that were last read.
+    incidents: Option<Vec<Incident>>,
 }
 
 impl StatusPages {
-    pub(crate) fn new(sources: Sources, public_url: Option<Url>) -> Self {
-        Self {
+    /// Creates the service and loads the recorded history.
+    pub(crate) async fn load(
+        sources: Sources,
+        public_url: Option<Url>,
+    ) -> Result<Self, StoreError> {
+        Ok(Self {
+            recorder: Recorder::load(&sources.store).await?,
             sources,
             public_url,
             listener: OnceLock::new(),
             caches: Mutex::default(),
-        }
+        })
+    }
+
+    /// Records the history of the pages until it is aborted.
+    pub(crate) async fn run(self: Arc<Self>) {
+        self.recorder.run(&self.sources).await;
     }
 
     /// Records the address of the public listener.
@@ -124,8 +138,8 @@ impl StatusPages {
             .cloned()
     }
 
-    /// Returns a page's files. Concurrent callers share one build. If the store cannot be read,
-    /// returns the previous files, or `None` if there are none.
+    /// Returns a page's files. Concurrent callers share one build. Returns `None` if the page has
+    /// never been rendered.
     pub(crate) async fn files(self: &Arc<Self>, page: &Spec) -> Option<Arc<Files>> {
         let mut cache = self.cache(page).lock_owned().await;
         if cache.next_check.is_some_and(|at| Instant::now() < at) {
@@ -139,39 +153,11 @@ impl StatusPages {
                 Ok(next_check) => cache.next_check = Some(next_check),
                 Err(error) => {
                     tracing::warn!(page = %page.name, %error, "failed to build a status page");
-                    pages.withdraw_stale(&page, &mut cache).await;
                 }
             }
             cache.files()
         });
         refresh.await.ok()?
-    }
-
-    /// Shows "no data" for the cached components whose monitors no replica evaluates. This needs no
-    /// store, so a page does not stay "operational" while a cluster is without its database.
-    async fn withdraw_stale(&self, page: &Spec, cache: &mut Cache) {
-        let Some((files, shown)) = &mut cache.built else {
-            return;
-        };
-        let summaries = self.sources.status.summaries();
-        let is_current = |id: &MonitorId| summaries.get(id.as_str()).is_some_and(|it| !it.is_stale);
-        let mut public = files.page.clone();
-        for (component, spec) in public.components.iter_mut().zip(&page.spec.components) {
-            if !spec.monitors.iter().any(is_current) {
-                component.state = State::NoData;
-                component.regions.clear();
-            }
-        }
-        if public == files.page {
-            return;
-        }
-        let built_at = files.built_at;
-        let rendered = tokio::task::spawn_blocking(move || Files::render(public, built_at));
-        if let Ok(Ok(rendered)) = rendered.await {
-            *files = Arc::new(rendered);
-            // The next successful read must count as a change.
-            shown.components.clear();
-        }
     }
 
     /// Returns the cache of `page`, which is empty if its spec has changed.
@@ -189,42 +175,69 @@ impl StatusPages {
         cache
     }
 
+    /// Updates the recorder, and returns the internal incidents of a page's monitors.
+    async fn read_incidents(&self, page: &Spec) -> Result<Vec<Incident>, StoreError> {
+        self.recorder.update(&self.sources).await?;
+        let filter = |view: View| Filter {
+            monitors: Some(view.members.monitors().map(str::to_owned).collect()),
+            from: Some(view.first_day()),
+            limit: MAX_INCIDENTS,
+            ..Filter::default()
+        };
+        let now = unix_ms(telemetry::clock::wall());
+        let filter = self.recorder.view(page, now, filter).await;
+        self.sources.incidents.list(&filter).await
+    }
+
+    /// Returns a page without its history. This needs no store, so a page neither fails nor stays
+    /// "operational" while a cluster is without its database.
+    async fn current(&self, page: &Spec, incidents: Option<&[Incident]>, now: u64) -> Page {
+        let (recorder, spec) = (&self.recorder, &page.spec);
+        let read = |view: View| view.page(&page.name, incidents);
+        let mut public = recorder.view(page, now, read).await;
+        public.url = self.published_url(page);
+        public.maintenance = current::maintenance(&self.sources, spec, &public).await;
+        if !spec.regions.is_empty() {
+            for (shown, component) in public.components.iter_mut().zip(&spec.components) {
+                let states = |view: View| {
+                    let monitors = component.monitors.iter();
+                    let states = monitors.map(|id| (id.clone(), view.state(id.as_str())));
+                    states.collect()
+                };
+                let states = recorder.view(page, now, states).await;
+                shown.regions = current::regions(&self.sources, spec, states).await;
+            }
+        }
+        public
+    }
+
     /// Renders the page if it has changed or expired. Returns the time of the next check.
     async fn refresh(&self, page: &Spec, cache: &mut Cache) -> anyhow::Result<Instant> {
-        let (started, now) = (Instant::now(), telemetry::clock::wall());
-        let current = Current::read(&self.sources, &page.spec, now).await?;
-        let unchanged = cache
-            .built
-            .as_ref()
-            .filter(|(files, shown)| *shown == current && started < files.built_at + MAX_AGE);
-        let built_at = if let Some((files, _)) = unchanged {
-            files.built_at
-        } else {
-            let days = usize::from(page.spec.days);
-            cache
-                .histories
-                .update(&self.sources.store, &current.monitors, now, page.spec.days)
-                .await?;
-            let mut components = current.components.clone();
-            for (component, spec) in components.iter_mut().zip(&page.spec.components) {
-                component.days = cache.histories.days(&spec.monitors, now, days);
+        let (mut started, mut min_interval) = (Instant::now(), MIN_CHECK_INTERVAL);
+        match self.read_incidents(page).await {
+            Ok(incidents) => cache.incidents = Some(incidents),
+            Err(error) => {
+                tracing::warn!(page = %page.name, %error, "cannot read the incidents of a status page");
+                (started, min_interval) = (Instant::now(), RETRY_DELAY);
+            }
+        }
+        let now = unix_ms(telemetry::clock::wall());
+        let current = self.current(page, cache.incidents.as_deref(), now).await;
+        let unchanged = cache.built.as_mut().and_then(|(files, shown)| {
+            shown.updated = current.updated;
+            (*shown == current && started < files.built_at + MAX_AGE).then_some(files.built_at)
+        });
+        if unchanged.is_none() {
+            let mut public = current.clone();
+            for (component, spec) in public.components.iter_mut().zip(&page.spec.components) {
+                component.days = self.recorder.view(page, now, |view| view.days(spec)).await;
                 tokio::task::yield_now().await;
             }
-            let public = Page {
-                name: page.name.clone(),
-                title: status_page::Text::new(&page.spec.title),
-                url: self.published_url(page),
-                updated: now,
-                days,
-                components,
-                incidents: current.incidents.clone(),
-                maintenance: current.maintenance.clone(),
-            };
             let files = tokio::task::spawn_blocking(move || Files::render(public, started));
             cache.built = Some((Arc::new(files.await??), current));
-            started
-        };
-        let interval = (started.elapsed() * CHECK_BACKOFF).max(MIN_CHECK_INTERVAL);
+        }
+        let built_at = unchanged.unwrap_or(started);
+        let interval = (started.elapsed() * CHECK_BACKOFF).max(min_interval);
         // A build that outlasts `MAX_AGE` must still be served, or every waiting request would
         // repeat it.
         let earliest = started + started.elapsed() * 2;

@@ -34,7 +34,7 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Features> {
     let deploys = deploys::build(parts, &notifier).await?;
     let slos = slos::build(parts).await?;
     let incidents = incidents::build(parts, &notifier, &deploys, &slos).await?;
-    let status_pages = status_pages::build(parts, &incidents);
+    let status_pages = status_pages::build(parts, &incidents).await?;
     Ok(Features {
         notifier,
         deploys,
@@ -56,4 +56,5 @@ pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
     deploys::spawn(state, tasks);
     slos::spawn(state, tasks);
     incidents::spawn(state, tasks);
+    status_pages::spawn(state, tasks);
 }

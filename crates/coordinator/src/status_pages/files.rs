@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::io::Write as _;
 
-use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use status_page::Page;
+use status_page::internal::fingerprint;
 use tokio::time::Instant;
 
 /// Smaller files fit into one packet without compression.
@@ -112,14 +112,4 @@ impl Files {
     pub(crate) fn below(&self, path: &str) -> Option<&File> {
         self.below.get(path)
     }
-}
-
-/// Returns the first 64 bits of the SHA-256 hash of `bytes`, in hexadecimal.
-pub(super) fn fingerprint(bytes: &[u8]) -> String {
-    let hash = digest(&SHA256, bytes);
-    hash.as_ref()
-        .iter()
-        .take(8)
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
 }

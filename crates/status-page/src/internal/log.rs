@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
+use verdict::internal::is_refusal;
 use verdict::{Ms, Transition};
 
 use super::Gaps;
@@ -30,14 +31,16 @@ pub(super) enum Service {
 impl Service {
     /// A degradation that users do not notice is not one. Only its transition tells which it is.
     pub(super) fn of(verdict: Verdict, transition: Option<&Transition>) -> Self {
-        let is_paused = transition.is_some_and(|it| it.reason.as_deref() == Some("paused"));
+        let reason = transition.and_then(|it| it.reason.as_deref());
         match verdict {
             Verdict::Degraded if transition.is_some_and(affects_users) => Self::Degraded,
             Verdict::Up | Verdict::Degraded => Self::Up,
+            // A firewall that blocks some agents shows neither that users are served nor that they fail.
+            Verdict::Regional | Verdict::Partial if is_refusal(reason) => Self::Unseen,
             Verdict::Regional | Verdict::Partial => Self::Partial,
             Verdict::Outage => Self::Down,
             Verdict::Maintenance => Self::Maintenance,
-            Verdict::Unknown if is_paused => Self::Unmonitored,
+            Verdict::Unknown if reason == Some("paused") => Self::Unmonitored,
             Verdict::AuthWalled | Verdict::RateLimited | Verdict::Unknown => Self::Unseen,
         }
     }
@@ -84,8 +87,8 @@ pub struct Log {
     latest: Option<(Verdict, Ms)>,
     /// The periods in which no replica evaluated the monitor.
     pub(super) gaps: Gaps,
-    /// The outages whose probes arrived only after the recovery.
-    pub(super) late: Vec<Range<Ms>>,
+    /// The outages whose probes arrived only after the recovery, each with when it was declared.
+    pub(super) late: Vec<(Ms, Range<Ms>)>,
     /// A verdict whose transition has not been stored yet.
     #[serde(skip)]
     unstored: Option<Entry>,
@@ -102,16 +105,17 @@ impl Log {
         self.latest = Some((transition.verdict, transition.since));
         if verdict::internal::is_past_outage(transition) {
             let from = evidence_ended(transition).min(transition.since);
-            self.late.push(from..transition.since);
+            self.late.push((transition.at, from..transition.since));
             self.late
                 .drain(..self.late.len().saturating_sub(MAX_ENTRIES));
         }
     }
 
-    /// Records that the monitor no longer exists. Repeating this changes nothing.
-    pub fn handle_deletion(&mut self, now: Ms) {
+    /// Records that the monitor no longer exists. Returns `true` if the stored form has changed.
+    pub fn handle_deletion(&mut self, now: Ms) -> bool {
         self.push(now, now, Service::Unmonitored);
-        (self.latest, self.stale_since) = (None, None);
+        self.stale_since = None;
+        self.latest.take().is_some()
     }
 
     /// Applies the monitor's present verdict and its start, which can be ahead of the stored

@@ -57,6 +57,30 @@ fn transition(at: Ms, verdict: Verdict, detail: &str) -> Transition {
     }
 }
 
+fn change(monitor: &str, transition: &Transition) -> VerdictChange {
+    let (at, verdict, reason) = (transition.at, transition.verdict, transition.reason.clone());
+    VerdictChange {
+        monitor: info(),
+        at,
+        since: at,
+        verdict,
+        scope: None,
+        reason,
+        page: false,
+        is_hosting_failing: false,
+        evidence: IncidentEvidence {
+            monitor: monitor.to_owned(),
+            at: Time::from_unix_ms(at),
+            verdict: verdict.into(),
+            why: String::new(),
+            independent: 2,
+            independent_failing: 2,
+            independent_ok: 0,
+            witnesses: Vec::new(),
+        },
+    }
+}
+
 impl World {
     /// Returns a page whose monitors have been up for 10 minutes.
     fn new() -> Self {
@@ -88,31 +112,10 @@ impl World {
     }
 
     fn set(&mut self, monitor: &str, verdict: Verdict, detail: &str) -> &mut Self {
-        let (at, reason) = (self.now, Some(detail.to_owned()));
-        self.log(monitor)
-            .handle_transition(&transition(at, verdict, detail));
-        let change = VerdictChange {
-            monitor: info(),
-            at,
-            since: at,
-            verdict,
-            scope: None,
-            reason,
-            page: false,
-            is_hosting_failing: false,
-            evidence: IncidentEvidence {
-                monitor: monitor.to_owned(),
-                at: Time::from_unix_ms(at),
-                verdict: verdict.into(),
-                why: String::new(),
-                independent: 2,
-                independent_failing: 2,
-                independent_ok: 0,
-                witnesses: Vec::new(),
-            },
-        };
-        let [availability, _] = change.observations();
-        self.engine.handle_observation(availability, at);
+        let transition = transition(self.now, verdict, detail);
+        self.log(monitor).handle_transition(&transition);
+        let [availability, _] = change(monitor, &transition).observations();
+        self.engine.handle_observation(availability, self.now);
         self
     }
 
@@ -349,8 +352,20 @@ fn an_outage_in_a_gap_is_published_as_a_past_one() {
     });
     world.log("a").handle_transition(&late);
     assert_eq!(world.minutes(), (10, 3));
+    let change = VerdictChange {
+        since: from,
+        ..change("a", &late)
+    };
+    incident::internal::record_past_outage(&mut world.engine, change, late.since, late.at + 1);
     assert_eq!(world.feed(), ["Resolved: Outage affecting A"]);
-    assert_eq!(world.page().state(), State::Operational);
+    let page = world.page();
+    assert_eq!(page.state(), State::Operational);
+    let outage = &page.incidents[0];
+    assert_eq!(
+        (outage.started, outage.resolved),
+        (time(from), Some(time(late.since)))
+    );
+    assert_eq!(world.wait(2).page().incidents, page.incidents);
 }
 
 #[test]

@@ -1,12 +1,19 @@
-//! Creates the `status_pages` service.
+//! Creates and starts the `status_pages` service.
 
 use std::sync::Arc;
 
+use anyhow::Context as _;
+
 use super::Parts;
+use crate::base::tasks::TaskGroup;
 use crate::incidents::Incidents;
+use crate::state::AppState;
 use crate::status_pages::{Sources, StatusPages};
 
-pub(super) fn build(parts: &Parts<'_>, incidents: &Arc<Incidents>) -> Arc<StatusPages> {
+pub(super) async fn build(
+    parts: &Parts<'_>,
+    incidents: &Arc<Incidents>,
+) -> anyhow::Result<Arc<StatusPages>> {
     let sources = Sources {
         store: parts.store.clone(),
         resources: Arc::clone(parts.resources),
@@ -14,5 +21,12 @@ pub(super) fn build(parts: &Parts<'_>, incidents: &Arc<Incidents>) -> Arc<Status
         maintenance: Arc::clone(&parts.monitors.maintenance.schedule),
         incidents: Arc::clone(incidents),
     };
-    Arc::new(StatusPages::new(sources, parts.config.public_url.clone()))
+    let pages = StatusPages::load(sources, parts.config.public_url.clone()).await;
+    Ok(Arc::new(
+        pages.context("loading the history of status pages")?,
+    ))
+}
+
+pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
+    tasks.spawn("status-pages", state.features.status_pages.clone().run());
 }

@@ -49,10 +49,11 @@ impl<'a> Episode<'a> {
             service,
         };
         let declared = episodes.len();
-        for late in &log.late {
+        for &(at, ref late) in &log.late {
             let overlaps = |it: &Self| it.first.from <= late.end && late.start <= it.until();
             let is_member = left_at.is_none_or(|end| late.end < end);
             if is_member && !episodes[..declared].iter().any(overlaps) {
+                let entry = |from, service| Entry { at, from, service };
                 let recovery = entry(late.end, Service::Up);
                 episodes.push(new(entry(late.start, Service::Down), vec![recovery]));
             }
@@ -88,7 +89,9 @@ impl<'a> Episode<'a> {
     pub(super) fn is_in(&self, incident: &Incident, member: &IncidentMember) -> bool {
         let (from, until) = (self.first.at, self.until());
         let left_at = member.until.or(incident.resolved_at).map_or(Ms::MAX, ms);
-        let overlaps = ms(member.since).max(ms(incident.opened_at)) <= until && from < left_at;
+        // The incident of a late outage opens after its end.
+        let overlaps = ms(member.since).max(ms(incident.opened_at)) <= until && from < left_at
+            || self.end().is_some_and(|end| end.from == left_at);
         // A member's row describes only its latest failure.
         let is_recorded = || {
             let entries = incident.timeline.iter();
