@@ -1,5 +1,7 @@
 //! Deploy gates with a real coordinator, real agents and the `parallax` command.
 
+mod releases;
+
 use std::process::Output;
 use std::time::Duration;
 
