@@ -262,28 +262,33 @@ async fn without_the_database_pages_are_stale_and_heartbeats_stop_until_it_retur
         }
     };
 
+    let components = json!([{ "name": "Docs", "monitors": ["docs"] }]);
+    let page = json!({ "title": "Never opened", "components": components });
+    cluster.call(0, "PUT", "status-pages/cold", &page).await;
+
     postgres.stop().unwrap();
     until_pages(true).await;
     let before = count();
     tokio::time::sleep(HEARTBEAT_INTERVAL + Duration::from_secs(1)).await;
     assert_eq!(count(), before, "a heartbeat was sent without the database");
     until_pages(true).await;
-    let until_status = async |description: &str| {
-        let what = format!("the status page shows `{description}`");
+    let until_status = async |page: &str, description: &str| {
+        let what = format!("the status page {page} shows `{description}`");
         until(&what, async || {
             let public = cluster.replicas[0].public;
-            let url = format!("http://{public}/status/main/api/v2/status.json");
+            let url = format!("http://{public}/status/{page}/api/v2/status.json");
             let response = try_fetch(client().get(url)).await;
             response.is_some_and(|response| response.body.contains(description))
         })
         .await;
     };
-    until_status("No Data").await;
+    until_status("main", "No Data").await;
+    until_status("cold", "No Data").await;
 
     let restarted = telemetry::clock::wall();
     postgres.restart().unwrap();
     until_pages(false).await;
-    until_status("All Systems Operational").await;
+    until_status("main", "All Systems Operational").await;
     until("heartbeats resume", async || count() > before).await;
     let is_new = |region: &Value| {
         let at = region["last_probe_at"].as_str();

@@ -28,6 +28,7 @@ mod service;
 mod slos;
 mod small_fleets;
 mod soak;
+mod status_pages;
 mod transition_feed;
 mod unwatched;
 mod verify;

@@ -7,6 +7,7 @@ use api_types::incidents::{
     Incident, IncidentAction, IncidentKind, IncidentList, IncidentResolution, IncidentSeverity,
     IncidentState, NewIncident, NewNote,
 };
+use api_types::status_pages::ChangedIncident;
 use clap::{Args, Subcommand};
 use model::Period;
 use serde::Serialize;
@@ -15,7 +16,7 @@ use serde_json::Value;
 use crate::api::{Error, Options, Request, with_query};
 use crate::data_format::DataFormat;
 use crate::exit;
-use crate::table::text;
+use crate::table::{prose, text};
 use crate::time_arg::TimeArg;
 
 const PATH: &str = "/api/v1/incidents";
@@ -192,7 +193,11 @@ impl Client {
     ) -> Result<(), Error> {
         let response = self.api.send(request).await?;
         let text = describe(&response.parse()?);
-        Ok(self.output.print(&response.parse::<Value>()?, &text)?)
+        self.output.print(&response.parse::<Value>()?, &text)?;
+        for warning in response.parse::<ChangedIncident>()?.warnings {
+            crate::style::eprint(&format!("warning: {}\n", prose(&warning.detail)));
+        }
+        Ok(())
     }
 }
 

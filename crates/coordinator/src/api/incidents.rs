@@ -6,6 +6,7 @@ use std::str::FromStr;
 use api_types::incidents::{
     Incident, IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
+use api_types::status_pages::ChangedIncident;
 use axum::Extension;
 use axum::extract::{FromRequest, Request, State};
 use axum::response::{IntoResponse as _, Response};
@@ -18,6 +19,7 @@ use super::keys::{Actor, Caller};
 use super::monitors::parse_id;
 use super::problem::{Id, Json, Problem};
 use super::query::{DEFAULT_LIMIT, Query};
+use super::status_pages::check_note;
 use crate::access::audit::Target;
 use crate::incidents::{ActionError, Filter};
 use crate::state::AppState;
@@ -99,9 +101,11 @@ pub(super) async fn create(
     Json(request): Json<NewIncident>,
 ) -> Result<Response, Problem> {
     caller.require(request.monitors.iter().map(String::as_str))?;
+    let is_public = request.public;
     let incident = state.features.incidents.create(&actor, request).await?;
     let target = Extension(Target(incident.id.to_string()));
-    Ok((StatusCode::CREATED, target, axum::Json(incident)).into_response())
+    let incident = check_note(&state, incident, is_public);
+    Ok((StatusCode::CREATED, target, incident).into_response())
 }
 
 pub(super) async fn acknowledge(
@@ -110,10 +114,11 @@ pub(super) async fn acknowledge(
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
     Action(action): Action<IncidentAction>,
-) -> Result<axum::Json<Incident>, Problem> {
+) -> Result<axum::Json<ChangedIncident>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
-    let incidents = &state.features.incidents;
-    Ok(axum::Json(incidents.acknowledge(id, &actor, action).await?))
+    let (incidents, is_public) = (&state.features.incidents, action.public);
+    let incident = incidents.acknowledge(id, &actor, action).await?;
+    Ok(check_note(&state, incident, is_public))
 }
 
 pub(super) async fn note(
@@ -122,10 +127,11 @@ pub(super) async fn note(
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
     Json(note): Json<NewNote>,
-) -> Result<axum::Json<Incident>, Problem> {
+) -> Result<axum::Json<ChangedIncident>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
-    let incidents = &state.features.incidents;
-    Ok(axum::Json(incidents.note(id, &actor, note).await?))
+    let (incidents, is_public) = (&state.features.incidents, note.public);
+    let incident = incidents.note(id, &actor, note).await?;
+    Ok(check_note(&state, incident, is_public))
 }
 
 pub(super) async fn resolve(
@@ -134,10 +140,11 @@ pub(super) async fn resolve(
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
     Action(action): Action<IncidentResolution>,
-) -> Result<axum::Json<Incident>, Problem> {
+) -> Result<axum::Json<ChangedIncident>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
-    let incidents = &state.features.incidents;
-    Ok(axum::Json(incidents.resolve(id, &actor, action).await?))
+    let (incidents, is_public) = (&state.features.incidents, action.public);
+    let incident = incidents.resolve(id, &actor, action).await?;
+    Ok(check_note(&state, incident, is_public))
 }
 
 /// Returns the ID of an incident that the caller may change. An action affects all members, so a

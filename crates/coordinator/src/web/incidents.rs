@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use api_types::deliveries::Delivery;
 use api_types::incidents::{Incident, IncidentList};
 use api_types::status::{Status, TraceComparison};
+use api_types::status_pages::ChangedIncident;
 use api_types::transitions::TransitionList;
 use axum::Extension;
 use axum::extract::Path;
 use pages::{IncidentPage, IncidentsPage};
 use serde_json::{Value, json};
 
-use super::client::{encode, with_query};
+use super::client::{decode, encode, with_query};
 use super::failure::Failure;
 use super::visit::{Page, Visit, done};
 use crate::access::keys::Scope;
@@ -124,7 +125,14 @@ pub(super) async fn resolve(Extension(visit): Extension<Visit>, Path(id): Path<S
 async fn act(visit: Visit, id: &str, action: &str, body: Value, notice: &str) -> Page {
     let path = format!("/incidents/{}", encode(id));
     match visit.api.post(&format!("{path}/{action}"), &body).await {
-        Ok(_) => done(&format!("/ui{path}"), notice),
+        Ok(response) => {
+            let is_shown = decode::<ChangedIncident>(response)
+                .await?
+                .warnings
+                .is_empty();
+            let notice = if is_shown { notice } else { "unpublished" };
+            done(&format!("/ui{path}"), notice)
+        }
         Err(failure) => page(visit.rejected(&failure), id).await,
     }
 }

@@ -18,13 +18,17 @@ use crate::state::AppState;
 pub(super) type Page = Result<Response, Failure>;
 
 /// The notice for each value of the `done` parameter. A link cannot put other text on a page.
-const NOTICES: [(&str, &str); 9] = [
+const NOTICES: [(&str, &str); 10] = [
     ("added", "The monitor was added."),
     ("paused", "The monitor was paused."),
     ("resumed", "The monitor was resumed."),
     ("approved", "The tool list was approved."),
     ("acknowledged", "The incident was acknowledged."),
     ("noted", "The note was added."),
+    (
+        "unpublished",
+        "The note was added, but no status page shows it.",
+    ),
     ("resolved", "The incident was resolved."),
     ("overridden", "The gate was overridden."),
     ("retried", "The delivery was queued again."),

@@ -3,6 +3,7 @@
 use api_types::incidents::{
     Incident, IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
+use api_types::status_pages::ChangedIncident;
 use http::StatusCode;
 use serde_json::json;
 
@@ -20,23 +21,23 @@ pub(super) fn operations() -> Vec<Operation> {
         Operation::post("/api/v1/incidents", respond, incidents::create)
             .named("createIncident", "Open a manual incident, or start a drill")
             .request_body::<NewIncident>()
-            .response::<Incident>(CREATED)
+            .response::<ChangedIncident>(CREATED)
             .errors(&[StatusCode::NOT_FOUND, StatusCode::CONFLICT]),
         Operation::get("/api/v1/incidents/{id}", read, incidents::show)
             .named("getIncident", "Get an incident with its timeline and deliveries")
-            .response::<Incident>(OK),
+            .response::<ChangedIncident>(OK),
         Operation::post("/api/v1/incidents/{id}/ack", respond, incidents::acknowledge)
             .named(
                 "acknowledgeIncident",
                 "Acknowledge an incident. This stops reminders and escalation until a failure is new or worse.",
             )
             .optional_request_body::<IncidentAction>()
-            .response::<Incident>(OK)
+            .response::<ChangedIncident>(OK)
             .errors(&[StatusCode::CONFLICT]),
         Operation::post("/api/v1/incidents/{id}/notes", respond, incidents::note)
             .named("addIncidentNote", "Add a private or public note to an incident")
             .request_body::<NewNote>()
-            .response::<Incident>(OK)
+            .response::<ChangedIncident>(OK)
             .errors(&[StatusCode::CONFLICT]),
         Operation::post("/api/v1/incidents/{id}/resolve", respond, incidents::resolve)
             .named(
@@ -44,7 +45,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "Resolve an incident. It reopens if its problem outlasts the snooze or gets worse.",
             )
             .optional_request_body::<IncidentResolution>()
-            .response::<Incident>(OK)
+            .response::<ChangedIncident>(OK)
             .errors(&[StatusCode::CONFLICT]),
     ]
 }
