@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use http::{HeaderMap, HeaderValue, StatusCode};
 use mcp::{ClientInfo, Command, Head, Plan, Sequence};
-use model::{Failure, Outcome, Phase, Reason, Step};
+use model::{CheckId, Failure, Outcome, Phase, Reason, Step};
 use verdict::{Ask, Seen};
 
 use crate::history::Target;
@@ -76,11 +76,17 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         Target::Failing(share) if roll < share => ERRORING.clone(),
         Target::Unavailable => UNAVAILABLE.clone(),
         Target::Forbidding => FORBIDDING.clone(),
+        Target::Refusing(share) if roll < share => FORBIDDING.clone(),
+        Target::Reworded => {
+            let checks = vec![CheckId::ContractBaseline];
+            (Outcome::Degraded { checks }, None)
+        }
         Target::RateLimiting => RATE_LIMITING.clone(),
         Target::Healthy
         | Target::ToolFailing
         | Target::Regional
         | Target::Failing(_)
+        | Target::Refusing(_)
         | Target::Flapping(..) => (Outcome::Ok, None),
     };
     let timeout = ask.map_or(PROBE_TIMEOUT, |ask| ask.timeout);
@@ -94,6 +100,10 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         retry_after,
         ..Seen::default()
     }
+}
+
+pub(crate) const fn has_failed(seen: &Seen) -> bool {
+    matches!(seen.outcome, Outcome::Failed(_))
 }
 
 /// Returns how long an agent stops probing a target after this result.

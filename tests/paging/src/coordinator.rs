@@ -3,19 +3,23 @@
 //! This module and its children only pass data between the cores. Their comments name the parts of
 //! `crates/coordinator` that they mirror, and must change together with them.
 
+mod dispatch;
+mod gates;
+mod outputs;
 mod problems;
 mod resources;
 mod slos;
+mod status_page;
 mod store;
 mod verdicts;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use api_types::Time;
 use api_types::incidents::{IncidentDeploy, IncidentKind, MemberState};
-use incident::internal::{TeamRule, resolve_for, set_teams};
-use incident::{Engine, MonitorInfo, Write};
+use incident::internal::{TeamRule, record_past_outage, resolve_for, set_teams};
+use incident::{Engine, MonitorInfo};
 
 use notify::Attempt;
 use notify::internal::HeartbeatGate;
@@ -23,18 +27,17 @@ use notify::outbox::{Dispatch, Outbox, Table};
 use resource::ResourceSet;
 use verdict::Seen;
 
-use crate::destinations::{Monitors, Service, named_monitors};
+use crate::destinations::{Monitors, named_monitors};
 use crate::oracle::Silence;
 use crate::truth::{MONITOR_PREFIX, Truth};
 use crate::{MINUTE, Ms, SECOND, START};
+pub(crate) use gates::GateAnswer;
+use gates::Gates;
 use slos::SloCounter;
+use status_page::StatusPage;
 use store::{Store, reread};
 pub(crate) use verdicts::Request;
 use verdicts::Verdicts;
-
-/// How long an attempt takes that gets a response, and one that gets none.
-const RESPONSE_TIME: Ms = 100;
-const REQUEST_TIMEOUT: Ms = 15 * SECOND;
 
 /// How long after a start no delayed problem opens an incident.
 const STARTUP_GRACE: Ms = 2 * MINUTE;
@@ -43,9 +46,24 @@ const STARTUP_GRACE: Ms = 2 * MINUTE;
 #[derive(Debug)]
 pub(crate) struct Finished(Dispatch, Attempt);
 
+/// A probe's result.
+#[derive(Debug, Clone)]
+pub(crate) struct Upload {
+    /// The generation of the monitor that was probed.
+    pub(crate) generation: u64,
+    /// Whether the probe ran only because of a gate.
+    pub(crate) is_extra: bool,
+    pub(crate) seen: Seen,
+}
+
 pub(crate) struct Coordinator {
     verdicts: Verdicts,
     slo: SloCounter,
+    /// By monitor.
+    gates: Vec<Gates>,
+    page: StatusPage,
+    /// The open manual incident of each monitor.
+    announcements: BTreeMap<usize, u64>,
     engine: Engine,
     outbox: Outbox,
     heartbeat: HeartbeatGate,
@@ -96,6 +114,9 @@ impl Coordinator {
         let mut coordinator = Self {
             verdicts: Verdicts::new(truth),
             slo: SloCounter::new(truth, now),
+            gates: truth.monitors.iter().map(|_| Gates::default()).collect(),
+            page: StatusPage::new(truth, now),
+            announcements: BTreeMap::new(),
             engine: Engine::default(),
             outbox: Outbox::default(),
             heartbeat: HeartbeatGate::default(),
@@ -125,6 +146,8 @@ impl Coordinator {
         (self.started_at, self.has_work) = (now, true);
         self.verdicts.start(truth, now);
         self.slo.start(now);
+        self.page.start(now);
+        self.gates.iter_mut().for_each(|it| it.restart(now));
         self.heartbeat = HeartbeatGate::default();
         self.engine = Engine::new(self.store.last_id);
         for (id, _) in self.store.headers.iter().filter(|(_, it)| !it.is_final) {
@@ -169,6 +192,9 @@ impl Coordinator {
     pub(crate) fn handle_monitor(&mut self, truth: &Truth, index: usize, now: Ms) {
         self.verdicts.handle_monitor(truth, index, now);
         self.apply_transitions(truth, now);
+        if !truth.monitors[index].exists {
+            self.page.handle_deletion(&truth.monitors[index].name, now);
+        }
         self.scan(truth, now);
     }
 
@@ -189,12 +215,16 @@ impl Coordinator {
         truth: &Truth,
         monitor: usize,
         agent: usize,
-        generation: u64,
-        seen: Seen,
+        upload: Upload,
         now: Ms,
     ) {
-        self.slo.handle_result(monitor, agent, &seen, now);
-        if generation == truth.monitors[monitor].generation {
+        let seen = upload.seen;
+        if !upload.is_extra {
+            self.slo.handle_result(monitor, agent, &seen, now);
+        }
+        self.gates[monitor].handle_result(agent, &seen, now);
+        self.page.handle_result(now);
+        if upload.generation == truth.monitors[monitor].generation {
             self.verdicts.handle_result(monitor, agent, seen, now);
         }
     }
@@ -245,12 +275,17 @@ impl Coordinator {
                 format!("{name}: {} {:?} {:?}", it.verdict, it.scope, it.reason)
             });
             let change = verdicts::verdict_change(name, monitor_info(truth, index), &it);
+            self.page.handle_transition(name, &it, now);
+            let past = verdict::internal::is_past_outage(&it).then(|| change.clone());
             let [mut availability, mesh] = change.observations();
             if availability.condition().is_some() {
                 availability.deploy = latest_deploy(truth, index, it.at);
             }
             self.engine.handle_observation(availability, now);
             self.engine.handle_observation(mesh, now);
+            if let Some(change) = past {
+                record_past_outage(&mut self.engine, change, it.since, now);
+            }
             self.has_work = true;
         }
     }
@@ -263,7 +298,10 @@ impl Coordinator {
             let members = members.filter(|it| states.iter().any(|state| it.state == *state));
             members.fold(0, |all, it| all | named_monitors(&it.monitor))
         };
-        let is_availability = |it: &&incident::Record| it.header.kind == IncidentKind::Availability;
+        let is_availability = |it: &&incident::Record| {
+            it.header.kind == IncidentKind::Availability
+                && !self.announcements.values().any(|id| *id == it.header.id)
+        };
         let ongoing = |record| with(record, &[MemberState::Failing, MemberState::Muted]);
         let own = self.engine.record(id).filter(is_availability)?;
         let all = self.engine.records().filter(is_availability);
@@ -285,95 +323,5 @@ impl Coordinator {
         };
         self.has_work = true;
         result.is_ok() && !(is_resolved && silence == Silence::Resolved(None))
-    }
-
-    fn route(&mut self, id: u64, now: Ms) {
-        let incident = match self.engine.record(id) {
-            Some(record) => Some(record.render(|_| true)),
-            None => self.store.record(id).map(|it| it.render(|_| true)),
-        };
-        if let Some(it) = &incident {
-            self.note(now, || {
-                let members = it.members.iter();
-                let members = members.map(|it| format!("{} {}", it.monitor, it.state));
-                let (members, raised) = (Vec::from_iter(members), it.raised_at);
-                format!(
-                    "  #{id} {} {} {} raised {raised} {members:?}",
-                    it.kind, it.severity, it.state
-                )
-            });
-        }
-        self.outbox.handle_incident(id, incident, now);
-    }
-
-    /// Mirrors `incidents::Edit::commit`.
-    fn commit(&mut self, now: Ms) {
-        let (store, mut changed) = (&mut self.store, Vec::new());
-        for write in self.engine.take_writes() {
-            match write {
-                Write::Header { header, is_changed } => {
-                    changed.extend(is_changed.then_some(header.id));
-                    store.headers.insert(header.id, *header);
-                }
-                Write::Member(id, name, member) => drop(store.members.insert((id, name), *member)),
-                Write::Entry(id, number, Some(it)) => drop(store.entries.insert((id, number), it)),
-                Write::Entry(id, number, None) => drop(store.entries.remove(&(id, number))),
-                Write::Track(subject, Some(track)) => drop(store.tracks.insert(subject, track)),
-                Write::Track(subject, None) => drop(store.tracks.remove(&subject)),
-            }
-        }
-        store.last_id = self.engine.last_id();
-        for id in changed {
-            self.route(id, now);
-        }
-    }
-
-    /// Stores all changes and makes the attempts that are due, as `notifications::dispatcher` does.
-    /// Returns each attempt with its duration.
-    pub(crate) fn dispatch(
-        &mut self,
-        truth: &Truth,
-        services: &mut [Service],
-        now: Ms,
-    ) -> Vec<(Ms, Finished)> {
-        self.apply_transitions(truth, now);
-        if !std::mem::take(&mut self.has_work) {
-            return Vec::new();
-        }
-        self.commit(now);
-        self.outbox.handle_timeout(now);
-        let stored = self.outbox.mark();
-        for write in self.outbox.take_writes() {
-            match write.value {
-                Some(value) => self.store.outbox.insert((write.table, write.key), value),
-                None => self.store.outbox.remove(&(write.table, write.key)),
-            };
-        }
-        let dispatches = self.outbox.poll_dispatch(stored, now);
-        self.outbox_due = self.outbox.poll_timeout().max(now + 1);
-        let attempt = |dispatch| self.attempt(dispatch, services, now);
-        dispatches.into_iter().map(attempt).collect()
-    }
-
-    fn attempt(&mut self, dispatch: Dispatch, services: &mut [Service], now: Ms) -> (Ms, Finished) {
-        let mut duration = RESPONSE_TIME;
-        let mut post = |url: &str, body: &serde_json::Value| {
-            let service = &mut services[resources::destination_of(url, body)];
-            let response = service.post(body, now);
-            if response.is_none() {
-                duration = REQUEST_TIMEOUT;
-            }
-            self.note(now, || {
-                let action = body["event_action"].as_str().unwrap_or_default();
-                let key = body["dedup_key"].as_str().unwrap_or_default();
-                let (place, headline) = (service.destination, dispatch.notification.headline());
-                format!("    {place:?} {response:?} {action} {key} {headline}")
-            });
-            response.map(|(status, after)| (status, after.map(Duration::from_millis)))
-        };
-        let (spec, state) = (&dispatch.channel.spec, &dispatch.state);
-        let attempt =
-            notify::internal::attempt(spec, &dispatch.notification, state, now, &mut post);
-        (duration, Finished(dispatch, attempt))
     }
 }

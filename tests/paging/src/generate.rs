@@ -2,7 +2,9 @@
 
 use fastrand::Rng;
 
-use crate::history::{Channel, Destination, History, Receiver, Route, Setup, Slo, Step, Target};
+use crate::history::{
+    Channel, Destination, History, Pipeline, Receiver, Route, Setup, Slo, Step, Target,
+};
 
 /// Steps are added until they span this many seconds.
 const DURATION: u64 = 45 * 60;
@@ -95,6 +97,38 @@ fn change_target(rng: &mut Rng, setup: &Setup) -> Step {
     }
 }
 
+/// Turns some changes of targets into releases, and adds the steps that concern gates and the page.
+fn add_releases(rng: &mut Rng, setup: &Setup, steps: Vec<(u64, Step)>) -> Vec<(u64, Step)> {
+    use Pipeline::{Anonymous, Backdated, Latest, Numbered, Retrying, Unmarked};
+    let all = [Numbered, Backdated, Retrying, Latest, Unmarked, Anonymous];
+    let pipelines = [pick(rng, &all), pick(rng, &all)];
+    let mut changed = Vec::new();
+    for (mut wait, mut step) in steps {
+        if wait > 1 && rng.bool() {
+            let (monitor, before) = (rng.usize(..setup.monitors.min(2)), rng.u64(1..wait));
+            let release =
+                |rng: &mut Rng, target| Step::Release(monitor, pick(rng, &pipelines), target);
+            let added = match rng.u8(..12) {
+                0 | 1 => Step::Withdraw(monitor),
+                2 => Step::Announce(monitor),
+                3 => release(rng, Target::Reworded),
+                4 => release(rng, Target::Refusing(75)),
+                5 => release(rng, Target::Erroring),
+                _ => release(rng, Target::Healthy),
+            };
+            changed.push((before, added));
+            wait -= before;
+        }
+        if let Step::Set(monitor, target) = step
+            && rng.bool()
+        {
+            step = Step::Release(monitor, pick(rng, &pipelines), target);
+        }
+        changed.push((wait, step));
+    }
+    changed
+}
+
 /// Returns the history of a seed.
 #[must_use]
 pub fn generate(seed: u64) -> History {
@@ -128,6 +162,9 @@ pub fn generate(seed: u64) -> History {
         };
         steps.push((wait, family(rng, &setup)));
         elapsed += wait;
+    }
+    if rng.u8(..4) == 0 {
+        steps = add_releases(rng, &setup, steps);
     }
     History { setup, steps }
 }

@@ -76,6 +76,42 @@ pub enum Target {
     Failing(u8),
     /// The server is stopped for the first number of seconds and healthy for the second, in turns.
     Flapping(u64, u64),
+    /// This percentage of probes gets status 403.
+    Refusing(u8),
+    /// Every probe succeeds, but a tool's description is not the approved one.
+    Reworded,
+}
+
+impl Target {
+    /// Returns whether every request is served.
+    pub(crate) const fn serves(self) -> bool {
+        matches!(self, Self::Healthy | Self::Reworded)
+    }
+
+    /// Returns whether the server turns the monitor away, which says nothing about its users.
+    pub(crate) const fn refuses(self) -> bool {
+        matches!(
+            self,
+            Self::Forbidding | Self::RateLimiting | Self::Refusing(_)
+        )
+    }
+}
+
+/// How a pipeline records a release and asks for its gate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pipeline {
+    /// It records a new version, and names that deploy.
+    Numbered,
+    /// The same, with a marker that is dated 10 minutes back.
+    Backdated,
+    /// The same, but it tries a version again that has just been rolled back.
+    Retrying,
+    /// It records every release as `latest` with a new revision, and names that version.
+    Latest,
+    /// It records nothing, and names a new version.
+    Unmarked,
+    /// It records a new version, and names nothing.
+    Anonymous,
 }
 
 /// A notification channel.
@@ -179,6 +215,12 @@ pub enum Step {
     SetAll(Target),
     /// A deploy of a server is recorded.
     Deploy(usize),
+    /// A pipeline deploys and gates a release that behaves as the target says.
+    Release(usize, Pipeline, Target),
+    /// A person restores a server's previous version, and records that.
+    Withdraw(usize),
+    /// A person opens a critical incident with a public note about a server, or resolves it.
+    Announce(usize),
     /// The person behind a pager acknowledges its incidents in Parallax.
     Acknowledge(Channel),
     /// The person behind a pager acknowledges its alerts in PagerDuty, which Parallax cannot see.

@@ -1,8 +1,8 @@
 //! Checks the promises about alerts against the real cores, in virtual time.
 //!
 //! A [`History`] is a setup and a list of steps. [`run`] plays it: modelled agents probe modelled
-//! targets, the real verdict engine, SLO rules, incident engine and outbox react, and modelled
-//! destinations receive the real requests. The oracle compares what they hold with the injected
+//! targets, the real cores react, and modelled destinations, pipelines and visitors receive the
+//! real requests, gate decisions and status page. The oracle compares these with the injected
 //! truth. `docs/design/paging-simulation.md` describes the method.
 //!
 //! Only `coordinator` and `agents` use Parallax's crates. The oracle shares no code with them.
@@ -13,6 +13,7 @@ mod destinations;
 mod generate;
 mod history;
 mod oracle;
+mod public;
 mod shrink;
 #[cfg(test)]
 mod tests;
@@ -20,7 +21,9 @@ mod truth;
 mod world;
 
 pub use generate::generate;
-pub use history::{Channel, Destination, History, Receiver, Route, Setup, Slo, Step, Target};
+pub use history::{
+    Channel, Destination, History, Pipeline, Receiver, Route, Setup, Slo, Step, Target,
+};
 pub use oracle::{Promise, Violation};
 pub use shrink::shrink;
 pub use world::{Report, run, trace};

@@ -26,14 +26,22 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let (mut seconds, mut alerts_due) = (0, 0);
+    let (mut seconds, mut counts) = (0, [0; 4]);
     let mut failures = BTreeMap::new();
     for seed in first..first.saturating_add(count) {
         let history = generate(seed);
         match run(&history) {
             Ok(report) => {
                 seconds += report.seconds;
-                alerts_due += u64::from(report.alerts_due);
+                let own = [
+                    report.alerts_due,
+                    report.public_incidents,
+                    report.promotions,
+                    report.rollbacks,
+                ];
+                for (count, own) in counts.iter_mut().zip(own) {
+                    *count += u64::from(own);
+                }
             }
             Err(violation) => {
                 let seen: &mut u64 = failures
@@ -54,9 +62,11 @@ fn main() -> ExitCode {
         println!("{count:7} {promise:?}: {rule}");
     }
     let (failed, hours) = (failures.values().sum::<u64>(), seconds / 3600);
+    let [alerts_due, published, promoted, rolled_back] = counts;
     println!(
         "{failed} of {count} histories broke a promise. The others lasted {hours} hours, in which \
-         {alerts_due} alerts were due."
+         {alerts_due} alerts were due, {published} incidents were published, {promoted} releases \
+         were promoted and {rolled_back} rolled back."
     );
     ExitCode::from(u8::from(failed > 0))
 }

@@ -1,12 +1,15 @@
 //! Checks the promises against the injected truth and what the destinations hold.
 //!
 //! The oracle uses none of Parallax's code or state. Besides the truth and the destinations, it
-//! sees only what a person would: the heartbeat, the warnings about routes, and the incident on
-//! which somebody acts. Every deadline starts only when Parallax could have met it.
+//! sees only what a person would: the heartbeat, the warnings about routes, the incident on which
+//! somebody acts, a gate's answer, the SLO's figures and the status page. Every deadline starts only when Parallax could have met it.
 
 mod alerts;
+mod figures;
 mod mesh;
 mod messages;
+mod public;
+mod releases;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -17,10 +20,11 @@ use crate::history::{Channel, Destination, Route, Step, Target};
 use crate::truth::Truth;
 use crate::world::Report;
 use crate::{MINUTE, Ms, SECOND, START};
+use figures::Ledger;
+pub(crate) use figures::SloFigures;
+use public::Visitor;
+use releases::Releases;
 use watch::Watch;
-
-/// The largest number of monitors that a message names. Above it, only pages are counted.
-const MAX_NAMED: usize = 8;
 
 /// How long after its repair a destination may still wait for a retry.
 const RETRY_ALLOWANCE: Ms = 2 * MINUTE;
@@ -45,6 +49,12 @@ pub enum Promise {
     CannotPageIsReported,
     /// Only those concerned are paged, and on enough evidence.
     OnlyThoseConcerned,
+    /// Time without evidence is not success, and no failure is left out.
+    UnobservedIsNotHealthy,
+    /// A gate decides about the release that it probed.
+    GateJudgesItsRelease,
+    /// The public page shows what users experienced.
+    PageShowsExperience,
     /// Every page has a cause of its own.
     NoNoise,
 }
@@ -107,6 +117,9 @@ pub(crate) struct Oracle {
     pub(crate) steps: usize,
     pub(crate) report: Report,
     watches: Vec<Watch>,
+    releases: Vec<Releases>,
+    visitor: Visitor,
+    ledger: Ledger,
     /// When a destination first showed each incident.
     first_shown: BTreeMap<Option<u64>, Ms>,
     outlets: [Outlet; Destination::COUNT],
@@ -151,12 +164,13 @@ fn is_escalated(truth: &Truth, monitor: usize, channel: Channel) -> bool {
 
 impl Oracle {
     pub(crate) fn new(truth: &Truth) -> Self {
-        let named = truth.monitors.iter();
-        let named = named.filter(|_| truth.monitors.len() <= MAX_NAMED);
         let mut oracle = Self {
             steps: 0,
             report: Report::default(),
-            watches: named.map(|_| Watch::default()).collect(),
+            watches: truth.watched().iter().map(|_| Watch::default()).collect(),
+            releases: truth.monitors.iter().map(|_| Releases::default()).collect(),
+            visitor: Visitor::default(),
+            ledger: Ledger::default(),
             first_shown: BTreeMap::new(),
             outlets: Default::default(),
             running_since: START,
@@ -191,7 +205,11 @@ impl Oracle {
     pub(crate) fn handle_step(&mut self, step: Step, truth: &Truth, now: Ms) {
         let monitors = truth.monitors.len() as u32;
         let pages_for = |target| match target {
-            Target::Healthy | Target::Forbidding | Target::RateLimiting => 0,
+            Target::Healthy
+            | Target::Reworded
+            | Target::Forbidding
+            | Target::RateLimiting
+            | Target::Refusing(_) => 0,
             // Which probes fail is chance, and so is the number of outages.
             Target::Failing(_) | Target::Flapping(..) => 1000,
             Target::Stopped
@@ -206,7 +224,7 @@ impl Oracle {
             .iter()
             .any(|it| it.target == Target::Regional);
         self.page_budget += match step {
-            Step::Set(_, target) => pages_for(target),
+            Step::Set(_, target) | Step::Release(_, _, target) => pages_for(target),
             Step::SetAll(target) => pages_for(target) * monitors,
             Step::Maintenance(..) => 1,
             Step::Pause(..) | Step::Create(_) | Step::Delete(_) | Step::Relabel(_) => {
@@ -223,6 +241,8 @@ impl Oracle {
                 monitors * u32::from(is_regional)
             }
             Step::Deploy(_)
+            | Step::Withdraw(_)
+            | Step::Announce(_)
             | Step::Acknowledge(_)
             | Step::AcknowledgeAtPager(_)
             | Step::Answer(..)
@@ -241,6 +261,7 @@ impl Oracle {
     /// Records that the truth has changed.
     pub(crate) fn observe(&mut self, truth: &Truth, now: Ms) {
         self.changed_at = now;
+        self.ledger.handle_change(now);
         self.update(truth, now);
     }
 
@@ -315,6 +336,12 @@ impl Oracle {
             self.check_leftovers(truth, service, now)?;
         }
         self.check_failing_channels(truth, services, now)
+    }
+
+    /// Checks the status page and the gates. Call this every few seconds.
+    pub(crate) fn check_outputs(&self, truth: &Truth, now: Ms) -> Result<(), Violation> {
+        self.check_components(truth, now)?;
+        self.check_gates(truth, now)
     }
 
     fn update_outlet(&mut self, truth: &Truth, service: &Service, now: Ms) {

@@ -66,6 +66,9 @@ fn simplifications(history: &History) -> Vec<History> {
         if let Step::SetAll(target) = step {
             add(&|it| it.steps[index].1 = Step::Set(0, target));
         }
+        if let Step::Release(monitor, _, target) = step {
+            add(&|it| it.steps[index].1 = Step::Set(monitor, target));
+        }
         if let Step::Set(monitor, _) = step {
             add(&|it| it.steps[index].1 = Step::Set(monitor, Target::Stopped));
         }

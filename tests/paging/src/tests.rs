@@ -35,13 +35,15 @@ fn fleets() -> impl Iterator<Item = Setup> {
 
 #[test]
 fn seeded_histories_break_no_promise() {
-    let mut alerts_due = 0;
+    let (mut alerts_due, mut outputs) = (0, [0; 3]);
     for seed in 0..SAMPLE {
         let history = generate(seed);
         match run(&history) {
             Ok(report) => {
                 assert!(report.seconds >= 3600, "seed {seed}: {report:?}");
                 alerts_due += u64::from(report.alerts_due);
+                let own = [report.public_incidents, report.promotions, report.rollbacks];
+                outputs = std::array::from_fn(|at| outputs[at] + own[at]);
             }
             Err(violation) => {
                 let (history, violation) = shrink(history, violation);
@@ -50,6 +52,7 @@ fn seeded_histories_break_no_promise() {
         }
     }
     assert!(alerts_due > 2 * SAMPLE, "only {alerts_due} alerts were due");
+    assert!(outputs.iter().all(|count| *count >= 30), "{outputs:?}");
 }
 
 #[test]

@@ -9,6 +9,16 @@ pub(crate) const ESCALATE_AFTER: Ms = 5 * MINUTE;
 /// The timeout of a probe.
 pub(crate) const PROBE_TIMEOUT: Ms = 10 * SECOND;
 
+/// The rules of every gate. Every second one stays armed after its promotion.
+pub(crate) const WARMUP: Ms = 10 * SECOND;
+pub(crate) const OBSERVE_FOR: Ms = MINUTE;
+pub(crate) const GATE_INTERVAL: Ms = 5 * SECOND;
+pub(crate) const GATE_TIMEOUT: Ms = 3 * MINUTE;
+pub(crate) const ARMED_FOR: Ms = 2 * MINUTE;
+
+/// The largest number of monitors that a message names. Above it, only pages are counted.
+const MAX_NAMED: usize = 8;
+
 /// The prefix of every monitor's name, which its index follows.
 pub(crate) const MONITOR_PREFIX: &str = "srv";
 
@@ -28,12 +38,27 @@ pub(crate) struct Monitor {
     pub(crate) deploys: Vec<Ms>,
     /// When the latest successful probe started.
     pub(crate) succeeded_at: Ms,
+    /// When the latest probe started in which the protocol worked, whatever the tool did.
+    pub(crate) passed_at: Ms,
+    /// When the latest probe started that was not refused.
+    pub(crate) answered_at: Ms,
     pub(crate) failed_probes: u32,
+    /// The successful probes of the regular schedule.
+    pub(crate) regular_successes: u64,
+    /// The version of each release, oldest first.
+    pub(crate) releases: Vec<String>,
+    /// Whether a person has an open public incident about the server, and when that last changed.
+    pub(crate) is_announced: bool,
+    pub(crate) announced_at: Ms,
 }
 
 impl Monitor {
     pub(crate) const fn is_probed(&self) -> bool {
         self.exists && !self.is_paused
+    }
+
+    pub(crate) fn next_version(&self) -> String {
+        format!("1.{}", self.releases.len())
     }
 }
 
@@ -82,7 +107,13 @@ impl Truth {
             generation: 1,
             deploys: Vec::new(),
             succeeded_at: 0,
+            passed_at: START,
+            answered_at: START,
             failed_probes: 0,
+            regular_successes: 0,
+            releases: Vec::new(),
+            is_announced: false,
+            announced_at: 0,
         };
         let channel = |channel| {
             let destination = match channel {
@@ -105,6 +136,15 @@ impl Truth {
             is_running: true,
             channels: Channel::ALL.map(channel),
             routes: Route::ALL.map(|route| setup.has_routes && route != Route::Rollback),
+        }
+    }
+
+    /// Returns the monitors that the oracle follows one by one.
+    pub(crate) fn watched(&self) -> &[Monitor] {
+        if self.monitors.len() <= MAX_NAMED {
+            &self.monitors
+        } else {
+            &[]
         }
     }
 

@@ -1,14 +1,15 @@
 //! Plays a history in virtual time.
 
 mod probes;
+mod releases;
 mod steps;
 
 use std::collections::BTreeMap;
 
 use fastrand::Rng;
-use verdict::{Ask, Seen};
+use verdict::Ask;
 
-use crate::coordinator::{Coordinator, Finished};
+use crate::coordinator::{Coordinator, Finished, Upload};
 use crate::destinations::Service;
 use crate::history::{Channel, Destination, History, Receiver, Step, Target};
 use crate::oracle::{Oracle, Violation};
@@ -37,6 +38,12 @@ pub struct Report {
     pub(crate) resolutions: [u32; Destination::COUNT],
     /// How often a monitor had been down for long enough that a destination had to hold an alert.
     pub alerts_due: u32,
+    /// How many releases were promoted.
+    pub promotions: u32,
+    /// How many releases were rolled back.
+    pub rollbacks: u32,
+    /// How many incidents the status page published.
+    pub public_incidents: u32,
 }
 
 impl Report {
@@ -59,11 +66,13 @@ enum Event {
     Tick,
     /// An agent's scheduled probe is due.
     Slot(usize, usize),
+    /// A probe is due because a gate runs.
+    ExtraSlot(usize, usize),
     Confirm(usize, usize, Ask),
     /// A probe that started at this time has not ended yet.
     Slow(usize, usize, Ms),
-    /// A probe of this generation of the monitor ends.
-    Result(usize, usize, u64, Box<Seen>),
+    /// A probe ends.
+    Result(usize, usize, Box<Upload>),
     /// A flapping target changes its state, if it still has this rhythm.
     Flap(usize),
     /// An attempt to notify ends.
@@ -136,6 +145,7 @@ impl World {
         for monitor in 0..setup.monitors {
             for agent in 0..setup.agents {
                 let offset = interval * agent as Ms / setup.agents as Ms + 3700 * monitor as Ms;
+                world.probers[monitor][agent].next_slot = START + offset % interval;
                 world.schedule(offset % interval, Event::Slot(monitor, agent));
             }
         }
@@ -165,6 +175,11 @@ impl World {
             }
         }
         self.advance(FINAL_PERIOD)?;
+        if self.now < self.horizon {
+            let (uptimes, slo) = self.coordinator.figures(self.now);
+            self.oracle
+                .check_figures(&self.truth, &uptimes, slo, self.now)?;
+        }
         self.oracle.report.seconds = (self.now - START) / SECOND;
         Ok(self.oracle.report.clone())
     }
@@ -211,16 +226,15 @@ impl World {
                 }
                 self.oracle
                     .check(&self.truth, &mut self.services, self.now)?;
+                self.read_outputs()?;
             }
-            Event::Slot(monitor, agent) => {
-                self.schedule(self.truth.interval(), Event::Slot(monitor, agent));
-                self.start_probe(monitor, agent, None);
+            Event::Slot(monitor, agent) => self.use_slot(monitor, agent),
+            Event::ExtraSlot(monitor, agent) => self.use_extra_slot(monitor, agent),
+            Event::Confirm(monitor, agent, ask) => {
+                self.start_probe(monitor, agent, Some(&ask), false)
             }
-            Event::Confirm(monitor, agent, ask) => self.start_probe(monitor, agent, Some(&ask)),
             Event::Slow(monitor, agent, began) => self.report_slow(monitor, agent, began),
-            Event::Result(monitor, agent, generation, seen) => {
-                self.end_probe(monitor, agent, generation, *seen);
-            }
+            Event::Result(monitor, agent, upload) => self.end_probe(monitor, agent, *upload),
             Event::Flap(monitor) => self.flap(monitor),
             Event::Attempt(finished) => {
                 let jitter = self.rng.f64();
@@ -234,6 +248,24 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Reads the gates, the status page and the SLO, as pipelines and visitors do.
+    fn read_outputs(&mut self) -> Result<(), Violation> {
+        self.oracle.account(&self.truth, TICK, self.now);
+        if !self.truth.is_running {
+            return Ok(());
+        }
+        self.run_gates()?;
+        let (truth, now) = (&self.truth, self.now);
+        if let Some(page) = self.coordinator.poll_page(now) {
+            self.oracle.handle_page(truth, page, now)?;
+        }
+        if now.is_multiple_of(MINUTE) {
+            let passes = self.coordinator.passes_slo_check(truth, now);
+            self.oracle.handle_slo_check(truth, passes, now)?;
+        }
+        self.oracle.check_outputs(truth, now)
     }
 
     /// Carries out what the coordinator has asked for.

@@ -6,13 +6,14 @@ use api_types::incidents::{IncidentKind, IncidentSeverity};
 use incident::{Group, Signal, Subject};
 use model::Outcome;
 use model::verdict::Verdict;
-use slo::internal::{Alerts, Grade, Timing, count, mark_paged};
+use slo::internal::{Alerts, Grade, Timing, count, is_countable, mark_paged, staleness};
 use slo::{Counts, Criteria, Objective, Period, Probe, Series, Witness};
 use verdict::{Seen, Transition};
 
 use super::problems::condition;
 use super::verdicts::{AGENTS, Verdicts};
 use crate::history::Slo;
+use crate::oracle::SloFigures;
 use crate::truth::Truth;
 use crate::{MINUTE, Ms, SECOND};
 
@@ -55,6 +56,8 @@ pub(super) struct SloCounter {
     is_single_witness: bool,
     has_bad_probes: bool,
     series: Series,
+    /// The successes that were counted before the history began.
+    earlier: u64,
     alerts: Alerts,
     uncounted: VecDeque<StoredProbe>,
     /// The bad probes that were counted outside an outage.
@@ -101,6 +104,7 @@ impl SloCounter {
             let (probe, mut counts) = (counter.probe(0, Outcome::Ok), Counts::default());
             for _ in 0..(setup.monitors * setup.agents) as u64 * 60 / setup.interval {
                 Criteria::default().count(&probe, &mut counts);
+                counter.earlier += 60;
             }
             for minute in 1..=60 {
                 counter
@@ -136,7 +140,10 @@ impl SloCounter {
         if self.is_defined && seen.confirms.is_none() {
             self.uncounted.push_back(StoredProbe {
                 monitor,
-                probe: self.probe(agent, seen.outcome.clone()),
+                probe: Probe {
+                    duration_us: seen.took * 1000,
+                    ..self.probe(agent, seen.outcome.clone())
+                },
                 at: seen.began,
                 received_at: now,
             });
@@ -176,6 +183,24 @@ impl SloCounter {
         if self.has_bad_probes && now.is_multiple_of(EVALUATION_INTERVAL) {
             self.evaluate(truth, now);
         }
+    }
+
+    /// Returns whether the SLO exists and calls its figures current, as `slos::summarise` does.
+    pub(super) fn is_current(&self, truth: &Truth, verdicts: &Verdicts, now: Ms) -> bool {
+        let mut monitors = truth.monitors.iter().enumerate();
+        let has_monitor = monitors.any(|(index, monitor)| {
+            let verdict = verdicts.verdict(index);
+            verdict.is_some_and(|verdict| is_countable(verdict, monitor.is_paused))
+        });
+        self.is_defined && staleness(&self.series, has_monitor, now / SECOND).is_none()
+    }
+
+    pub(super) fn figures(&self, now: Ms) -> Option<SloFigures> {
+        let window = OBJECTIVE.window(&self.series, now / SECOND);
+        self.is_defined.then(|| SloFigures {
+            good: window.good - self.earlier,
+            bad: window.total - window.good,
+        })
     }
 
     fn evaluate(&mut self, truth: &Truth, now: Ms) {

@@ -5,13 +5,12 @@ use std::collections::VecDeque;
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
 use incident::{MonitorInfo, VerdictChange};
-use model::Outcome;
 use model::verdict::{Fault, Verdict};
 use verdict::{
     Ask, Attested, Call, Evaluator, Evidence, Mesh, Policy, Seen, SelfTest, Transition, Witness,
 };
 
-use crate::agents::TOOL;
+use crate::agents::{TOOL, has_failed};
 use crate::truth::{Link, PROBE_TIMEOUT, Truth};
 use crate::{Ms, SECOND};
 
@@ -124,7 +123,7 @@ impl Verdicts {
             for (agent, seen, at) in &entry.evidence {
                 let agent = AGENTS[*agent].0;
                 evaluator.handle_outcome(agent, seen, &self.mesh, *at);
-                if seen.outcome != Outcome::Ok {
+                if has_failed(seen) {
                     evaluator.handle_attestation(agent, seen.seq, Attested::Full, &self.mesh, *at);
                 }
             }
@@ -232,7 +231,7 @@ impl Verdicts {
     pub(super) fn handle_result(&mut self, index: usize, agent: usize, seen: Seen, now: Ms) {
         let name = AGENTS[agent].0;
         self.evaluate(index, |evaluator, mesh| {
-            if seen.outcome == Outcome::Ok {
+            if !has_failed(&seen) {
                 return evaluator.handle_outcome(name, &seen, mesh, now);
             }
             mesh.handle_failure(name, &evaluator.policy().hosting, now);
@@ -274,7 +273,17 @@ impl Verdicts {
     }
 
     pub(super) fn verdict(&self, index: usize) -> Option<Verdict> {
-        Some(self.entries[index].evaluator.as_ref()?.standing().verdict)
+        self.standing(index).map(|(verdict, _)| verdict)
+    }
+
+    /// Returns a monitor's verdict and its start.
+    pub(super) fn standing(&self, index: usize) -> Option<(Verdict, Ms)> {
+        let standing = self.entries[index].evaluator.as_ref()?.standing();
+        Some((standing.verdict, standing.since))
+    }
+
+    pub(super) fn evidence(&self, index: usize) -> impl Iterator<Item = &Seen> {
+        self.entries[index].evidence.iter().map(|(_, seen, _)| seen)
     }
 
     /// Returns the number of a monitor's independent witnesses, and its quorum.

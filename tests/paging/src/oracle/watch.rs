@@ -89,7 +89,13 @@ pub(super) struct Watch {
     /// Until when an earlier change can delay the verdict.
     obscured_until: Ms,
     /// When the server last failed for one region.
-    regional_at: Ms,
+    pub(super) regional_at: Ms,
+    /// When users last had a problem, and when the monitor was first turned away. 0 for never.
+    pub(super) harmed_at: Ms,
+    pub(super) first_refused_at: Ms,
+    /// The server's behaviour, and since when it has had it.
+    target: Option<Target>,
+    pub(super) target_since: Ms,
 }
 
 /// Returns how long Parallax may take to reach a verdict and to send it.
@@ -141,11 +147,9 @@ impl Watch {
             }
         }
 
+        self.update_target(monitor.target, now);
         if monitor.target == Target::RateLimiting {
             self.obscured_until = self.obscured_until.max(now + RATE_LIMIT_PAUSE);
-        }
-        if monitor.target == Target::Regional {
-            self.regional_at = now;
         }
         let before = std::mem::replace(&mut self.view, (monitor.generation, connected));
         if before.1 & !connected != 0 && truth.is_running {
@@ -165,6 +169,26 @@ impl Watch {
             self.unprobed_at = now;
         }
         self.update_routes(truth, index, now);
+    }
+
+    fn update_target(&mut self, target: Target, now: Ms) {
+        let before = self.target.replace(target);
+        if before != Some(target) {
+            self.target_since = now;
+        }
+        if [before, Some(target)]
+            .iter()
+            .flatten()
+            .any(|it| !it.serves() && !it.refuses())
+        {
+            self.harmed_at = now;
+        }
+        if target.refuses() && self.first_refused_at == 0 {
+            self.first_refused_at = now;
+        }
+        if target == Target::Regional {
+            self.regional_at = now;
+        }
     }
 
     fn update_routes(&mut self, truth: &Truth, index: usize, now: Ms) {
@@ -220,8 +244,10 @@ const fn condition(target: Target, connected: u8) -> Condition {
         Target::Failing(_) => Condition::Impaired(Scope::Server),
         // The only connected agent cannot tell a regional fault from an outage.
         Target::Regional if connected <= 1 => Condition::Impaired(Scope::Server),
-        Target::Regional | Target::Forbidding | Target::RateLimiting => {
-            Condition::Impaired(Scope::Nothing)
-        }
+        Target::Regional
+        | Target::Forbidding
+        | Target::RateLimiting
+        | Target::Refusing(_)
+        | Target::Reworded => Condition::Impaired(Scope::Nothing),
     }
 }

@@ -1,10 +1,9 @@
 //! The agents: their probes, their pauses, and the results that they buffer.
 
-use model::Outcome;
-use verdict::{Ask, Seen};
+use verdict::Ask;
 
 use super::{Event, World};
-use crate::coordinator::Request;
+use crate::coordinator::{Request, Upload};
 use crate::history::Target;
 use crate::truth::Link;
 use crate::{Ms, SECOND, agents};
@@ -22,18 +21,48 @@ pub(super) struct Prober {
     limited_until: Ms,
     /// The end of the pause that the coordinator asked for.
     told_until: Ms,
-    /// The results that wait for a connection, each with the monitor's generation.
-    spool: Vec<(u64, Seen)>,
+    /// The results that wait for a connection.
+    spool: Vec<Upload>,
+    /// When the latest scheduled probe ends. The agent skips the slots until then.
+    busy_until: Ms,
+    pub(super) next_slot: Ms,
+    /// Whether the agent was last told that a gate runs, and whether an extra slot is scheduled.
+    pub(super) is_gated: bool,
+    pub(super) has_extra_slots: bool,
+}
+
+impl Prober {
+    /// Returns the start of each failed probe that waits for a connection.
+    pub(super) fn unsent_failures(&self) -> impl Iterator<Item = Ms> {
+        let failed = self.spool.iter().filter(|it| agents::has_failed(&it.seen));
+        failed.map(|it| it.seen.began)
+    }
 }
 
 impl World {
-    pub(super) fn start_probe(&mut self, monitor: usize, agent: usize, ask: Option<&Ask>) {
+    pub(super) fn use_slot(&mut self, monitor: usize, agent: usize) {
+        let (prober, interval) = (&mut self.probers[monitor][agent], self.truth.interval());
+        prober.next_slot = self.now + interval;
+        self.oracle
+            .handle_slot(&self.truth, monitor, agent, self.now);
+        self.schedule(interval, Event::Slot(monitor, agent));
+        self.start_probe(monitor, agent, None, false);
+    }
+
+    pub(super) fn start_probe(
+        &mut self,
+        monitor: usize,
+        agent: usize,
+        ask: Option<&Ask>,
+        is_extra: bool,
+    ) {
         let (now, link) = (self.now, self.truth.agents[agent]);
         let (server, prober) = (
             &mut self.truth.monitors[monitor],
-            &self.probers[monitor][agent],
+            &mut self.probers[monitor][agent],
         );
-        if link == Link::Stopped || !server.is_probed() {
+        let is_busy = ask.is_none() && now <= prober.busy_until;
+        if link == Link::Stopped || !server.is_probed() || is_busy {
             return;
         }
         if now < prober.limited_until.max(prober.told_until) {
@@ -46,16 +75,32 @@ impl World {
         }
         let mut seen = agents::probe(server.target, agent, ask, self.rng.u8(..100), now);
         seen.seq = self.sequence;
-        if seen.outcome != Outcome::Ok {
+        let has_failed = agents::has_failed(&seen);
+        if has_failed {
             server.failed_probes += 1;
         } else if server.target != Target::ToolFailing {
             server.succeeded_at = now;
+            server.regular_successes += u64::from(ask.is_none() && !is_extra);
+        }
+        if !has_failed || server.target == Target::ToolFailing {
+            server.passed_at = now;
+        }
+        if !(has_failed && server.target.refuses()) {
+            server.answered_at = now;
         }
         let (generation, took) = (server.generation, seen.took);
+        if ask.is_none() {
+            prober.busy_until = now + took;
+        }
         if took > SLOW_AFTER && ask.is_none() {
             self.schedule(SLOW_AFTER, Event::Slow(monitor, agent, now));
         }
-        let result = Event::Result(monitor, agent, generation, Box::new(seen));
+        let upload = Upload {
+            generation,
+            is_extra,
+            seen,
+        };
+        let result = Event::Result(monitor, agent, Box::new(upload));
         self.schedule(took + NETWORK_DELAY, result);
     }
 
@@ -66,22 +111,22 @@ impl World {
         }
     }
 
-    pub(super) fn end_probe(&mut self, monitor: usize, agent: usize, generation: u64, seen: Seen) {
+    pub(super) fn end_probe(&mut self, monitor: usize, agent: usize, upload: Upload) {
         let prober = &mut self.probers[monitor][agent];
-        if let Some(pause) = agents::pause(&seen) {
+        if let Some(pause) = agents::pause(&upload.seen) {
             prober.limited_until = self.now + pause;
         }
         match self.truth.agents[agent] {
-            Link::Connected => self.upload(monitor, agent, generation, seen),
-            Link::Reconnecting | Link::Disconnected => prober.spool.push((generation, seen)),
+            Link::Connected => self.upload(monitor, agent, upload),
+            Link::Reconnecting | Link::Disconnected => prober.spool.push(upload),
             Link::Stopped => {}
         }
     }
 
-    fn upload(&mut self, monitor: usize, agent: usize, generation: u64, seen: Seen) {
+    fn upload(&mut self, monitor: usize, agent: usize, upload: Upload) {
         let (truth, now) = (&self.truth, self.now);
         self.coordinator
-            .handle_result(truth, monitor, agent, generation, seen, now);
+            .handle_result(truth, monitor, agent, upload, now);
     }
 
     /// Connects an agent as soon as the coordinator runs, and uploads its buffered results.
@@ -93,8 +138,8 @@ impl World {
         self.truth.agents[agent] = Link::Connected;
         self.coordinator.handle_hello(agent, self.now);
         for monitor in 0..self.probers.len() {
-            for (generation, seen) in std::mem::take(&mut self.probers[monitor][agent].spool) {
-                self.upload(monitor, agent, generation, seen);
+            for upload in std::mem::take(&mut self.probers[monitor][agent].spool) {
+                self.upload(monitor, agent, upload);
             }
         }
     }

@@ -12,6 +12,19 @@ const MAX_BACKOFF: Ms = 60 * SECOND;
 impl World {
     pub(super) fn apply(&mut self, step: Step) -> Result<(), Violation> {
         self.coordinator.note(self.now, || format!("STEP {step:?}"));
+        self.change(step)?;
+        self.oracle.handle_step(step, &self.truth, self.now);
+        if self.truth.is_running {
+            let uncovered = self.coordinator.uncovered_monitors(&self.truth);
+            self.oracle
+                .check_coverage(&self.truth, uncovered, self.now)?;
+        }
+        self.oracle
+            .check(&self.truth, &mut self.services, self.now)?;
+        self.settle()
+    }
+
+    fn change(&mut self, step: Step) -> Result<(), Violation> {
         let agents = self.truth.agents.len();
         match step {
             Step::Set(monitor, target) => self.set_target(monitor, target),
@@ -43,11 +56,10 @@ impl World {
             Step::Snooze(channel, seconds) => {
                 self.respond(channel, Silence::Resolved(Some(seconds * SECOND)));
             }
-            Step::Deploy(monitor) => {
-                if let Some(monitor) = self.truth.monitors.get_mut(monitor) {
-                    monitor.deploys.push(self.now);
-                }
-            }
+            Step::Deploy(monitor) => self.deploy(monitor),
+            Step::Release(monitor, pipeline, target) => self.release(monitor, pipeline, target)?,
+            Step::Withdraw(monitor) => self.withdraw(monitor),
+            Step::Announce(monitor) => self.announce(monitor),
             Step::Pause(monitor, is_paused) => self.edit(monitor, |it| {
                 it.generation += u64::from(it.is_paused != is_paused);
                 it.is_paused = is_paused;
@@ -70,18 +82,17 @@ impl World {
                 self.coordinator.handle_resources(&self.truth, self.now);
             }
         }
-        self.oracle.handle_step(step, &self.truth, self.now);
-        if self.truth.is_running {
-            let uncovered = self.coordinator.uncovered_monitors(&self.truth);
-            self.oracle
-                .check_coverage(&self.truth, uncovered, self.now)?;
-        }
-        self.oracle
-            .check(&self.truth, &mut self.services, self.now)?;
-        self.settle()
+        Ok(())
     }
 
-    fn set_target(&mut self, monitor: usize, target: Target) {
+    fn announce(&mut self, index: usize) {
+        if let Some(monitor) = self.truth.monitors.get_mut(index).filter(|it| it.exists) {
+            (monitor.is_announced, monitor.announced_at) = (!monitor.is_announced, self.now);
+            self.coordinator.announce(&self.truth, index, self.now);
+        }
+    }
+
+    pub(super) fn set_target(&mut self, monitor: usize, target: Target) {
         let Some(server) = self.truth.monitors.get_mut(monitor) else {
             return;
         };

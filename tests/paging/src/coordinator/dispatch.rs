@@ -1,0 +1,111 @@
+//! Stores the incident engine's changes, and makes the outbox's attempts.
+
+use std::time::Duration;
+
+use incident::Write;
+use notify::outbox::Dispatch;
+
+use super::{Coordinator, Finished, resources};
+use crate::destinations::Service;
+use crate::truth::Truth;
+use crate::{Ms, SECOND};
+
+/// How long an attempt takes that gets a response, and one that gets none.
+const RESPONSE_TIME: Ms = 100;
+const REQUEST_TIMEOUT: Ms = 15 * SECOND;
+
+impl Coordinator {
+    pub(super) fn route(&mut self, id: u64, now: Ms) {
+        let incident = match self.engine.record(id) {
+            Some(record) => Some(record.render(|_| true)),
+            None => self.store.record(id).map(|it| it.render(|_| true)),
+        };
+        if let Some(it) = &incident {
+            self.note(now, || {
+                let members = it.members.iter();
+                let members = members.map(|it| format!("{} {}", it.monitor, it.state));
+                let (members, raised) = (Vec::from_iter(members), it.raised_at);
+                format!(
+                    "  #{id} {} {} {} raised {raised} {members:?}",
+                    it.kind, it.severity, it.state
+                )
+            });
+            self.page.handle_incident(it, now);
+        }
+        // The oracle cannot tell a person's incident from a page about a monitor that works.
+        if !incident.as_ref().is_some_and(|it| it.manual) {
+            self.outbox.handle_incident(id, incident, now);
+        }
+    }
+
+    /// Mirrors `incidents::Edit::commit`.
+    fn commit(&mut self, now: Ms) {
+        let (store, mut changed) = (&mut self.store, Vec::new());
+        for write in self.engine.take_writes() {
+            match write {
+                Write::Header { header, is_changed } => {
+                    changed.extend(is_changed.then_some(header.id));
+                    store.headers.insert(header.id, *header);
+                }
+                Write::Member(id, name, member) => drop(store.members.insert((id, name), *member)),
+                Write::Entry(id, number, Some(it)) => drop(store.entries.insert((id, number), it)),
+                Write::Entry(id, number, None) => drop(store.entries.remove(&(id, number))),
+                Write::Track(subject, Some(track)) => drop(store.tracks.insert(subject, track)),
+                Write::Track(subject, None) => drop(store.tracks.remove(&subject)),
+            }
+        }
+        store.last_id = self.engine.last_id();
+        for id in changed {
+            self.route(id, now);
+        }
+    }
+
+    /// Stores all changes and makes the attempts that are due, as `notifications::dispatcher` does.
+    /// Returns each attempt with its duration.
+    pub(crate) fn dispatch(
+        &mut self,
+        truth: &Truth,
+        services: &mut [Service],
+        now: Ms,
+    ) -> Vec<(Ms, Finished)> {
+        self.apply_transitions(truth, now);
+        if !std::mem::take(&mut self.has_work) {
+            return Vec::new();
+        }
+        self.commit(now);
+        self.outbox.handle_timeout(now);
+        let stored = self.outbox.mark();
+        for write in self.outbox.take_writes() {
+            match write.value {
+                Some(value) => self.store.outbox.insert((write.table, write.key), value),
+                None => self.store.outbox.remove(&(write.table, write.key)),
+            };
+        }
+        let dispatches = self.outbox.poll_dispatch(stored, now);
+        self.outbox_due = self.outbox.poll_timeout().max(now + 1);
+        let attempt = |dispatch| self.attempt(dispatch, services, now);
+        dispatches.into_iter().map(attempt).collect()
+    }
+
+    fn attempt(&mut self, dispatch: Dispatch, services: &mut [Service], now: Ms) -> (Ms, Finished) {
+        let mut duration = RESPONSE_TIME;
+        let mut post = |url: &str, body: &serde_json::Value| {
+            let service = &mut services[resources::destination_of(url, body)];
+            let response = service.post(body, now);
+            if response.is_none() {
+                duration = REQUEST_TIMEOUT;
+            }
+            self.note(now, || {
+                let action = body["event_action"].as_str().unwrap_or_default();
+                let key = body["dedup_key"].as_str().unwrap_or_default();
+                let (place, headline) = (service.destination, dispatch.notification.headline());
+                format!("    {place:?} {response:?} {action} {key} {headline}")
+            });
+            response.map(|(status, after)| (status, after.map(Duration::from_millis)))
+        };
+        let (spec, state) = (&dispatch.channel.spec, &dispatch.state);
+        let attempt =
+            notify::internal::attempt(spec, &dispatch.notification, state, now, &mut post);
+        (duration, Finished(dispatch, attempt))
+    }
+}

@@ -1,0 +1,140 @@
+//! Keeps the monitors' public logs and renders the status page, as `status_pages` does.
+
+use std::collections::BTreeMap;
+
+use api_types::incidents::Incident;
+use resource::{ComponentSpec, StatusPageSpec};
+use status_page::Page;
+use status_page::internal::{Gaps, Logs, Members, View};
+use verdict::Transition;
+
+use super::store::reread;
+use super::verdicts::Verdicts;
+use crate::public::{PublicPage, Uptime};
+use crate::truth::Truth;
+use crate::{Ms, SECOND, START};
+
+/// How long after a change the page can still change by itself. Deriving it every time would
+/// dominate the cost of a history.
+const SETTLE_TIME: Ms = 70 * SECOND;
+
+/// A page with one component for each monitor, of the same name.
+#[derive(Debug)]
+pub(super) struct StatusPage {
+    spec: StatusPageSpec,
+    members: Members,
+    logs: Logs,
+    gaps: Gaps,
+    incidents: BTreeMap<u64, Incident>,
+    last_result: Option<Ms>,
+    changed_at: Ms,
+    /// The page that was last rendered, without its time.
+    rendered: Option<Page>,
+}
+
+impl StatusPage {
+    pub(super) fn new(truth: &Truth, now: Ms) -> Self {
+        let component = |name: &String| ComponentSpec {
+            name: name.clone(),
+            monitors: vec![name.parse().expect("a valid name")],
+        };
+        let components = truth.watched().iter().map(|it| component(&it.name));
+        let mut spec = StatusPageSpec::new("Status", components.collect());
+        spec.days = 1;
+        let mut members = Members::default();
+        members.handle_spec(&spec, now);
+        let mut gaps = Gaps::default();
+        gaps.handle_tick(None, now);
+        Self {
+            logs: Logs::from_iter(members.monitors().map(|it| (it.to_owned(), <_>::default()))),
+            spec,
+            members,
+            gaps,
+            incidents: BTreeMap::new(),
+            last_result: None,
+            changed_at: now,
+            rendered: None,
+        }
+    }
+
+    /// Discards what is not stored.
+    pub(super) fn start(&mut self, now: Ms) {
+        (self.logs, self.gaps) = (reread(&self.logs), reread(&self.gaps));
+        (self.last_result, self.changed_at) = (None, now);
+    }
+
+    pub(super) const fn handle_result(&mut self, now: Ms) {
+        if self.last_result.replace(now).is_none() {
+            self.changed_at = now;
+        }
+    }
+
+    pub(super) fn handle_transition(&mut self, monitor: &str, transition: &Transition, now: Ms) {
+        if let Some(log) = self.logs.get_mut(monitor) {
+            log.handle_transition(transition);
+            self.changed_at = now;
+        }
+    }
+
+    pub(super) fn handle_deletion(&mut self, monitor: &str, now: Ms) {
+        if let Some(log) = self.logs.get_mut(monitor) {
+            log.handle_deletion(now);
+            self.changed_at = now;
+        }
+    }
+
+    pub(super) fn handle_incident(&mut self, incident: &Incident, now: Ms) {
+        if !self.logs.is_empty() {
+            self.incidents.insert(incident.id, incident.clone());
+            self.changed_at = now;
+        }
+    }
+
+    const fn view(&self, now: Ms) -> View<'_> {
+        View {
+            spec: &self.spec,
+            members: &self.members,
+            logs: &self.logs,
+            gaps: &self.gaps,
+            now,
+        }
+    }
+
+    /// Returns the published documents if they have changed.
+    pub(super) fn tick(&mut self, verdicts: &Verdicts, now: Ms) -> Option<PublicPage> {
+        self.gaps.handle_tick(self.last_result, now);
+        let age = now - self.changed_at;
+        if age > 5 * SECOND && !(SETTLE_TIME - 5 * SECOND..SETTLE_TIME).contains(&age) {
+            return None;
+        }
+        for (index, log) in self.logs.values_mut().enumerate() {
+            if let Some(standing) = verdicts.standing(index) {
+                log.handle_verdict(Some(standing), now);
+            }
+        }
+        let incidents = Vec::from_iter(self.incidents.values().cloned());
+        let mut page = self.view(now).page("status", Some(&incidents));
+        let updated = page.updated;
+        page.updated = api_types::Time::from_unix_ms(START).0;
+        if self.rendered.as_ref() == Some(&page) {
+            return None;
+        }
+        self.rendered = Some(page.clone());
+        page.updated = updated;
+        let feed = status_page::feed(&page).expect("a page has a feed");
+        Some(PublicPage::read(&status_page::summary_json(&page), &feed))
+    }
+
+    /// Returns the durations from which the page calculates each component's uptime.
+    pub(super) fn uptimes(&self, now: Ms) -> Vec<Uptime> {
+        let uptime = |component| {
+            let day = self.view(now).days(component)[0];
+            Uptime {
+                up: (day.operational + day.degraded).as_millis() as Ms,
+                partial: day.partial_outage.as_millis() as Ms,
+                down: day.outage.as_millis() as Ms,
+            }
+        };
+        self.spec.components.iter().map(uptime).collect()
+    }
+}
