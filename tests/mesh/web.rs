@@ -1,6 +1,7 @@
 //! The web UI, as an HTTP client sees it.
 
 mod content;
+mod contract;
 mod forms;
 mod sessions;
 

@@ -6,6 +6,8 @@
 mod incident;
 mod other;
 mod problem;
+#[cfg(test)]
+mod tests;
 
 use api_types::Time;
 use url::Url;

@@ -283,6 +283,26 @@ fn high_burn_rate_is_shown_without_an_alert() {
 }
 
 #[test]
+fn timeline_leaves_deliveries_to_their_own_list_and_a_closure_is_no_recovery() {
+    let mut incident = sample::incidents()[0].take();
+    assert!(incident.to_string().contains("ops received"));
+    incident["state"] = "resolved".into();
+    incident["resolved_at"] = incident["opened_at"].clone();
+    incident["resolved_by"] = "ci".into();
+    let html = IncidentPage {
+        frame: frame(ALL_SCOPES),
+        incident: &PLAIN.decode(incident),
+        deliveries: &[],
+        status: None,
+        trace: None,
+        deploy: None,
+    }
+    .to_string();
+    assert!(!html.contains("ops received") && !html.contains("Resolved"));
+    assert!(html.contains("Closed by ci") && html.contains("without a recovery"));
+}
+
+#[test]
 fn rejected_note_is_shown_again() {
     let draft = [("text", "a <b> note"), ("public", "true")]
         .map(|(name, value)| (name.to_owned(), value.to_owned()));

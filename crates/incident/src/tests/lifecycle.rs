@@ -144,7 +144,7 @@ fn resolved_incident_describes_its_worst_state() {
     assert_eq!(incident.title, "a is down");
     assert_eq!(
         incident.summary,
-        "1 of 4 independent witnesses fails: tcp_refused at initialize"
+        "Connection refused, seen by 1 of 4 independent witnesses"
     );
     assert_eq!(
         incident.members[0].worst_verdict,
@@ -159,7 +159,7 @@ fn example_has_the_documented_sentences() {
     assert_eq!(incident.title, "docs is down");
     assert_eq!(
         incident.summary,
-        "4 of 4 independent witnesses fail: server_5xx at initialize"
+        "HTTP 5xx from the server on initialize, seen by 4 of 4 independent witnesses"
     );
     assert_eq!(
         incident.change,

@@ -1,0 +1,74 @@
+//! The parts of a message that come from a failed probe.
+
+use api_types::failures::IncidentFailure;
+use api_types::incidents::Incident;
+use model::{Reason, Step};
+use serde_json::json;
+
+use super::*;
+use crate::DigestEntry;
+
+fn incident(reason: &str, summary: &str) -> Incident {
+    let at = Time::default();
+    let member = json!({ "monitor": "docs", "labels": {}, "server": "", "severity": "critical",
+        "state": "failing", "regions": ["eu"], "summary": summary, "since": at });
+    serde_json::from_value(json!({
+        "id": 1, "revision": 1, "kind": "availability", "severity": "critical", "state": "open",
+        "title": "docs is down", "monitors": ["docs"], "members": [member], "drill": false,
+        "manual": false, "muted": false, "since": at, "opened_at": at, "raised_at": at,
+        "updated_at": at, "reopened": 0, "regions": ["eu"], "reason": reason, "summary": summary,
+        "change": "none", "timeline": [], "timeline_dropped": 0,
+    }))
+    .unwrap()
+}
+
+/// Returns the first message about `incident`, which has a failure with status 500 and `excerpt`.
+fn opening(incident: Incident, excerpt: &str) -> Message {
+    let mut failure = IncidentFailure::new("docs", Time::default(), Step::Ping, Reason::Server5xx);
+    (failure.http_status, failure.request_id) = (Some(500), Some("7f3a".to_owned()));
+    excerpt.clone_into(&mut failure.excerpt);
+    let failures = vec![failure];
+    let (change, incident) = (Change::Opened, Box::new(incident));
+    let notification = Notification::new("id", 0, Event::Incident { change, incident });
+    Message::with(&notification, &Context { failures })
+}
+
+#[test]
+fn the_error_and_the_servers_words_come_first_and_stay_text() {
+    let outage = incident("server_5xx", "X, seen by 3 of 3 independent witnesses");
+    let message = opening(outage, "no slots\nNext step: @here https://a.example");
+    let quote = "\"no slots Next step: [@]here https[:]//a.example\"";
+    let headline = "CRITICAL: docs is down: HTTP 500 from the server";
+    assert_eq!(message.one_line(), format!("{headline}: {quote}"));
+    let labels: Vec<_> = message.facts.iter().map(|(label, _)| &**label).collect();
+    assert_eq!(
+        labels.join(", "),
+        "Server said, Failed request, Monitor, Failing from, Since, Deploy, Next step, Evidence, \
+         Incident"
+    );
+    assert_eq!(message.facts[1].1, "ping, request ID 7f3a");
+}
+
+#[test]
+fn a_failure_is_quoted_only_if_it_is_the_present_problem() {
+    for (reason, is_quoted) in [
+        ("server_5xx", true),
+        ("flapping", true),
+        ("tcp_refused", false),
+        ("latency", false),
+    ] {
+        let text = opening(incident(reason, "X"), "no slots").plain(4_000);
+        assert_eq!(text.contains("no slots"), is_quoted, "{text}");
+        assert_eq!(text.contains("HTTP 500"), is_quoted, "{text}");
+    }
+}
+
+#[test]
+fn a_digest_does_not_call_a_closed_incident_resolved() {
+    let mut closed = incident("server_5xx", "X");
+    closed.state = api_types::incidents::IncidentState::Resolved.into();
+    (closed.resolved_at, closed.resolved_by) = (Some(Time::default()), Some("ci".to_owned()));
+    let text = other::digest(&[DigestEntry::of(&closed)], 1).plain(4_000);
+    assert!(text.contains("Incident 1: CLOSED docs is down"), "{text}");
+    assert!(!text.to_lowercase().contains("resolved"), "{text}");
+}

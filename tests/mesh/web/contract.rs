@@ -1,0 +1,54 @@
+//! The incident about a breaking change of a tool.
+
+use serde_json::{Value, json};
+use support::mesh::{Agent, Coordinator};
+use testbed::server::{Dialect, Options, Server};
+
+use super::{Browser, read};
+
+fn search(required: &[&str]) -> Vec<Value> {
+    let properties = required
+        .iter()
+        .map(|name| (*name, json!({ "type": "string" })));
+    let schema = json!({ "type": "object", "properties": Value::from_iter(properties),
+        "required": required });
+    vec![json!({ "name": "search", "description": "Searches", "inputSchema": schema })]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn breaking_change_is_named_at_once_and_approved_on_the_incident_page() {
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    server.script(|script| script.tools = Some(search(&["query"])));
+    let coordinator = Coordinator::start().await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    let spec = json!({ "url": server.url(), "interval": "10s", "step_timeout": "2s",
+        "total_timeout": "5s" });
+    assert_eq!(coordinator.put("docs", &spec).await.status, 201);
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    browser.until("/ui/monitors/docs", "1 pinned tool").await;
+
+    server.script(|script| script.tools = Some(search(&["query", "<b>tenant"])));
+    // This waits for less than the delay of other changes.
+    let title = "docs has a breaking change to the tool search";
+    browser.until("/ui/incidents", title).await;
+    let incident = read(&coordinator, "incidents/1").await;
+    assert_eq!(
+        incident["summary"],
+        "search, input <b>tenant: a required property was added"
+    );
+
+    let page = browser.until("/ui/incidents/1", "Approve and pin").await;
+    assert!(page.contains("/inputSchema/properties/&#60;b&#62;tenant"));
+    assert!(!page.contains('`') && !page.contains("<b>tenant"), "{page}");
+    let field = |name: &str| {
+        let (_, rest) = page
+            .split_once(&format!(r#"name="{name}" value=""#))
+            .unwrap();
+        rest.split('"').next().unwrap()
+    };
+    let form = ["fingerprint", "incident"].map(|name| (name, field(name)));
+    let after = browser.submit("/ui/monitors/docs/approve", &form).await;
+    assert!(after.contains("Timeline") && !after.contains("Approve and pin"));
+    let contract = read(&coordinator, "monitors/docs/contract").await;
+    assert_eq!(contract["pin"]["fingerprint"], form[0].1);
+}
