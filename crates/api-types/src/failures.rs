@@ -19,6 +19,10 @@ pub struct IncidentDetail {
     /// Up to three distinct failures. The first one matches the incident's reason, if any does.
     #[serde(default)]
     pub failures: Vec<IncidentFailure>,
+    /// The current sync and health state of the objects that deploy the first 20 monitors, however
+    /// long ago they deployed. Absent if none is known.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gitops: Vec<crate::gitops::GitOpsState>,
 }
 
 impl From<Incident> for IncidentDetail {
@@ -26,6 +30,7 @@ impl From<Incident> for IncidentDetail {
         Self {
             incident,
             failures: Vec::new(),
+            gitops: Vec::new(),
         }
     }
 }

@@ -52,21 +52,29 @@ impl Named for Deploy {
     }
 
     fn gitops(&self) -> Vec<(&'static str, State)> {
-        let state = |status: &str| {
-            let tone = match status.to_ascii_lowercase().as_str() {
-                "synced" | "healthy" | "ready" => Tone::Up,
-                "outofsync" | "missing" => Tone::Warn,
-                "degraded" | "failed" => Tone::Down,
-                "suspended" => Tone::Paused,
-                _ => Tone::Unknown,
-            };
-            tone.named(status.cut(24))
-        };
-        let reported = [("Sync", &self.sync), ("Health", &self.health)].into_iter();
-        reported
-            .filter_map(|(name, status)| Some((name, state(status.as_ref()?))))
-            .collect()
+        gitops_badges(self.sync.as_deref(), self.health.as_deref())
     }
+}
+
+/// Returns the sync and health status that are known, each with its name.
+pub(crate) fn gitops_badges(
+    sync: Option<&str>,
+    health: Option<&str>,
+) -> Vec<(&'static str, State)> {
+    let state = |status: &str| {
+        let tone = match status.to_ascii_lowercase().as_str() {
+            "synced" | "healthy" | "ready" => Tone::Up,
+            "outofsync" | "missing" => Tone::Warn,
+            "degraded" | "failed" => Tone::Down,
+            "suspended" => Tone::Paused,
+            _ => Tone::Unknown,
+        };
+        tone.named(status.cut(24))
+    };
+    let reported = [("Sync", sync), ("Health", health)].into_iter();
+    reported
+        .filter_map(|(name, status)| Some((name, state(status?))))
+        .collect()
 }
 
 /// `GET /ui/deploys?monitor=NAME&after=ID`.

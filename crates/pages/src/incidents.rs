@@ -1,8 +1,11 @@
 //! The list of incidents and the page of one incident.
 
 use api_types::Time;
+use api_types::contract::Contract;
 use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::deploys::Deploy;
+use api_types::failures::IncidentFailure;
+use api_types::gitops::GitOpsState;
 use api_types::incidents::{Incident, IncidentState, MemberState, TimelineEntry, TimelineEvent};
 use api_types::status::{Status, TraceComparison};
 use askama::Template;
@@ -79,7 +82,60 @@ pub struct IncidentPage<'a> {
     pub deploy: Option<&'a Deploy>,
 }
 
+/// An [`IncidentPage`] with the parts for which that type has no field.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "incident.html")]
+pub struct IncidentDetailPage<'a> {
+    /// The rest of the page.
+    pub page: IncidentPage<'a>,
+    /// The current contract of the monitor, for an incident about tools that still differ. Its form
+    /// posts to `/ui/monitors/{name}/approve`.
+    pub contract: Option<&'a Contract>,
+    /// The failures that the incident keeps.
+    pub failures: &'a [IncidentFailure],
+    /// The current state of the objects that deploy the monitors.
+    pub gitops: &'a [GitOpsState],
+}
+
+/// Lets both pages use one template.
+impl<'a> std::ops::Deref for IncidentDetailPage<'a> {
+    type Target = IncidentPage<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.page
+    }
+}
+
+impl IncidentDetailPage<'_> {
+    const fn gitops_states(&self) -> &[GitOpsState] {
+        self.gitops
+    }
+
+    const fn failures(&self) -> &[IncidentFailure] {
+        self.failures
+    }
+
+    fn changed_contract(&self) -> Option<&Contract> {
+        self.contract.filter(|contract| contract.drift.is_some())
+    }
+}
+
 impl IncidentPage<'_> {
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    const fn gitops_states(&self) -> &[GitOpsState] {
+        &[]
+    }
+
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    const fn failures(&self) -> &[IncidentFailure] {
+        &[]
+    }
+
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    const fn changed_contract(&self) -> Option<&Contract> {
+        None
+    }
+
     fn duration(&self) -> String {
         self.incident
             .since

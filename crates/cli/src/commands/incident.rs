@@ -1,8 +1,10 @@
 //! `parallax incident`: lists incidents, responds to them, and runs drills.
 
 mod drill;
+mod failures;
 mod render;
 
+use api_types::failures::IncidentDetail;
 use api_types::incidents::{
     Incident, IncidentAction, IncidentKind, IncidentList, IncidentResolution, IncidentSeverity,
     IncidentState, NewIncident, NewNote,
@@ -161,9 +163,8 @@ pub(crate) async fn run(args: IncidentArgs) -> Result<u8, Error> {
         Command::Show(Target { id, client }) => {
             let now = telemetry::clock::wall().into();
             let request = Request::get(&format!("{PATH}/{id}"));
-            client
-                .print(&request, |found| render::incident(found, now))
-                .await?;
+            let describe = |it: &IncidentDetail| render::incident(it, now);
+            client.print(&request, describe).await?;
         }
         Command::Create(args) => create(args).await?,
         Command::Drill(args) => return drill::run(args).await,
@@ -186,10 +187,10 @@ pub(crate) async fn run(args: IncidentArgs) -> Result<u8, Error> {
 
 impl Client {
     /// Sends a request, and prints the incident in its response.
-    async fn print(
+    async fn print<T: serde::de::DeserializeOwned>(
         &self,
         request: &Request,
-        describe: impl FnOnce(&Incident) -> String,
+        describe: impl FnOnce(&T) -> String,
     ) -> Result<(), Error> {
         let response = self.api.send(request).await?;
         let text = describe(&response.parse()?);

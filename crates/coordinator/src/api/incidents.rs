@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
+use api_types::failures::IncidentDetail;
 use api_types::incidents::{
-    Incident, IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
+    IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
 use api_types::status_pages::ChangedIncident;
 use axum::Extension;
@@ -76,21 +77,23 @@ pub(super) async fn list(
     }))
 }
 
-/// Returns an incident with its deliveries.
+/// Returns an incident with its failures and deliveries.
 pub(super) async fn show(
     State(state): Shared,
     Extension(caller): Extension<Caller>,
     Id(id): Id,
-) -> Result<axum::Json<Incident>, Problem> {
+) -> Result<axum::Json<IncidentDetail>, Problem> {
     let (id, incidents) = (number(&id)?, &state.features.incidents);
     let is_visible = |name: &str| caller.allows(name);
     let incident = incidents.get_visible(id, &is_visible).await?;
     let incident = incident.ok_or(ActionError::Unknown(id))?;
     caller.require(incident.monitors.iter().map(String::as_str))?;
     let monitors = caller.monitors.as_ref();
-    Ok(axum::Json(
-        incidents.with_deliveries(incident, monitors).await?,
-    ))
+    let incident = incidents.with_deliveries(incident, monitors).await?;
+    let mut detail = incidents.with_failures(incident).await?;
+    let deploys = &state.features.deploys;
+    detail.gitops = deploys.gitops_states(&detail.incident.monitors).await?;
+    Ok(axum::Json(detail))
 }
 
 /// Opens a manual incident or a drill.

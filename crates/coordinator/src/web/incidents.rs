@@ -2,13 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use api_types::contract::Contract;
 use api_types::deliveries::Delivery;
-use api_types::incidents::{Incident, IncidentList};
+use api_types::failures::IncidentDetail;
+use api_types::incidents::{Incident, IncidentKind, IncidentList, MemberState};
 use api_types::status::{Status, TraceComparison};
 use api_types::status_pages::ChangedIncident;
 use api_types::transitions::TransitionList;
 use axum::Extension;
 use axum::extract::Path;
+use pages::internal::IncidentDetailPage;
 use pages::{IncidentPage, IncidentsPage};
 use serde_json::{Value, json};
 
@@ -51,32 +54,39 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(id): Path<Stri
 
 pub(super) async fn page(visit: Visit, id: &str) -> Page {
     let api = &visit.api;
-    let incident: Incident = api.get(&format!("/incidents/{}", encode(id))).await?;
-    let (mut status, mut trace, mut deploy) = (None::<Status>, None, None);
+    let detail: IncidentDetail = api.get(&format!("/incidents/{}", encode(id))).await?;
+    let incident = detail.incident;
+    let (mut status, mut trace) = (None::<Status>, None);
     if let Some(evidence) = &incident.evidence {
         let monitor = format!("/monitors/{}", encode(&evidence.monitor));
         status = api.find(&format!("{monitor}/status")).await?;
         let transitions = api.find(&format!("{monitor}/transitions")).await?;
         trace = transitions.and_then(|list| last_trace(&incident, list));
     }
-    if let Some(id) = incident.deploy.as_ref().map(|deploy| deploy.id) {
-        // The API's response for one deploy also compares the probes around it, which is costly.
-        deploy = visit.state().features.deploys.deploy(id).await?;
-        let allowed = visit.key.monitors.as_ref();
-        deploy = deploy.filter(|deploy| {
-            allowed.is_none_or(|allowed| deploy.monitors.iter().all(|it| allowed.contains(it)))
-        });
+    let mut contract: Option<Contract> = None;
+    let mut members = incident.members.iter();
+    if incident.kind == IncidentKind::Contract
+        && let Some(member) = members.find(|it| it.state != MemberState::Recovered)
+    {
+        let path = format!("/monitors/{}/contract", encode(&member.monitor));
+        contract = api.find(&path).await?;
     }
     let deliveries = deliveries(&visit, incident.id).await?;
     let url = format!("/ui/incidents/{}", incident.id);
     let frame = visit.frame(&url).await?;
-    visit.render(&IncidentPage {
+    let page = IncidentPage {
         frame,
         incident: &incident,
         deliveries: &deliveries,
         status: status.as_ref(),
         trace: trace.as_ref(),
-        deploy: deploy.as_ref(),
+        deploy: None,
+    };
+    visit.render(&IncidentDetailPage {
+        page,
+        contract: contract.as_ref(),
+        failures: &detail.failures,
+        gitops: &detail.gitops,
     })
 }
 

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::Time;
+use api_types::failures::IncidentDetail;
+use api_types::gitops::GitOpsState;
 use api_types::incidents::{Incident, IncidentList, IncidentMember, TimelineEntry, TimelineEvent};
 
 use crate::table::{join, prose, seconds, table, text};
@@ -29,7 +31,8 @@ pub(super) fn list(list: &IncidentList) -> String {
     table(&rows)
 }
 
-pub(super) fn incident(incident: &Incident, now: Time) -> String {
+pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
+    let (incident, failures) = (&detail.incident, &detail.failures);
     let length = duration(incident, now);
     let state = match (&incident.acknowledged_by, incident.is_resolved()) {
         _ if api_types::internal::is_closed_without_recovery(incident) => {
@@ -49,6 +52,7 @@ pub(super) fn incident(incident: &Incident, now: Time) -> String {
         prose(&incident.title),
     );
     let mut out = format!("#{}  {severity}  {title}  {state}{muted}\n", incident.id);
+    out += &super::failures::all(failures);
     let distinct = |field: fn(&IncidentMember) -> Option<&String>| {
         let values: BTreeSet<_> = incident.members.iter().filter_map(field).collect();
         let values: Vec<_> = values
@@ -62,7 +66,7 @@ pub(super) fn incident(incident: &Incident, now: Time) -> String {
         ("Snooze", snooze(incident).unwrap_or_default()),
         ("Evidence", prose(&incident.summary)),
         ("Change", prose(&incident.change)),
-        ("GitOps", gitops(incident)),
+        ("GitOps", gitops(detail)),
         ("Notified", notified(incident)),
         ("Regions", join(&incident.regions, ", ")),
         ("Since", seconds(incident.since)),
@@ -95,12 +99,28 @@ pub(super) fn snooze(incident: &Incident) -> Option<String> {
     (entry.text != plain).then(|| prose(&entry.text))
 }
 
-/// Returns the state that a GitOps controller reports for the incident's deploy.
-fn gitops(incident: &Incident) -> String {
-    let deploy = incident.deploy.iter();
-    let states = deploy.flat_map(|it| [("sync", &it.sync), ("health", &it.health)]);
-    let states = states.filter_map(|(name, state)| Some(format!("{name} {}", state.as_ref()?)));
-    prose(&states.collect::<Vec<_>>().join(", "))
+/// Returns a line for each object that a GitOps controller reports on.
+fn gitops(detail: &IncidentDetail) -> String {
+    let states = |sync: Option<&String>, health: Option<&String>| {
+        let states = [("sync", sync), ("health", health)].into_iter();
+        let states = states.filter_map(|(name, state)| Some(format!("{name} {}", state?)));
+        states.collect::<Vec<_>>().join(", ")
+    };
+    // An older coordinator knows only the state of the incident's deploy.
+    if let (true, Some(deploy)) = (detail.gitops.is_empty(), &detail.incident.deploy) {
+        return prose(&states(deploy.sync.as_ref(), deploy.health.as_ref()));
+    }
+    let line = |it: &GitOpsState| {
+        let mut source = it.object.clone();
+        if detail.incident.monitors.len() > 1 {
+            source += &format!(" of {}", it.monitor);
+        }
+        source.extend(it.reported_at.map(|at| format!(", {}", seconds(at))));
+        let states = states(it.sync.as_ref(), it.health.as_ref());
+        prose(&format!("{states} ({source})"))
+    };
+    let lines: Vec<_> = detail.gitops.iter().map(line).collect();
+    lines.join("\n          ")
 }
 
 /// Returns when each channel first received a message, in UTC, or why it has not.

@@ -1,7 +1,8 @@
 //! The operations for incidents.
 
+use api_types::failures::IncidentDetail;
 use api_types::incidents::{
-    Incident, IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
+    IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
 use api_types::status_pages::ChangedIncident;
 use http::StatusCode;
@@ -24,8 +25,8 @@ pub(super) fn operations() -> Vec<Operation> {
             .response::<ChangedIncident>(CREATED)
             .errors(&[StatusCode::NOT_FOUND, StatusCode::CONFLICT]),
         Operation::get("/api/v1/incidents/{id}", read, incidents::show)
-            .named("getIncident", "Get an incident with its timeline and deliveries")
-            .response::<ChangedIncident>(OK),
+            .named("getIncident", "Get an incident with its failures, timeline and deliveries")
+            .response::<IncidentDetail>(OK),
         Operation::post("/api/v1/incidents/{id}/ack", respond, incidents::acknowledge)
             .named(
                 "acknowledgeIncident",
