@@ -144,3 +144,66 @@ async fn blocked_rejected_large_or_slow_query_is_no_data() {
     decided(&rig, &short, "inconclusive").await;
     until_no_data(&rig, &gate, &["no response within 10 s"; 2]).await;
 }
+
+/// Google's managed service rejects a parameter that it does not know. Its error is an object, as
+/// shown in <https://github.com/pyrra-dev/pyrra/issues/1063>.
+#[tokio::test]
+async fn managed_service_gets_only_known_parameters_and_the_configured_headers() {
+    let service = Receiver::with_responder(|request| {
+        let error = |message: String| {
+            let error = json!({ "code": 400, "message": message, "status": "INVALID_ARGUMENT" });
+            (400, "", json!({ "error": error }).to_string().into_bytes())
+        };
+        let query = request.head.split([' ', '?']).nth(2).unwrap();
+        let mut names = query.split('&').filter_map(|pair| pair.split('=').next());
+        if let Some(name) = names.find(|name| !["query", "time", "timeout"].contains(name)) {
+            error(format!(
+                "Unknown name \"{name}\": Cannot bind query parameter."
+            ))
+        } else if query.contains("query=costly") {
+            error("the query reads too many series".to_owned())
+        } else {
+            let value = r#"{"status":"success","data":{"resultType":"scalar","result":[1,"1"]}}"#;
+            (200, "", value.into())
+        }
+    })
+    .await;
+    let mut rig = Rig::with_server().await;
+    let url = format!("http://{}", service.address);
+    let args = ["--prometheus-url", &url, ALLOW[0], ALLOW[1]];
+    coordinator(&mut rig, &args).await;
+    let queries = [("costly", "max", 1.0), ("up", "max", 1.0)];
+    let gate = start(&rig, "a", "10m", &queries).await;
+    let is_passing = |gate: &Value| gate["evidence"]["conditions"][1]["state"] == "passing";
+    rig.until(&gate, 20, is_passing).await;
+    until_no_data(&rig, &gate, &["the query reads too many series"]).await;
+
+    let password = rig.path("password");
+    std::fs::write(&password, "open sesame\n").unwrap();
+    let header_file = format!("X-Api-Key:{password}");
+    let access = [
+        ["--prometheus-username", "Aladdin"],
+        ["--prometheus-password-file", &password],
+        ["--prometheus-header", "X-Scope-OrgID: docs"],
+        ["--prometheus-header-file", &header_file],
+    ];
+    coordinator(&mut rig, &[&args, access.as_flattened()].concat()).await;
+    // The credentials are those of section 2 in RFC 7617. The receiver records them in lower case.
+    let headers = [
+        "authorization: basic qwxhzgrpbjpvcgvuihnlc2ftzq==",
+        "x-scope-orgid: docs",
+        "x-api-key: open sesame",
+    ];
+    support::eventually("a query has all headers", || {
+        let has_all = |head: &str| {
+            headers
+                .iter()
+                .all(|it| head.lines().any(|line| line == *it))
+        };
+        service
+            .requests()
+            .iter()
+            .any(|request| has_all(&request.head))
+    })
+    .await;
+}

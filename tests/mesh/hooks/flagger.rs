@@ -8,7 +8,7 @@ use support::mesh::Coordinator;
 
 use super::Scene;
 
-const HOOKS: [&str; 4] = ["start", "promote", "rollback", "finish"];
+const HOOKS: [&str; 5] = ["start", "promote", "rollback", "finish", "event"];
 
 fn payload(scene: &Scene, checksum: &str, phase: &str) -> Value {
     json!({

@@ -24,6 +24,10 @@ async fn argocd(scene: &Scene, revision: Option<&str>, phase: &str, health: &str
 }
 
 fn event(kind: &str, severity: &str, reason: &str, metadata: &Value) -> Value {
+    let message = match reason {
+        "Progressing" => "Deployment/docs/docs configured",
+        _ => "Reconciliation finished in 448.00332ms, next run in 10m0s",
+    };
     json!({
         "involvedObject": {
             "apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": kind, "name": "docs",
@@ -32,7 +36,7 @@ fn event(kind: &str, severity: &str, reason: &str, metadata: &Value) -> Value {
         },
         "severity": severity, "reason": reason, "metadata": metadata,
         "timestamp": "2022-10-28T07:26:19Z",
-        "message": "Reconciliation finished in 448.00332ms, next run in 10m0s",
+        "message": message,
         "reportingController": "kustomize-controller",
         "reportingInstance": "kustomize-controller-7c7b47f5f-8bhrp",
     })
@@ -105,11 +109,10 @@ async fn flux_records_only_changes_of_each_object() {
     let [old, new] = ["1.4.2", "1.5.0"].map(|revision| json!({ "revision": revision }));
     let (ks, helm, done) = ("Kustomization", "HelmRelease", "ReconciliationSucceeded");
     for (kind, severity, reason, metadata, outcome) in [
-        (ks, "info", "Progressing", &plain, "ignored"),
         (ks, "error", "ArtifactFailed", &Value::Null, "ignored"),
         ("GitRepository", "error", "Failed", &new, "ignored"),
-        (ks, "info", done, &plain, "created"),
-        (ks, "info", done, &prefixed, "unchanged"),
+        (ks, "info", "Progressing", &plain, "created"),
+        (ks, "info", done, &prefixed, "updated"),
         (helm, "info", "InstallSucceeded", &old, "created"),
         (ks, "info", done, &plain, "unchanged"),
         (helm, "error", "UpgradeFailed", &new, "created"),
@@ -127,7 +130,7 @@ async fn flux_records_only_changes_of_each_object() {
         "rollback 1.4.2 succeeded",
         "deploy 1.5.0 failed",
         "deploy 1.4.2 succeeded",
-        "deploy main@sha1:731f7ea failed",
+        "deploy main@sha1:731f7ea succeeded",
     ];
     assert_eq!(scene.deploys().await, expected);
     assert_eq!(scene.get("deploys/1").await["health"], "Degraded");
