@@ -13,6 +13,7 @@ mod crash;
 mod demo;
 mod deploy;
 mod gates;
+mod gitops;
 mod import;
 mod local_agent;
 mod observability;
