@@ -21,6 +21,7 @@ mod inputs;
 mod listening;
 mod metrics;
 mod monitor_credentials;
+mod monitor_probe;
 mod monitors;
 mod notifications;
 mod openapi;

@@ -22,10 +22,13 @@ const LISTS: [&str; 6] = [
     "/ui/mesh",
 ];
 /// The pages of what the first call of [`add_records`] creates for the monitor `docs`.
-const RECORDS: [&str; 8] = [
+const RECORDS: [&str; 11] = [
     "/ui/monitors/docs",
     "/ui/monitors/docs?range=24h",
+    "/ui/monitors/docs?range=7d&probes=failures",
     "/ui/monitors/docs?range=30d",
+    "/ui/monitors/docs?incident=1",
+    "/ui/monitors/docs?from=2020-01-01T00:00&until=18446744073709551615",
     "/ui/incidents/1",
     "/ui/deploys/1",
     "/ui/gates/1",

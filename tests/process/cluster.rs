@@ -89,9 +89,12 @@ async fn session_and_status_page_work_everywhere(cluster: &Cluster, monitor: &st
         assert_eq!(Response::fetch(request()).await.status, 303);
         let page = Response::fetch(request().header("cookie", cookie.unwrap())).await;
         assert!(
-            page.status == 200 && page.body.contains(monitor),
+            page.status == 200 && page.body.contains(r#"class="result probe""#),
             "{page:?}"
         );
+        let route = format!("monitors/{monitor}/reports?regions=eu");
+        let probe = cluster.call(replica, "POST", &route, &Value::Null).await;
+        assert_eq!(probe["results"][0]["report"]["outcome"]["kind"], "ok");
         let read = async || status_page(cluster, replica).await;
         let page = until_found("the status page is served", read).await;
         assert_eq!(page.header(STALE_HEADER), None);

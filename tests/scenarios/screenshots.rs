@@ -159,6 +159,13 @@ fn seeded_pages(site: &Site, present: &Present, images: &Path) -> Vec<Value> {
         page("overview-filtered", "?label=team%3Dplatform"),
         page("monitor-outage", "/monitors/checkout"),
         page("monitor-regional", "/monitors/search?range=24h"),
+        page(
+            "monitor-incident",
+            &format!(
+                "/monitors/checkout?incident={}&probes=failures",
+                present.outage
+            ),
+        ),
         page("monitor-drift", "/monitors/tickets"),
         page(
             "incident-regional",

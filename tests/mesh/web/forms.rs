@@ -228,13 +228,20 @@ async fn probe_now_uses_the_credential_of_the_monitor() {
     let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
     browser.until("/ui/monitors/docs", "probed1x").await;
     server.script(|script| "probed2x".clone_into(&mut script.version));
-    assert!(browser.submit(path, &[]).await.contains("asked to probe"));
-    let page = browser.until("/ui/monitors/docs", "probed2x").await;
+    let page = browser.post(path, &[]).await.body;
+    assert!(
+        page.contains("probed2x") && page.contains("waterfall"),
+        "{page}"
+    );
     assert!(!page.contains("planted-token"));
     assert_eq!(
         audited(&coordinator, "operator").await,
-        ["createSession -", "probeMonitor docs"]
+        ["createSession -", "runMonitorProbe docs"]
     );
+
+    // This operation has no report, and its result counts towards the verdict.
+    api(&coordinator, "POST", "monitors/docs/probe", Value::Null).await;
+    browser.until("/ui/monitors/docs", "probed2x").await;
 
     api(&coordinator, "POST", "monitors/docs/pause", Value::Null).await;
     let response = browser.post(path, &[]).await;
@@ -254,8 +261,11 @@ async fn probe_now_uses_the_http_version_of_the_monitor() {
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;
     browser.until("/ui/monitors/docs", "probed1x").await;
     server.script(|script| "probed2x".clone_into(&mut script.version));
-    browser.submit("/ui/monitors/docs/probe", &[]).await;
-    browser.until("/ui/monitors/docs", "probed2x").await;
+    let page = browser.post("/ui/monitors/docs/probe", &[]).await.body;
+    assert!(
+        page.contains("probed2x") && page.contains("HTTP/3"),
+        "{page}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -267,7 +277,7 @@ async fn probe_now_names_the_fields_that_it_does_not_apply() {
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;
     let plain = json!({ "url": server.url(), "interval": "24h" });
     let more = json!({ "url": server.url(), "alt_svc": true, "idle_stream": "30s" });
-    for (spec, omitted) in [(plain, None), (more, Some("alt_svc, idle_stream"))] {
+    for (spec, omitted) in [(plain, None), (more, Some("idle_stream"))] {
         assert!(coordinator.put("docs", &spec).await.status < 300);
         let page = browser.post("/ui/monitors/docs/probe", &[]).await.body;
         assert!(page.contains("Probe of docs"), "{page}");
