@@ -231,12 +231,15 @@ impl Evaluator {
         };
         let candidates = runs.clone().map(|run| failing_at(run.began.0));
         let failing = candidates.max_by_key(|runs| independent(runs))?;
+        let agents = healthy.count_ones() as usize;
         // An agent that had lost its own network uploads the same backlog, unless it has canaries.
         let is_only_witness = self.allows_weak_evidence()
             && self.panel.independent(healthy) == 1
+            && failing.len() == agents
             && failing.iter().any(|run| run.is_fully_attested);
         let count = independent(&failing);
-        if count < self.quorum() && !is_only_witness {
+        let is_quorum = count >= self.quorum() && failing.len() * 2 > agents;
+        if !is_quorum && !is_only_witness {
             return None;
         }
         let first = failing.iter().map(|run| run.began.0).min()?;

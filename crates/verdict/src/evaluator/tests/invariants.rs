@@ -162,10 +162,14 @@ proptest! {
 
     /// I8: a result that is older than the vote TTL changes nothing.
     #[test]
-    fn expired_results_are_ignored(scenario in any_scenario(), agent in 0..8_usize) {
+    fn expired_results_are_no_votes(scenario in any_scenario(), agent in 0..8_usize) {
         let mut world = World::new(8, scenario_plan(scenario, |_| true));
         world.run(150 * SECOND);
-        let before = format!("{:?}", world.evaluator);
+        // Only the record of late failures may change.
+        let state = |it: &Evaluator| {
+            format!("{:?}", (&it.ballots, &it.samples, &it.incident, &it.standing, &it.output, &it.due))
+        };
+        let before = state(&world.evaluator);
         let late = Seen {
             began: world.now - policy().ttl() - 1,
             seq: 1_000_000,
@@ -178,7 +182,7 @@ proptest! {
             ..Seen::default()
         };
         world.evaluator.handle_outcome(&names()[agent], &late, &world.mesh, world.now);
-        prop_assert_eq!(before, format!("{:?}", world.evaluator));
+        prop_assert_eq!(before, state(&world.evaluator));
     }
 
     /// I10: verdicts do not depend on the names of agents, regions or providers.
