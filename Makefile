@@ -130,7 +130,7 @@ prepare:
 # COMMAND:PACKAGE for each Debian package that the linters and the tests run.
 TEST_PACKAGES := npm:npm python3:python3 faketime:faketime ps:procps ip:iproute2 systemd-analyze:systemd curl:curl \
   jq:jq openssl:openssl shellcheck:shellcheck chromium:chromium prometheus:prometheus \
-  prometheus-alertmanager:prometheus-alertmanager victoria-metrics:victoria-metrics initdb:postgresql \
+  prometheus-alertmanager:prometheus-alertmanager victoria-metrics:victoria-metrics /usr/sbin/nginx:nginx-light initdb:postgresql \
   pgbouncer:pgbouncer
 
 prepare-test:

@@ -3,6 +3,7 @@
 
 mod errors;
 mod fixtures;
+mod gateway;
 mod hostile;
 mod mail;
 mod mail_server;

@@ -12,6 +12,7 @@ mod compatibility;
 mod crash;
 mod demo;
 mod deploy;
+mod failures;
 mod gates;
 mod gitops;
 mod import;

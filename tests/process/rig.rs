@@ -205,7 +205,12 @@ pub(crate) struct Canaries {
 
 impl Canaries {
     pub(crate) async fn start(rig: &Rig) -> Self {
-        let (ca, roots) = (Ca::new().unwrap(), rig.path("canaries.pem"));
+        Self::with_roots(rig.path("canaries.pem")).await
+    }
+
+    /// Starts the canaries, and writes their CA to the file `roots`.
+    pub(crate) async fn with_roots(roots: String) -> Self {
+        let ca = Ca::new().unwrap();
         std::fs::write(&roots, ca.pem()).unwrap();
         let mut servers = Vec::new();
         for _ in 0..3 {

@@ -1,6 +1,8 @@
 //! Plants a secret in every place that accepts one, then searches all output for them: trace logs,
 //! API responses, metrics, files on disk and CLI output.
 
+mod echo;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,6 +20,8 @@ use testbed::connect_proxy::{ConnectProxy, Manner};
 use testbed::free_address;
 use testbed::oauth::{CLIENT, Flaw, Walled};
 use testbed::server::Dialect;
+
+use crate::rig::Canaries;
 
 const HEADER: &str = "canary-of-a-header";
 const PROBE_TOKEN: &str = "canary-of-the-exporter";
@@ -187,7 +191,7 @@ impl Mesh {
     }
 
     /// Enrols an agent that also serves `/probe`, through a proxy that requires a password.
-    async fn enrol_agent(&mut self, secrets: &mut Secrets) -> ConnectProxy {
+    async fn enrol_agent(&mut self, canaries: &Canaries, secrets: &mut Secrets) -> ConnectProxy {
         let basic = STANDARD.encode(format!("user:{PROXY_PASSWORD}"));
         secrets.plant("proxy password", PROXY_PASSWORD);
         secrets.plant("proxy password", &basic);
@@ -220,13 +224,13 @@ impl Mesh {
             ["--http-tls-cert", &cert],
             ["--http-tls-key", &key],
             ["--state-dir", &state],
-            ["--allow", "127.0.0.0/8"],
             ["--resolver", "127.0.0.1:9"],
             ["--http-listen", &exporter],
             ["--probe-token-file", &probe_token],
         ];
         let log = self.path("agent.log");
-        self.agent = Some(start("parallax-agent", &args.concat(), &log));
+        let args = [args.concat(), canaries.args()].concat();
+        self.agent = Some(start("parallax-agent", &args, &log));
         proxy
     }
 
@@ -244,7 +248,7 @@ impl Mesh {
     }
 
     /// Searches the responses of every GET endpoint of the API and the exporter.
-    async fn search_endpoints(&self, secrets: &Secrets) {
+    async fn search_endpoints(&self, incident: &str, secrets: &Secrets) {
         let paths = DOCUMENT["paths"].as_object().unwrap();
         let reads = paths
             .iter()
@@ -258,6 +262,8 @@ impl Mesh {
                 "certified",
                 "eu-1",
                 "webhook",
+                "echoed",
+                incident,
             ] {
                 let path = path.replace("{id}", id).replace("{fingerprint}", "none");
                 let response = send(self.http, &self.key(), "GET", &path, "").await;
@@ -276,10 +282,11 @@ impl Mesh {
     }
 
     /// Searches the output and verbose logs of CLI commands.
-    fn search_cli_output(&self, secrets: &Secrets) {
+    fn search_cli_output(&self, incident: &str, secrets: &Secrets) {
         let (api, key) = (format!("http://{}", self.http), self.name("data/admin.key"));
         let (backup, channels) = (self.name("backup"), self.name("channels.json"));
-        let commands: [&[&str]; 11] = [
+        let commands: [&[&str]; 12] = [
+            &["incident", "show", incident],
             &["apply", &channels],
             &["channel", "list"],
             &["channel", "show", "email"],
@@ -458,16 +465,18 @@ fn search_files(mesh: &Mesh, secrets: &Secrets) {
 async fn no_output_contains_a_secret() {
     let mut secrets = Secrets::default();
     let mut mesh = Mesh::start(&mut secrets).await;
-    let _proxy = mesh.enrol_agent(&mut secrets).await;
+    let canaries = Canaries::with_roots(mesh.name("canaries.pem")).await;
+    let _proxy = mesh.enrol_agent(&canaries, &mut secrets).await;
 
     let oauth = Walled::start(Dialect::Modern, Flaw::None).await.unwrap();
     plant(&mesh, &oauth, &mut secrets).await;
     plant_channels(&mesh, &mut secrets).await;
     mesh.until_up("client").await;
     mesh.until_up("user").await;
+    let incident = echo::plant(&mesh, &canaries, &mut secrets).await;
 
-    mesh.search_endpoints(&secrets).await;
-    mesh.search_cli_output(&secrets);
+    mesh.search_endpoints(&incident, &secrets).await;
+    mesh.search_cli_output(&incident, &secrets);
     for daemon in [&mesh.coordinator, &mesh.agent] {
         assert_eq!(core_limit(daemon.as_ref().unwrap()), ["0", "0"]);
     }

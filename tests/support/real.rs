@@ -131,3 +131,19 @@ pub fn faketime() -> Option<PathBuf> {
     }
     library
 }
+
+/// Returns the program of Debian's `nginx` package, or prints that the test is skipped.
+///
+/// # Panics
+/// If the program is missing and `PARALLAX_REQUIRE_REAL=1` is set.
+#[must_use]
+#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
+pub fn nginx() -> Option<PathBuf> {
+    let program = Some(PathBuf::from("/usr/sbin/nginx")).filter(|program| program.exists());
+    if program.is_none() {
+        let required = std::env::var("PARALLAX_REQUIRE_REAL").is_ok_and(|value| value == "1");
+        assert!(!required, "nginx is required; install it");
+        eprintln!("skipped: nginx is not installed");
+    }
+    program
+}
