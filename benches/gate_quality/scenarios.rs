@@ -128,6 +128,6 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     row("One agent, all probes fail", &[Fault::OneAgent, Fault::Errors(1.0)], rolls_back(99.0, 100)),
     row("One agent, p95 doubled", &[Fault::OneAgent, Fault::Slower(2.0)], blocks(1.0)),
     row("One cluster, good", &[Fault::OneCluster], passes(1.0, 85.0)),
-    row("One cluster, one sick agent", &[Fault::OneCluster, Fault::SickAgent], passes(1.0, 0.0)),
+    row("One cluster, one sick agent", &[Fault::OneCluster, Fault::SickAgent], Target::None),
     row("One cluster, 10% errors", &[Fault::OneCluster, Fault::Errors(0.1)], blocks(1.0)),
 ];

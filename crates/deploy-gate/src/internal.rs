@@ -4,6 +4,7 @@
 //! [`Watch`] turns what the coordinator sees into the evidence of one gate.
 
 mod history;
+mod observation;
 mod queue;
 mod refusals;
 mod requests;
@@ -11,9 +12,10 @@ mod restore;
 mod watch;
 
 pub use history::History;
+pub use observation::{AgentState, Interruption, Observation};
 pub use refusals::UsualRefusals;
 pub use requests::{NotRunning, gate_key, marker_key, update_marker};
-pub use watch::{AgentState, Interruption, Observation, Watch};
+pub use watch::Watch;
 
 use crate::agent::has_independent_pair;
 use crate::{Agent, Gate, Ms};

@@ -10,6 +10,7 @@ use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
 
 use super::history::History;
+use super::observation::{AgentState, Interruption, Observation};
 use super::queue::{QueuedProbe, QueuedResult, take_ready};
 use super::refusals::UsualRefusals;
 use super::{set_fleet, unix_ms};
@@ -18,53 +19,6 @@ use crate::{Agent, Gate, Ms, Probe, ms};
 
 /// A longer time between two ticks means that the coordinator stood still.
 const MAX_TICK_GAP: Ms = 15_000;
-
-/// An agent that is assigned to the monitor.
-#[derive(Debug, Clone)]
-pub struct AgentState {
-    /// Name of the agent.
-    pub name: String,
-    /// Region of the agent.
-    pub region: String,
-    /// Network provider of the agent.
-    pub provider: String,
-    /// Whether the agent is connected.
-    pub is_connected: bool,
-    /// False if the agent has a fault other than silence.
-    pub may_vote: bool,
-    /// The server's version in the agent's latest probe.
-    pub server_version: Option<String>,
-}
-
-/// Why a monitor cannot be observed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Interruption {
-    /// The monitor was deleted.
-    Deleted,
-    /// The monitor is paused.
-    Paused,
-    /// The monitor is in maintenance.
-    Maintenance,
-}
-
-/// The state of a monitor at one time.
-#[derive(Debug, Clone, Default)]
-pub struct Observation {
-    /// The assigned agents.
-    pub agents: Vec<AgentState>,
-    /// The probe interval after the request caps, if the monitor is scheduled.
-    pub interval: Option<Duration>,
-    /// Whether the monitor's policy rules out weak evidence.
-    pub is_strict: bool,
-    /// What keeps the monitor from being observed.
-    pub interruption: Option<Interruption>,
-    /// When the current `outage` verdict began.
-    pub outage_since: Option<Ms>,
-    /// Sentences about a lockout of users that began with the deploy and lasts.
-    pub lockout: Option<String>,
-    /// Since when the tool list has had a breaking change.
-    pub breaking_since: Option<Ms>,
-}
 
 /// A running gate. Serialise it, and call [`Self::resume`] after reading it back.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -392,16 +346,5 @@ impl Watch {
         gate.decided_at = core.decided_at().map(Time::from_unix_ms);
         gate.evidence = core.evidence();
         gate.armed_until = gate.evidence.armed_until;
-    }
-}
-
-impl AgentState {
-    fn agent(&self) -> Agent {
-        Agent {
-            name: self.name.clone(),
-            region: self.region.clone(),
-            provider: self.provider.clone(),
-            baseline_p95: None,
-        }
     }
 }

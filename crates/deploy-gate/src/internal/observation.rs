@@ -1,0 +1,63 @@
+//! What the coordinator sees of a monitor at each tick of a gate.
+
+use std::time::Duration;
+
+use crate::{Agent, Ms};
+
+/// An agent that is assigned to the monitor.
+#[derive(Debug, Clone)]
+pub struct AgentState {
+    /// Name of the agent.
+    pub name: String,
+    /// Region of the agent.
+    pub region: String,
+    /// Network provider of the agent.
+    pub provider: String,
+    /// Whether the agent is connected.
+    pub is_connected: bool,
+    /// False if the agent has a fault other than silence.
+    pub may_vote: bool,
+    /// The server's version in the agent's latest probe.
+    pub server_version: Option<String>,
+}
+
+impl AgentState {
+    pub(super) fn agent(&self) -> Agent {
+        Agent {
+            name: self.name.clone(),
+            region: self.region.clone(),
+            provider: self.provider.clone(),
+            baseline_p95: None,
+        }
+    }
+}
+
+/// Why a monitor cannot be observed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Interruption {
+    /// The monitor was deleted.
+    Deleted,
+    /// The monitor is paused.
+    Paused,
+    /// The monitor is in maintenance.
+    Maintenance,
+}
+
+/// The state of a monitor at one time.
+#[derive(Debug, Clone, Default)]
+pub struct Observation {
+    /// The assigned agents.
+    pub agents: Vec<AgentState>,
+    /// The probe interval after the request caps, if the monitor is scheduled.
+    pub interval: Option<Duration>,
+    /// Whether the monitor's policy rules out weak evidence.
+    pub is_strict: bool,
+    /// What keeps the monitor from being observed.
+    pub interruption: Option<Interruption>,
+    /// When the current `outage` verdict began.
+    pub outage_since: Option<Ms>,
+    /// Sentences about a lockout of users that began with the deploy and lasts.
+    pub lockout: Option<String>,
+    /// Since when the tool list has had a breaking change.
+    pub breaking_since: Option<Ms>,
+}
