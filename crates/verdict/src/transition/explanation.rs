@@ -205,6 +205,9 @@ fn explain_degraded(standing: &Standing) -> String {
             "Several server versions have been responding for longer than a normal rollout takes: {}",
             scope(standing),
         ),
+        Some("checks") if evidence.rule == "5b" => {
+            "The target works, but fails checks that need its operators' attention".to_owned()
+        }
         Some("checks") => "The target responds, but fails checks that affect users".to_owned(),
         Some("errors") | None => "Some probes fail and others succeed".to_owned(),
         Some(_) => format!(
