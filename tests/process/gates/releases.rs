@@ -15,9 +15,9 @@ use tokio::task::LocalSet;
 use super::{Api, COORDINATOR, expect, parallax};
 use crate::rig::{ALLOW, Rig};
 
-/// Starts a coordinator and two independent agents.
+/// Starts a coordinator and two independent agents. The coordinator may call local webhooks.
 async fn mesh() -> (Rig, [Daemon; 2]) {
-    let rig = Rig::start(&COORDINATOR).await;
+    let rig = Rig::start(&[COORDINATOR, ALLOW].concat()).await;
     let agents = [
         rig.agent("a", "eu/a", &ALLOW).await,
         rig.agent("b", "us/b", &ALLOW).await,
@@ -28,7 +28,7 @@ async fn mesh() -> (Rig, [Daemon; 2]) {
 /// Starts a server, and registers a monitor whose gates need only a few probes.
 async fn target(rig: &Rig, name: &str) -> Server {
     let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
-    let shares = json!({ "acceptable": 0.05, "limit": 0.3 });
+    let shares = json!({ "acceptable": 0.01, "limit": 0.3 });
     let gate = json!({ "interval": "1s", "warmup": "1s", "for": "3s", "timeout": "1m", "error_rate": shares });
     let spec = json!({ "url": server.url(), "gate": gate });
     rig.put_at(&format!("monitors/{name}"), spec).await;
@@ -115,7 +115,7 @@ async fn refusals_are_not_promoted(rig: &Rig, api: &Api) {
         }
     };
     let gate = tokio::select! {
-        gate = deploy(api, "refused --version 1 --timeout 30s", 8) => gate,
+        gate = deploy(api, "refused --version 1 --timeout 25s", 8) => gate,
         () = refuse_half => unreachable!(),
     };
     assert!(gate["why"].to_string().contains("were refused"), "{gate:#}");

@@ -126,7 +126,7 @@ impl Run {
 
 #[test]
 fn restarted_gate_decides_as_if_it_had_seen_the_missing_time() {
-    for (broken, decision) in [(0..0, Promote), (32..999, Rollback), (32..60, Rollback)] {
+    for (broken, decision) in [(0..0, Promote), (32..999, Rollback), (32..74, Rollback)] {
         let outcome = |at| fails(broken.contains(&at));
         let mut run = Run::lenient(PAIR);
         run.run(PAIR, 0..32, |_, at| outcome(at));
@@ -178,7 +178,7 @@ fn old_successes_never_promote() {
     let mut run = Run::lenient(PAIR);
     assert_eq!(
         run.run(PAIR, 0..120, |_, at| fails(at >= 43)).decision,
-        Rollback
+        Inconclusive
     );
 }
 
