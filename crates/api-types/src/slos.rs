@@ -68,8 +68,8 @@ pub struct CheckedSlo {
     /// The figures.
     #[serde(flatten)]
     pub status: SloStatus,
-    /// Why the figures do not describe the present. Null while probes are being counted.
-    #[serde(default)]
+    /// Why the figures do not describe the present. Absent while probes are being counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_reason: Option<String>,
 }
 
