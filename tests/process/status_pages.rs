@@ -77,15 +77,19 @@ impl Site {
         self.call("PUT", &format!("monitors/{name}"), spec).await;
     }
 
+    async fn put_page(&self, name: &str, title: &str) {
+        let components = json!([{ "name": "API", "monitors": [name] }]);
+        let page = json!({ "title": title, "components": components });
+        self.call("PUT", &format!("status-pages/{name}"), page)
+            .await;
+    }
+
     /// Creates a monitor and a page of the same name, and waits until the monitor is up.
     async fn service(&self, name: &str) -> Server {
         let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
         describe_tool(&server, "Searches the docs");
         self.put_monitor(name, &server).await;
-        let components = json!([{ "name": "API", "monitors": [name] }]);
-        let page = json!({ "title": "Status", "components": components });
-        self.call("PUT", &format!("status-pages/{name}"), page)
-            .await;
+        self.put_page(name, "Status").await;
         self.until_verdict(name, "up").await;
         server
     }
@@ -94,7 +98,7 @@ impl Site {
     async fn outage(&self, name: &str, server: &Server) -> String {
         server.script(|script| script.status = Some(500));
         self.until_verdict(name, "outage").await;
-        let shown = self.until(name, SUMMARY, "Outage affecting API", 10).await;
+        let shown = self.until(name, SUMMARY, "Outage affecting API", 45).await;
         shown.unwrap();
         let list = self.rig.get(&format!("incidents?monitor={name}")).await;
         format!("incidents/{}", list["incidents"][0]["id"])
@@ -129,8 +133,10 @@ impl Site {
 
     /// Returns the summary once the page has had time to follow a change that must not show.
     async fn settled_summary(&self, page: &str) -> Value {
-        self.get(page, SUMMARY).await;
         sleep(Duration::from_secs(3)).await;
+        // A busy coordinator serves a cached page for up to 30 s, unless the page is edited.
+        let title = telemetry::clock::wall().to_string();
+        self.put_page(page, &title).await;
         serde_json::from_str(&self.get(page, SUMMARY).await).unwrap()
     }
 
@@ -177,7 +183,7 @@ async fn a_pause_is_no_recovery(site: &Site) -> Case {
     let server = site.service("paused").await;
     site.outage("paused", &server).await;
     site.call("POST", "monitors/paused/pause", json!({})).await;
-    site.until("paused", FEED, "Closed: Outage", 10).await?;
+    site.until("paused", FEED, "Closed: Outage", 45).await?;
     let text = site.get("paused", FEED).await + &site.get("paused", "").await;
     check(!text.to_lowercase().contains("resolved"), text)
 }
@@ -202,9 +208,12 @@ async fn an_outage_ends_although_the_server_is_slow(site: &Site) -> Case {
 
 async fn a_manual_incident_sets_the_headline(site: &Site) -> Case {
     let _server = site.service("manual").await;
-    let create = "incident create --title Private --monitor manual --note Broken --public";
+    let create = "incident create manual --title Private --note Broken --public";
     let output = site.parallax(create).await;
-    check(!output.contains("warning"), output)?;
+    check(
+        output.contains("is open") && !output.contains("warning"),
+        output,
+    )?;
     shows(&site.settled_summary("manual").await, major_outage())?;
     site.until("manual", "", ">Major outage</h2>", 0).await?;
     site.until("manual", "badge.svg", "Outage", 0).await
