@@ -88,7 +88,7 @@ async fn hides_an_echoed_credential_and_limits_side_effects() {
     let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
     for (name, url) in [("broken", broken), ("shop", server.url())] {
         let spec = json!({
-            "url": url, "interval": "10s", "calls": [{ "name": "charge" }],
+            "url": url, "interval": "10s", "calls": [{ "name": "charge", "idempotent": false }],
             "headers": { "authorization": "Bearer planted-token" },
         });
         assert_eq!(coordinator.put(name, &spec).await.status, 201);

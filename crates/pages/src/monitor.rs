@@ -147,6 +147,13 @@ impl<'a> std::ops::Deref for MonitorView<'a> {
 }
 
 impl MonitorView<'_> {
+    /// Returns whether the period has probes, but none of them is rolled up yet.
+    fn awaits_history(&self) -> bool {
+        let mut recent = self.probes.unwrap_or_default().recent.iter();
+        let period = self.period.from..=self.period.to;
+        self.history.points.is_empty() && recent.any(|probe| period.contains(&probe.record.at))
+    }
+
     fn region_chart(&self) -> Option<Chart> {
         Some(self.with_events(Chart::by_region(self.history, self.regions)?))
     }

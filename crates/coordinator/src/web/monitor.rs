@@ -44,7 +44,7 @@ async fn page(visit: Visit, name: &str) -> Page {
     let charts = charts::load(&visit, &monitor.id, period).await?;
     let transitions: TransitionList = api.get(&format!("{path}/transitions?limit=20")).await?;
     let probes = probes::load(&visit, &monitor.id, period, &charts.history).await?;
-    let trimmed = since_creation(&charts.history, &transitions).filter(|_| period.is_rolling());
+    let trimmed = since_creation(&charts.history, &transitions);
     let contract: Option<Contract> = api.find(&format!("{path}/contract")).await?;
     let mut tools: Option<LockFile> = None;
     if let Some(pin) = contract.as_ref().and_then(|contract| contract.pin.as_ref()) {

@@ -201,7 +201,7 @@ impl Site {
     fn add_monitor(&mut self, file: &str, page: MonitorPage<'_>, recipients: &Recipients) {
         let (probes, regions) = (
             sample::probes(self.decoder),
-            sample::regions(self.decoder, page.history),
+            sample::regions(self.decoder, page.histograms),
         );
         let view = internal::MonitorView {
             page,

@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn only_a_key_that_may_write_causes_side_effects_with_the_credential() {
-        let calls = json!([{ "name": "search", "idempotent": true }, { "name": "charge" }]);
+        let calls = json!([{ "name": "search" }, { "name": "charge", "idempotent": false }]);
         let secret = json!({ "x-tenant": "a" });
         for (headers, confirm_calls, may_write, expected) in [
             (&json!({}), true, false, "search charge"),

@@ -1,9 +1,9 @@
 //! Single probes, and the history of each region.
 
-use api_types::history::History;
 use serde_json::json;
 
 use super::{Decoder, ago};
+use crate::Histogram;
 use crate::internal::{RegionHistory, StoredProbe};
 
 const REGIONS: [&str; 6] = [
@@ -45,10 +45,10 @@ pub(in crate::tests) fn probes(decoder: Decoder) -> Vec<StoredProbe> {
     probes.collect()
 }
 
-pub(in crate::tests) fn regions(decoder: Decoder, history: &History) -> Vec<RegionHistory> {
+pub(in crate::tests) fn regions(decoder: Decoder, histograms: &[Histogram]) -> Vec<RegionHistory> {
     let regions = (2..).zip(REGIONS).map(|(factor, region)| {
-        let points = history.points.iter().map(|point| {
-            let median = point.summary.latency.as_ref().map(|it| it.p50_ms);
+        let points = histograms.iter().map(|point| {
+            let median = point.percentile(50);
             let median = median.map(|ms| ms * f64::from(factor) / 4.0);
             (point.at, (median, u64::from(median.is_none())))
         });
