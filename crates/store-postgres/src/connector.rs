@@ -59,6 +59,20 @@ impl Manager for Connector {
     type Error = SqlError;
 
     async fn create(&self) -> Result<Session, SqlError> {
+        // The future is large, and would otherwise be a part of every call of the store.
+        Box::pin(self.connect()).await
+    }
+
+    async fn recycle(&self, session: &mut Session, _: &Metrics) -> RecycleResult<SqlError> {
+        if session.client.is_closed() {
+            return Err(RecycleError::message("the connection is closed"));
+        }
+        Ok(())
+    }
+}
+
+impl Connector {
+    async fn connect(&self) -> Result<Session, SqlError> {
         let Host { name, port, .. } = &self.host;
         if let Some(address) = self.host.address {
             return self.connect_to_any(vec![(address, *port).into()]).await;
@@ -79,15 +93,6 @@ impl Manager for Connector {
         self.connect_to_any(addresses).await
     }
 
-    async fn recycle(&self, session: &mut Session, _: &Metrics) -> RecycleResult<SqlError> {
-        if session.client.is_closed() {
-            return Err(RecycleError::message("the connection is closed"));
-        }
-        Ok(())
-    }
-}
-
-impl Connector {
     /// Tries the addresses in turn. As in libpq, each has its own time limit.
     pub(crate) async fn connect_to_any(
         &self,

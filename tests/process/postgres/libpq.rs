@@ -44,6 +44,13 @@ fn present(server: &mut Server, name: &str) {
     server.restart().unwrap();
 }
 
+/// Connects with a long time limit, because SCRAM is slow in unoptimised builds.
+fn migrate(url: &str) -> Result<String, String> {
+    let separator = if url.contains('?') { '&' } else { '?' };
+    let url = format!("{url}{separator}connect_timeout=60");
+    coordinator(&["migrate", "--database-url", &url])
+}
+
 /// Returns the URLs for which the coordinator and `psql` disagree. URLs with parameters that this
 /// version of `psql` does not have are skipped.
 fn disagreements(server: &Server, table: &[&str]) -> Vec<String> {
@@ -58,7 +65,7 @@ fn disagreements(server: &Server, table: &[&str]) -> Vec<String> {
         if peer.as_ref().is_err_and(is_unknown) {
             continue;
         }
-        let own = coordinator(&["migrate", "--database-url", &url]);
+        let own = migrate(&url);
         if own.is_ok() != peer.is_ok() {
             found.push(format!("{row}\n  psql: {peer:?}\n  coordinator: {own:?}"));
         }
@@ -162,10 +169,9 @@ fn documented_backup_restores_for_an_owner_and_for_a_role_with_only_its_schema()
                 .replace("/etc/parallax/database-ca.pem", "DIR/root.crt")
                 .replace("DIR", &folder(&server));
             shell(&server, &script).unwrap();
-            let file = format!("{}/database.url", folder(&server));
-            move || coordinator(&["migrate", "--database-url-file", &file]).unwrap()
+            shell(&server, "cat database.url").unwrap()
         };
-        use_database("parallax")();
+        migrate(use_database("parallax").trim()).unwrap();
         let fill = "SET ROLE parallax; SELECT parallax.add_partition('evidence', 7);
             INSERT INTO parallax.evidence VALUES (7, 1, 2, 3, 'body');
             RESET ROLE; CREATE PUBLICATION changes FOR TABLE parallax.monitors";
@@ -177,12 +183,12 @@ fn documented_backup_restores_for_an_owner_and_for_a_role_with_only_its_schema()
         let grant = "CREATE SCHEMA parallax AUTHORIZATION parallax";
         server.sql("shared", grant).unwrap();
         for name in ["owned", "shared"] {
-            let migrate = use_database(name);
+            let url = use_database(name);
             if name == "owned" {
                 shell(&server, documented("psql ")).unwrap();
             }
             shell(&server, documented("pg_restore ")).unwrap();
-            assert!(migrate().contains("nothing was changed"));
+            assert!(migrate(url.trim()).unwrap().contains("nothing was changed"));
             let read = "SET ROLE parallax; SELECT encode(body, 'escape') FROM parallax.evidence";
             assert_eq!(server.sql(name, read).unwrap(), "body");
         }
