@@ -29,5 +29,5 @@ spec:
           method: POST
           url: https://mesh.example.com/api/v1/gates
           headers: [{key: Authorization, value: "Bearer {{args.key}}"}]
-          jsonBody: {monitor: "{{args.monitor}}", key: "{{args.hash}}-{{args.step}}"}
+          jsonBody: {monitor: "{{args.monitor}}", version: "{{args.hash}}", key: "{{args.hash}}-{{args.step}}"}
           jsonPath: "{$.decision}"

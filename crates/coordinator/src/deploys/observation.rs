@@ -69,6 +69,12 @@ impl Deploys {
         let skipped: Vec<_> = rolled_back.filter_map(period).collect();
         let range = watch.deployed_ms.saturating_sub(BASELINE_MS)..watch.deployed_ms;
         let mut refusals = UsualRefusals::new(&history);
+        let end = refusals.baseline_end(watch.deployed_ms);
+        let earlier = end.saturating_sub(BASELINE_MS)..end.min(range.start);
+        if !earlier.is_empty() {
+            let add = |probe: StoredProbe<'_>| refusals.add(probe.at_ms, &probe.outcome);
+            probes::read(&self.store, monitor, earlier, add).await?;
+        }
         let mut durations: BTreeMap<String, Distribution> = BTreeMap::new();
         let add = |probe: StoredProbe<'_>| {
             refusals.add(probe.at_ms, &probe.outcome);

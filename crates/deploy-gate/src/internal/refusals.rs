@@ -11,6 +11,9 @@ use super::unix_ms;
 use crate::statistics::Count;
 use crate::{MIN_BASELINE_PROBES, Ms};
 
+/// A release that has run for this long is the usual one, even if no gate promoted it.
+const MAX_SKIPPED: Ms = 86_400_000;
+
 /// Counts the refusals among the probes before a deploy.
 #[derive(Debug, Clone, Default)]
 pub struct UsualRefusals {
@@ -39,12 +42,27 @@ impl UsualRefusals {
                     .map_or(gate.started_at, |it| it.at),
             );
             let end = promoted.iter().copied().filter(|at| *at >= start).min();
-            start..end.unwrap_or(Ms::MAX)
+            start..end.unwrap_or(Ms::MAX).min(start + MAX_SKIPPED)
         });
         Self {
             skipped: skipped.collect(),
             count: Count::default(),
         }
+    }
+
+    /// Returns when the baseline of a deploy ends: before the releases that led up to it without a
+    /// promotion. Otherwise one undecided gate would leave the next without a baseline.
+    #[must_use]
+    pub fn baseline_end(&self, deployed: Ms) -> Ms {
+        let mut end = deployed;
+        while let Some(period) = self
+            .skipped
+            .iter()
+            .find(|it| it.start < end && end <= it.end)
+        {
+            end = period.start;
+        }
+        end
     }
 
     /// Counts a probe that started at `started`, before the deploy.

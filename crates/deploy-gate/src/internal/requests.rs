@@ -5,7 +5,7 @@ use api_types::deploys::{Deploy, DeployKind, DeployRequest, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::{Gate, GateRequest};
 
-use super::history::{History, differ, is_release, version_of};
+use super::history::{History, differ, is_named, is_release, version_of};
 use super::unix_ms;
 use crate::Ms;
 
@@ -130,12 +130,21 @@ impl History {
             return request.deploy == gate.deploy
                 || self.deploy(request.deploy).is_some_and(is_retried);
         }
-        let is_named = request.version.is_some() || request.expect_version.is_some();
+        let names_release = request.version.is_some() || request.expect_version.is_some();
         let Some(current) = self
             .current(request, now)
             .filter(|it| Some(it.id) != gate.deploy)
         else {
-            return is_named || !self.has_later_version(gate);
+            // A later release that was rolled back may still run.
+            let is_later = |it: &Deploy| {
+                it.at > gate.started_at
+                    && self.is_rolled_back(it)
+                    && request.version.as_ref().is_none_or(|v| *v == it.version)
+                    && self.ends(it, gate)
+            };
+            let is_outdated =
+                gate.decision == Decision::Promote && self.deploys.iter().any(is_later);
+            return !is_outdated && (names_release || !self.has_later_version(gate));
         };
         // The controller that polls must still learn of the rollback that the marker records.
         let is_restored =
@@ -199,7 +208,18 @@ impl History {
         let version = request.version.as_ref();
         let marker =
             newest_first.find(|it| is_release(it) || version.is_none_or(|v| *v == it.version))?;
+        // A server may name its version differently, so only an earlier gate shows a difference.
+        let expected = request
+            .expect_version
+            .as_ref()
+            .filter(|it| !is_named(marker, it));
+        let was_other = |gate: &Gate| {
+            gate.deploy == Some(marker.id)
+                && gate.decided_at.is_some()
+                && gate.expect_version.as_ref() != expected
+        };
         let is_current = unix_ms(marker.at) + MAX_DEPLOY_AGE >= now
+            && !(expected.is_some() && self.gates.iter().any(was_other))
             && version.is_none_or(|version| *version == marker.version)
             && !self.is_rolled_back(marker)
             && self.unmarked_successor(marker).is_none();

@@ -6,7 +6,7 @@ use api_types::deploys::{Deploy, DeployKind, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
 
-use super::history::{History, is_release};
+use super::history::{History, controller, is_named, is_release};
 use super::unix_ms;
 
 /// A marker or a gate that names a version.
@@ -99,11 +99,17 @@ impl History {
     }
 }
 
-/// Returns the releases that a rollback to `restored` withdraws: those since that version last ran,
-/// or the latest one if it is unknown.
+/// Returns the releases that a rollback to the version or revision `restored` withdraws: those since
+/// it last ran, or the latest one if it is unknown.
 fn withdrawn<'a>(earlier: &'a [Release<'a>], restored: &str) -> &'a [Release<'a>] {
+    let is_restored = |it: &Release<'_>| {
+        it.version == restored || it.marker.is_some_and(|marker| is_named(marker, restored))
+    };
     let last_ran = earlier
         .iter()
-        .rposition(|it| !restored.is_empty() && it.version == restored);
-    &earlier[last_ran.map_or(earlier.len().saturating_sub(1), |n| n + 1)..]
+        .rposition(|it| !restored.is_empty() && is_restored(it));
+    // A controller's marker may only repeat the release before it under another name.
+    let is_own = |it: &Release<'_>| it.is_gate || it.marker.and_then(controller).is_none();
+    let latest = || earlier.iter().rposition(is_own).unwrap_or(0);
+    &earlier[last_ran.map_or_else(latest, |n| n + 1)..]
 }

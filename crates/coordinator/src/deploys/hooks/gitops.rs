@@ -1,7 +1,7 @@
 //! Records the changes that Argo CD and Flux make, and the sync and health state of their objects.
 
 use api_types::Time;
-use api_types::deploys::{Deploy, DeployRequest};
+use api_types::deploys::{Deploy, DeployRequest, DeployResult};
 use api_types::hooks::{ArgoCdReport, FluxEvent, HookResponse};
 use model::MonitorId;
 
@@ -54,7 +54,16 @@ impl Deploys {
                 && monitors.iter().all(covers)
                 && deploy.monitors.iter().all(|name| requester.allows(name))
         };
-        let current = self.find_deploy(first, is_current).await?;
+        // A pipeline's later marker must not take over a change that is still running.
+        let is_running =
+            |it: &Deploy| state.deploy == Some(it.id) && it.result == DeployResult::Running;
+        let current = match self
+            .find_deploy(first, |it| is_running(it) && is_current(it))
+            .await?
+        {
+            Some(running) => Some(running),
+            None => self.find_deploy(first, is_current).await?,
+        };
         let step = report.step(&state, current.as_ref(), now_ms());
         if let (Step::Create(_), Some(replaced)) = (step, &current)
             && is_from_hook(replaced)

@@ -111,6 +111,17 @@ impl Report {
         is_current.then_some(self)
     }
 
+    /// Returns whether the change only restores a revision that was already in place.
+    fn corrects_drift(&self, state: &ObjectState) -> bool {
+        let was_applied = short_line(&self.revision) == state.revision
+            && state.result == Some(DeployResult::Succeeded);
+        match self.event {
+            Event::Sync { is_self_heal, .. } => is_self_heal,
+            Event::Changes => was_applied && self.sent_ms > state.sent_ms,
+            Event::Run | Event::Helm(_) | Event::Test | Event::State => false,
+        }
+    }
+
     /// Returns what the report means, given the object's state and its current deploy.
     pub(super) fn step(&self, state: &ObjectState, current: Option<&Deploy>, now_ms: u64) -> Step {
         use DeployResult::{Failed, Running, Succeeded};
@@ -126,8 +137,17 @@ impl Report {
             Event::Run if had(Failed) && self.result == Some(Succeeded) => return Step::Update,
             Event::Run | Event::Test | Event::State => return Step::Observe,
         };
+        // A resource that drifts in every run would otherwise be a deploy every few minutes.
+        let correction = match self.changed_ms(now_ms) {
+            Some(changed_ms) if changed_ms <= state.changed_ms + SAME_CHANGE_MS => Step::Observe,
+            Some(_) | None => Step::Create(DeployKind::Config),
+        };
         let Some(deploy) = same else {
-            return Step::Create(kind);
+            return if self.corrects_drift(state) {
+                correction
+            } else {
+                Step::Create(kind)
+            };
         };
         let (Some(changed_ms), at_ms) = (self.changed_ms(now_ms), unix_ms(deploy.at.0)) else {
             return Step::Update;
@@ -141,12 +161,6 @@ impl Report {
                 Step::Create(kind)
             };
         }
-        // A resource that drifts in every run would otherwise be a deploy every few minutes.
-        let correction = if changed_ms <= state.changed_ms + SAME_CHANGE_MS {
-            Step::Observe
-        } else {
-            Step::Create(DeployKind::Config)
-        };
         let is_retry = had(Failed) && self.result == Some(Failed) && deploy.kind == kind;
         match self.event {
             _ if self.release.is_some() && self.release == state.release => Step::Update,

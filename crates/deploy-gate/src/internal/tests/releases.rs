@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 
 use super::evidence::{PAIR, observation};
 use crate::Ms;
-use crate::internal::{History, NotRunning, Watch, gate_key, marker_key, unix_ms, update_marker};
+use crate::internal::{
+    History, NotRunning, UsualRefusals, Watch, gate_key, marker_key, unix_ms, update_marker,
+};
 
 /// The records of one monitor. Each request takes 10 s.
 struct Log {
@@ -358,4 +360,61 @@ fn version_to_restore_follows_the_latest_decision_about_each_version() {
             Some(expected)
         );
     }
+}
+
+#[test]
+fn rollback_withdraws_by_revision_and_through_a_controllers_marker() {
+    let hook = json!({ "key": "flux:docs:deploy:ccc", "revision": "ccc" });
+    for (markers, expected) in [
+        (vec![json!({ "kind": "rollback", "revision": "r1" })], "1"),
+        (vec![hook, json!({ "kind": "rollback" })], "2"),
+    ] {
+        let mut log = Log::new();
+        for version in ["1", "2", "3"] {
+            let id = log.mark(json!({ "version": version, "revision": format!("r{version}") }));
+            log.gate(json!({ "deploy": id }), Promote);
+        }
+        for marker in markers {
+            log.mark(marker);
+        }
+        let gate = log.ask(json!({ "version": "9" })).unwrap();
+        assert_eq!(gate.last_promoted_version.as_deref(), Some(expected));
+    }
+}
+
+#[test]
+fn promotion_is_not_repeated_after_a_later_release_was_rolled_back() {
+    for request in [
+        json!({}),
+        json!({ "key": "k" }),
+        json!({ "version": "latest" }),
+    ] {
+        let mut log = Log::new();
+        log.mark(json!({ "version": "latest", "revision": "a" }));
+        log.gate(request.clone(), Promote);
+        let id = log.mark(json!({ "version": "latest", "revision": "b" }));
+        log.gate(json!({ "deploy": id }), Rollback);
+        assert_eq!(log.ask(request).unwrap().id, 3);
+    }
+}
+
+#[test]
+fn gate_that_expects_another_version_does_not_adopt_a_judged_marker() {
+    let mut log = Log::new();
+    log.release("1", Promote);
+    let gate = log.ask(json!({ "expect_version": "2" })).unwrap();
+    assert_eq!((gate.deploy, gate.version.as_deref()), (None, Some("2")));
+    assert_eq!(gate.last_promoted_version.as_deref(), Some("1"));
+}
+
+#[test]
+fn baseline_of_refusals_precedes_undecided_releases_for_a_day() {
+    let mut log = Log::new();
+    log.release("1", Inconclusive);
+    let first = unix_ms(log.history.deploys[0].at);
+    log.release("2", Rollback);
+    let usual = UsualRefusals::new(&log.history);
+    assert_eq!(usual.baseline_end(log.now + 3_600_000), first);
+    let later = log.now + 2 * 86_400_000;
+    assert_eq!(usual.baseline_end(later), later);
 }
