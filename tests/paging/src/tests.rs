@@ -1,6 +1,7 @@
 //! A sample of seeded histories, the limits on noise, and histories that once broke a promise.
 
 mod handovers;
+mod outputs;
 mod regressions;
 
 use crate::Channel::{PagerA, PagerB};
