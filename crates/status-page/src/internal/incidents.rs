@@ -135,8 +135,8 @@ fn group<'a>(
                     unnamed.push(episode);
                     continue;
                 };
-                if let Some(at) = last.resolved_at.filter(|_| last.resolved_by.is_some()) {
-                    episode.close(ms(at));
+                if let Some(at) = closed_at(last, &episode) {
+                    episode.close(at);
                 }
                 for later in &about[1..] {
                     groups.entry(later.id).or_default().continues = Some(first.id);
@@ -146,6 +146,20 @@ fn group<'a>(
         }
     }
     (groups, unnamed)
+}
+
+/// Returns when a person closed an episode's incident. That still holds once the incident has
+/// reopened, unless the monitor's state has changed since.
+fn closed_at(incident: &Internal, episode: &Episode<'_>) -> Option<Ms> {
+    let changed_at = episode.later.last().unwrap_or(&episode.first).at;
+    let mut entries = incident.timeline.iter();
+    let earlier = entries.find(|it| {
+        it.event == TimelineEvent::Resolved && it.actor.is_some() && ms(it.at) >= changed_at
+    });
+    let present = incident
+        .resolved_at
+        .filter(|_| incident.resolved_by.is_some());
+    earlier.map(|it| it.at).or(present).map(ms)
 }
 
 /// Returns the text from which an incident's public identifier is derived. Consecutive numbers would

@@ -19,10 +19,11 @@ const MAX_ENTRIES: usize = 2000;
 pub(super) enum Service {
     /// The monitor is paused or deleted, or has left its component.
     Unmonitored,
+    /// The monitor cannot see the target. If this outweighed another monitor's uptime, a component's
+    /// history would consist of its outages alone.
+    Unseen,
     Up,
     Degraded,
-    /// The monitor cannot see the target. This outweighs the states that count as uptime.
-    Unseen,
     Maintenance,
     Partial,
     Down,
@@ -35,8 +36,11 @@ impl Service {
         match verdict {
             Verdict::Degraded if transition.is_some_and(affects_users) => Self::Degraded,
             Verdict::Up | Verdict::Degraded => Self::Up,
-            // A firewall that blocks some agents shows neither that users are served nor that they fail.
-            Verdict::Regional | Verdict::Partial if is_refusal(reason) => Self::Unseen,
+            // A firewall that blocks some agents says nothing about users, so the others decide.
+            Verdict::Regional | Verdict::Partial if is_refusal(reason) => {
+                let is_reached = transition.is_some_and(|it| it.evidence.independent_ok > 0);
+                if is_reached { Self::Up } else { Self::Unseen }
+            }
             Verdict::Regional | Verdict::Partial => Self::Partial,
             Verdict::Outage => Self::Down,
             Verdict::Maintenance => Self::Maintenance,
@@ -134,10 +138,13 @@ impl Log {
     }
 
     /// Returns whether a transition may be missing, given the present verdict and its start. What a
-    /// degradation means for users can change without either.
+    /// degradation or a partial fault means for users can change without either.
     #[must_use]
     pub fn may_be_behind(&self, verdict: Verdict, since: Ms) -> bool {
-        verdict == Verdict::Degraded || self.latest != Some((verdict, since))
+        matches!(
+            verdict,
+            Verdict::Degraded | Verdict::Regional | Verdict::Partial
+        ) || self.latest != Some((verdict, since))
     }
 
     /// Returns the entries, oldest first. They end at `left_at`, when the monitor left a component.

@@ -329,9 +329,31 @@ fn time_without_evidence_is_not_uptime() {
     world.set("a", Unknown, "witnesses_silent").wait(5);
     assert_eq!(world.minutes(), (13, 0));
 
-    // A second monitor does not vouch for the first.
+    // A second monitor adds its own time, but does not vouch for the first one's present state.
     world.spec.components[0].monitors.push("b".parse().unwrap());
-    assert_eq!(world.wait(5).minutes(), (13, 0));
+    assert!(world.wait(5).minutes().0 >= 18);
+    assert_eq!(world.page().components[0].state, State::NoData);
+}
+
+#[test]
+fn a_closed_outage_stays_closed_when_the_snooze_ends() {
+    let mut world = World::new();
+    world.set("a", Outage, "").wait(1);
+    world.set("a", AuthWalled, "forbidden").wait(1);
+    world.engine.resolve(1, None, "ops", world.now).unwrap();
+    assert_eq!(world.wait(10).feed(), ["Closed: Outage affecting A"]);
+}
+
+#[test]
+fn agents_that_are_not_blocked_decide_about_users() {
+    for (independent_ok, state) in [(3, State::Operational), (0, State::NoData)] {
+        let mut world = World::new();
+        let mut blocked = transition(world.now, Regional, "waf_challenge");
+        blocked.evidence.independent_ok = independent_ok;
+        world.log("a").handle_transition(&blocked);
+        assert_eq!(world.wait(2).page().components[0].state, state);
+        assert!(world.feed().is_empty());
+    }
 }
 
 #[test]

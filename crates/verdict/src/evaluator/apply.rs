@@ -36,7 +36,7 @@ impl Evaluator {
         let is_same_verdict = finding.verdict == self.standing.verdict
             && finding.scope == self.standing.scope
             && (finding.rule == RULE_UNNOTICED) == (self.standing.evidence.rule == RULE_UNNOTICED)
-            && self.has_same_meaning(&finding);
+            && self.has_same_meaning(&finding, tally);
         let is_outage = finding.verdict == Verdict::Outage;
         let may_page = is_outage && self.may_page(&finding, now);
         let is_page_due = self.is_page_deferred && may_page;
@@ -130,12 +130,16 @@ impl Evaluator {
         since.is_some_and(|since| now.saturating_sub(since) < SHRINK_DELAY)
     }
 
-    /// Returns `false` if the reason changes what the verdict means: why it is `unknown`, or whether
-    /// some agents fail or are only turned away.
-    fn has_same_meaning(&self, finding: &Finding) -> bool {
+    /// Returns `false` if the verdict's meaning changes: why it is `unknown`, whether some agents
+    /// fail or are only turned away, and in that case whether any other still succeeds.
+    fn has_same_meaning(&self, finding: &Finding, tally: &Tally) -> bool {
         let (new, old) = (finding.reason.as_deref(), self.standing.reason.as_deref());
-        (finding.verdict != Verdict::Unknown || new == old)
-            && (!is_partial(finding.verdict) || is_refusal(new) == is_refusal(old))
+        if !is_partial(finding.verdict) {
+            return finding.verdict != Verdict::Unknown || new == old;
+        }
+        let is_reached = tally.levels[finding.level].ok & !finding.failing != 0;
+        is_refusal(new) == is_refusal(old)
+            && (!is_refusal(new) || is_reached == (self.standing.evidence.independent_ok > 0))
     }
 
     /// Computes up-to-date evidence for the current verdict. Returns `None` if the verdict still

@@ -243,7 +243,8 @@ impl Evaluator {
             return None;
         }
         let first = failing.iter().map(|run| run.began.0).min()?;
-        let last = failing.iter().map(|run| run.began.1).max()?;
+        let last = failing.iter().map(|run| run.began.1).max();
+        let last = last.filter(|last| *last >= first + self.policy.span)?;
         let ended = failing.iter().filter_map(|run| run.ended).min()?;
         let (step, reason) = failing.first()?.error;
         let said = failing.iter().filter_map(|run| {
