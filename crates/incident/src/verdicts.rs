@@ -205,7 +205,18 @@ impl VerdictChange {
         let witnesses = if all == 1 { "witness" } else { "witnesses" };
         let summary = format!("{error}, seen by {failing} of {all} independent {witnesses}");
         if evidence.why.starts_with(USED_TO_WORK) {
-            return format!("{summary}. {USED_TO_WORK}");
+            return format!(
+                "{summary}. The server no longer accepts the credential that the monitor has been using"
+            );
+        }
+        let is_one_tool = self
+            .scope
+            .as_ref()
+            .is_some_and(|it| it.starts_with("tool "));
+        if is_one_tool && self.verdict == Verdict::Outage {
+            return format!(
+                "{summary}. This tool fails, but the server still connects and lists its tools"
+            );
         }
         summary
     }

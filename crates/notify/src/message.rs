@@ -17,7 +17,7 @@ use crate::notification::{Change, Event, Notification};
 use crate::text::{fit, inert};
 
 /// The maximum length of a fact, in characters.
-const MAX_FACT: usize = 600;
+const MAX_FACT: usize = 400;
 /// Longer links are left out, because a truncated URL is useless.
 const MAX_LINK_BYTES: usize = 600;
 
@@ -92,7 +92,12 @@ impl Message {
 
     /// Adds a fact, unless its value is missing or empty.
     fn fact<'a>(&mut self, label: &str, value: impl Into<Option<&'a str>>) {
-        let value = inert(value.into().unwrap_or_default(), MAX_FACT);
+        self.fact_within(MAX_FACT, label, value.into().unwrap_or_default());
+    }
+
+    /// Like [`Self::fact`], with a limit of `max` characters.
+    fn fact_within(&mut self, max: usize, label: &str, value: &str) {
+        let value = inert(value, max);
         if !value.is_empty() {
             self.facts.push((label.to_owned(), value));
         }

@@ -46,9 +46,9 @@ fn an_outage_says_what_where_and_since_when_and_then_the_evidence() {
          Monitor: docs (mcp.example.com:443)\n\
          Failing from: ap, eu and us\n\
          Since: 14:02:11 UTC\n\
-         Deploy: began 41 s after deploy 1.5.0 by ci\n\
-         Next step: Suspect the deploy 1.5.0 first, and undo it if in doubt. Fix what the server's \
-         error names. Its log has the details. To try it now: parallax monitor probe docs\n\
+         Deploy: the problem began 41 s after deploy 1.5.0 by ci\n\
+         Next step: Suspect the deploy 1.5.0 first, and undo it if in doubt. Look for the cause in the \
+         server's error and in its log. To try it now: parallax monitor probe docs\n\
          Evidence: seen by 4 of 4 independent witnesses\n\
          Owner: Docs team\n\
          Incident: 42 (to acknowledge: parallax incident ack 42)\n\

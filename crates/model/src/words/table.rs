@@ -15,7 +15,7 @@ const HANG: &str =
 const PROXY: &str =
     "Check for a proxy that changes requests or responses, then the server's last release.";
 const URL: &str = "Check the monitor's URL, and the routes of the proxy in front of the server.";
-const LOG: &str = "Fix what the server's error names. Its log has the details.";
+const LOG: &str = "Look for the cause in the server's error and in its log.";
 const CREDENTIAL: &str = "Give the monitor a credential, or check why the server now asks for one.";
 const RELEASE: &str = "Check the server's last release, and any update of its MCP SDK.";
 const SESSION: &str = "Check that the load balancer sends a session's requests to one instance.";

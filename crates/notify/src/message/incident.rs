@@ -46,7 +46,12 @@ pub(super) fn message(
     affected(&mut message, incident);
     if is_current {
         message.fact("Failing from", &*list(&incident.regions, 8));
-        message.fact("Still reachable from", &*healthy_regions(incident));
+        let others = |state| other_regions(incident, state);
+        message.fact("Still reachable from", &*list(&others(WitnessState::Ok), 8));
+        // Without this, a region that has not voted yet would seem to work.
+        let mut silent = others(WitnessState::Abstaining);
+        silent.retain(|region| !others(WitnessState::Ok).contains(region));
+        message.fact("No result from", &*list(&silent, 8));
     }
     message.fact("Since", &*clock(incident.since, now));
     message.fact("Deploy", &*deploy(incident));
@@ -212,15 +217,15 @@ fn latest_note(incident: &Incident) -> Option<String> {
     })
 }
 
-/// Lists the regions in which an agent reaches the target and none fails.
-fn healthy_regions(incident: &Incident) -> String {
+/// Returns the regions in which an agent has this state and none fails.
+fn other_regions(incident: &Incident, state: WitnessState) -> Vec<&String> {
     let witnesses = incident.evidence.iter().flat_map(|it| &it.witnesses);
     let regions: BTreeSet<&String> = witnesses
-        .filter(|witness| witness.state == WitnessState::Ok)
+        .filter(|witness| witness.state == state)
         .map(|witness| &witness.region)
         .filter(|region| !region.is_empty() && !incident.regions.contains(region))
         .collect();
-    list(&Vec::from_iter(regions), 8)
+    Vec::from_iter(regions)
 }
 
 fn affected(message: &mut Message, incident: &Incident) {
@@ -266,7 +271,7 @@ fn deploy(incident: &Incident) -> String {
         return incident.change.clone();
     }
     let delay = elapsed(deploy.at, incident.since);
-    let mut words = vec!["began", &delay, "after", &deploy.kind];
+    let mut words = vec!["the problem began", &delay, "after", &deploy.kind];
     words.extend(deploy.version.as_deref().filter(|it| !it.is_empty()));
     if incident.members.len() > 1 {
         words.extend(["of", &deploy.monitor]);

@@ -11,6 +11,8 @@ use crate::context::Context;
 
 /// The label of the server's own words.
 pub(super) const QUOTE: &str = "Server said";
+/// The maximum length of the list of changes to tools, in characters.
+const MAX_CHANGES: usize = 1_200;
 /// Divides a summary that counts witnesses into the error and the count.
 const SEEN_BY: &str = ", seen by ";
 /// Starts the sentence in which a verdict doubts its own evidence.
@@ -67,15 +69,18 @@ impl<'a> Problem<'a> {
 
     /// Adds the facts about a problem that continues.
     pub(super) fn describe(&self, message: &mut Message) {
-        let is_contract = self.incident.kind == IncidentKind::Contract;
-        let label = if is_contract { "Changes" } else { "Problem" };
         // Facts are plain text, in which backticks would look like broken markup.
-        message.fact(label, &*self.remark.replace('`', "\""));
+        let remark = self.remark.replace('`', "\"");
+        if self.incident.kind == IncidentKind::Contract {
+            message.fact_within(MAX_CHANGES, "Changes", &remark);
+        } else {
+            message.fact("Problem", &*remark);
+        }
         let Some(failure) = self.failure else {
             return;
         };
         if failure.excerpt.is_empty() {
-            message.fact("Probe saw", observation(failure));
+            message.fact("Probe saw", failure.detail.as_str());
         } else {
             message.fact(QUOTE, &*format!("\"{}\"", failure.excerpt));
         }
@@ -170,12 +175,4 @@ impl<'a> Problem<'a> {
         let parts = count.into_iter().chain(weakness.map(str::to_owned));
         parts.collect::<Vec<_>>().join(". ")
     }
-}
-
-/// Returns the probe's own description of a failure, without the step and the code before it.
-fn observation(failure: &IncidentFailure) -> Option<&str> {
-    let (_, detail) = failure
-        .detail
-        .split_once(&format!("{}: ", failure.reason))?;
-    Some(detail)
 }

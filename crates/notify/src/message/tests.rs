@@ -27,6 +27,7 @@ fn opening(incident: Incident, excerpt: &str) -> Message {
     let mut failure = IncidentFailure::new("docs", Time::default(), Step::Ping, Reason::Server5xx);
     (failure.http_status, failure.request_id) = (Some(500), Some("7f3a".to_owned()));
     excerpt.clone_into(&mut failure.excerpt);
+    failure.detail = "an empty body".to_owned();
     let failures = vec![failure];
     let (change, incident) = (Change::Opened, Box::new(incident));
     let notification = Notification::new("id", 0, Event::Incident { change, incident });
@@ -47,6 +48,13 @@ fn the_error_and_the_servers_words_come_first_and_stay_text() {
          Incident"
     );
     assert_eq!(message.facts[1].1, "ping, request ID 7f3a");
+}
+
+#[test]
+fn the_probe_describes_a_failure_without_words() {
+    let message = opening(incident("server_5xx", "X, seen by 1"), "");
+    let (label, value) = &message.facts[0];
+    assert_eq!([label, value], ["Probe saw", "an empty body"]);
 }
 
 #[test]
