@@ -48,7 +48,7 @@ mod timing;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::sequence::evidence::{RawResponse, take_failing_response};
+    pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};
 }
 
 pub use era_cache::{EraCache, EraRecord};

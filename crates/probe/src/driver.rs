@@ -264,6 +264,7 @@ pub(crate) async fn run_sequence(
         access: Access::default(),
         challenges,
         secrets,
+        header_values: redact::header_values(&job.headers),
         wall: job.wall,
         elapsed,
     })

@@ -1,6 +1,7 @@
 //! Removes credentials from reports, because servers may echo what they were sent.
 
 mod encoded;
+mod sent;
 
 use http::{HeaderMap, HeaderValue};
 use mcp::Listing;
@@ -9,6 +10,7 @@ use serde_json::Value;
 use crate::job::Job;
 
 pub(crate) use encoded::Scrubber;
+pub(crate) use sent::{Sent, header_values};
 
 /// Minimum length of a secret, or of a prefix of one, to redact. Shorter strings would match
 /// unrelated text.

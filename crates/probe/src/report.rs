@@ -17,7 +17,7 @@ use crate::clock::now;
 use crate::http3_probe;
 use crate::job::Job;
 use crate::observer::Facts;
-use crate::redact::{self, Scrubber};
+use crate::redact::{self, Scrubber, Sent};
 use crate::response;
 
 /// By default, `net.cert_expiry` is violated when a certificate expires within this many seconds
@@ -55,6 +55,8 @@ pub(crate) struct Probed {
     pub(crate) challenges: Option<Vec<String>>,
     /// The strings to redact from the report.
     pub(crate) secrets: Vec<String>,
+    /// The other header values, which are redacted only from failures.
+    pub(crate) header_values: Vec<String>,
     pub(crate) wall: jiff::Timestamp,
     pub(crate) elapsed: Duration,
 }
@@ -89,6 +91,7 @@ pub(crate) fn without_token(job: Job, ended: NotStarted) -> Surveyed {
     access::check(&job, None, &mut access, sequence.findings_mut());
     let probed = Probed {
         secrets: redact::secrets(&job),
+        header_values: redact::header_values(&job.headers),
         plan: job.plan,
         sequence: Box::new(sequence),
         facts: Facts::default(),
@@ -114,11 +117,11 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         health,
         http3,
         access,
-        challenges: _,
-        secrets,
         wall,
         elapsed,
+        ..
     } = probed;
+    let arguments = mcp::internal::sent_arguments(&sequence);
     let (mut findings, outcome) = sequence.finish();
     let raw = mcp::internal::take_failing_response(&mut findings);
     let listing = findings.listing.take();
@@ -169,15 +172,23 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         era,
         listing,
     };
-    finish(survey, raw.as_ref(), secrets)
+    let sent = || Sent::new(probed.header_values, &arguments);
+    finish(survey, raw.as_ref(), probed.secrets, sent)
 }
 
 /// Removes the secrets from everything that a probe produced, and summarises its report.
-fn finish(mut survey: Survey, raw: Option<&RawResponse>, mut secrets: Vec<String>) -> Surveyed {
+fn finish(
+    mut survey: Survey,
+    raw: Option<&RawResponse>,
+    mut secrets: Vec<String>,
+    sent: impl FnOnce() -> Sent,
+) -> Surveyed {
     let (report, mut captured) = (&mut survey.report, None);
     if let Some(listing) = &mut survey.listing {
         redact::listing(listing, &secrets);
     }
+    // Regions compare these names, so they must not depend on the outcome.
+    identities(report).for_each(|text| redact::text(text, &secrets));
     if report.outcome == Outcome::Ok {
         redact(report, |text| redact::text(text, &secrets));
     } else {
@@ -189,7 +200,13 @@ fn finish(mut survey: Survey, raw: Option<&RawResponse>, mut secrets: Vec<String
         );
         let scrubber = Scrubber::new(&secrets);
         redact(report, |text| scrubber.scrub(text));
-        captured = raw.map(|raw| response::capture(raw, &scrubber));
+        if !matches!(report.outcome, Outcome::Degraded { .. }) {
+            let sent = sent();
+            secrets.extend(sent.keys);
+            let scrubber = Scrubber::new(&secrets).with_values(&sent.values);
+            errors(report).for_each(|text| scrubber.scrub(text));
+            captured = raw.map(|raw| response::capture(raw, &scrubber));
+        }
     }
     report.summary = summary(report);
     (survey, captured)
@@ -256,7 +273,25 @@ fn era_of(findings: &Findings, checks: &[(CheckReport, Option<Step>)]) -> Option
     })
 }
 
-/// Redacts credentials from every report field that may contain text from the server.
+/// Returns the names and versions by which the server identifies itself.
+fn identities(report: &mut Report) -> impl Iterator<Item = &mut String> {
+    let servers = report.server.iter_mut().chain(&mut report.more_servers);
+    let servers = servers.flat_map(|it| [&mut it.name, &mut it.version]);
+    servers
+        .chain(&mut report.instance)
+        .chain(&mut report.more_instances)
+}
+
+/// Returns the details of the failed steps and violated checks, which a summary may quote.
+fn errors(report: &mut Report) -> impl Iterator<Item = &mut String> {
+    let steps = report.steps.iter_mut().filter(|it| it.reason.is_some());
+    let checks = report.checks.iter_mut().filter(|it| !it.passed);
+    let steps = steps.filter_map(|it| it.detail.as_mut());
+    steps.chain(checks.filter_map(|it| it.detail.as_mut()))
+}
+
+/// Redacts credentials from every report field that may contain text from the server, except for
+/// the [`identities`].
 fn redact(report: &mut Report, remove_secrets: impl Fn(&mut String)) {
     let details = report
         .steps
@@ -266,12 +301,6 @@ fn redact(report: &mut Report, remove_secrets: impl Fn(&mut String)) {
         .checks
         .iter_mut()
         .filter_map(|check| check.detail.as_mut());
-    let server = report
-        .server
-        .iter_mut()
-        .chain(&mut report.more_servers)
-        .flat_map(|s| [&mut s.name, &mut s.version]);
-    let instances = report.instance.iter_mut().chain(&mut report.more_instances);
     let edge = report
         .edge
         .iter_mut()
@@ -285,8 +314,8 @@ fn redact(report: &mut Report, remove_secrets: impl Fn(&mut String)) {
         let exchanges = exchanges.filter_map(|exchange| exchange.detail.as_mut());
         auth.detail.iter_mut().chain(exchanges)
     });
-    let texts = details.chain(checks).chain(server).chain(auth);
-    for text in texts.chain(instances).chain(edge).chain(alternatives) {
+    let texts = details.chain(checks).chain(auth);
+    for text in texts.chain(edge).chain(alternatives) {
         remove_secrets(text);
     }
 }
@@ -393,5 +422,40 @@ mod tests {
             assert_eq!(margin(&chain, end), days * DAY, "{lifetime} d");
         }
         assert_eq!(margin(&[], end), CERTIFICATE_MARGIN);
+    }
+
+    #[test]
+    fn a_url_does_not_change_the_servers_name_in_a_degraded_report() {
+        let url = "http://127.0.0.1:9/github-mcp-server-v2/mcp"
+            .parse()
+            .unwrap();
+        let plan = Plan::new(url, mcp::ClientInfo::parallax());
+        let probed = Probed {
+            sequence: Box::new(Sequence::new(plan.clone(), now())),
+            plan,
+            facts: Facts::default(),
+            received_bytes: 0,
+            health: None,
+            http3: None,
+            access: Access::default(),
+            challenges: None,
+            secrets: Vec::new(),
+            header_values: Vec::new(),
+            wall: jiff::Timestamp::UNIX_EPOCH,
+            elapsed: Duration::ZERO,
+        };
+        let (mut survey, _) = assemble(probed, None);
+        survey.report.outcome = Outcome::Degraded {
+            checks: vec![CheckId::NetTls],
+        };
+        let server = serde_json::json!({ "name": "github-mcp-server", "version": "1 s3cr3t" });
+        survey.report.server = serde_json::from_value(server).unwrap();
+        let secrets = vec!["s3cr3t".to_owned()];
+        let (survey, _) = finish(survey, None, secrets, || Sent::new(Vec::new(), &[]));
+        let server = survey.report.server.unwrap();
+        assert_eq!(
+            (&*server.name, &*server.version),
+            ("github-mcp-server", "1 [redacted]")
+        );
     }
 }

@@ -3,6 +3,7 @@
 use http::HeaderMap;
 use serde_json::{Value, json};
 
+use super::Sequence;
 use super::running::RunningStep;
 use crate::Findings;
 use crate::jsonrpc::Response;
@@ -76,6 +77,18 @@ impl RawResponse {
             body,
         })
     }
+}
+
+/// Returns the arguments of a sequence's calls as they are sent, and the captured values in them.
+#[must_use]
+pub fn sent_arguments(sequence: &Sequence) -> Vec<Value> {
+    let (captured, mut values) = (&sequence.captured, Vec::new());
+    for call in &sequence.plan.calls {
+        let names = model::flow::names(&call.arguments);
+        values.extend(names.iter().filter_map(|name| captured.get(name).cloned()));
+        values.push(model::flow::filled(&call.arguments, captured).into());
+    }
+    values
 }
 
 /// Removes and returns the response to the step that failed the probe.

@@ -16,6 +16,8 @@ const MAX_LAYERS: usize = 3;
 /// Redacts every form of some secrets.
 pub(crate) struct Scrubber<'a> {
     secrets: &'a [String],
+    /// Texts that are redacted only as a whole, or if they are cut off.
+    values: &'a [String],
     /// The secrets in each encoding, in lower case.
     forms: BTreeSet<String>,
     /// The runs of each form.
@@ -35,13 +37,19 @@ impl<'a> Scrubber<'a> {
         let runs = runs.flat_map(|it| it.as_bytes().windows(RUN_LEN.min(it.len())));
         Self {
             secrets,
+            values: &[],
             runs: runs.map(<[u8]>::to_vec).collect(),
             forms,
         }
     }
 
+    /// Also redacts `values`, but not their parts. None of them may be empty.
+    pub(crate) fn with_values(self, values: &'a [String]) -> Self {
+        Self { values, ..self }
+    }
+
     pub(crate) fn scrub(&self, text: &mut String) {
-        if self.runs.is_empty() {
+        if self.runs.is_empty() && self.values.is_empty() {
             return;
         }
         let mut is_secret = vec![false; text.len()];
@@ -67,6 +75,7 @@ impl<'a> Scrubber<'a> {
         }
         *text = shown;
         super::text(text, self.secrets);
+        super::text(text, self.values);
     }
 
     /// Returns the stretches of `bytes` that are parts of secrets.
@@ -93,6 +102,11 @@ impl<'a> Scrubber<'a> {
             let run = String::from_utf8_lossy(&lower[run.clone()]);
             !is_word || self.forms.iter().any(|form| run.contains(form))
         });
+        for value in self.values {
+            let windows = bytes.windows(value.len()).enumerate();
+            let whole = windows.filter(|(_, window)| *window == value.as_bytes());
+            found.extend(whole.map(|(at, _)| at..at + value.len()));
+        }
         found
     }
 }

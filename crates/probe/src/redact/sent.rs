@@ -1,0 +1,93 @@
+//! The values that a probe sent besides its credentials, which an error must not repeat.
+
+use std::collections::BTreeSet;
+
+use http::HeaderMap;
+use http::header::{ACCEPT, CONTENT_TYPE};
+use serde_json::Value;
+
+use super::{MIN_SECRET_LEN, is_sensitive_header, looks_random};
+
+/// Maximum number and size of the keys. The search for their parts is costly.
+const MAX_KEYS: usize = 16;
+const MAX_KEY_BYTES: usize = 4 << 10;
+
+/// Header values and the strings in tool arguments.
+pub(crate) struct Sent {
+    /// Redacted only as a whole, because an error may use some of their words independently.
+    pub(crate) values: Vec<String>,
+    /// The parts that look random, which are redacted like credentials.
+    pub(crate) keys: Vec<String>,
+}
+
+impl Sent {
+    pub(crate) fn new(header_values: Vec<String>, arguments: &[Value]) -> Self {
+        let mut values = BTreeSet::from_iter(header_values);
+        let mut rest: Vec<&Value> = arguments.iter().collect();
+        while let Some(value) = rest.pop() {
+            match value {
+                Value::Null | Value::Bool(_) | Value::Number(_) => {}
+                Value::String(text) => values.extend([text.clone()]),
+                Value::Array(items) => rest.extend(items),
+                Value::Object(members) => rest.extend(members.values()),
+            }
+        }
+        values.retain(|value| value.len() >= MIN_SECRET_LEN);
+        let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-_+".contains(c);
+        let parts = values.iter().flat_map(|value| value.split(is_separator));
+        let keys = parts.filter(|part| looks_random(part) && part.len() <= MAX_KEY_BYTES);
+        let keys = keys.collect::<BTreeSet<_>>().into_iter().take(MAX_KEYS);
+        Self {
+            keys: keys.map(str::to_owned).collect(),
+            values: values.into_iter().collect(),
+        }
+    }
+}
+
+/// Returns the values of the headers that are not secrets already. Media types are left out, because
+/// errors about them must stay readable.
+pub(crate) fn header_values(headers: &HeaderMap) -> Vec<String> {
+    let others = headers.iter().filter(|(name, _)| {
+        !is_sensitive_header(name.as_str()) && ![ACCEPT, CONTENT_TYPE].contains(name)
+    });
+    let values = others.map(|(_, value)| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    values.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::redact::Scrubber;
+
+    #[test]
+    fn redacts_what_was_sent_and_keeps_the_rest_of_an_error() {
+        let mut headers = HeaderMap::new();
+        headers.insert("x-tenant", "acme-corp".parse().unwrap());
+        headers.insert(ACCEPT, "application/json".parse().unwrap());
+        let arguments = json!({ "to": [{ "mail": "a&b@example.com" }], "mode": "fast",
+            "query": "open database connections", "login": "as Zq7Xw9pL2vB8Kd4Rn6Ty" });
+        let sent = Sent::new(header_values(&headers), &[arguments]);
+        let scrubber = Scrubber::new(&sent.keys).with_values(&sent.values);
+        for (echo, expected) in [
+            ("no tenant acme-corp.", "no tenant [redacted]."),
+            ("bad a%26b%40example.com!", "bad [redacted]!"),
+            (r"bad a\u0026b@example.com!", "bad [redacted]!"),
+            ("no hits for open datab…", "no hits for [redacted]…"),
+            (
+                "token ***L2vB8Kd4Rn6Ty expired",
+                "token ***[redacted] expired",
+            ),
+            (
+                "too many database connections",
+                "too many database connections",
+            ),
+            ("fast needs application/json", "fast needs application/json"),
+        ] {
+            let mut text = echo.to_owned();
+            scrubber.scrub(&mut text);
+            assert_eq!(text, expected);
+        }
+    }
+}
