@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use api_types::Time;
 use api_types::failures::IncidentFailure;
 use model::internal::response::{self, Captured};
-use model::{Outcome, text};
+use model::{Class, Outcome, Reason, text};
 use rpc::internal::{failure_key, finding_of, response_of};
 use rpc::v1;
 use serde::{Deserialize, Serialize};
@@ -55,7 +55,8 @@ impl Example {
         failure.http_status = status.filter(|status| *status > 0);
         failure.agent.clone_from(&context.identity.agent);
         failure.tool = Some(text::line(&record.failed_tool, 128)).filter(|it| !it.is_empty());
-        failure.detail = text::line(finding_of(record), 256);
+        let finding = without_result(finding_of(record), failure.http_status, failed.reason);
+        failure.detail = text::line(finding, 256);
         let uploaded = response_of(record);
         let has_response = uploaded.is_some();
         let captured = uploaded.unwrap_or_else(|| quoted_response(&failure.detail));
@@ -79,7 +80,9 @@ impl Example {
 
     /// Removes everything that the server sent, except for its status and error code.
     pub(super) fn omit_response(&mut self) {
-        if self.failure.status().is_some() {
+        // A violated check has no status, but may quote the server.
+        let class = self.failure.reason.known().map(|it| it.class());
+        if self.failure.status().is_some() || class != Some(Class::Network) {
             let mut failure = self.failure.brief();
             (failure.excerpt, failure.detail) = (String::new(), String::new());
             failure.request_id = None;
@@ -90,6 +93,25 @@ impl Example {
 
     fn last_seen(&self) -> Ms {
         self.seen.values().copied().max().unwrap_or_default()
+    }
+}
+
+/// Cuts the quoted body off a probe's description if it is a mislabelled or broken result.
+fn without_result(finding: &str, status: Option<u16>, reason: Reason) -> &str {
+    let number = finding
+        .split_once(": ")
+        .filter(|it| it.0.starts_with("call "));
+    let rest = number.map_or(finding, |it| it.1);
+    let Some((problem, quote)) = rest.split_once(": ") else {
+        return finding;
+    };
+    // These quote an error or an expectation instead of the body.
+    let is_explained = matches!(reason, Reason::ToolError | Reason::ToolOutputInvalid)
+        || problem.contains("JSON-RPC error ");
+    if matches!(status, Some(200..=299)) && quote.contains("\"result\"") && !is_explained {
+        &finding[..finding.len() - rest.len() + problem.len()]
+    } else {
+        finding
     }
 }
 
@@ -160,7 +182,7 @@ impl Examples {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use model::{Reason, Step};
+    use model::Step;
 
     use super::*;
 
@@ -221,6 +243,37 @@ pub(crate) mod tests {
                 (code, words),
                 "{finding}"
             );
+        }
+    }
+
+    #[test]
+    fn a_quoted_result_is_dropped_and_an_error_is_not() {
+        let (mislabelled, invalid) = (Reason::McpWrongContentType, Reason::McpJsonInvalid);
+        for (status, reason, problem, is_dropped) in [
+            (200, mislabelled, "200 OK, text/plain", true),
+            (200, mislabelled, "call 2 of 3: 200 OK, text/plain", true),
+            (200, invalid, "the body is not valid JSON (20 bytes)", true),
+            (500, Reason::Server5xx, "500 Internal Server Error", false),
+            (200, Reason::ToolError, "isError", false),
+        ] {
+            let finding = format!(r#"{problem}: {{"id": 1, "result": {{"pay": 7"#);
+            let kept = without_result(&finding, Some(status), reason);
+            assert_eq!(kept, if is_dropped { problem } else { &finding });
+            assert_eq!(
+                quoted_response(kept).excerpt.is_empty(),
+                is_dropped,
+                "{kept}"
+            );
+        }
+    }
+
+    #[test]
+    fn without_capturing_only_a_network_error_keeps_its_description() {
+        for (reason, kept) in [(Reason::TcpRefused, "words"), (Reason::CheckViolated, "")] {
+            let mut example = example(1, "eu", 10, "");
+            (example.failure.reason, example.failure.detail) = (reason.into(), "words".to_owned());
+            example.omit_response();
+            assert_eq!(example.failure.detail, kept);
         }
     }
 }
