@@ -1,9 +1,16 @@
 //! What a message reports in addition to its [`Notification`](crate::Notification), whose types
 //! cannot gain a field.
 
+use std::collections::BTreeSet;
+
 use api_types::failures::{IncidentDetail, IncidentFailure};
 use api_types::incidents::Incident;
+use model::internal::response::fingerprint;
+use model::{Reason, Step};
 use serde::{Deserialize, Serialize};
+
+/// Maximum number of failures in a message.
+const MAX_FAILURES: usize = 3;
 
 /// The facts that are stored and sent with a notification.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -21,12 +28,86 @@ impl Context {
         }
     }
 
-    /// Returns the part that is about the monitors in a channel's copy of the incident.
+    /// Returns up to three distinct failures of the monitors in a channel's copy of the incident.
     pub(crate) fn confined_to(&self, seen: &Incident) -> Self {
-        let mut own = self.clone();
+        let mut failures: Vec<_> = self.failures.iter().collect();
         // Monitors are sorted by name.
-        own.failures
-            .retain(|it| seen.monitors.binary_search(&it.monitor).is_ok());
-        own
+        failures.retain(|it| seen.monitors.binary_search(&it.monitor).is_ok());
+        if let Some(reason) = seen
+            .reason
+            .as_ref()
+            .and_then(|it| it.parse::<Reason>().ok())
+        {
+            failures.sort_by_key(|it| it.reason != reason);
+            // An earlier failure must not pass for the present one.
+            if failures.first().is_some_and(|it| it.reason != reason) {
+                failures.clear();
+            }
+        }
+        let mut kinds = BTreeSet::new();
+        failures.retain(|it| kinds.insert(kind(it)));
+        Self {
+            failures: failures.into_iter().take(MAX_FAILURES).cloned().collect(),
+        }
+    }
+}
+
+/// Returns a number that is equal for monitors that fail in the same way.
+fn kind(failure: &IncidentFailure) -> u64 {
+    // Agents start with different requests, depending on what they know about the server.
+    let step = failure.step.known();
+    let step = step.filter(|it| !matches!(it, Step::Discover | Step::Stream | Step::Initialize));
+    let (reason, status, tool) = (&failure.reason, failure.http_status, &failure.tool);
+    let words = status.map_or("", |_| &failure.detail);
+    fingerprint(&format!("{reason} {step:?} {status:?} {tool:?}"), words)
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::Time;
+    use serde_json::json;
+
+    use super::*;
+
+    fn incident(reason: &str, monitors: &[&str]) -> Incident {
+        let at = Time::default();
+        serde_json::from_value(json!({
+            "id": 1, "revision": 1, "kind": "availability", "severity": "critical", "state": "open",
+            "title": "", "monitors": monitors, "members": [], "drill": false, "manual": false,
+            "muted": false, "since": at, "opened_at": at, "raised_at": at, "updated_at": at,
+            "reopened": 0, "regions": [], "reason": reason, "summary": "", "change": "none",
+            "timeline": [], "timeline_dropped": 0,
+    }))
+    .unwrap()
+    }
+
+    #[test]
+    fn failures_are_chosen_among_those_of_the_channels_own_monitors() {
+        let failure = |(monitor, reason, status)| {
+            let mut failure = IncidentFailure::new(monitor, Time::default(), Step::Ping, reason);
+            failure.http_status = Some(status);
+            failure
+        };
+        let failures = [
+            ("api", Reason::Server5xx, 500),
+            ("docs", Reason::NotMcp, 200),
+            ("docs", Reason::Server5xx, 500),
+            ("api", Reason::Server5xx, 501),
+            ("api", Reason::Server5xx, 505),
+        ];
+        let context = Context {
+            failures: failures.map(failure).into(),
+        };
+        let chosen =
+            |reason, monitors: &[&str]| context.confined_to(&incident(reason, monitors)).failures;
+        let at = |indexes: &[usize]| {
+            indexes
+                .iter()
+                .map(|at| failure(failures[*at]))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(chosen("server_5xx", &["api", "docs"]), at(&[0, 3, 4]));
+        assert_eq!(chosen("server_5xx", &["docs"]), at(&[2, 1]));
+        assert_eq!(chosen("tcp_refused", &["docs"]), at(&[]));
     }
 }

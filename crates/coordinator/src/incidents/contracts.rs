@@ -1,15 +1,16 @@
 //! Names the changed tools in the incidents about contracts.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use api_types::incidents::IncidentKind;
 use incident::{Condition, MINUTE, Ms, Signal, Subject};
-use model::MonitorId;
 use model::contract::{ChangeClass, Drift};
 use model::internal::{changed_tools, changes, class_name};
 
 use super::Incidents;
 use super::conditions::{Findings, warning};
+use crate::status::detail::DetailRequest;
 
 /// How long a change that is not breaking must last to open an incident, so that a rollout can be
 /// approved first.
@@ -19,6 +20,8 @@ const REFRESH_INTERVAL: Ms = 20_000;
 /// Maximum number of monitors that one scan describes, so that a change of thousands of servers
 /// does not delay other incidents.
 const MAX_LOOKUPS: usize = 32;
+/// How long a scan waits for all replicas, because the timers of incidents wait with it.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The changes of one monitor, in words.
 #[derive(Debug)]
@@ -65,21 +68,30 @@ impl Incidents {
         let mut drifting = std::mem::take(&mut findings.drifting);
         // Monitors without a description come first, and then the oldest descriptions.
         drifting.sort_by_key(|(name, _)| previous.get(name).map(|it| it.at));
-        let mut lookups = 0;
+        let due = drifting.iter().filter(|(name, class)| {
+            let description = previous.get(name).filter(|it| Some(it.class) == *class);
+            class.is_some() && description.is_none_or(|it| it.at + REFRESH_INTERVAL <= now)
+        });
+        let due = due.filter_map(|(name, _)| name.parse().ok());
+        let requests = due.take(MAX_LOOKUPS).map(|monitor| DetailRequest {
+            monitor,
+            twin: None,
+            with_failures: false,
+        });
+        let requests: Vec<_> = requests.collect();
+        let mut contracts = self.tracked_contracts(&requests).await;
         for (name, class) in drifting {
             let Some(class) = class else { continue };
             let mut description = previous.remove(&name).filter(|it| it.class == class);
-            let is_due = (description.as_ref()).is_none_or(|it| it.at + REFRESH_INTERVAL <= now);
-            if is_due && lookups < MAX_LOOKUPS {
-                lookups += 1;
-                if let Some(drift) = self.comparison(&name, class).await {
-                    description = Some(Description {
-                        at: now,
-                        class,
-                        tools: changed_tools(&drift),
-                        changes: changes(&drift),
-                    });
-                }
+            if let Some(tracked) = contracts.remove(&name)
+                && let Some(drift) = self.comparison(&name, &tracked, class).await
+            {
+                description = Some(Description {
+                    at: now,
+                    class,
+                    tools: changed_tools(&drift),
+                    changes: changes(&drift),
+                });
             }
             if let Some(description) = description {
                 let signal = Signal::Failing(drift(Some(class), Some(&description), now));
@@ -90,12 +102,33 @@ impl Incidents {
         }
     }
 
+    /// Returns the contracts of the monitors whose replicas reply in time.
+    async fn tracked_contracts(
+        &self,
+        requests: &[DetailRequest],
+    ) -> BTreeMap<String, contract::Standing> {
+        let details = self
+            .sources
+            .status
+            .details_within(requests, LOOKUP_TIMEOUT)
+            .await;
+        let found = requests
+            .iter()
+            .zip(details)
+            .filter_map(|(request, detail)| {
+                Some((request.monitor.as_str().to_owned(), detail.ok()??.contract?))
+            });
+        found.collect()
+    }
+
     /// Returns the changes in a tool list of this class. The alert does not depend on them, so an
     /// error is not reported.
-    async fn comparison(&self, name: &str, class: ChangeClass) -> Option<Drift> {
-        let id: MonitorId = name.parse().ok()?;
-        let detail = self.sources.status.detail(&id, None).await.ok()??;
-        let tracked = detail.contract?;
+    async fn comparison(
+        &self,
+        name: &str,
+        tracked: &contract::Standing,
+        class: ChangeClass,
+    ) -> Option<Drift> {
         let groups = tracked.groups();
         let changed = groups.iter().filter(|group| group.class == Some(class));
         let is_stored = |it: &&str| tracked.entry(it).is_some_and(|known| known.held_bytes > 0);

@@ -33,6 +33,8 @@ const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
 /// through 10,000 before the first of them could resolve its incident.
 const PAGE_SIZE: usize = 64;
 const PAGE_DELAY: Duration = Duration::from_millis(100);
+/// How long the background task waits for the replicas of one page.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after all monitors.
 const PASS_DELAY: Duration = Duration::from_secs(2);
 /// Maximum number of monitors from which an incident's failures are chosen.
@@ -66,6 +68,29 @@ impl Incidents {
         &self,
         incident: Incident,
     ) -> Result<IncidentDetail, StoreError> {
+        let mut all = self.stored_failures(&incident).await?;
+        all.sort_by_key(|it| Some(it.failure.reason.to_string()) != incident.reason);
+        let mut keys = BTreeSet::new();
+        let distinct = all.into_iter().filter(|it| keys.insert(it.key));
+        let mut detail = IncidentDetail::from(incident);
+        detail.failures = distinct.map(|it| it.failure).take(MAX_FAILURES).collect();
+        Ok(detail)
+    }
+
+    /// Adds all candidates for a message. The outbox chooses among them for each channel, which may
+    /// not receive the lead monitor.
+    pub(super) async fn for_message(
+        &self,
+        incident: Incident,
+    ) -> Result<IncidentDetail, StoreError> {
+        let all = self.stored_failures(&incident).await?;
+        let mut detail = IncidentDetail::from(incident);
+        detail.failures = all.iter().map(|it| it.failure.brief()).collect();
+        Ok(detail)
+    }
+
+    /// Returns the failures of up to [`MAX_SOURCES`] of the incident's monitors, the lead's first.
+    async fn stored_failures(&self, incident: &Incident) -> Result<Vec<Kept>, StoreError> {
         let lead = incident.evidence.as_ref().map(|it| &it.monitor);
         let mut members: Vec<_> = incident.members.iter().collect();
         members.retain(|_| incident.kind == IncidentKind::Availability);
@@ -78,31 +103,7 @@ impl Incidents {
             row.sort_by_key(|it| Reverse((it.failure.regions.len(), it.failure.at)));
             all.extend(row);
         }
-        all.sort_by_key(|it| Some(it.failure.reason.to_string()) != incident.reason);
-        let mut keys = BTreeSet::new();
-        let distinct = all.into_iter().filter(|it| keys.insert(it.key));
-        let mut detail = IncidentDetail::from(incident);
-        detail.failures = distinct.map(|it| it.failure).take(MAX_FAILURES).collect();
-        Ok(detail)
-    }
-
-    /// Like [`Self::with_failures`], for a message. It must not pass off an earlier failure as the
-    /// present one.
-    pub(super) async fn for_message(
-        &self,
-        incident: Incident,
-    ) -> Result<IncidentDetail, StoreError> {
-        let reason = incident.reason.clone();
-        let reason = reason.and_then(|it| it.parse::<model::Reason>().ok());
-        let mut detail = self.with_failures(incident).await?;
-        let first = detail.failures.first();
-        if reason
-            .zip(first)
-            .is_some_and(|(reason, it)| it.reason != reason)
-        {
-            detail.failures.clear();
-        }
-        Ok(detail)
+        Ok(all)
     }
 
     /// Adds to `transaction` the failures of the monitors that have a transition and lead an incident.
@@ -114,8 +115,7 @@ impl Incidents {
     ) -> Result<Transaction, StoreError> {
         let names: BTreeSet<&str> = transitions.iter().map(|it| it.monitor.as_str()).collect();
         let leads = affected::leads(engine, |name| names.contains(name));
-        let found = tokio::time::timeout(FETCH_TIMEOUT, self.recent_failures(&leads)).await;
-        for (affected, found) in found.unwrap_or_default() {
+        for (affected, found) in self.recent_failures(&leads, FETCH_TIMEOUT).await {
             if let Some((_, row)) = self.updated_row(affected, found).await? {
                 let key = row_key(affected.incident, &affected.monitor);
                 transaction = FAILURES.put(transaction, key, &row)?;
@@ -142,9 +142,16 @@ impl Incidents {
 
     async fn keep_all_failures(&self, before: &Offered) -> Result<Offered, StoreError> {
         let (notifier, mut offered) = (&self.sources.notifier, Offered::new());
-        for page in self.read(affected::all).await?.chunks(PAGE_SIZE) {
+        let (all, mut sizes) = (
+            self.read(affected::all).await?,
+            BTreeMap::<u64, usize>::new(),
+        );
+        for affected in &all {
+            *sizes.entry(affected.incident).or_default() += 1;
+        }
+        for page in all.chunks(PAGE_SIZE) {
             let (mut transaction, mut hashes) = (Transaction::new(), Vec::new());
-            for (affected, found) in self.recent_failures(page).await {
+            for (affected, found) in self.recent_failures(page, PAGE_TIMEOUT).await {
                 let key = row_key(affected.incident, &affected.monitor);
                 let hash = summarise(affected, &found);
                 if before.get(&key) != Some(&hash)
@@ -152,7 +159,8 @@ impl Incidents {
                 {
                     transaction = transaction.require(FAILURES.collection(), &key, stored);
                     transaction = FAILURES.put(transaction, &key, &row)?;
-                    if affected.is_lead {
+                    // The outbox would read a large incident again for every page.
+                    if affected.is_lead || sizes[&affected.incident] <= MAX_SOURCES {
                         transaction = notifier.incident_changed(transaction, affected.incident);
                     }
                 }
@@ -173,6 +181,7 @@ impl Incidents {
     async fn recent_failures<'a>(
         &self,
         monitors: &'a [Affected],
+        timeout: Duration,
     ) -> Vec<(&'a Affected, Vec<Kept>)> {
         let (status, mut asked, mut requests) = (&self.sources.status, Vec::new(), Vec::new());
         for affected in monitors {
@@ -187,7 +196,9 @@ impl Incidents {
                 });
             }
         }
-        let details = asked.into_iter().zip(status.details(&requests).await);
+        let details = asked
+            .into_iter()
+            .zip(status.details_within(&requests, timeout).await);
         let found = details.filter_map(|(affected, detail)| {
             let found = kept::during(affected, detail.ok()??.failures);
             (!found.is_empty()).then_some((affected, found))

@@ -4,12 +4,13 @@
 //! monitors therefore use the table of summaries, and a read of one monitor's detail can fail.
 //! Every replica tracks the health of all agents, so those reads are always local.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use api_types::agents::Disagreement;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use model::MonitorId;
 use model::verdict::Fault;
 use rpc::v1;
@@ -122,6 +123,35 @@ impl StatusReader {
         };
         let mut results: Vec<DetailResult> = requests.iter().map(result).collect();
         self.compare_remote_twins(&**remote, &mut results).await;
+        results
+    }
+
+    /// Like [`Self::details`], but a monitor whose replica does not reply within `timeout` is
+    /// unavailable. The other replies are kept.
+    pub(crate) async fn details_within(
+        &self,
+        requests: &[DetailRequest],
+        timeout: Duration,
+    ) -> Vec<DetailResult> {
+        if self.remote.is_none() {
+            return self.details(requests).await;
+        }
+        let deadline = tokio::time::Instant::now() + timeout;
+        // One replica has all monitors of a lane.
+        let mut lanes = BTreeMap::<u16, Vec<usize>>::new();
+        for (at, request) in requests.iter().enumerate() {
+            lanes.entry(request.monitor.lane()).or_default().push(at);
+        }
+        let ask = |indexes: Vec<usize>| async move {
+            let own: Vec<_> = indexes.iter().map(|at| requests[*at].clone()).collect();
+            let found = tokio::time::timeout_at(deadline, self.details(&own)).await;
+            indexes.into_iter().zip(found.unwrap_or_default())
+        };
+        let calls: Vec<_> = lanes.into_values().map(ask).collect();
+        let mut results: Vec<DetailResult> = requests.iter().map(|_| Err(Unavailable)).collect();
+        for (at, result) in join_all(calls).await.into_iter().flatten() {
+            results[at] = result;
+        }
         results
     }
 

@@ -257,3 +257,46 @@ async fn detail_compares_with_a_twin_on_another_replica() {
         assert_eq!(detail.twin.unwrap().0.verdict, verdict.map(Into::into));
     }
 }
+
+/// Owners of which the one that has the monitor `frozen` never replies.
+#[derive(Debug)]
+struct Frozen(Owners);
+
+impl RemoteDetails for Frozen {
+    fn details<'a>(&'a self, requests: &'a [DetailRequest]) -> BoxFuture<'a, Vec<DetailResult>> {
+        if requests.iter().any(|it| it.monitor.as_str() == "frozen") {
+            return std::future::pending().boxed();
+        }
+        self.0.details(requests)
+    }
+
+    fn stored_before(&self) -> Ms {
+        0
+    }
+
+    fn last_evidence(&self) -> Option<Ms> {
+        None
+    }
+}
+
+#[tokio::test]
+async fn frozen_replica_does_not_cost_the_replies_of_the_others() {
+    let summaries = Arc::<Summaries>::default();
+    let requests = ["frozen", "docs"].map(|name| {
+        summaries.declare(&monitor(name), 0);
+        DetailRequest {
+            monitor: monitor(name).id,
+            twin: None,
+            with_failures: false,
+        }
+    });
+    assert_ne!(requests[0].monitor.lane(), requests[1].monitor.lane());
+    let owners = Arc::new(Frozen(Owners(vec![owner_states()])));
+    let leader = StatusReader::remote(states(), summaries, owners);
+    let timeout = Duration::from_millis(10);
+    let results = leader.details_within(&requests, timeout).await;
+    assert!(
+        matches!(results[..], [Err(Unavailable), Ok(Some(_))]),
+        "{results:?}"
+    );
+}
