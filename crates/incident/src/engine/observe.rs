@@ -118,8 +118,12 @@ impl Engine {
             .member(subject)
             .filter(|_| !self.tracks.contains_key(subject));
         member.is_some_and(|(_, member)| {
-            let is_same =
-                |new: &Condition| member.details == new.details && member.severity >= new.severity;
+            let is_same = |new: &Condition| {
+                // Another release may have worded the same transition differently.
+                let mut details = new.details.clone();
+                details.summary.clone_from(&member.details.summary);
+                member.details == details && member.severity >= new.severity
+            };
             member.observed_at == observation.at
                 && member.verdict == observation.verdict
                 && observation.condition().is_some_and(is_same)

@@ -99,7 +99,10 @@ impl Coordinator {
                 let action = body["event_action"].as_str().unwrap_or_default();
                 let key = body["dedup_key"].as_str().unwrap_or_default();
                 let (place, headline) = (service.destination, dispatch.notification.headline());
-                format!("    {place:?} {response:?} {action} {key} {headline}")
+                let text = dispatch.notification.text();
+                let since = text.lines().find(|line| line.starts_with("Since: "));
+                let since = since.unwrap_or_default();
+                format!("    {place:?} {response:?} {action} {key} {headline}. {since}")
             });
             response.map(|(status, after)| (status, after.map(Duration::from_millis)))
         };

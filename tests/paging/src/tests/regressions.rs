@@ -199,7 +199,7 @@ fn a_rate_limit_is_dated_from_its_first_probe() {
         .iter()
         .find(|line| line.contains("WARNING: srv0"))
         .unwrap();
-    assert!(warning.contains("since 08:00:"), "{warning}");
+    assert!(warning.contains("Since: 08:00:"), "{warning}");
 }
 
 #[test]
