@@ -31,7 +31,7 @@ fn every_pipeline_gets_a_decision_about_each_release() {
 fn a_second_attempt_is_judged_again() {
     let steps = [
         (60, Release(0, Numbered, Erroring)),
-        (120, Release(0, Retrying, Healthy)),
+        (200, Release(0, Retrying, Healthy)),
     ];
     assert_decisions(&steps, (1, 1));
 }

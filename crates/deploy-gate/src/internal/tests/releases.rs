@@ -14,25 +14,25 @@ use crate::internal::{
 };
 
 /// The records of one monitor. Each request takes 10 s.
-struct Log {
-    history: History,
+pub(super) struct Log {
+    pub(super) history: History,
     now: Ms,
 }
 
 impl Log {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             history: History::default(),
             now: 30 * 86_400_000,
         }
     }
 
-    fn ago(&self, seconds: Ms) -> Time {
+    pub(super) fn ago(&self, seconds: Ms) -> Time {
         Time::from_unix_ms(self.now - seconds * 1000)
     }
 
     /// Returns the ID of the marker that the request records or updates.
-    fn mark(&mut self, mut request: Value) -> u64 {
+    pub(super) fn mark(&mut self, mut request: Value) -> u64 {
         self.now += 10_000;
         request["monitors"] = json!(["docs"]);
         let request: DeployRequest = serde_json::from_value(request).unwrap();
@@ -60,7 +60,7 @@ impl Log {
     }
 
     /// Returns the gate that the request starts or repeats.
-    fn ask(&mut self, mut request: Value) -> Result<Gate, NotRunning> {
+    pub(super) fn ask(&mut self, mut request: Value) -> Result<Gate, NotRunning> {
         self.now += 10_000;
         request["monitor"] = json!("docs");
         let request: GateRequest = serde_json::from_value(request).unwrap();
@@ -78,7 +78,7 @@ impl Log {
         Ok(gate)
     }
 
-    fn gate(&mut self, request: Value, decision: Decision) {
+    pub(super) fn gate(&mut self, request: Value, decision: Decision) {
         self.ask(request).unwrap();
         let at = self.ago(0);
         let gate = self.history.gates.last_mut().unwrap();
@@ -86,7 +86,7 @@ impl Log {
     }
 
     /// Records and gates a version.
-    fn release(&mut self, version: &str, decision: Decision) {
+    pub(super) fn release(&mut self, version: &str, decision: Decision) {
         let id = self.mark(json!({ "version": version }));
         self.gate(json!({ "deploy": id }), decision);
     }
@@ -292,93 +292,6 @@ fn pending_gate_ends_when_a_gate_names_another_version() {
             Log::new().is_ended(json!({ "version": "1" }), start),
             is_ended
         );
-    }
-}
-
-#[test]
-fn version_to_restore_is_one_that_nothing_shows_to_be_bad() {
-    let rollback = |version: &str| json!({ "kind": "rollback", "version": version });
-    for (markers, expected) in [
-        (vec![], Some("3")),
-        (vec![rollback("2")], Some("2")),
-        (vec![rollback("1")], Some("1")),
-        (vec![rollback("1"), rollback("3")], None),
-        (vec![rollback("1"), json!({ "version": "9" })], Some("1")),
-        (vec![json!({ "kind": "rollback" })], Some("2")),
-        (
-            vec![json!({ "version": "4" }), json!({ "kind": "rollback" })],
-            Some("3"),
-        ),
-        (vec![json!({ "version": "1" })], Some("1")),
-        (
-            vec![json!({ "version": "3", "result": "failed" })],
-            Some("2"),
-        ),
-        (
-            vec![json!({ "version": "3", "health": "Degraded" })],
-            Some("2"),
-        ),
-        (
-            vec![json!({ "kind": "config", "result": "failed" })],
-            Some("3"),
-        ),
-    ] {
-        let mut log = Log::new();
-        for version in ["1", "2", "3"] {
-            log.release(version, Promote);
-        }
-        markers.iter().for_each(|it| _ = log.mark(it.clone()));
-        let gate = log.ask(json!({ "version": "9" })).unwrap();
-        assert_eq!(
-            gate.last_promoted_version.as_deref(),
-            expected,
-            "{markers:?}"
-        );
-    }
-}
-
-#[test]
-fn version_to_restore_follows_the_latest_decision_about_each_version() {
-    let mut log = Log::new();
-    for (version, decision) in [
-        ("2", Rollback),
-        ("2", Promote),
-        ("3", Promote),
-        ("4", Inconclusive),
-        ("3", Rollback),
-        ("5", Promote),
-    ] {
-        log.release(version, decision);
-    }
-    for (own, expected) in [("6", "5"), ("5", "2")] {
-        let gate = Gate {
-            version: Some(own.to_owned()),
-            ..Gate::new(9, "docs", log.ago(0))
-        };
-        assert_eq!(
-            log.history.version_to_restore(&gate).as_deref(),
-            Some(expected)
-        );
-    }
-}
-
-#[test]
-fn rollback_withdraws_by_revision_and_through_a_controllers_marker() {
-    let hook = json!({ "key": "flux:docs:deploy:ccc", "revision": "ccc" });
-    for (markers, expected) in [
-        (vec![json!({ "kind": "rollback", "revision": "r1" })], "1"),
-        (vec![hook, json!({ "kind": "rollback" })], "2"),
-    ] {
-        let mut log = Log::new();
-        for version in ["1", "2", "3"] {
-            let id = log.mark(json!({ "version": version, "revision": format!("r{version}") }));
-            log.gate(json!({ "deploy": id }), Promote);
-        }
-        for marker in markers {
-            log.mark(marker);
-        }
-        let gate = log.ask(json!({ "version": "9" })).unwrap();
-        assert_eq!(gate.last_promoted_version.as_deref(), Some(expected));
     }
 }
 
