@@ -120,7 +120,7 @@ async fn malformed_bodies_get_problem_documents() {
             );
         }
     }
-    assert_eq!(operations_with_body, 30);
+    assert_eq!(operations_with_body, 31);
     coordinator.stop().await;
 }
 

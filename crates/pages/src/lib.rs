@@ -29,8 +29,8 @@ mod tests;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::incidents::IncidentDetailPage;
     pub use crate::charts::RegionHistory;
+    pub use crate::incidents::IncidentDetailPage;
     pub use crate::monitor::{MonitorView, Period, Probes, STRIP_INTERVALS, StoredProbe};
 }
 

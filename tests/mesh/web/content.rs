@@ -73,7 +73,7 @@ async fn invalid_addresses_get_a_page_that_explains_the_error() {
         ("/ui/monitors/doc", 404, "Did you mean"),
         ("/ui/monitors/docs%2Fstatus", 422, "name: "),
         ("/ui/monitors/%FF", 400, "UTF-8"),
-        ("/ui/monitors/docs?range=2h", 400, "1h, 24h or 30d"),
+        ("/ui/monitors/docs?range=2h", 400, "1h, 24h, 7d or 30d"),
         ("/ui/incidents/first", 404, "IDs are numbers"),
         ("/ui/incidents?state=closed", 400, "state: "),
         ("/ui/deploys?after=x", 400, "after: "),

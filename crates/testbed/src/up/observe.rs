@@ -40,7 +40,9 @@ pub(super) async fn run(plan: &Plan<'_>, when: Observe) -> anyhow::Result<()> {
     };
     match ensure_running(plan, &found).await {
         Err(error) if when == Observe::Auto => {
-            line(&format!(" · Prometheus is not running, but Parallax sends its own alerts: {error:#}"));
+            line(&format!(
+                " · Prometheus is not running, but Parallax sends its own alerts: {error:#}"
+            ));
             crate::down::stop(plan.folder, &[PROMETHEUS, ALERTMANAGER]).await?;
             Ok(())
         }

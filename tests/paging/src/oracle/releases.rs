@@ -113,6 +113,7 @@ impl Oracle {
         let observed = started_at + WARMUP..started_at + WARMUP + OBSERVE_FOR;
         let is_unchanged = watch.target_since <= started_at;
         let is_first_refusal = watch.first_refused_at >= started_at;
+        let is_refusing = matches!(monitor.target, Target::Refusing(70..));
         let restored = answer.version_to_restore.as_ref();
         let previous = attempt
             .release
@@ -137,13 +138,11 @@ impl Oracle {
             {
                 Some("a release is promoted before its failures have arrived")
             }
-            "promote" => match monitor.target {
-                Target::Failing(70..) if is_unchanged => Some("a failing release is promoted"),
-                Target::Refusing(70..) if is_unchanged && is_first_refusal => {
-                    Some("a release that refuses most probes is promoted")
-                }
-                _ => None,
-            },
+            "promote" if is_unchanged && matches!(monitor.target, Target::Failing(70..)) => {
+                Some("a failing release is promoted")
+            }
+            "promote" => (is_unchanged && is_first_refusal && is_refusing)
+                .then_some("a release that refuses most probes is promoted"),
             _ if watch.harmed_at <= started_at => {
                 Some("a release that never failed is rolled back")
             }

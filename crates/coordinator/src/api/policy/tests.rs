@@ -21,7 +21,10 @@ fn audits_every_change_except_on_demand_probes() {
 fn only_on_demand_probes_have_a_longer_timeout() {
     let operations = operations(false).into_iter();
     let longer = operations.filter(|operation| operation.policy.timeout > DEFAULT_TIMEOUT);
-    assert_eq!(Vec::from_iter(longer.map(|it| it.id)), ["runProbe", "runMonitorProbe"]);
+    assert_eq!(
+        Vec::from_iter(longer.map(|it| it.id)),
+        ["runProbe", "runMonitorProbe"]
+    );
 }
 
 #[test]
