@@ -140,10 +140,8 @@ async fn request_id_in_the_alert_is_in_the_access_log_and_outlasts_the_evidence(
     let mailpit = Mailpit::start(&real, Security::None, &[]).await;
     let (canaries, mut agents) = (Canaries::start(&rig).await, Vec::new());
     for name in ["ap", "eu", "us"] {
-        agents.push(
-            rig.agent(name, &format!("{name}/{name}"), &canaries.args())
-                .await,
-        );
+        let place = format!("{name}/{name}");
+        agents.push(rig.agent(name, &place, &canaries.args()).await);
     }
     let url = format!("http://{}/mcp", gateway.address());
     rig.put(json!({ "url": url, "interval": "10s" })).await;
