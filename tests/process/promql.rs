@@ -172,6 +172,9 @@ async fn managed_service_gets_only_known_parameters_and_the_configured_headers()
     let url = format!("http://{}", service.address);
     let args = ["--prometheus-url", &url, ALLOW[0], ALLOW[1]];
     coordinator(&mut rig, &args).await;
+    let canaries = Canaries::start(&rig).await;
+    let _agent = rig.agent("eu-a", "eu/a", &canaries.args()).await;
+    rig.until_up().await;
     let queries = [("costly", "max", 1.0), ("up", "max", 1.0)];
     let gate = start(&rig, "a", "10m", &queries).await;
     let is_passing = |gate: &Value| gate["evidence"]["conditions"][1]["state"] == "passing";
