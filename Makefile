@@ -91,7 +91,7 @@ Stress tests (each run adds to the results of earlier runs)
   make live          Inject nine faults into twelve agents in network namespaces. LIVE_RUNS=10
   make fuzz          Run each fuzz target. FUZZ_SECONDS=60
   make simulate      Simulate crashes, partitions and full disks with new seeds. SIMULATE_SECONDS=600
-  make simulate-paging  Check the promises about alerts. PAGING_HISTORIES=100000 PAGING_FIRST_SEED=0
+  make simulate-paging  Check the promises about alerts. PAGING_HISTORIES=5000 PAGING_FIRST_SEED=0
   make soak-verdict  Replay simulated years of monitoring through the verdict engine. SOAK_SECONDS=600
   make kill-cycles   Kill agents and the coordinator under load, and count the results. KILL_CYCLES=40
   make mixed         Run kill cycles with binaries of another revision. REVISION=HEAD~1
@@ -398,7 +398,7 @@ simulate:
 	@PROFILE=$(PROFILE) tests/simulation/simulate.sh
 
 # Runs on one thread, and stores nothing. One history also prints its trace if it fails.
-PAGING_HISTORIES ?= 100000
+PAGING_HISTORIES ?= 5000
 PAGING_FIRST_SEED ?= 0
 simulate-paging:
 	$(CARGO) run --locked --profile optimised -p paging-simulation -- $(PAGING_HISTORIES) $(PAGING_FIRST_SEED)

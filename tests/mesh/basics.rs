@@ -364,7 +364,7 @@ async fn full_store_pages_and_accepts_a_new_spool() {
         ..config()
     });
     coordinator.until_state("docs", "eu", "failing").await;
-    eventually("the pager is told", || {
+    eventually("the pager receives the alert", || {
         pager
             .messages()
             .iter()

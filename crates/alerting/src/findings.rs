@@ -11,6 +11,8 @@ use crate::burns::SloAlerts;
 
 /// How long an agent must be silent to open an incident.
 const SILENCE_DELAY: Ms = 5 * MINUTE;
+/// How long a monitor must be without a live agent. Noticing that takes another minute.
+const UNWATCHED_DELAY: Ms = 4 * MINUTE + 45_000;
 
 /// The result of a scan.
 #[derive(Debug, Default)]
@@ -99,6 +101,33 @@ impl Findings {
                 ..warning("no_agents", title.to_owned(), summary.to_owned(), now)
             };
             self.add(IncidentKind::Mesh, "agents", Signal::Failing(condition));
+        }
+    }
+
+    /// Adds the monitors that have no live agent. Call this after [`Self::add_agents`].
+    pub fn add_unwatched<'a>(&mut self, monitors: impl Iterator<Item = &'a str>, now: Ms) {
+        let headline = "has no live agent, so Parallax cannot see the server".to_owned();
+        let summary = "An outage would not be detected. Start one of the monitor's agents, or add \
+                       one in its regions. `parallax agents` shows the state of each";
+        // A mesh in which no agent works has one alert for all monitors.
+        let signal = if self
+            .signals
+            .contains_key(&Subject::new(IncidentKind::Mesh, "agents"))
+        {
+            Signal::Unknown
+        } else {
+            Signal::Failing(Condition {
+                severity: IncidentSeverity::Critical,
+                delay: UNWATCHED_DELAY,
+                group: Group::Lasting("unwatched".to_owned()),
+                ..warning("no_agents", headline, summary.to_owned(), now)
+            })
+        };
+        for name in monitors {
+            let subject = Subject::new(IncidentKind::Mesh, name);
+            self.signals
+                .entry(subject)
+                .or_insert_with(|| signal.clone());
         }
     }
 

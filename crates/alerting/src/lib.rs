@@ -7,6 +7,8 @@ mod findings;
 mod pager;
 mod periods;
 mod store_alarm;
+#[cfg(test)]
+mod tests;
 mod tracker;
 mod transitions;
 

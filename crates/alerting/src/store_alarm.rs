@@ -71,7 +71,7 @@ impl StoreAlarm {
             StoreHealth::Stalled => problem(STALL_DELAY, down, now),
         };
         let engine = &mut self.tracker.engine;
-        let subject = Subject::new(IncidentKind::Mesh, "store");
+        let subject = Subject::new(IncidentKind::Mesh, "the store");
         engine.handle_observation(Observation::new(subject, signal, now), now);
         engine.handle_timeout(now);
         let is_change = |it: &Write| {

@@ -108,7 +108,7 @@ impl Tracker {
         self.engine
             .handle_deletions(|name| facts.state(name).is_some(), now);
         for subject in self.engine.subjects() {
-            let is_anomaly = subject.kind == IncidentKind::Mesh && subject.monitor().is_some();
+            let is_anomaly = subject.monitor().is_some_and(|it| it != subject.name);
             let is_scanned = findings.kinds.contains(&subject.kind)
                 && !is_anomaly
                 && !findings.skipped.contains(&subject);
@@ -122,6 +122,12 @@ impl Tracker {
             };
             // An unseen certificate leaves no doubt about a credential.
             let is_known = is_scanned && self.engine.reason(&subject) == Some("credential_expiry");
+            // The alert about the whole mesh replaces one about a monitor that has not opened yet.
+            let is_known = is_known
+                || is_scanned
+                    && subject.kind == IncidentKind::Mesh
+                    && subject.monitor().is_some()
+                    && self.engine.reason(&subject).is_none();
             let signal = findings.signals.entry(subject).or_insert(absent);
             if is_known && *signal == Signal::Unknown {
                 *signal = Signal::Clear;

@@ -185,5 +185,11 @@ pub fn first_failure(transition: &Transition) -> Ms {
     let evidence = &transition.evidence;
     let latest = evidence.failing.iter().map(|vote| vote.began).max();
     let first = latest.map(|latest| latest.saturating_sub(evidence.span_ms));
-    first.map_or(transition.since, |first| first.min(transition.since))
+    // A verdict keeps its start when its scope changes, but that is another failure.
+    let start = if transition.previous == transition.verdict {
+        transition.at
+    } else {
+        transition.since
+    };
+    first.map_or(transition.since, |first| first.min(start))
 }

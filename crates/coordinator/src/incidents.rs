@@ -14,6 +14,7 @@ mod failures;
 mod listing;
 mod rows;
 mod tasks;
+mod unwatched;
 mod verdicts;
 
 use std::collections::BTreeSet;
@@ -42,6 +43,7 @@ use crate::fleet::connections::Fleet;
 use crate::monitors::contracts::Contracts;
 use crate::notifications::{IncidentSource, Notifier};
 use crate::resources::Resources;
+use crate::scheduling::assignment::Assignments;
 use crate::slos::Slos;
 use crate::status::reader::StatusReader;
 
@@ -53,6 +55,7 @@ pub(crate) type Visibility<'a> = &'a (dyn Fn(&str) -> bool + Sync);
 pub(crate) struct Sources {
     pub(crate) store: DynStore,
     pub(crate) status: StatusReader,
+    pub(crate) assignments: Arc<Assignments>,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) contracts: Arc<Contracts>,
@@ -69,6 +72,7 @@ pub(crate) struct Incidents {
     /// A copy of the stored state. `None` if it must be loaded again.
     loaded: Mutex<Option<Loaded>>,
     counter: parking_lot::Mutex<counts::Counter>,
+    unwatched: parking_lot::Mutex<unwatched::Unwatched>,
 }
 
 /// The engine and its position in the store.
@@ -133,6 +137,7 @@ impl Incidents {
         let service = Self {
             sources,
             loaded: Mutex::default(),
+            unwatched: parking_lot::Mutex::default(),
             counter: parking_lot::Mutex::default(),
         };
         service.read(|_| ()).await?;

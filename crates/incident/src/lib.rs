@@ -44,6 +44,8 @@ const FLAP_HOLD: Ms = 10 * MINUTE;
 const FLAP_WINDOW: Ms = 5 * MINUTE;
 /// An improvement that is shorter than this is part of one failure, and not a flap.
 const MIN_FLAP: Ms = 30_000;
+/// A user's response ends when the problem has been absent for this long.
+const RESPONSE_TIMEOUT: Ms = 2 * MINUTE;
 /// How long a new incident accepts further members.
 const GROUP_WINDOW: Ms = 5 * MINUTE;
 /// Failures of members that begin within this time after an alert are announced as one fault.

@@ -6,10 +6,11 @@ use api_types::incidents::{IncidentSeverity, MemberState};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
+use crate::render::unix_ms;
 use crate::verdicts::rank;
 use crate::{
-    Condition, Details, FLAP_HOLD, FLAP_WINDOW, MIN_FLAP, MonitorInfo, Ms, Observation,
-    SETTLE_DELAY,
+    Condition, Details, FLAP_HOLD, FLAP_WINDOW, Header, MIN_FLAP, MonitorInfo, Ms, Observation,
+    RESPONSE_TIMEOUT, SETTLE_DELAY,
 };
 
 /// The scope of a problem that affects the whole subject. It includes every other scope.
@@ -50,6 +51,9 @@ pub struct Member {
     improved: Option<(Ms, IncidentSeverity)>,
     #[serde(default)]
     pub(crate) is_flapping: bool,
+    /// Whether the member was flapping when a user last snoozed its incident.
+    #[serde(default)]
+    pub(crate) is_flap_snoozed: bool,
     /// The start of a failure that returned unannounced, and when it is announced if it lasts.
     relapse: Option<(Ms, Ms)>,
     /// Whether the subject has recovered and has a later row in another incident.
@@ -74,6 +78,7 @@ impl Member {
             announced: Some(BTreeSet::new()),
             improved: None,
             is_flapping: false,
+            is_flap_snoozed: false,
             relapse: None,
             is_superseded: false,
         }
@@ -86,6 +91,14 @@ impl Member {
             MemberState::Recovered => self.settles_at.is_some(),
             MemberState::Paused | MemberState::Deleted | MemberState::Moved => false,
         }
+    }
+
+    /// Returns whether the last episode is over, so that the alert stays open only for a further flap.
+    pub(crate) fn awaits_flap(&self, now: Ms) -> bool {
+        self.settles_at.is_some()
+            && self
+                .improved
+                .is_some_and(|(at, _)| at + SETTLE_DELAY <= now)
     }
 
     pub(crate) const fn has_left(&self) -> bool {
@@ -126,7 +139,7 @@ impl Member {
         previous: Option<&Self>,
         seen: &Observation,
         condition: &Condition,
-        is_acknowledged: bool,
+        header: Option<&Header>,
     ) -> (Self, Onset) {
         let active = previous.filter(|member| member.is_active());
         let mut member = active.cloned().unwrap_or_else(|| Self {
@@ -138,7 +151,9 @@ impl Member {
         let onset = if active.is_none() || condition.severity > member.severity {
             member.begin(condition, seen.at);
             Onset::New
-        } else if condition.severity < member.severity && !condition.keeps_severity {
+        } else if condition.severity < member.severity
+            && (!condition.keeps_severity || !is_unknown && member.awaits_flap(seen.at))
+        {
             member.observed_severity = condition.severity;
             member.improve(seen.at);
             Onset::Continues
@@ -146,7 +161,7 @@ impl Member {
             member.hold();
             Onset::Continues
         } else {
-            member.persist(condition, seen.at, is_acknowledged)
+            member.persist(condition, seen, header)
         };
         if active.is_none() || !is_unknown || member.verdict == seen.verdict {
             member.details = condition.details.clone();
@@ -173,42 +188,70 @@ impl Member {
         self.hold();
     }
 
-    /// Applies a failure of the member's own severity.
-    fn persist(&mut self, condition: &Condition, at: Ms, is_acknowledged: bool) -> Onset {
+    /// Applies a failure of the member's own severity. One that follows an improvement or is wider
+    /// starts a new episode.
+    fn persist(
+        &mut self,
+        condition: &Condition,
+        seen: &Observation,
+        header: Option<&Header>,
+    ) -> Onset {
         self.hold();
+        let (known, current) = (scope(&self.details), scope(&condition.details));
         let improved = self
             .improved
             .take_if(|(_, from)| *from == condition.severity);
-        let has_returned = improved.is_some_and(|(then, _)| then + MIN_FLAP <= at);
-        // The author of an acknowledgement has seen a flap only if there has been one.
-        let is_unseen = has_returned && is_acknowledged && !self.is_flapping;
-        self.is_flapping |= has_returned;
-        let (known, current) = (scope(&self.details), scope(&condition.details));
-        // A failure that had narrowed to one part, and widens again, has returned like a flap.
-        let is_whole_again = improved.is_none() && known != WHOLE && current == WHOLE;
-        let was_long_narrow = is_whole_again && self.observed_at + FLAP_HOLD <= at;
+        self.is_flapping |= improved.is_some_and(|(at, _)| at + MIN_FLAP <= seen.at);
+        // Narrowing to one part was an improvement too.
+        let narrowed_at = (known != WHOLE && current == WHOLE).then_some(self.observed_at);
+        let better_since = improved.map(|(at, _)| at).or(narrowed_at);
         let announced = self
             .announced
             .get_or_insert_with(|| [known.to_owned()].into());
-        let is_wider = !announced.contains(WHOLE) && announced.insert(current.to_owned());
-        if is_wider || is_unseen || was_long_narrow {
-            (self.since, self.relapse) = (condition.since, None);
-            return Onset::New;
-        }
-        if is_whole_again {
-            self.relapse = Some((condition.since, at + FLAP_HOLD));
-        } else if known == WHOLE && current != WHOLE {
+        let is_unannounced = !announced.contains(WHOLE) && announced.insert(current.to_owned());
+        if better_since.is_some() || known != current {
             self.relapse = None;
         }
-        // A flapping member is never left without an end to its silence, however short the flap.
-        if improved.is_some() && self.is_flapping && self.severity == IncidentSeverity::Critical {
-            self.relapse = Some((condition.since, at + FLAP_HOLD));
+        if is_unannounced || better_since.is_some_and(|at| self.needs_attention(at, seen, header)) {
+            // A failure that has outlasted maintenance is still the same episode.
+            if better_since.is_some() || known != current {
+                self.since = condition.since;
+            }
+            self.announced = self.announced.take().filter(|_| is_unannounced);
+            return Onset::New;
         }
-        if has_returned {
-            Onset::Returns
-        } else {
-            Onset::Continues
+        let Some(better_since) = better_since else {
+            return Onset::Continues;
+        };
+        // Parallax cannot see an acknowledgement in a pager, so that silence needs an end too.
+        if (self.is_flapping || narrowed_at.is_some())
+            && self.severity == IncidentSeverity::Critical
+        {
+            self.relapse = Some((condition.since, seen.at + FLAP_HOLD));
         }
+        if seen.at < better_since + MIN_FLAP {
+            return Onset::Continues;
+        }
+        self.since = condition.since;
+        Onset::Returns
+    }
+
+    /// Returns whether the alert of the last episode cannot stand for the one that `seen` starts.
+    fn needs_attention(
+        &self,
+        better_since: Ms,
+        seen: &Observation,
+        header: Option<&Header>,
+    ) -> bool {
+        let pause = seen.at.saturating_sub(better_since);
+        let is_expected =
+            self.is_flap_snoozed && header.is_some_and(|it| it.snoozed_until.is_some());
+        let has_deploy = seen
+            .deploy
+            .as_ref()
+            .is_some_and(|it| unix_ms(it.at) > better_since);
+        let has_expired = header.is_some_and(Header::is_silenced) && pause >= RESPONSE_TIMEOUT;
+        pause >= FLAP_HOLD || !is_expected && (has_deploy || has_expired)
     }
 
     /// Keeps the member failing at its severity, and cancels any improvement that has not settled.
@@ -241,7 +284,7 @@ impl Member {
     /// Starts maintenance. A failure that outlasts it is announced again.
     pub(crate) fn mute(&mut self) {
         (self.state, self.announced) = (MemberState::Muted, Some(BTreeSet::new()));
-        (self.settles_at, self.relapse) = (None, None);
+        (self.settles_at, self.relapse, self.until) = (None, None, None);
     }
 
     /// Ends the member's part in its incident at once.
@@ -255,6 +298,12 @@ impl Member {
     pub(crate) fn take_relapse(&mut self) -> bool {
         let relapse = self.relapse.take();
         relapse.inspect(|(since, _)| self.since = *since).is_some()
+    }
+
+    /// Makes a failure that returned unannounced due at `now`. Returns `false` if there is none.
+    pub(crate) fn hasten_relapse(&mut self, now: Ms) -> bool {
+        self.relapse = self.relapse.map(|(since, _)| (since, now));
+        self.relapse.is_some()
     }
 
     /// Applies the change that is due at [`Self::deadline`]. Returns `true` if a failure that

@@ -33,7 +33,8 @@ impl Subject {
     /// Returns the monitor whose deletion or pause ends this subject's problem.
     #[must_use]
     pub fn monitor(&self) -> Option<&str> {
-        if self.kind == IncidentKind::Mesh {
+        // The name of a part of the mesh has a space, apart from that of all agents.
+        if self.kind == IncidentKind::Mesh && (self.name.contains(' ') || self.name == "agents") {
             self.name.strip_prefix("anomaly ")
         } else {
             Some(&self.name)

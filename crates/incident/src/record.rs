@@ -116,12 +116,13 @@ impl Header {
         }
     }
 
-    /// Returns when the latest failure was seen, if it is recent and no preceding deploy is known.
+    /// Returns when the latest failure was seen, if it is recent and its deploy may be missing.
     #[must_use]
     pub fn awaits_deploy(&self, now: Ms) -> Option<Ms> {
         let failed_at = self.latest_failure();
         let is_recent = now < failed_at + DEPLOY_WINDOW && self.resolved_at.is_none();
-        (is_recent && self.deploy.is_none()).then_some(failed_at)
+        let may_be_missing = self.deploy.is_none() || failed_at > self.raised_at;
+        (is_recent && may_be_missing).then_some(failed_at)
     }
 
     /// Returns when the incident's first problem began. `since` moves on when a worse one follows.

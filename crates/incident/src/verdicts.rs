@@ -94,8 +94,10 @@ impl VerdictChange {
             regions => format!(" from {}", crate::render::names(regions, "regions")),
         };
         let same_hosting = || Group::Key(format!("{} {}", self.verdict, self.monitor.hosting));
+        let reason = self.reason.as_deref();
         let (headline, delay, group) = match self.verdict {
             Verdict::Up => return Signal::Clear,
+            Verdict::Maintenance if reason == Some("recovered") => return Signal::Clear,
             Verdict::Maintenance => return Signal::Muted,
             Verdict::Outage => (self.outage_headline(), 0, Group::Hosting),
             Verdict::Partial => (format!("is partly down{from}"), 0, Group::Hosting),
@@ -105,6 +107,11 @@ impl VerdictChange {
                 (format!("is failing{from}"), 0, group)
             }
             Verdict::AuthWalled => (format!("is denying access, {BLIND}"), 0, same_hosting()),
+            // Without a scope, the verdict only remembers failures that are over.
+            Verdict::Degraded if reason == Some("flapping") => match self.scope {
+                Some(_) => ("has repeated short failures".into(), 0, same_hosting()),
+                None => return Signal::Clear,
+            },
             // The verdict already rests on a minute of failures.
             Verdict::Degraded if self.has_failing_probes() => {
                 ("fails some requests".into(), 0, same_hosting())

@@ -30,11 +30,13 @@ mod flap;
 mod input;
 pub(crate) mod late;
 mod latency;
+mod maintenance;
 mod mesh_report;
 mod outage;
 mod output;
 mod pace;
 mod paging;
+mod quorum;
 mod recovery;
 mod region;
 mod rollout;
@@ -66,6 +68,8 @@ use edge::Edges;
 use flap::Flaps;
 pub(crate) use flap::RULE_FLAPPING_WITH_OUTAGES;
 use late::Late;
+pub(crate) use maintenance::RECOVERED;
+use maintenance::Repair;
 use mesh_report::MeshReport;
 use output::Output;
 use recovery::Unrecovered;
@@ -162,6 +166,7 @@ pub struct Evaluator {
     flaps: Flaps,
     late: Late,
     in_maintenance: bool,
+    repair: Repair,
     /// State of the alternative outage rule, if the policy selects one.
     alternative_rule: Option<Box<AlternativeRule>>,
     /// Time of the last evaluation.
@@ -226,6 +231,7 @@ impl Evaluator {
             flaps: Flaps::default(),
             late: Late::default(),
             in_maintenance: false,
+            repair: Repair::NoFault,
             evaluated_at: now,
             next_evaluation: now,
             healthy_until: 0,
@@ -254,6 +260,7 @@ impl Evaluator {
             // The clock may have been ahead when the transition was stored.
             self.standing.since = self.standing.since.min(now);
         }
+        self.repair = past.iter().rfold(Repair::NoFault, Repair::after);
         self.unrecovered = Unrecovered::restore(past, now);
         let ended = past
             .iter()
@@ -351,27 +358,6 @@ impl Evaluator {
     #[must_use]
     pub const fn panel(&self) -> &Panel {
         &self.panel
-    }
-
-    /// Returns the number of independent witnesses that must fail for an outage.
-    ///
-    /// The default is three, which one failed region plus one failed provider can never reach. It
-    /// is two if the panel has at most three independent witnesses. The policy can override the
-    /// default, with a minimum of two. With an alternative rule, this is the number of agents that
-    /// the rule requires. A small fleet can declare an outage below the quorum, unless
-    /// [`Policy::quorum`] is set or the evaluator is [strict](Self::set_strict).
-    #[must_use]
-    pub fn quorum(&self) -> u32 {
-        if let Some(rule) = self.policy.rule {
-            let agents = self.panel.witnesses().len();
-            u32::try_from(rule.least(agents)).unwrap_or(u32::MAX)
-        } else if let Some(quorum) = self.policy.quorum {
-            quorum.max(2)
-        } else if self.panel.usual() <= 3 {
-            2
-        } else {
-            3
-        }
     }
 
     /// Returns the agents that may not vote.

@@ -347,6 +347,10 @@ impl Mesh {
         self.members.get(agent).map(|member| member.since)
     }
 
+    pub(crate) fn heard_at(&self, agent: &str) -> Option<Ms> {
+        self.members.get(agent).map(|member| member.received)
+    }
+
     fn ensure_member(&mut self, agent: &str, now: Ms) {
         if !self.members.contains_key(agent) {
             self.members.insert(agent.to_owned(), Member::new(now));

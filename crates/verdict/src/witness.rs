@@ -105,6 +105,8 @@ pub struct Panel {
     selected_for: (Set, u32),
     /// Number of independent witnesses when all agents are available.
     usual: u32,
+    /// The agents that are no longer expected to report.
+    departed: Set,
     cache: [Cell<(Set, u32)>; CACHE_SIZE],
 }
 
@@ -175,7 +177,7 @@ impl Panel {
         if self.selected_for == (voters, min_remaining) {
             return;
         }
-        let is_few = self.matched(self.all()) <= 3;
+        let is_few = self.matched(self.expected()) <= 3;
         let required = if is_few {
             MIN_REMAINING_SMALL_PANEL
         } else {
@@ -218,7 +220,21 @@ impl Panel {
         Members(set).map(|index| (index, &*self.witnesses[index]))
     }
 
-    /// Returns the number of independent witnesses when all agents are available.
+    /// Returns the agents that have not departed.
+    pub(crate) fn expected(&self) -> Set {
+        self.all() & !self.departed
+    }
+
+    pub(crate) fn set_departed(&mut self, departed: Set) {
+        if std::mem::replace(&mut self.departed, departed) != departed {
+            self.selected_for = (0, 0);
+            self.select_shared_domains(self.expected(), 0);
+            self.usual = self.independent(self.expected());
+        }
+    }
+
+    /// Returns the number of independent witnesses when all agents are available, apart from those
+    /// that have been silent for 5 minutes.
     #[must_use]
     pub const fn usual(&self) -> u32 {
         self.usual

@@ -83,6 +83,7 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         }
         Target::RateLimiting => RATE_LIMITING.clone(),
         Target::Healthy
+        | Target::Slow
         | Target::ToolFailing
         | Target::Regional
         | Target::Failing(_)
@@ -92,7 +93,13 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
     let hangs = target == Target::Hanging;
     Seen {
         began: now,
-        took: if hangs { PROBE_TIMEOUT } else { RESPONSE_TIME },
+        took: if hangs {
+            PROBE_TIMEOUT
+        } else if target == Target::Slow {
+            6 * SECOND
+        } else {
+            RESPONSE_TIME
+        },
         outcome,
         tool: is_tool_failure.then(|| TOOL.to_owned()),
         confirms,

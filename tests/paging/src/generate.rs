@@ -5,6 +5,7 @@ use fastrand::Rng;
 use crate::history::{
     Channel, Destination, History, Pipeline, Receiver, Route, Setup, Slo, Step, Target,
 };
+use crate::truth::SHORT_RESTART;
 
 /// Steps are added until they span this many seconds.
 const DURATION: u64 = 45 * 60;
@@ -132,6 +133,32 @@ fn add_releases(rng: &mut Rng, setup: &Setup, steps: Vec<(u64, Step)>) -> Vec<(u
 /// Returns the history of a seed.
 #[must_use]
 pub fn generate(seed: u64) -> History {
+    let (mut history, rng) = (faults(seed), &mut Rng::with_seed(!seed));
+    if rng.bool() {
+        add_ordinary_life(rng, &mut history);
+    }
+    history
+}
+
+/// Replaces some steps with slow answers, short restarts, edits and new agents.
+fn add_ordinary_life(rng: &mut Rng, history: &mut History) {
+    if rng.u8(..6) == 0 {
+        history.setup.interval = pick(rng, &[120, 300]);
+    }
+    for (_, step) in &mut history.steps {
+        let monitor = rng.usize(..history.setup.monitors);
+        *step = match rng.u8(..24) {
+            0 => Step::Set(monitor, Target::Slow),
+            1 | 2 => Step::Set(monitor, Target::Flapping(SHORT_RESTART, rng.u64(120..900))),
+            3 | 4 => Step::Edit(monitor),
+            5 => Step::ReplaceAgents,
+            _ => *step,
+        };
+    }
+}
+
+/// Returns the history of a seed without [`add_ordinary_life`].
+pub(crate) fn faults(seed: u64) -> History {
     let rng = &mut Rng::with_seed(seed);
     let setup = Setup {
         monitors: pick(rng, &[1, 2, 2, 3, 3, 4]),

@@ -80,6 +80,8 @@ pub enum Target {
     Refusing(u8),
     /// Every probe succeeds, but a tool's description is not the approved one.
     Reworded,
+    /// Every probe succeeds after 6 s, which is within its timeout.
+    Slow,
 }
 
 impl Target {
@@ -239,6 +241,8 @@ pub enum Step {
     Create(usize),
     /// A monitor moves to the other team.
     Relabel(usize),
+    /// A monitor gets another owner.
+    Edit(usize),
     /// A channel is pointed at a destination. A deleted channel is created again.
     Point(Channel, Destination),
     /// A channel is deleted, together with the routes that need it.
@@ -251,6 +255,8 @@ pub enum Step {
     StopAgent(usize),
     /// All agents stop.
     StopAgents,
+    /// A fleet of one or two agents moves to other regions, and nobody revokes the old agents.
+    ReplaceAgents,
     /// An agent loses its connection, but continues to probe.
     Disconnect(usize),
     /// An agent runs and connects, and uploads the results that it has buffered.

@@ -8,6 +8,7 @@ mod alerts;
 mod figures;
 mod mesh;
 mod messages;
+mod noise;
 mod public;
 mod releases;
 mod watch;
@@ -203,53 +204,24 @@ impl Oracle {
 
     /// Records a step that has been applied to the truth.
     pub(crate) fn handle_step(&mut self, step: Step, truth: &Truth, now: Ms) {
-        let monitors = truth.monitors.len() as u32;
-        let pages_for = |target| match target {
-            Target::Healthy
-            | Target::Reworded
-            | Target::Forbidding
-            | Target::RateLimiting
-            | Target::Refusing(_) => 0,
-            // Which probes fail is chance, and so is the number of outages.
-            Target::Failing(_) | Target::Flapping(..) => 1000,
-            Target::Stopped
-            | Target::Hanging
-            | Target::Erroring
-            | Target::Unavailable
-            | Target::ToolFailing
-            | Target::Regional => 1,
-        };
-        let is_regional = truth
-            .monitors
-            .iter()
-            .any(|it| it.target == Target::Regional);
-        self.page_budget += match step {
-            Step::Set(_, target) | Step::Release(_, _, target) => pages_for(target),
-            Step::SetAll(target) => pages_for(target) * monitors,
-            Step::Maintenance(..) => 1,
-            Step::Pause(..) | Step::Create(_) | Step::Delete(_) | Step::Relabel(_) => {
-                self.edited_at = now;
-                u32::from(!matches!(step, Step::Delete(_)))
-            }
-            Step::Resolve(_) | Step::Snooze(..) => monitors,
-            Step::Point(..) | Step::DeleteChannel(_) | Step::SetRoute(..) => {
-                self.configured_at = now;
-                monitors
-            }
-            // An agent that is left alone takes a regional fault for an outage.
-            Step::StopAgent(_) | Step::Disconnect(_) | Step::Return(_) | Step::Restart(_) => {
-                monitors * u32::from(is_regional)
-            }
-            Step::Deploy(_)
-            | Step::Withdraw(_)
-            | Step::Announce(_)
-            | Step::Acknowledge(_)
-            | Step::AcknowledgeAtPager(_)
-            | Step::Answer(..)
-            | Step::StopAgents => 0,
-        };
+        // A restart that directly follows another change can be one longer failure.
+        let is_restart = matches!(step, Step::Set(_, Target::Flapping(..)));
+        self.page_budget += u32::from(is_restart && now < self.changed_at + 15 * SECOND);
+        self.page_budget += noise::page_budget(step, truth);
+        if matches!(
+            step,
+            Step::Pause(..) | Step::Create(_) | Step::Delete(_) | Step::Relabel(_)
+        ) {
+            self.edited_at = now;
+        }
+        if matches!(
+            step,
+            Step::Point(..) | Step::DeleteChannel(_) | Step::SetRoute(..)
+        ) {
+            self.configured_at = now;
+        }
         // An agent that returns is counted together with those that are not known to be gone yet.
-        if matches!(step, Step::Return(_)) {
+        if matches!(step, Step::Return(_) | Step::ReplaceAgents) {
             self.blind_since = None;
         }
         if let Step::Point(_, destination) = step {

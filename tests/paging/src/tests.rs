@@ -1,5 +1,6 @@
 //! A sample of seeded histories, the limits on noise, and histories that once broke a promise.
 
+mod episodes;
 mod handovers;
 mod outputs;
 mod regressions;
@@ -119,7 +120,8 @@ fn an_hour_of_flapping_gives_at_most_two_pages() {
     let rhythms = [(100, 80), (90, 30), (120, 120), (90, 240), (300, 200)];
     for setup in fleets() {
         for (index, (down, up)) in rhythms.into_iter().enumerate() {
-            for is_acknowledged in [false, true] {
+            // An acknowledgement ends after 2 healthy minutes.
+            for is_acknowledged in [false, up + setup.interval < 100] {
                 let mut steps = vec![(120, Set(0, Flapping(down, up)))];
                 if is_acknowledged {
                     steps.extend([(30, Acknowledge(PagerA)); 119]);

@@ -9,6 +9,9 @@ pub(crate) const ESCALATE_AFTER: Ms = 5 * MINUTE;
 /// The timeout of a probe.
 pub(crate) const PROBE_TIMEOUT: Ms = 10 * SECOND;
 
+/// The seconds for which an ordinary restart refuses connections.
+pub(crate) const SHORT_RESTART: u64 = 6;
+
 /// The rules of every gate. Every second one stays armed after its promotion.
 pub(crate) const WARMUP: Ms = 10 * SECOND;
 pub(crate) const OBSERVE_FOR: Ms = MINUTE;
@@ -87,6 +90,10 @@ pub(crate) struct Truth {
     pub(crate) setup: Setup,
     pub(crate) monitors: Vec<Monitor>,
     pub(crate) agents: Vec<Link>,
+    /// How long the running coordinator has been without each agent.
+    pub(crate) absences: [Ms; 4],
+    /// Whether any server has been set to flap.
+    pub(crate) has_flapped: bool,
     /// Whether the coordinator is running.
     pub(crate) is_running: bool,
     /// By [`Channel`]. `None` if the channel is deleted.
@@ -133,6 +140,8 @@ impl Truth {
             setup,
             monitors: (0..setup.monitors).map(monitor).collect(),
             agents: vec![Link::Connected; setup.agents],
+            absences: [0; 4],
+            has_flapped: false,
             is_running: true,
             channels: Channel::ALL.map(channel),
             routes: Route::ALL.map(|route| setup.has_routes && route != Route::Rollback),
@@ -145,6 +154,13 @@ impl Truth {
             &self.monitors
         } else {
             &[]
+        }
+    }
+
+    pub(crate) fn count_absences(&mut self, elapsed: Ms) {
+        for (link, absence) in self.agents.iter().zip(&mut self.absences) {
+            let is_absent = self.is_running && *link != Link::Connected;
+            *absence = if is_absent { *absence + elapsed } else { 0 };
         }
     }
 

@@ -213,6 +213,7 @@ impl World {
         match event {
             Event::Tick => {
                 self.schedule(TICK, Event::Tick);
+                self.truth.count_absences(TICK);
                 for service in &mut self.services {
                     service.expire(self.now);
                 }

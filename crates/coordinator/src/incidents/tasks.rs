@@ -96,6 +96,8 @@ impl Incidents {
         let (sources, now) = (&self.sources, self.now());
         let mut scan = Scan::default();
         scan.scan_mesh(sources, now);
+        scan.findings
+            .add_unwatched(self.unwatched.lock().names(sources), now);
         scan.findings.add_slos(sources.slos.alerts(), now);
         scan.findings.troubled = sources.credentials.troubled(now);
         if let Some(known) = known {

@@ -194,6 +194,14 @@ impl Engine {
         if snooze.is_none() {
             self.end_members(id, |member| member.state == MemberState::Recovered, now);
         }
+        let members = self.record(id).into_iter().flat_map(|it| &it.members);
+        let changed = members.filter(|(_, it)| it.is_flap_snoozed != it.is_flapping);
+        for (name, mut member) in
+            Vec::from_iter(changed.map(|(name, it)| (name.clone(), it.clone())))
+        {
+            member.is_flap_snoozed = member.is_flapping;
+            self.put_member(id, &name, member);
+        }
         let continues = self
             .incidents
             .get(&id)
@@ -216,13 +224,26 @@ impl Engine {
     }
 
     /// Names a deploy that was recorded after the incident opened, although it happened before.
+    /// A failure that returned unannounced after it is announced now.
     pub fn handle_deploy(&mut self, id: u64, deploy: &IncidentDeploy, now: Ms) {
         let Some(mut header) = self.header(id).cloned() else {
             return;
         };
         header.offer_deploy(deploy, header.latest_failure());
-        if self.header(id) != Some(&header) {
-            self.edit(id, now, |known| known.deploy = header.deploy);
+        if self.header(id) == Some(&header) {
+            return;
+        }
+        let is_news =
+            header.snoozed_until.is_none() && crate::render::unix_ms(deploy.at) > header.raised_at;
+        self.edit(id, now, |known| known.deploy = header.deploy);
+        let members = self
+            .record(id)
+            .filter(|_| is_news)
+            .map(|it| it.members.clone());
+        for (name, mut member) in members.into_iter().flatten() {
+            if member.hasten_relapse(now) {
+                self.put_member(id, &name, member);
+            }
         }
     }
 

@@ -82,8 +82,11 @@ impl Engine {
             return;
         }
         if let Some(condition) = observation.condition() {
-            let is_active = self.member(subject).is_some_and(|(_, m)| m.is_active());
-            if is_active || condition.delay == 0 {
+            let is_over = |it: &Member| it.until.is_some() && it.awaits_flap(observation.at);
+            let continues = self
+                .member(subject)
+                .is_some_and(|(_, it)| it.is_active() && !is_over(it));
+            if continues || condition.delay == 0 {
                 self.fail(&observation, now);
             } else {
                 self.postpone(observation);
@@ -102,6 +105,14 @@ impl Engine {
             Signal::Clear if member.state != MemberState::Recovered => member.recover(at),
             Signal::Unknown if was_active => member.hold(),
             Signal::Muted if member.state == MemberState::Failing => member.mute(),
+            // The repair has not lasted.
+            Signal::Muted
+                if was_active
+                    && member.until.is_some()
+                    && member.verdict == Some(Verdict::Maintenance) =>
+            {
+                member.mute()
+            }
             Signal::Failing(_) | Signal::Clear | Signal::Unknown | Signal::Muted => return,
         }
         (member.verdict, member.observed_at) = (observation.verdict, at);
@@ -159,9 +170,8 @@ impl Engine {
         self.put_track(subject, None);
         let previous = self.member(subject);
         let header = previous.and_then(|(id, _)| self.header(id));
-        let is_acknowledged = header.is_some_and(|header| header.acknowledged.is_some());
         let before = previous.map(|(_, member)| member);
-        let (member, mut onset) = Member::failing(before, observation, condition, is_acknowledged);
+        let (member, mut onset) = Member::failing(before, observation, condition, header);
         let previous = previous.map(|(id, member)| (id, member.is_active()));
         let (id, event) = self.place(observation, condition, member.severity, now);
         match previous.filter(|(old, _)| *old != id) {
@@ -181,6 +191,8 @@ impl Engine {
         self.put_member(id, &subject.name, member.clone());
         if onset == Onset::New {
             self.announce(id, &member, event == TimelineEvent::Opened, now);
+        } else if onset == Onset::Returns && self.incidents[&id].failing == 1 {
+            self.edit(id, now, |header| header.restart_at(member.since));
         }
         self.absorb(id, observation, onset, now);
         self.evaluate(id, "", now);
@@ -228,7 +240,8 @@ impl Engine {
             // A deploy during a failure that merely continues is more likely its fix than its cause.
             let failed_at = match onset {
                 Onset::Continues => header.latest_failure(),
-                Onset::Returns | Onset::New => now,
+                Onset::Returns => *header.failed_at.insert(now),
+                Onset::New => now,
             };
             if let Some(deploy) = &seen.deploy {
                 // An alert names the deploy of the monitor that raised it, even if another is later.

@@ -14,7 +14,10 @@ fn worse_or_new_failure_asks_for_attention() {
         "a regional r; ack; a regional s; = warning; ack; a degraded; = warning",
         "a outage; 9; a outage timeout; 9; a unknown no_evidence; 9; a outage; pages 1",
         "a outage; a partial; 20; a outage; 9999; a up; 60; = resolved; pages 1",
-        "a outage; ack; a up; 40; a outage; = critical; pages 2",
+        "a outage; ack; a up; 40; a outage; a up; 119; a outage; = acknowledged; pages 1",
+        "a outage; ack; a up; 40; a outage; a up; 120; a outage; = critical; pages 2",
+        "a outage; a up; 40; a outage; ack; a up; 400; a auth_walled; a up; 9; a outage; pages 2",
+        "a outage; a up; 40; a outage; a up; 400; a unknown no_evidence; 200; = resolved",
         "a outage; a maintenance; 600; a unknown no_evidence; pages 1; a outage; pages 2",
         // The pager may have been acknowledged in its own service.
         "a@h outage; 119; b@h outage; pages 1; 119; c@h outage; pages 2",
@@ -39,7 +42,7 @@ fn outage_after_a_resolution_pages_at_once_with_its_own_start() {
 fn flapping_for_an_hour_pages_at_most_twice_and_keeps_an_alert_open() {
     for between in ["up", "degraded flapping"] {
         for (down, up) in [(100, 80), (20, 40), (30, 340), (500, 10), (300, 120)] {
-            for response in ["0", "ack"] {
+            for response in ["0", if up < 120 { "ack" } else { "0" }] {
                 let cycle = format!("a outage; {response}; {down}; a {between}; {up}");
                 let cycles = vec![cycle; 3600 / (down + up)].join("; ");
                 let mut world = World::run(&format!("{cycles}; a outage; 1"));
@@ -61,7 +64,7 @@ fn flapping_ends_after_ten_minutes_in_either_state() {
         "{flapping}; 599; = resolved acknowledged; 1; = resolved resolved"
     ));
     World::run(&format!(
-        "{flapping}; 500; a outage; 599; pages 2; 1; = resolved critical; pages 3"
+        "{flapping}; 100; a outage; 599; pages 2; 1; = resolved critical; pages 3"
     ));
 }
 
@@ -99,4 +102,16 @@ fn a_past_outage_is_resolved_at_once_and_leaves_other_incidents_alone() {
     assert_eq!(until.0.as_second() - past.since.0.as_second(), 120);
     world.set("a", "outage!");
     assert_eq!(world.outline(), "critical resolved");
+}
+
+#[test]
+fn deploy_that_is_reported_late_ends_an_acknowledgement() {
+    let mut world = World::run("a outage; ack; a up; 40; a outage; 20; = acknowledged");
+    let deploy = IncidentDeploy {
+        at: Time::from_unix_ms(world.now() - 30_000),
+        ..crate::example().deploy.unwrap()
+    };
+    world.engine.handle_deploy(1, &deploy, world.now());
+    world.wait(1);
+    assert_eq!(world.outline(), "critical");
 }

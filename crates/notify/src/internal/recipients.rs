@@ -59,8 +59,12 @@ pub fn team(
     monitor: &str,
     labels: &BTreeMap<String, String>,
 ) -> BTreeSet<String> {
-    let recipients = recipients(resources, kind, monitor, labels);
-    recipients.into_iter().map(|it| it.channel).collect()
+    let also = (kind == IncidentKind::Mesh).then_some(IncidentKind::Availability);
+    let kinds = also.into_iter().chain([kind]);
+    kinds
+        .flat_map(|kind| recipients(resources, kind, monitor, labels))
+        .map(|it| it.channel)
+        .collect()
 }
 
 /// Returns whether any route names a channel, including the default route.

@@ -62,7 +62,9 @@ pub fn channel_alarms(outbox: &Outbox, now: Ms) -> Vec<Alarm> {
             summary,
         };
         for (page, _) in pages {
-            if !outbox.has_woken_somebody(page.id, &health.channel, &channels) {
+            if !outbox.has_woken_somebody(page.id, &health.channel, &channels)
+                && !outbox.has_reached_some(page.id, &health.channel)
+            {
                 alarms.push(Alarm {
                     subject: format!("{} incident {}", alarm.subject, page.id),
                     severity: IncidentSeverity::Critical,
@@ -154,6 +156,20 @@ impl Outbox {
         } else {
             IncidentSeverity::Warning
         }
+    }
+
+    /// Returns whether some of a channel's recipients have the current page of an incident.
+    fn has_reached_some(&self, id: u64, channel: &str) -> bool {
+        let page = self
+            .tracked
+            .get(&id)
+            .and_then(|it| Some(it.threads.get(channel)?.page));
+        let mut messages = self.by_incident.range((id, 0)..=(id, u64::MAX));
+        messages.any(|(_, sequence)| {
+            let record = self.records.get(sequence);
+            self.is_partly_sent(*sequence)
+                && record.is_some_and(|it| it.queue() == channel && Some(it.page) == page)
+        })
     }
 
     /// Returns whether `failed` only informs people, and a working pager has the incident.

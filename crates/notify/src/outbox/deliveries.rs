@@ -256,7 +256,7 @@ impl Outbox {
         later.any(|(new, _)| is_final || replaces(new, old))
     }
 
-    fn is_partly_sent(&self, sequence: u64) -> bool {
+    pub(super) fn is_partly_sent(&self, sequence: u64) -> bool {
         let message = self.messages.get(&sequence);
         message.is_some_and(|it| it.state.mailed.is_some())
     }

@@ -65,6 +65,11 @@ pub(super) fn is_about_channel(incident: &Incident) -> bool {
     incident.kind == IncidentKind::Mesh && scope.starts_with(CHANNEL_SCOPE)
 }
 
+/// Returns whether an incident is about monitors that have no live agent.
+fn is_unwatched(incident: &Incident) -> bool {
+    incident.kind == IncidentKind::Mesh && !incident.manual && !incident.members.is_empty()
+}
+
 /// Returns the channels that receive incidents, and whether each is a *pager*, which wakes people.
 /// PagerDuty is one, and so is a channel that receives only critical incidents or escalations.
 pub(super) fn incident_channels(resources: &ResourceSet) -> BTreeMap<String, bool> {
@@ -159,7 +164,7 @@ pub(super) fn route_incident(
             }
         }
     }
-    if incident.kind == IncidentKind::Mesh {
+    if incident.kind == IncidentKind::Mesh && !is_unwatched(incident) {
         route_alarm(resources, incident, &mut routed);
     }
     routed
@@ -220,7 +225,11 @@ fn routes_for(resources: &ResourceSet, event: RouteEvent) -> impl Iterator<Item 
 /// Returns the indices of the members that a route selects, or `None` if it does not match. An
 /// incident without members only matches routes that name neither monitors nor labels.
 fn matching_members(matcher: &RouteMatch, incident: &Incident) -> Option<Vec<usize>> {
-    if !matcher.kinds.is_empty() && !matcher.kinds.iter().any(|kind| incident.kind == *kind) {
+    // A monitor that cannot be seen concerns those who would be told of its outage.
+    let is_about = |kind: &IncidentKind| {
+        incident.kind == *kind || *kind == IncidentKind::Availability && is_unwatched(incident)
+    };
+    if !matcher.kinds.is_empty() && !matcher.kinds.iter().any(is_about) {
         return None;
     }
     if incident.members.is_empty() {

@@ -257,6 +257,9 @@ impl Thread {
         }
         let members = view.members.iter().take(MAX_NAMES);
         self.monitors = members.map(|member| member.monitor.clone()).collect();
-        self.sent_at = now;
+        // Nor does it postpone that update.
+        if change != Change::Acknowledged || self.changed_at.is_none() {
+            self.sent_at = now;
+        }
     }
 }

@@ -70,7 +70,7 @@ impl Evaluator {
         }
         let why = transition::sentence_with_share(&self.standing, self.failing_share().as_ref());
         let standing = self.standing.clone();
-        self.output.transition(Transition {
+        let change = Transition {
             at: now,
             since,
             previous,
@@ -81,7 +81,9 @@ impl Evaluator {
             why,
             page,
             evidence: standing.evidence,
-        });
+        };
+        self.repair = self.repair.after(&change);
+        self.output.transition(change);
         self.standing.drop_evidence_if_up();
     }
 
@@ -130,12 +132,15 @@ impl Evaluator {
         since.is_some_and(|since| now.saturating_sub(since) < SHRINK_DELAY)
     }
 
-    /// Returns `false` if the verdict's meaning changes: why it is `unknown`, whether some agents
+    /// Returns `false` if the verdict's meaning changes: why it is `unknown`, whether the target is
+    /// healthy during maintenance or between flaps, whether some agents
     /// fail or are only turned away, and in that case whether any other still succeeds.
     fn has_same_meaning(&self, finding: &Finding, tally: &Tally) -> bool {
         let (new, old) = (finding.reason.as_deref(), self.standing.reason.as_deref());
         if !is_partial(finding.verdict) {
-            return finding.verdict != Verdict::Unknown || new == old;
+            return !matches!(finding.verdict, Verdict::Unknown | Verdict::Maintenance)
+                && ![new, old].contains(&Some("flapping"))
+                || new == old;
         }
         let is_reached = tally.levels[finding.level].ok & !finding.failing != 0;
         is_refusal(new) == is_refusal(old)

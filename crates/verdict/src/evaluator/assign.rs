@@ -77,16 +77,37 @@ impl Evaluator {
         self.mesh_report
             .record_hosting_change(&self.policy.hosting, &policy.hosting);
         self.alternative_rule = AlternativeRule::for_policy(&policy, self.panel.witnesses().len());
-        self.policy = policy;
-        self.ballots = Ballots::new(self.panel.witnesses().len(), levels);
-        (self.server_versions, self.fails_since) = (ServerVersions::default(), None);
+        // An edit is no recovery, so what shows a degradation stays until new results outweigh it.
+        let is_slow = self.standing.reason.as_deref() == Some("latency");
+        let is_intermittent = self.is_unsteady();
+        let old = std::mem::replace(&mut self.policy, policy);
+        self.samples.retain_levels(|level| {
+            is_intermittent
+                && (level == 0 || old.calls.get(level - 1) == self.policy.calls.get(level - 1))
+        });
+        if !is_intermittent {
+            self.flaps = Flaps::default();
+        }
+        let new = Ballots::new(self.panel.witnesses().len(), levels);
+        let mut old = std::mem::replace(&mut self.ballots, new);
+        for (new, old) in self
+            .ballots
+            .iter_mut()
+            .zip(old.iter_mut())
+            .filter(|_| is_slow)
+        {
+            new.latency = std::mem::take(&mut old.latency);
+        }
+        if self.standing.reason.as_deref() != Some("mixed_rollout") {
+            self.server_versions = ServerVersions::default();
+        }
+        self.fails_since = None;
         (self.incident, self.too_few_since, self.shrinking_since) = (None, None, None);
         (self.paused_until, self.next_backoff_at) = (0, 0);
-        (self.edges, self.flaps) = (Edges::default(), Flaps::default());
+        self.edges = Edges::default();
         self.pace = Pace::default();
         self.late.clear();
         self.output.clear_backoffs();
-        self.samples.clear();
         self.due.clear();
         if self.is_explained() {
             // The change may have fixed the reported fault. Probe as soon as the agents have
@@ -99,11 +120,20 @@ impl Evaluator {
         self.next_evaluation = now;
     }
 
+    /// Returns whether the verdict is about failures with successes between them.
+    fn is_unsteady(&self) -> bool {
+        let evidence = &self.standing.evidence;
+        evidence.rule.starts_with('3') || self.failing_share().is_some()
+    }
+
     /// Starts or ends maintenance. During maintenance the verdict is `maintenance` and nothing
     /// pages.
     pub fn handle_maintenance(&mut self, is_declared: bool, now: Ms) {
         if self.in_maintenance != is_declared {
             self.in_maintenance = is_declared;
+            if is_declared {
+                self.repair = self.repair.with_relapses(self.is_unsteady());
+            }
             self.samples.clear();
             if !is_declared {
                 self.reset_and_probe(now);

@@ -16,6 +16,7 @@ use super::ballot::{Ballot, Vote};
 use super::budget::BUDGET_WINDOW;
 use super::pace::Pace;
 use super::recovery::Unrecovered;
+use super::sequential::Weight;
 use super::tally::{LevelTally, Tally};
 use crate::Ms;
 use crate::mesh::Mesh;
@@ -27,6 +28,8 @@ const ACTIVE_EVALUATION_INTERVAL: Ms = 5000;
 const IDLE_EVALUATION_INTERVAL: Ms = 60_000;
 /// Minimum time that an incident stays open, even if no failure confirms it.
 const MIN_INCIDENT_DURATION: Ms = 3000;
+/// With this many failures among the results that ended an outage, the target still has a fault.
+const MIN_LATER_FAILURES: usize = 4;
 
 /// The verdict that a rule proposes.
 #[derive(Debug, Clone, PartialEq)]
@@ -70,20 +73,7 @@ impl Evaluator {
     /// Evaluates the votes and emits a transition if the verdict changes.
     pub(super) fn decide(&mut self, mesh: &Mesh, now: Ms) {
         self.evaluations += 1;
-        let voters = self.panel.all() & !self.faulty(mesh);
-        let min_remaining = self
-            .policy
-            .quorum
-            .map_or(0, |quorum| quorum.saturating_sub(1));
-        self.panel.select_shared_domains(voters, min_remaining);
-        self.weigh_samples(
-            if self.is_replaying {
-                self.panel.all()
-            } else {
-                voters
-            },
-            now,
-        );
+        self.select_voters(mesh, now);
         if self.is_replaying {
             // A replay restores only the region states and the flap history. For the flaps, the
             // stored self-tests decide which votes counted, not the agents' current health.
@@ -148,6 +138,25 @@ impl Evaluator {
         self.finish_evaluation(&tally, rule_deadline.min(next_sample), now);
     }
 
+    /// Prepares the panel and the samples for the agents that may vote.
+    fn select_voters(&mut self, mesh: &Mesh, now: Ms) {
+        self.update_departures(mesh, now);
+        let voters = self.panel.all() & !self.faulty(mesh);
+        let min_remaining = self
+            .policy
+            .quorum
+            .map_or(0, |quorum| quorum.saturating_sub(1));
+        self.panel.select_shared_domains(voters, min_remaining);
+        self.weigh_samples(
+            if self.is_replaying {
+                self.panel.all()
+            } else {
+                voters
+            },
+            now,
+        );
+    }
+
     /// Discards the failures that an ended verdict or anomaly explained, so that those which
     /// continue start a new streak. A verdict explains neither the failures that predate it nor
     /// those of another tool.
@@ -162,8 +171,28 @@ impl Evaluator {
             votes.for_each(Vote::restart_streak);
         }
         let ended = self.standing.evidence.level;
+        // An outage can ease into a smaller share of failures, which is no recovery.
+        let eased_at = self
+            .unsteady_outage(tally)
+            .and_then(Weight::eased_since)
+            .filter(|since| {
+                let later = self
+                    .samples
+                    .level(ended)
+                    .of(Set::MAX)
+                    .filter(|it| it.began >= *since);
+                later.filter(|it| it.observation.is_fail()).count() >= MIN_LATER_FAILURES
+            });
+        if let Some(since) = eased_at {
+            self.samples.retain(|it| it.began >= since);
+        }
         self.samples.retain_levels(|level| {
-            !was_anomaly && level > 0 && level != ended && tally.levels[level].fail != 0
+            let continues = if level == ended {
+                eased_at.is_some()
+            } else {
+                level > 0 && tally.levels[level].fail != 0
+            };
+            !was_anomaly && continues
         });
     }
 

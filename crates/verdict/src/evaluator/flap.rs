@@ -16,6 +16,12 @@ const MIN_FLAPS: usize = 3;
 pub(super) const FLAP_WINDOW: Ms = 1_800_000;
 /// Failures in a row, over all agents, that make a flap.
 const MIN_FAILURES: u32 = 4;
+/// This many flaps without an outage are a fault of their own, until none has occurred for
+/// [`QUIET_PERIOD`]. Fewer are ordinary restarts.
+const MIN_UNREPORTED: usize = 5;
+const QUIET_PERIOD: Ms = 120_000;
+/// A failure that lasts longer is no flap, however long the recent outages were.
+const MAX_FLAP: Ms = 60_000;
 /// Maximum number of stored flaps.
 const MAX_FLAPS: usize = 64;
 
@@ -97,7 +103,8 @@ impl Flaps {
 }
 
 impl Evaluator {
-    /// Rule 3: short failures keep recurring.
+    /// Rule 3: short failures keep recurring. The finding has a scope only while they are a fault of
+    /// their own.
     pub(super) fn flapping(&self, now: Ms) -> Option<Finding> {
         let period = self.flaps.period(now)?;
         let rule = if self.flaps.had_outage(now) {
@@ -107,13 +114,18 @@ impl Evaluator {
         };
         let mut finding = Finding::new(Verdict::Degraded, rule).with_reason("flapping");
         finding.period = Some(period);
+        let unreported = self.flaps.recent(now).filter(|flap| !flap.was_outage);
+        let is_current = unreported
+            .skip(MIN_UNREPORTED - 1)
+            .any(|flap| now < flap.to + QUIET_PERIOD);
+        finding.scope = is_current.then(|| self.level_name(0));
         Some(finding)
     }
 
     /// Returns whether an agent in the finding has been failing for longer than any recent flap. If
     /// not, the failure may be just another flap.
     pub(super) fn outlasts_flaps(&self, found: &Finding, now: Ms) -> bool {
-        let longest = self.flaps.longest(now);
+        let longest = self.flaps.longest(now).min(MAX_FLAP);
         let mut failing = self.panel.members(found.failing);
         failing.any(|(index, _)| {
             let vote = &self.ballots.votes(index)[found.level];

@@ -12,6 +12,7 @@ use super::tally::{LevelTally, Tally};
 use super::{Evaluator, MAX_PAUSE, RULE_WEAK_OUTAGE_PENDING};
 use crate::Ms;
 use crate::mesh::Mesh;
+use crate::transition::Said;
 use crate::witness::{Set, told};
 
 /// The `rate_limited` verdict ends after this many intervals without a rate-limited quorum.
@@ -21,7 +22,7 @@ impl Evaluator {
     /// Returns the finding of the first rule that applies, or `None` to keep the current verdict.
     pub(super) fn find(&self, tally: &Tally, mesh: &Mesh, now: Ms) -> Option<Finding> {
         if self.in_maintenance {
-            return Some(Finding::new(Verdict::Maintenance, "0"));
+            return Some(self.maintenance(tally));
         }
         if self.alternative_rule.is_some() {
             return self.alternative_rule_finding(now);
@@ -49,22 +50,29 @@ impl Evaluator {
         // Flapping also looks like intermittent failures, so it takes precedence over them. A fault
         // that outlasts the flaps takes precedence over flapping.
         let flapping = self.flapping(now);
-        let intermittent = if flapping.is_none() {
-            self.intermittent(tally)
-        } else {
-            None
-        };
-        let finding = intermittent
-            .or_else(|| self.persistent(tally))
-            .filter(|found| flapping.is_none() || self.outlasts_flaps(found, now))
+        let is_own = |it: &Finding| flapping.is_none() || self.fails_at_random(it.level);
+        let is_lasting = |it: &Finding| flapping.is_none() || self.outlasts_flaps(it, now);
+        let finding = (self.intermittent(tally).filter(is_own))
+            .or_else(|| self.persistent(tally).filter(is_lasting))
             .or_else(|| self.limited(tally))
             .or_else(|| self.still_limited(tally, now))
-            .or(flapping)
+            .or_else(|| flapping.clone().filter(|it| it.scope.is_some()))
             .or_else(|| self.slow(tally))
             .or_else(|| self.failed_checks("5", tally.levels[0].noticeable, tally))
             .or_else(|| self.mixed_rollout(now))
             .or_else(|| self.failed_checks(RULE_UNNOTICED, tally.levels[0].degraded, tally));
-        finding.or_else(|| self.up(tally, now))
+        // Between flaps the target is healthy, which needs the same proof as `up`.
+        let is_reached = !tally.levels.iter().any(LevelTally::is_unopposed);
+        finding.or_else(|| match flapping {
+            Some(between) => {
+                // The flaps explain the earlier failures of the protocol.
+                let evidence = &self.standing.evidence;
+                let is_explained = evidence.level == 0 && evidence.rule.starts_with('3');
+                let is_proven = is_explained || self.up(tally, now).is_some();
+                (is_reached && is_proven).then_some(between)
+            }
+            None => self.up(tally, now),
+        })
     }
 
     /// Rules 2b and 2d: the target fails for every agent that answers, but they are fewer than the
@@ -164,7 +172,7 @@ impl Evaluator {
                 }
                 // A shared agent version or transit does not weaken a success.
                 let reach = self.panel.matched(level.ok_confirmed & !persistent);
-                let all = self.panel.independent(self.panel.all());
+                let all = self.panel.independent(self.panel.expected());
                 let has_enough_successes = reach >= 2.min(all.saturating_sub(1)).max(1);
                 let is_regional = has_enough_successes && (faults <= 2 || 2 * faults <= reach);
                 let is_partial = has_enough_successes || faults >= 2;
@@ -267,7 +275,8 @@ impl Evaluator {
         let is_unproven = is_unopposed || self.panel.independent(ok) < needed;
         let needs_proof =
             matches!(was, Verdict::Unknown | Verdict::Maintenance) || self.weak.is_single;
-        if needs_proof && is_unproven {
+        let was_refused = matches!(was, Verdict::AuthWalled | Verdict::RateLimited);
+        if needs_proof && is_unproven || was_refused && is_unopposed {
             return None;
         }
         // Intermittent failures end only when too few witnesses for a verdict see them. Otherwise
@@ -279,7 +288,16 @@ impl Evaluator {
         // A regional or partial fault ends only when no agent fails any more.
         let has_recovered = |level: &LevelTally| level.fail == 0 && level.persistent == 0;
         let was_fault = matches!(was, Verdict::Regional | Verdict::Partial);
-        if was_fault && !tally.levels.iter().all(has_recovered) {
+        // Each affected agent must succeed. A refusal is no success, and an edit discards the votes.
+        let is_awaited = |said: &Said| {
+            self.panel.find(&said.agent).is_some_and(|index| {
+                let is_refused = (protocol.denied | protocol.limited) >> index & 1 == 1;
+                let is_healthy = self.faulty.get().1 >> index & 1 == 0;
+                is_refused || is_healthy && !self.ballots[index].has_reported
+            })
+        };
+        let has_reports = !self.standing.evidence.failing.iter().any(is_awaited);
+        if was_fault && !(has_reports && tally.levels.iter().all(has_recovered)) {
             return None;
         }
         (!self.lacks_history(now)).then(|| Finding::new(Verdict::Up, "6"))

@@ -220,6 +220,11 @@ impl Weight {
         self.nearly_none.score.max(self.few.score) > 0
     }
 
+    /// Returns since when the results have pointed to a small share of failures.
+    pub(super) fn eased_since(&self) -> Option<Ms> {
+        (self.few.score > 0).then_some(self.few.since)
+    }
+
     /// Returns since when failures may have been recurring.
     pub(super) fn scattered_since(&self) -> Option<Ms> {
         (self.scattered.score > 0).then_some(self.scattered.since)

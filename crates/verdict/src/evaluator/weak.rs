@@ -63,14 +63,18 @@ impl Evaluator {
         self.standing.evidence.rule == RULE_WEAK_OUTAGE
     }
 
+    /// Returns whether the user has left the quorum to Parallax.
+    pub(super) const fn has_default_quorum(&self) -> bool {
+        !self.weak.is_strict && self.policy.quorum.is_none() && self.policy.rule.is_none()
+    }
+
     /// Returns whether the policy and the size of the panel allow verdicts on weak evidence.
     pub(super) fn allows_weak_evidence(&self) -> bool {
-        let (policy, panel) = (&self.policy, &self.panel);
-        let is_default = !self.weak.is_strict && policy.quorum.is_none() && policy.rule.is_none();
+        let panel = &self.panel;
         // A shared version or resolver can lower `usual`, but does not make a fleet small.
-        is_default
+        self.has_default_quorum()
             && panel.usual() <= MAX_SMALL_PANEL
-            && panel.matched(panel.all()) <= MAX_SMALL_PANEL
+            && panel.matched(panel.expected()) <= MAX_SMALL_PANEL
     }
 
     /// Updates the rule's state. Call this before the rules are tried.
@@ -103,7 +107,8 @@ impl Evaluator {
     /// Returns whether `live` is a large enough part of the panel to decide without the others.
     /// Healthy agents that cannot probe this target do not count as missing.
     fn represents_panel(&self, live: Set, mesh: &Mesh) -> bool {
-        let missing = ((self.available(mesh) | self.faulty(mesh)) & !live).count_ones();
+        let expected = (self.available(mesh) | self.faulty(mesh)) & self.panel.expected();
+        let missing = (expected & !live).count_ones();
         live != 0 && missing <= MAX_MISSING_AGENTS.max(live.count_ones())
     }
 

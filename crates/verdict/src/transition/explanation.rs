@@ -91,6 +91,9 @@ fn explain_verdict(standing: &Standing) -> String {
         Verdict::RateLimited => format!("The target is rate-limiting {failing}{calls} ({error})"),
         Verdict::Degraded => explain_degraded(standing),
         Verdict::Unknown => explain_unknown(standing),
+        Verdict::Maintenance if standing.reason.as_deref() == Some(crate::evaluator::RECOVERED) => {
+            "The monitor is in maintenance, and its probes succeed again".to_owned()
+        }
         Verdict::Maintenance => "The monitor is in maintenance".to_owned(),
     }
 }
@@ -122,6 +125,17 @@ fn explain_weakness(standing: &Standing) -> String {
              A working agent at a second provider {benefit}{}",
             witnesses(evidence.independent),
             waiting_for(evidence),
+        )
+    } else if is_outage
+        && evidence.decided_by.is_none()
+        && evidence.independent > 3
+        && evidence.independent_eligible < 3
+    {
+        format!(
+            ". This is weaker evidence than usual, because only {} of {} report{}",
+            evidence.independent_eligible,
+            witnesses(evidence.independent),
+            waiting_for(evidence)
         )
     } else if is_outage && standing.flags.contains(&Flag::WeaklyAttested) {
         ". This is weak evidence, because the agents' self-tests cannot rule out their own \

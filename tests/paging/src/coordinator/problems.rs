@@ -15,7 +15,14 @@ impl Coordinator {
     pub(super) fn scan(&mut self, truth: &Truth, now: Ms) {
         let mut findings = Findings::default();
         let has_work = truth.monitors.iter().any(Monitor::is_probed);
-        findings.add_agents(&self.verdicts.agents(truth, now), has_work, now);
+        let agents = self.verdicts.agents(truth, now);
+        findings.add_agents(&agents, has_work, now);
+        let is_blind = !agents.iter().any(|it| it.is_voting);
+        let unwatched = truth
+            .monitors
+            .iter()
+            .filter(|it| is_blind && it.is_probed());
+        findings.add_unwatched(unwatched.map(|it| it.name.as_str()), now);
         findings.add_alarms(channel_alarms(&self.pager.outbox, now), now);
         findings.add_slos(self.slo.found.clone(), now);
         let facts = Moment(truth, &self.verdicts, now);

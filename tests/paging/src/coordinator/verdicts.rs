@@ -110,6 +110,9 @@ impl Verdicts {
     /// Creates the evaluators, and replays the stored evidence and transitions.
     pub(super) fn start(&mut self, truth: &Truth, now: Ms) {
         (self.mesh, self.heard_at) = (Mesh::default(), [None; 4]);
+        for (agent, ..) in &AGENTS[..truth.agents.len()] {
+            self.mesh.handle_heard(agent, now);
+        }
         for (index, monitor) in truth.monitors.iter().enumerate().filter(|it| it.1.exists) {
             let entry = &mut self.entries[index];
             let mut evaluator = Evaluator::new(policy(truth, index), now);

@@ -1,10 +1,10 @@
 //! Checks which alerts a destination must hold, and which it must not hold any longer.
 
-use super::watch::{Condition, JUST_AFTER_FLAPPING, Watch, detection};
+use super::watch::{Condition, FLAP_HOLD, SHARE_DETECTION, Watch, detection};
 use super::{Oracle, Promise, Violation, has_lasted, is_escalated};
 use crate::destinations::{Alert, Service};
 use crate::history::{Channel, Destination, Target};
-use crate::truth::{ESCALATE_AFTER, Truth};
+use crate::truth::{ESCALATE_AFTER, Link, Truth};
 use crate::{MINUTE, Ms, SECOND};
 
 /// How long the messages about one change may take to arrive.
@@ -16,11 +16,44 @@ const UPDATE: Ms = MINUTE + DELIVERY;
 /// Monitors that fail within this time after a page can be one hosting fault, which pages once.
 const ONE_FAULT: Ms = 2 * MINUTE + DELIVERY;
 
-/// How long an alert may outlast the problem, if it is kept open to limit noise.
-const LINGER: Ms = JUST_AFTER_FLAPPING + 10 * MINUTE;
+/// How long a recovery may take to settle and to be sent.
+const SETTLING: Ms = MINUTE + UPDATE;
+
+/// How long an alert may outlast a share of failures or slow answers, whose end takes many probes to
+/// prove.
+const PROOF: Ms = 10 * MINUTE;
+
+/// How long an alert may outlast one of several monitors, while it waits for another.
+const LINGER: Ms = FLAP_HOLD + MINUTE + PROOF;
 
 /// A promise, and the check that it has failed.
 type Breach = (Promise, &'static str);
+
+/// Returns how long a failure may take to alert. A share must first show in a scheduled probe.
+fn time_to_alert(truth: &Truth, target: Target) -> Ms {
+    let Target::Failing(share) = target else {
+        return detection(truth);
+    };
+    // So many probes all succeed less than once in 100,000 times.
+    let probes = 1000 / Ms::from(share).max(1);
+    let agents = truth.agents.iter().filter(|it| **it == Link::Connected);
+    SHARE_DETECTION + probes * truth.interval() / agents.count().max(1) as Ms
+}
+
+/// Returns how long an alert may stay open after a monitor's recovery.
+fn time_to_resolve(truth: &Truth, watch: &Watch, alert: &Alert, now: Ms) -> Ms {
+    let is_shared = alert.content.monitors.count_ones() > 1;
+    let is_recent = |at: Ms| at + PROOF >= alert.opened_at.min(watch.since);
+    let has_flapped = is_recent(watch.flapped_at) || watch.is_flapping(truth, now);
+    let hold = FLAP_HOLD * Ms::from(is_shared || has_flapped);
+    let proof = PROOF.max(30 * truth.interval()) * Ms::from(is_recent(watch.unsteady_at));
+    let is_about_restarts = alert.content.text.contains("short failures")
+        || truth.has_flapped && !alert.content.is_critical;
+    detection(truth)
+        + SETTLING
+        + hold
+        + proof.max((FLAP_HOLD + 2 * MINUTE) * Ms::from(is_about_restarts))
+}
 
 /// Returns the open alerts about a monitor's availability.
 fn alerts_for(service: &Service, monitor: usize) -> impl Iterator<Item = &Alert> + Clone {
@@ -74,10 +107,24 @@ impl Oracle {
             let rule = "the alert ended, although no probe has succeeded";
             return Some((Promise::ResolvedMeansRecovered, rule));
         }
-        let Condition::Down(scope) = watch.condition else {
-            return None;
+        let target = truth.monitors[monitor].target;
+        let limit = time_to_alert(truth, target);
+        if matches!(target, Target::Failing(10..=40)) && channel == Channel::Chat {
+            let since = duty
+                .route
+                .map_or(Ms::MAX, |(_, at)| at.max(watch.visible_since));
+            let is_due = has_lasted(since.max(watch.snoozed_until), limit, now);
+            let rule = "a share of the probes fails, but there is no warning";
+            return (is_due && alerts.count() == 0).then_some((Promise::DownMeansPaged, rule));
+        }
+        let scope = match watch.condition {
+            Condition::Down(scope) => scope,
+            Condition::Impaired(scope) if matches!(target, Target::Failing(70..)) => scope,
+            Condition::Impaired(_) | Condition::Healthy => return None,
         };
-        if !has_lasted(watch.visible_since, detection(truth), now) || now < watch.snoozed_until {
+        let is_snoozed =
+            now < watch.snoozed_until || scope <= watch.snoozed.0 && now < watch.snoozed.1;
+        if !has_lasted(watch.visible_since, limit, now) || is_snoozed {
             return None;
         }
         let mut alerts = alerts.filter(|it| it.content.is_critical);
@@ -167,7 +214,11 @@ impl Oracle {
             // A burn rate is measured over hours.
             let has_recovered = |watch: &Watch| {
                 watch.condition == Condition::Healthy
-                    && has_lasted(watch.visible_since, LINGER + detection(truth), now)
+                    && has_lasted(
+                        watch.visible_since,
+                        time_to_resolve(truth, watch, alert, now),
+                        now,
+                    )
                     && !alert.content.is_about_slo()
             };
             let named = self.watches.iter().enumerate();
@@ -176,7 +227,7 @@ impl Oracle {
                 "an alert stays open at a channel's former destination"
             } else if alert.content.monitors == 0 {
                 let troubled_at = self.troubled_at.unwrap_or_default();
-                if !has_lasted(troubled_at, LINGER - 10 * MINUTE, now) {
+                if !has_lasted(troubled_at, FLAP_HOLD + MINUTE, now) {
                     continue;
                 }
                 "an alert about the mesh outlasts its fault"

@@ -1,6 +1,6 @@
 //! Checks that Parallax reports when it cannot see an outage or cannot deliver a page.
 
-use super::watch::can_confirm;
+use super::watch::{DEPARTURE, can_confirm_after};
 use super::{Oracle, Outlet, Promise, Violation, has_lasted, is_escalated, is_routed};
 use crate::destinations::{Monitors, Service};
 use crate::history::Channel;
@@ -28,7 +28,7 @@ impl Oracle {
         }
         let is_blind = truth.is_running
             && truth.monitors.iter().any(Monitor::is_probed)
-            && !can_confirm(truth);
+            && !can_confirm_after(truth, DEPARTURE - MINUTE);
         self.blind_since = is_blind.then(|| self.blind_since.unwrap_or(now));
     }
 

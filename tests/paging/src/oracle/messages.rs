@@ -34,7 +34,10 @@ impl Oracle {
                 let result = self.check_page(truth, destination, content, now);
                 (result, &content.headline)
             }
-            Notice::Notified(_) => return Ok(()),
+            Notice::Notified(content) => (
+                self.check_warning(truth, destination, content, now),
+                &content.headline,
+            ),
             Notice::Closed(alert, headline) => {
                 let count = u32::from(alert.content.is_critical);
                 self.report.resolutions[destination.index()] += count;
@@ -45,6 +48,35 @@ impl Oracle {
         result.map_err(|(promise, rule)| {
             self.violation(promise, rule, format!("{destination:?}: {headline}"), now)
         })
+    }
+
+    /// Checks that a warning describes the present.
+    fn check_warning(
+        &self,
+        truth: &Truth,
+        destination: Destination,
+        warning: &Content,
+        now: Ms,
+    ) -> Result<(), (Promise, &'static str)> {
+        let quiet_since = now - detection(truth) - 3 * MINUTE;
+        let is_healthy = |index: usize| {
+            self.watches.get(index).is_some_and(|it| {
+                it.condition == Condition::Healthy
+                    && it.visible_since < quiet_since
+                    && it.unsteady_at == 0
+            })
+        };
+        let is_late = warning.headline.starts_with("WARNING")
+            && warning.monitors != 0
+            && !warning.is_about_slo()
+            && self.reachable_since(destination) < quiet_since
+            && indices(warning.monitors).all(is_healthy);
+        let rule = "a warning is about a server that has long been healthy";
+        if is_late {
+            Err((Promise::OnlyThoseConcerned, rule))
+        } else {
+            Ok(())
+        }
     }
 
     fn check_page(

@@ -2,7 +2,7 @@
 
 use super::{has_lasted, is_escalated, is_routed};
 use crate::history::{Channel, Destination, Target};
-use crate::truth::{Link, PROBE_TIMEOUT, Truth};
+use crate::truth::{Link, PROBE_TIMEOUT, SHORT_RESTART, Truth};
 use crate::{MINUTE, Ms, SECOND};
 
 /// How long agents may stay away from a target that has stopped rate-limiting them. Each agent can
@@ -20,8 +20,15 @@ const REGIONAL_MEMORY: Ms = 5 * MINUTE;
 /// stand for it.
 const JUST_AFTER: Ms = 2 * MINUTE;
 
-/// The same for a server that has failed repeatedly, whose alert may stay open to limit noise.
-pub(super) const JUST_AFTER_FLAPPING: Ms = 11 * MINUTE;
+/// How long the alert of a server that has failed repeatedly may stay open to limit noise. This
+/// excuses no silence after an acknowledgement or a deploy.
+pub(super) const FLAP_HOLD: Ms = 10 * MINUTE;
+
+/// How long a server that fails a share of its probes may take to alert.
+pub(super) const SHARE_DETECTION: Ms = 5 * MINUTE;
+
+/// An agent that has been absent for this long no longer raises the quorum.
+pub(super) const DEPARTURE: Ms = 5 * MINUTE;
 
 /// Failures that are less than this far apart are repeated failures.
 const REPEAT_WINDOW: Ms = 7 * MINUTE;
@@ -67,7 +74,11 @@ pub(super) struct Watch {
     /// The widest scope of the present problem, and when the problem reached it.
     pub(super) scope: Scope,
     pub(super) widened_at: Ms,
+    /// The widest scope of the latest problem, even if it is over.
+    last_scope: Scope,
     pub(super) snoozed_until: Ms,
+    /// The scope and the end of that snooze. A wider failure that Parallax never saw leaves it in force.
+    pub(super) snoozed: (Scope, Ms),
     /// When a person last resolved an incident of the monitor.
     pub(super) resolved_at: Ms,
     /// When the monitor was last probed, and last not probed.
@@ -82,8 +93,14 @@ pub(super) struct Watch {
     pub(super) recovered_at: [Ms; Destination::COUNT],
     /// When the condition began.
     pub(super) since: Ms,
-    has_failed_recently: bool,
-    is_flapping: bool,
+    /// When a failure that could open an incident was last seen, and last followed such a failure.
+    failed_at: Ms,
+    pub(super) flapped_at: Ms,
+    is_repeated: bool,
+    /// Whether the author of the latest snooze had seen the server flap.
+    is_flap_snoozed: bool,
+    /// When the server last failed a share of its probes, or was slow.
+    pub(super) unsteady_at: Ms,
     /// The monitor's generation and the connected agents, as bits.
     view: (u64, u8),
     /// Until when an earlier change can delay the verdict.
@@ -104,10 +121,20 @@ pub(super) const fn detection(truth: &Truth) -> Ms {
 }
 
 /// Returns whether enough agents are connected to confirm an outage: three, or any of a fleet of at
-/// most three.
-pub(super) fn can_confirm(truth: &Truth) -> bool {
+/// most three. Agents that have been absent for `departure` are not part of the fleet.
+pub(super) fn can_confirm_after(truth: &Truth, departure: Ms) -> bool {
     let connected = truth.agents.iter().filter(|it| **it == Link::Connected);
-    connected.count() >= if truth.agents.len() <= 3 { 1 } else { 3 }
+    let departed = truth.absences.iter().filter(|it| **it > departure).count();
+    connected.count()
+        >= if truth.agents.len() - departed <= 3 {
+            1
+        } else {
+            3
+        }
+}
+
+pub(super) fn can_confirm(truth: &Truth) -> bool {
+    can_confirm_after(truth, DEPARTURE)
 }
 
 impl Watch {
@@ -115,39 +142,33 @@ impl Watch {
         let monitor = &truth.monitors[index];
         let links = truth.agents.iter().rev();
         let connected = links.fold(0, |all, link| all << 1 | u8::from(*link == Link::Connected));
-        let is_healthy_and_visible = self.condition == Condition::Healthy;
-        let has_recovered = |duration| {
-            is_healthy_and_visible
-                && has_lasted(self.visible_since, duration + detection(truth), now)
-        };
-        let settles = [JUST_AFTER, JUST_AFTER_FLAPPING][usize::from(self.is_flapping)];
-        let (is_over, is_forgotten) = (has_recovered(settles), has_recovered(REPEAT_WINDOW));
-        self.is_flapping &= !is_over;
-        self.has_failed_recently &= !is_forgotten;
-        if is_over || !monitor.is_probed() {
-            self.scope = Scope::Nothing;
+        if self.is_over(truth, index, now) || !monitor.is_probed() {
+            (self.scope, self.snoozed) = Default::default();
         }
 
         let condition = condition(monitor.target, connected);
         if condition != self.condition {
-            if condition != Condition::Healthy {
-                let is_by_chance = matches!(monitor.target, Target::Failing(_));
-                self.is_flapping |= self.has_failed_recently || is_by_chance;
-                self.has_failed_recently = true;
-            }
+            let is_forgotten =
+                self.has_recovered(truth, REPEAT_WINDOW, now) && !self.is_flapping(truth, now);
+            self.is_repeated = self.failed_at > 0 && !is_forgotten;
             (self.condition, self.since, self.visible_since) = (condition, now, Ms::MAX);
         }
+        self.update_flaps(monitor.target, now);
         if let Condition::Down(scope) | Condition::Impaired(scope) = condition
             && scope > self.scope
             && monitor.is_probed()
         {
             (self.scope, self.widened_at, self.snoozed_until) = (scope, now, 0);
+            self.last_scope = scope;
             for duty in &mut self.duties {
                 duty.acknowledged_at = None;
             }
         }
 
         self.update_target(monitor.target, now);
+        if matches!(monitor.target, Target::Failing(_)) && self.target_since == now {
+            self.visible_since = Ms::MAX;
+        }
         if monitor.target == Target::RateLimiting {
             self.obscured_until = self.obscured_until.max(now + RATE_LIMIT_PAUSE);
         }
@@ -169,6 +190,51 @@ impl Watch {
             self.unprobed_at = now;
         }
         self.update_routes(truth, index, now);
+    }
+
+    fn has_recovered(&self, truth: &Truth, duration: Ms, now: Ms) -> bool {
+        self.condition == Condition::Healthy
+            && has_lasted(self.visible_since, duration + detection(truth), now)
+    }
+
+    /// Returns whether the alert may still be held open for a further flap.
+    pub(super) fn is_flapping(&self, truth: &Truth, now: Ms) -> bool {
+        self.flapped_at > 0
+            && self.flapped_at == self.failed_at
+            && !self.has_recovered(truth, FLAP_HOLD + MINUTE, now)
+    }
+
+    /// Returns whether a further failure would have to notify a person again.
+    fn is_over(&self, truth: &Truth, index: usize, now: Ms) -> bool {
+        // A later page has already ended an acknowledgement or a snooze.
+        let paged_at = self.paged_at[..Destination::Slack(0).index()]
+            .iter()
+            .max()
+            .copied();
+        let is_snoozed = now < self.snoozed_until && Some(self.resolved_at) >= paged_at;
+        let is_silenced = is_snoozed || self.duties.iter().any(|it| it.acknowledged_at >= paged_at);
+        if is_snoozed && self.is_flap_snoozed && self.is_flapping(truth, now) {
+            return false;
+        }
+        let deploy = truth.monitors[index].deploys.last();
+        deploy.is_some_and(|at| self.has_recovered(truth, 0, *at))
+            || self.has_recovered(truth, JUST_AFTER, now)
+                && (is_silenced || !self.is_flapping(truth, now))
+    }
+
+    fn update_flaps(&mut self, target: Target, now: Ms) {
+        let is_by_chance = matches!(target, Target::Failing(_));
+        let is_unproven = self.unsteady_at >= self.since && self.condition != Condition::Healthy;
+        if is_by_chance || is_unproven || matches!(target, Target::Slow | Target::Refusing(_)) {
+            self.unsteady_at = now;
+        }
+        if self.condition != Condition::Healthy && now > self.since + SHORT_RESTART * SECOND {
+            self.failed_at = now;
+            self.is_repeated |= is_by_chance;
+            if self.is_repeated {
+                self.flapped_at = now;
+            }
+        }
     }
 
     fn update_target(&mut self, target: Target, now: Ms) {
@@ -228,6 +294,11 @@ impl Watch {
 
     pub(super) fn snooze(&mut self, until: Ms, now: Ms) {
         (self.snoozed_until, self.resolved_at) = (until, now);
+        self.is_flap_snoozed = self.flapped_at == self.failed_at;
+        if self.is_flap_snoozed {
+            self.scope = self.last_scope;
+        }
+        self.snoozed = (self.scope, until);
         for duty in &mut self.duties {
             (duty.acknowledged_at, duty.held_at) = (None, None);
         }
@@ -248,6 +319,7 @@ const fn condition(target: Target, connected: u8) -> Condition {
         | Target::Forbidding
         | Target::RateLimiting
         | Target::Refusing(_)
+        | Target::Slow
         | Target::Reworded => Condition::Impaired(Scope::Nothing),
     }
 }

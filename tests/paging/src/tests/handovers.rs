@@ -25,7 +25,8 @@ fn maintenance_does_not_end_an_outage_while_a_tool_fails() {
         (60, Maintenance(0, false)),
         (24, Maintenance(0, true)),
     ];
-    assert_eq!(play(ONE_AGENT, &steps).resolutions(PagerDuty(0)), 1);
+    // The page after maintenance replaces the first alert, and the final repair ends that page.
+    assert_eq!(play(ONE_AGENT, &steps).resolutions(PagerDuty(0)), 2);
 }
 
 #[test]
@@ -163,7 +164,7 @@ fn rare_histories_break_no_promise() {
     for seed in [
         41246, 56288, 57372, 64273, 82145, 87061, 89557, 93251, 98590,
     ] {
-        assert_eq!(run(&generate(seed)).err(), None, "seed {seed}");
+        assert_eq!(run(&generate::faults(seed)).err(), None, "seed {seed}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Applies the steps of a history. A step that is impossible in the present state has no effect.
 
-use super::{Event, World};
+use super::{Event, Prober, World};
 use crate::history::{Channel, Destination, Route, Step, Target};
 use crate::oracle::{Silence, Violation};
 use crate::truth::{ChannelSettings, Link, Monitor};
@@ -13,6 +13,7 @@ impl World {
     pub(super) fn apply(&mut self, step: Step) -> Result<(), Violation> {
         self.coordinator.note(self.now, || format!("STEP {step:?}"));
         self.change(step)?;
+        self.truth.count_absences(0);
         self.oracle.handle_step(step, &self.truth, self.now);
         if self.truth.is_running {
             let uncovered = self.coordinator.uncovered_monitors(&self.truth);
@@ -74,6 +75,8 @@ impl World {
                 it.generation += 1;
                 it.team = [Route::TeamB, Route::TeamA][it.team as usize];
             }),
+            Step::Edit(monitor) => self.edit(monitor, |it| it.generation += 1),
+            Step::ReplaceAgents => self.replace_agents(),
             Step::Point(channel, destination) => self.set_channel(channel, Some(destination)),
             Step::DeleteChannel(channel) => self.set_channel(channel, None),
             Step::SetRoute(route, exists) => {
@@ -83,6 +86,28 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    fn replace_agents(&mut self) {
+        let (count, interval) = (self.truth.agents.len(), self.truth.interval());
+        if count > 2 {
+            return;
+        }
+        self.truth.agents = vec![Link::Stopped; 2 * count];
+        for agent in count..2 * count {
+            let offset = 1 + interval * (agent - count) as Ms / count as Ms;
+            for monitor in 0..self.probers.len() {
+                self.probers[monitor].push(Prober::default());
+                self.probers[monitor][agent].next_slot = self.now + offset;
+                self.schedule(offset, Event::Slot(monitor, agent));
+            }
+            self.connect(agent);
+        }
+        for monitor in 0..self.probers.len() {
+            if self.truth.monitors[monitor].exists {
+                self.edit(monitor, |_| {});
+            }
+        }
     }
 
     fn announce(&mut self, index: usize) {
@@ -99,6 +124,7 @@ impl World {
         if let Target::Flapping(down, up) = target {
             server.target = Target::Healthy;
             self.rhythms[monitor] = Some((down, up, self.now));
+            self.truth.has_flapped = true;
             self.flap(monitor);
         } else {
             (server.target, self.rhythms[monitor]) = (target, None);

@@ -22,6 +22,7 @@ pub(super) async fn build(
     let incidents = Incidents::load(Sources {
         store: parts.store.clone(),
         status: parts.monitors.status.clone(),
+        assignments: parts.scheduling.assignments.clone(),
         fleet: parts.agents.fleet.clone(),
         credentials: parts.monitors.credentials.clone(),
         contracts: parts.monitors.contracts.clone(),

@@ -42,6 +42,19 @@ fn an_undelivered_page_is_critical_whatever_the_error() {
 }
 
 #[test]
+fn a_page_that_some_recipients_have_is_only_a_warning() {
+    let mut world = World::new(&["a", "pagerduty"], &[json!({ "channels": ["a"] })]);
+    world.replies.insert("a", unavailable());
+    world.open(CRITICAL, &["docs"]);
+    world.run(60);
+    assert_eq!(alarms(&world)[0].1, CRITICAL);
+    for message in world.outbox.messages.values_mut() {
+        message.state.mailed = Some(Default::default());
+    }
+    assert_eq!(alarms(&world), [("channel a".to_owned(), WARNING)]);
+}
+
+#[test]
 fn a_channel_that_fails_for_two_minutes_is_a_warning_whatever_the_error() {
     for error in errors() {
         let mut world = World::new(&["a", "b"], &[]);

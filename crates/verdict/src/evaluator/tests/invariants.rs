@@ -127,7 +127,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     /// I2: silence never causes an outage. Two failing witnesses do not meet a quorum of three,
-    /// however many other agents go down.
+    /// however many other agents go down, until those have been silent for 5 minutes.
     #[test]
     fn silence_is_never_a_failure(dead in any_set(), from in 40..200_u64) {
         let plan = move |agent: usize, now: Ms| match now / SECOND {
@@ -136,7 +136,7 @@ proptest! {
             _ => Behavior::Healthy,
         };
         let mut world = World::new(8, plan);
-        world.run(400 * SECOND);
+        world.run((from + 280) * SECOND);
         let verdicts = world.verdicts();
         prop_assert!(verdicts.iter().all(|(v, _)| *v != Verdict::Outage), "{:#?}", world.log);
     }

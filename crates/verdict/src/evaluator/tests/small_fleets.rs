@@ -225,7 +225,7 @@ fn weak_outage_ends_when_a_returning_agent_reaches_the_target() {
 
 /// Only one agent stays connected, and its path fails.
 #[test]
-fn last_agent_of_a_large_fleet_neither_pages_nor_reports_up() {
+fn last_agent_of_a_large_fleet_pages_only_when_the_others_have_departed() {
     let two_providers = [("a", "x"), ("b", "y"), ("c", "x"), ("d", "y"), ("e", "x")];
     for locations in [&RING[..], &two_providers] {
         let mut world = fleet(locations, MINUTE, |agent, now| match (agent, now) {
@@ -235,8 +235,10 @@ fn last_agent_of_a_large_fleet_neither_pages_nor_reports_up() {
         });
         world.run(START + 20 * SECOND);
         assert_eq!(world.evaluator.standing().verdict, Verdict::Unknown);
-        world.run(END);
+        world.run(START + 280 * SECOND);
         assert_eq!(world.pages(), 0, "{:#?}", world.log);
+        world.run(START + 6 * MINUTE);
+        assert_eq!(world.pages(), 1, "{:#?}", world.log);
     }
 }
 
