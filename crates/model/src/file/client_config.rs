@@ -1,13 +1,15 @@
 //! The configuration files of MCP clients, and the `server.json` of the MCP registry.
 //!
 //! Only a server's URL and headers are imported. These files belong to other programs, so unknown
-//! fields are ignored, and an entry that cannot be imported does not affect the others.
+//! fields are no error, and an entry that cannot be imported does not affect the others.
 
 mod bridge;
 mod history;
 mod placeholders;
 mod registry;
 mod server;
+
+use std::collections::BTreeMap;
 
 use super::Entry;
 use crate::MonitorId;
@@ -26,7 +28,7 @@ const LOCATIONS: [&[&str]; 8] = [
     &["mcp.servers"],                // VS Code's settings.json
     &["settings", "mcp", "servers"], // VS Code's workspace file
     &["customizations", "vscode", "mcp", "servers"], // devcontainer.json
-    &["mcp_servers"],                // Codex
+    &["mcp_servers"],                // Codex, LiteLLM
     &["context_servers"],            // Zed
 ];
 
@@ -55,6 +57,8 @@ impl Skip {
 struct Remote {
     url: String,
     headers: Vec<(String, String)>,
+    /// The fields that may hold a credential or headers, and were not imported.
+    omitted: Vec<String>,
 }
 
 /// A server's name in the file, and its entry or the reason why it has none.
@@ -109,7 +113,7 @@ pub(super) fn entries(
     }
     match (servers, invalid) {
         (None, Some(pointer)) => Err(pointer),
-        (servers, _) => Ok(servers.map(|servers| servers.into_iter().map(import).collect())),
+        (servers, _) => Ok(servers.map(import_all)),
     }
 }
 
@@ -202,6 +206,47 @@ fn add_projects(
             servers.push((name, remote));
         }
     }
+}
+
+fn import_all(servers: Vec<Server>) -> Vec<Import> {
+    let mut uses = BTreeMap::<String, usize>::new();
+    for (name, _) in servers
+        .iter()
+        .filter(|it| !matches!(it.1, Err(Skip::Expected(_))))
+    {
+        *uses.entry(slug(name)).or_default() += 1;
+    }
+    let mut imports = Vec::new();
+    for (mut name, remote) in servers {
+        if let Ok(remote) = &remote {
+            let short = slug(&name);
+            if !name.is_ascii() && (short.is_empty() || uses[&short] > 1) {
+                name = name_from_url(&name, &remote.url);
+            }
+            imports.extend(remote.omitted.iter().map(|field| {
+                let why = "this field is not imported; if the server needs it, add it to `headers` or give the monitor a credential";
+                (format!("{name}{field}"), Err(Skip::Expected(why.to_owned())))
+            }));
+        }
+        imports.push(import((name, remote)));
+    }
+    imports
+}
+
+/// Names an entry after its host, because the rest of a URL can hold a secret. A hash (FNV-1a) of the
+/// entry's own name keeps apart the servers of one host, whatever other entries come and go.
+fn name_from_url(name: &str, url: &str) -> String {
+    let url = url::Url::parse(url).ok();
+    let mut host = slug(
+        url.as_ref()
+            .and_then(url::Url::host_str)
+            .unwrap_or("server"),
+    );
+    host.truncate(MAX_NAME_LEN - 7);
+    let hash = name.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
+        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    });
+    format!("{host}-{:06x}", (hash >> 24) ^ (hash & 0xff_ffff))
 }
 
 fn import((name, remote): Server) -> Import {

@@ -1,7 +1,7 @@
 //! Finds the remote server behind a bridge: a local program that forwards stdio to a URL.
 
 use super::placeholders::Placeholders;
-use super::server::in_header;
+use super::server::{MAX_OMITTED, in_header, may_be_credential};
 use super::{Remote, Skip};
 use crate::fields::Node;
 
@@ -62,12 +62,40 @@ pub(super) fn read<'a>(
         Ok((name, value))
     };
     Ok(Remote {
+        omitted: omitted(server, placeholders.environment, &words),
         url: placeholders.translate(&url)?,
         headers: headers
             .into_iter()
             .map(translate)
             .collect::<Result<_, _>>()?,
     })
+}
+
+/// Names the fields, variables and options of a bridge that may hold a credential and are not imported.
+fn omitted(server: &Node, environment: Option<&Node>, words: &[String]) -> Vec<String> {
+    let fields = server.as_map().into_iter().flatten();
+    let fields = fields.filter(|(name, value)| {
+        !matches!(name.as_str(), "env" | "environment" | "command")
+            && may_be_credential(name, value)
+    });
+    let variables = environment.and_then(Node::as_map).into_iter().flatten();
+    let variables = variables.filter(|(name, value)| {
+        may_be_credential(name, value) && !words.iter().any(|it| it.contains(*name))
+    });
+    let options = words
+        .iter()
+        .filter_map(|it| it.strip_prefix("--")?.split(['=', ' ']).next());
+    let options = options.filter(|it| {
+        !matches!(*it, "header" | "headers" | "oauth2Bearer" | "auth-timeout")
+            && may_be_credential(it, &Node::Text("set".to_owned()))
+    });
+    let all = fields
+        .map(|it| ("", it.0.as_str()))
+        .chain(variables.map(|it| ("/env", it.0.as_str())))
+        .chain(options.map(|it| ("/args", it)));
+    all.take(MAX_OMITTED)
+        .map(|(parent, name)| format!("{parent}{}", crate::file::pointer_to(name)))
+        .collect()
 }
 
 /// Returns whether `word` names a bridge's package, with an optional version, or a path inside it.

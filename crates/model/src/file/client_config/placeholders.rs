@@ -40,6 +40,10 @@ impl<'a> Placeholders<'a> {
 
     /// Rewrites the placeholders in `text`.
     pub(super) fn translate(self, text: &str) -> Result<String, Skip> {
+        // LiteLLM's form replaces a whole value.
+        if let Some(name) = text.strip_prefix("os.environ/") {
+            return Ok(format!("${{{name}}}"));
+        }
         let mut out = String::new();
         let mut rest = text;
         while let Some(at) = rest.find(['$', '{']) {

@@ -83,7 +83,11 @@ fn remote(remote: &Node, placeholders: Placeholders<'_>) -> Result<Remote, Skip>
             Err(_) => {}
         }
     }
-    Ok(Remote { url, headers })
+    Ok(Remote {
+        omitted: Vec::new(),
+        url,
+        headers,
+    })
 }
 
 /// Replaces each `{name}` in `text`. `owner` has the definitions of these variables.

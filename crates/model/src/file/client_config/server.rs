@@ -13,6 +13,20 @@ const URL_FIELDS: [&str; 4] = ["httpUrl", "url", "serverUrl", "serverURL"];
 /// The URL schemes that clients support and Parallax does not.
 const OTHER_SCHEMES: [&str; 4] = ["ws", "wss", "unix", "pipe"];
 
+/// The fields that always become headers.
+const HEADER_FIELDS: [&str; 6] = [
+    "headers",
+    "http_headers",
+    "env_http_headers",
+    "static_headers",
+    "bearer_token",
+    "bearer_token_env_var",
+];
+/// A credential's type, and the two names of its value.
+const AUTH_FIELDS: [&str; 3] = ["auth_type", "authentication_token", "auth_value"];
+/// Maximum number of an entry's fields that are reported as not imported.
+pub(super) const MAX_OMITTED: usize = 8;
+
 /// Returns the remote server of an entry.
 pub(super) fn read(server: &Node, placeholders: Placeholders<'_>) -> Result<Remote, Skip> {
     let word = |name: &str| Some(trim(&server.get(name)?.written()?).to_ascii_lowercase());
@@ -71,7 +85,74 @@ pub(super) fn read(server: &Node, placeholders: Placeholders<'_>) -> Result<Remo
         )));
     }
     let headers = headers(server, placeholders)?;
-    Ok(Remote { url, headers })
+    Ok(Remote {
+        url,
+        headers,
+        omitted: omitted(server),
+    })
+}
+
+/// Returns the JSON Pointers of the fields that may hold a credential and are not imported.
+fn omitted(server: &Node) -> Vec<String> {
+    let kind = server.get("auth_type").and_then(Node::written);
+    let is_understood = kind.as_deref() == Some("none") || typed_credential(server).is_some();
+    let is_read =
+        |name: &str| HEADER_FIELDS.contains(&name) || is_understood && AUTH_FIELDS.contains(&name);
+    let fields = server.as_map().into_iter().flatten();
+    let omitted = fields.filter(|(name, value)| !is_read(name) && may_be_credential(name, value));
+    omitted
+        .take(MAX_OMITTED)
+        .map(|(name, _)| crate::file::pointer_to(name))
+        .collect()
+}
+
+/// Returns whether a field, or one inside it, has a value and a name that suggests a credential.
+pub(super) fn may_be_credential(name: &str, value: &Node) -> bool {
+    let name = name.to_ascii_lowercase();
+    let words = [
+        "auth",
+        "token",
+        "key",
+        "secret",
+        "passw",
+        "credential",
+        "bearer",
+        "header",
+        "cookie",
+        "cert",
+        "jwt",
+    ];
+    let is_named =
+        words.iter().any(|it| name.contains(it)) && !matches!(&*name, "author" | "keywords");
+    match value.as_map() {
+        Some(map) => map
+            .iter()
+            .any(|(name, value)| is_named || may_be_credential(name, value)),
+        None => {
+            is_named
+                && value.written().map_or(!value.items().is_empty(), |it| {
+                    !matches!(&*it, "" | "false")
+                })
+        }
+    }
+}
+
+/// Returns the header, its prefix and the value that `auth_type` and `auth_value` describe.
+fn typed_credential(server: &Node) -> Option<(&'static str, &'static str, String)> {
+    let (header, prefix) = match server.get("auth_type")?.written()?.as_str() {
+        "bearer_token" => ("Authorization", "Bearer "),
+        "authorization" => ("Authorization", ""),
+        "api_key" => ("X-API-Key", ""),
+        _ => return None,
+    };
+    Some((
+        header,
+        prefix,
+        AUTH_FIELDS[1..]
+            .iter()
+            .find_map(|it| server.get(it))?
+            .written()?,
+    ))
 }
 
 /// Returns whether an entry's `type`, in lower case, stands for a server that is reached by HTTP.
@@ -102,7 +183,7 @@ fn pairs(server: &Node, field: &str) -> Result<Vec<(String, String)>, Skip> {
     members.map(pair).collect()
 }
 
-/// Collects the headers. All fields except `headers` are Codex's.
+/// Collects the headers.
 fn headers(server: &Node, placeholders: Placeholders<'_>) -> Result<Vec<(String, String)>, Skip> {
     let mut headers: Vec<(String, String)> = Vec::new();
     let mut set = |name: String, value: String| {
@@ -115,8 +196,19 @@ fn headers(server: &Node, placeholders: Placeholders<'_>) -> Result<Vec<(String,
             .translate(value)
             .map_err(|skip| in_header(name, skip))?;
     }
-    for (name, value) in pairs(server, "http_headers")? {
+    for (name, value) in [
+        pairs(server, "http_headers")?,
+        pairs(server, "static_headers")?,
+    ]
+    .concat()
+    {
         set(name, placeholders.translate(&value)?);
+    }
+    if let Some((header, prefix, value)) = typed_credential(server) {
+        set(
+            header.to_owned(),
+            format!("{prefix}{}", placeholders.translate(&value)?),
+        );
     }
     for (name, variable) in pairs(server, "env_http_headers")? {
         set(name, placeholders.reference("env_http_headers", &variable)?);

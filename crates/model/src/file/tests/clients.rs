@@ -363,3 +363,35 @@ fn a_name_is_imported_once() {
     ];
     assert_eq!(import(&[("one.json", text), ("two.json", text)]), expected);
 }
+
+#[test]
+fn imports_a_credential_or_names_its_field() {
+    let servers = "
+mcp_servers:
+  a: {url: 'https://a/', auth_type: bearer_token, auth_value: os.environ/TOKEN}
+  b: {url: 'https://b/', auth_type: none, static_headers: {x-tenant: north}}
+  c: {url: 'https://c/', auth_type: oauth2, requestInit: {headers: {k: v}}, oauth: false}
+  d: {command: mcp-proxy, args: ['https://d/', --client-secret=x], env: {API_ACCESS_TOKEN: abc, DEBUG: '1'}}";
+    let expected = [
+        "a https://a/ Authorization=Bearer s3cret",
+        "b https://b/ x-tenant=north",
+        "c https://c/",
+        "d https://d/",
+        "c/auth_type: this field is not imported…",
+        "c/requestInit: this field is not imported…",
+        "d/env/API_ACCESS_TOKEN: this field is not imported…",
+        "d/args/client-secret: this field is not imported…",
+    ];
+    check("config.yaml", servers, &expected);
+}
+
+#[test]
+fn names_a_server_after_its_host_if_its_own_name_is_lost() {
+    let servers = r#"{"mcpServers": {"Café": {"url": "https://a/"},
+        "地图MCP": {"url": "https://b/1"}, "天气MCP": {"url": "https://b/2"}, "订单": {"url": "https://c/"}}}"#;
+    check(
+        "mcp.json",
+        servers,
+        &["caf https://a/", "b-…", "b-…", "c-…"],
+    );
+}
