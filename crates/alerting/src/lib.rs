@@ -11,6 +11,7 @@ mod store_alarm;
 mod tests;
 mod tracker;
 mod transitions;
+mod usual;
 
 /// Items for other Parallax crates. They are not part of the stable API.
 #[doc(hidden)]
@@ -19,8 +20,11 @@ pub mod internal {
     pub use crate::facts::{Diagnosis, Facts, MonitorState};
     pub use crate::findings::{AgentState, Findings, warning};
     pub use crate::pager::Pager;
-    pub use crate::periods::{MAX_LEAD_IN, Origin, has_led_to_outage, lead_in, period};
+    pub use crate::periods::{
+        MAX_LEAD_IN, Origin, count_lockout, has_led_to_outage, lead_in, period,
+    };
     pub use crate::store_alarm::{StoreAlarm, StoreHealth};
     pub use crate::tracker::Tracker;
     pub use crate::transitions::first_failure;
+    pub use crate::usual::{access, needs_history, shows_success};
 }

@@ -1,7 +1,9 @@
 //! Decides what a monitor's verdict means for a probe in an SLO.
 
 use model::verdict::Verdict;
-use slo::{Period, Witness};
+use model::{Failure, Outcome, Phase, Reason, Step};
+use slo::{Period, Probe, Witness};
+use verdict::internal::AccessHistory;
 use verdict::{Ms, Transition};
 
 /// Failures belong to an outage for at most this long before it was declared.
@@ -56,6 +58,18 @@ pub fn period(transitions: &[Transition], since: Ms, origin: Origin<'_>) -> Peri
         None | Some(Period::Normal) if leads_to_outage => Period::PagedOutage,
         None => Period::Normal,
         Some(period) => period,
+    }
+}
+
+/// Makes a probe that started during a lockout count as part of an outage, whatever it got itself.
+pub fn count_lockout(history: Option<&AccessHistory>, probe: &mut Probe, at: Ms) {
+    if probe.period != Period::Maintenance && history.is_some_and(|it| it.is_locked_out(at)) {
+        probe.period = Period::PagedOutage;
+        probe.outcome = Outcome::Failed(Failure {
+            step: Step::Initialize,
+            phase: Phase::Wait,
+            reason: Reason::Client4xx,
+        });
     }
 }
 

@@ -1,6 +1,6 @@
 //! Gives the incident engine its teams, the findings of scans and the time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::IncidentKind;
@@ -8,6 +8,7 @@ use incident::internal::{TeamRule, set_teams};
 use incident::{Engine, MINUTE, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
 use resource::ResourceSet;
+use verdict::internal::AccessHistory;
 
 use crate::facts::Facts;
 use crate::findings::Findings;
@@ -24,6 +25,10 @@ const MAX_DEPLOY_LOOKUPS: usize = 20;
 pub struct Tracker {
     /// Takes the actions of users, and returns the writes.
     pub engine: Engine,
+    /// The monitors that have been refused. The caller stores and restores them with the engine.
+    pub histories: BTreeMap<String, AccessHistory>,
+    /// The monitors whose history has changed or was removed. The caller takes them.
+    pub changed_histories: BTreeSet<String>,
     /// The time of each monitor's transition that was applied ahead of the feed.
     pub(crate) applied_ahead: BTreeMap<String, Ms>,
     /// The latest time that the tracker has been given.
@@ -60,6 +65,10 @@ impl Tracker {
     ) -> Result<(), E> {
         let troubled = std::mem::take(&mut findings.troubled);
         self.scans += 1;
+        let deleted = self
+            .histories
+            .extract_if(.., |name, _| facts.state(name).is_none());
+        self.changed_histories.extend(deleted.map(|(name, _)| name));
         self.refresh_monitors(facts).await?;
         self.apply_findings(facts, findings).await?;
         self.find_late_deploys(facts).await?;

@@ -2,13 +2,15 @@
 
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
-use incident::internal::{access, record_past_outage};
+use incident::internal::access::{self, Access, Answer, Credential, Lockout};
+use incident::internal::record_past_outage;
 use incident::{MonitorInfo, Ms, Observation, VerdictChange};
 use verdict::Transition;
 use verdict::internal::is_past_outage;
 
 use crate::facts::Facts;
 use crate::tracker::Tracker;
+use crate::usual::needs_history;
 
 /// Maximum number of monitors that one scan reviews. Later scans review the others.
 const MAX_REVIEWS: usize = 64;
@@ -59,12 +61,38 @@ impl Tracker {
         name: &str,
         transition: &Transition,
     ) -> Result<(), E> {
-        let observations = self.observations(facts, name, transition).await?;
+        let Some((observations, access)) = self.observations(facts, name, transition).await? else {
+            return Ok(());
+        };
+        self.record_access(name, transition, &access, transition.at);
         let now = facts.now().max(transition.at);
-        for observation in observations.into_iter().flatten() {
+        for observation in observations {
             self.engine.handle_observation(observation, now);
         }
         Ok(())
+    }
+
+    /// Updates a monitor's history with what was concluded from a transition at the time `at`.
+    fn record_access(&mut self, name: &str, transition: &Transition, access: &Access, at: Ms) {
+        let before = self.histories.get(name).cloned().unwrap_or_default();
+        let mut history = before.clone();
+        match (lockout(access, transition), &access.credential) {
+            (None, _) => history.end(at),
+            (Some(_), Credential::IssuerDown { since, .. }) => {
+                history.begin(first_failure(transition).max(*since))
+            }
+            (Some(_), _) => history.begin(first_failure(transition)),
+        }
+        if !matches!(access.answer, Answer::Other | Answer::Unreachable) {
+            history.add_return(at);
+        }
+        if access.has_worked || needs_history(transition) {
+            history.is_unproven = !access.has_worked;
+        }
+        if history != before {
+            self.histories.insert(name.to_owned(), history);
+            self.changed_histories.insert(name.to_owned());
+        }
     }
 
     /// Reads the latest transitions of refused monitors again, because a deploy, a token request or
@@ -79,9 +107,10 @@ impl Tracker {
         let page = names.chunks(MAX_REVIEWS).nth(self.scans % pages);
         for name in page.unwrap_or_default() {
             if let Some(latest) = facts.latest_transition(name).await?
-                && let Some([seen, _]) = self.observations(facts, name, &latest).await?
+                && let Some(([seen, _], access)) = self.observations(facts, name, &latest).await?
                 && access::review(&mut self.engine, seen, facts.now().max(latest.at))
             {
+                self.record_access(name, &latest, &access, facts.now());
                 self.skip_until(name, latest.at);
             }
         }
@@ -95,8 +124,9 @@ impl Tracker {
         facts: &impl Facts<E>,
         name: &str,
         transition: &Transition,
-    ) -> Result<Option<[Observation; 2]>, E> {
-        let known = access::known(&self.engine, name);
+    ) -> Result<Option<([Observation; 2], Access)>, E> {
+        let mut known = access::known(&self.engine, name);
+        known.is_setup_mistake |= self.histories.get(name).is_some_and(|it| it.is_unproven);
         let Some(diagnosis) = facts.diagnose(name, transition, known).await? else {
             return Ok(None);
         };
@@ -108,18 +138,18 @@ impl Tracker {
         let [mut availability, mesh] = access.observations(change);
         if let Some(condition) = availability.condition() {
             // A lockout can begin long after the transition, and its deploy can be reported late.
-            let until = match access.lockout(
-                transition.verdict,
-                transition.reason.as_deref(),
-                transition.scope.as_deref(),
-            ) {
+            let until = match lockout(&access, transition) {
                 Some(_) => transition.at.max(condition.since) + access::LATE_DEPLOY,
                 None => transition.at,
             };
             availability.deploy = facts.latest_deploy(name, until).await?;
         }
-        Ok(Some([availability, mesh]))
+        Ok(Some(([availability, mesh], access)))
     }
+}
+
+fn lockout(access: &Access, it: &Transition) -> Option<Lockout> {
+    access.lockout(it.verdict, it.reason.as_deref(), it.scope.as_deref())
 }
 
 fn change<E>(

@@ -216,7 +216,13 @@ fn parse_response(status: u16, json: &Value, secrets: &[&Secret]) -> Result<Toke
         is_final: false,
         refresh: None,
     };
-    if let Some(error) = json["error"].as_str().filter(|_| status != 429) {
+    // Proxies and frameworks put the status's own name into a field of the same name.
+    let is_oauth = |error: &&str| match status {
+        403 => error.contains('_'),
+        404 | 405 | 410 => error.starts_with("invalid_"),
+        _ => status != 429,
+    };
+    if let Some(error) = json["error"].as_str().filter(is_oauth) {
         let shown = redact(error, 60, secrets);
         let description = json["error_description"].as_str().unwrap_or_default();
         let description = redact(description, 120, secrets);

@@ -45,6 +45,7 @@ use crate::notifications::{IncidentSource, Notifier};
 use crate::resources::Resources;
 use crate::scheduling::assignment::Assignments;
 use crate::slos::Slos;
+use crate::status::access_histories::{ACCESS_HISTORIES, AccessHistories};
 use crate::status::reader::StatusReader;
 
 /// Decides which monitors a reader may see.
@@ -55,6 +56,7 @@ pub(crate) type Visibility<'a> = &'a (dyn Fn(&str) -> bool + Sync);
 pub(crate) struct Sources {
     pub(crate) store: DynStore,
     pub(crate) status: StatusReader,
+    pub(crate) access: AccessHistories,
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) credentials: Arc<Credentials>,
@@ -96,11 +98,25 @@ impl Edit<'_> {
     /// Makes one attempt to commit the engine's changes together with `transaction`.
     async fn commit(mut self, mut transaction: Transaction) -> Result<CommitOutcome, StoreError> {
         let Sources {
-            store, notifier, ..
+            store,
+            notifier,
+            access,
+            ..
         } = &self.service.sources;
         let writes = self.loaded.tracker.engine.take_writes();
+        let changed = std::mem::take(&mut self.loaded.tracker.changed_histories);
+        for name in &changed {
+            transaction = ACCESS_HISTORIES.write(
+                transaction,
+                name,
+                self.loaded.tracker.histories.get(name),
+            )?;
+        }
         let mut headers = Vec::new();
-        if !writes.is_empty() || self.is_synchronised != self.loaded.head.is_synchronised {
+        if !writes.is_empty()
+            || !changed.is_empty()
+            || self.is_synchronised != self.loaded.head.is_synchronised
+        {
             let last_id = self.loaded.tracker.engine.last_id();
             let head = &mut self.loaded.head;
             transaction = head.advance(transaction, last_id, self.is_synchronised)?;
@@ -119,6 +135,12 @@ impl Edit<'_> {
             if !outcome.is_committed() {
                 return Ok(outcome);
             }
+        }
+        for name in changed {
+            match self.loaded.tracker.histories.get(&name) {
+                Some(history) => access.write().insert(name, history.clone()),
+                None => access.write().remove(&name),
+            };
         }
         *self.slot = Some(self.loaded);
         for header in &headers {
@@ -256,6 +278,11 @@ impl Incidents {
                 self.counter.lock().reset(&engine);
                 let mut tracker = Tracker::default();
                 tracker.engine = engine;
+                tracker.histories = ACCESS_HISTORIES
+                    .scan(&self.sources.store, "")
+                    .collect()
+                    .await?;
+                self.sources.access.write().clone_from(&tracker.histories);
                 Loaded { tracker, head }
             }
         };

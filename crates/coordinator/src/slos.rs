@@ -32,6 +32,7 @@ use votes::VoteHistory;
 use crate::base::clock::unix_ms;
 use crate::resources::Resources;
 use crate::scheduling::request_budget::RequestBudgets;
+use crate::status::access_histories::AccessHistories;
 use crate::status::reader::StatusReader;
 
 /// Maximum number of monitors that a status names.
@@ -45,6 +46,7 @@ pub(crate) struct Sources {
     pub(crate) store: DynStore,
     pub(crate) resources: Arc<Resources>,
     pub(crate) status: StatusReader,
+    pub(crate) access: AccessHistories,
     pub(crate) budgets: Arc<RequestBudgets>,
 }
 

@@ -1,5 +1,6 @@
 //! The in-memory state of every monitor, built from the evidence that agents upload.
 
+pub(crate) mod access_histories;
 pub(crate) mod detail;
 pub(crate) mod failures;
 pub(crate) mod monitor_rows;

@@ -25,6 +25,7 @@ use crate::base::clock::unix_ms;
 use crate::incidents::{Filter, Incidents};
 use crate::monitors::maintenance::MaintenanceSchedule;
 use crate::resources::Resources;
+use crate::status::access_histories::AccessHistories;
 use crate::status::reader::StatusReader;
 pub(crate) use files::{File, Files};
 use recorder::Recorder;
@@ -50,6 +51,7 @@ pub(crate) struct Sources {
     pub(crate) store: DynStore,
     pub(crate) resources: Arc<Resources>,
     pub(crate) status: StatusReader,
+    pub(crate) access: AccessHistories,
     pub(crate) maintenance: Arc<MaintenanceSchedule>,
     pub(crate) incidents: Arc<Incidents>,
 }

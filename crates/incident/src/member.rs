@@ -147,7 +147,8 @@ impl Member {
             ..Self::new(condition.severity, condition.since)
         });
         // An unknown verdict has no evidence that would describe the problem better.
-        let is_unknown = seen.verdict == Some(Verdict::Unknown);
+        let is_unknown = seen.verdict == Some(Verdict::Unknown)
+            && condition.severity < IncidentSeverity::Critical;
         let onset = if active.is_none() || condition.severity > member.severity {
             member.begin(condition, seen.at);
             Onset::New

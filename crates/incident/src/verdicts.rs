@@ -10,8 +10,10 @@ use model::verdict::Verdict;
 use crate::internal::access::is_refusal;
 use crate::{Condition, Details, Group, MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
 
-/// How long `degraded` and `rate_limited` must last to open an incident, unless probes fail.
+/// How long `degraded` must last to open an incident, unless probes fail.
 const UNHEALTHY_DELAY: Ms = 10 * MINUTE;
+/// How long `rate_limited` must last to open an incident.
+const RATE_LIMIT_DELAY: Ms = MINUTE;
 /// How long `unknown` must last to open an incident.
 const UNKNOWN_DELAY: Ms = 15 * MINUTE;
 /// What a refusal means for the monitor.
@@ -119,7 +121,7 @@ impl VerdictChange {
             Verdict::Degraded => ("is degraded".into(), UNHEALTHY_DELAY, same_hosting()),
             Verdict::RateLimited => {
                 let headline = format!("is rate-limiting probes, {BLIND}");
-                (headline, UNHEALTHY_DELAY, same_hosting())
+                (headline, RATE_LIMIT_DELAY, same_hosting())
             }
             Verdict::Unknown => match self.unknown_reason().unwrap_or_default() {
                 "paused" => return Signal::Paused,
@@ -144,7 +146,7 @@ impl VerdictChange {
             keeps_severity: !matches!(
                 self.verdict,
                 Verdict::Degraded | Verdict::Regional | Verdict::Partial
-            ),
+            ) || self.evidence.independent_ok == 0 && self.is_refused(),
             group,
             details: Details {
                 headline,
@@ -154,6 +156,14 @@ impl VerdictChange {
                 regions,
             },
         })
+    }
+
+    fn is_refused(&self) -> bool {
+        let reason = self
+            .reason
+            .as_deref()
+            .and_then(|it| it.parse::<Reason>().ok());
+        reason.is_some_and(|it| it.class() == model::Class::Refused)
     }
 
     /// Returns whether the verdict's reason is the error of a probe.

@@ -9,6 +9,7 @@ mod signatures;
 mod wording;
 
 use http::StatusCode;
+use model::internal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
 use model::{CheckId, Reason, Step};
 use regex::bytes::{Regex, RegexBuilder};
 use url::Url;
@@ -17,6 +18,7 @@ use crate::challenge::{self, Challenge};
 use crate::exchange::Head;
 use crate::jsonrpc::RpcError;
 use crate::reply::{Fault, Reply};
+use signatures::visible_text;
 
 pub(crate) use sign_in::{has_password_field, sign_in_page};
 pub(crate) use signatures::{is_site_outage, is_waf_challenge};
@@ -59,8 +61,10 @@ pub(crate) fn diagnose(
         return Some(sign_in_fault(&format!("{},", head.status), &page, context));
     }
     let status = head.status.as_u16();
-    // 401 and 429 need no explanation. From 502 on, the error is that of an upstream server.
-    if matches!(status, 300..=399 | 401 | 429 | 501..) {
+    // 401 needs no explanation. From 502 on, the error is that of an upstream server.
+    if status == 429 {
+        return own_quota(reply, body);
+    } else if matches!(status, 300..=399 | 401 | 501..) {
         return None;
     }
     let challenges = head.headers.get_all("www-authenticate").iter();
@@ -72,7 +76,10 @@ pub(crate) fn diagnose(
     };
     let mut fault = match status {
         // A 403 is a refusal anyway, but agents must back off from a rate limit.
-        403 => stated.filter(|fault| fault.reason == Reason::RateLimited),
+        403 => match stated.filter(|fault| fault.reason == Reason::RateLimited) {
+            None => return own_block(reply, body, url),
+            limit @ Some(_) => limit,
+        },
         _ => stated.or_else(|| refusal::in_challenge(challenges, context)),
     }?;
     if !head.is_success() {
@@ -80,6 +87,54 @@ pub(crate) fn diagnose(
         fault.check = Some(CheckId::HttpStatus);
     }
     Some(fault)
+}
+
+/// Returns the fault for a 403 that is aimed at this client.
+fn own_block(reply: &Reply, body: &[u8], url: &Url) -> Option<Fault> {
+    // A page can repeat the URL, whose words mean nothing.
+    let page = String::from_utf8_lossy(body);
+    let text = visible_text(&page)
+        .replace(url.path(), " ")
+        .replace(url.host_str()?, " ");
+    let is_spent = |(name, value): (&http::HeaderName, &http::HeaderValue)| {
+        name == "retry-after" || name.as_str().ends_with("limit-remaining") && value == "0"
+    };
+    let reason = if forbidden(reply) != Reason::Forbidden {
+        return None;
+    } else if is_aimed_at_caller(&text) || text.is_empty() && page.contains("<script") {
+        Reason::WafChallenge
+    } else {
+        reply
+            .head
+            .headers
+            .iter()
+            .any(is_spent)
+            .then_some(Reason::RateLimited)?
+    };
+    Some(Fault::new(
+        reason,
+        CheckId::HttpStatus,
+        describe(reply, reply.rpc_error()),
+    ))
+}
+
+/// Returns the fault for a 429 that shows this client's quota in another way than by a delay.
+fn own_quota(reply: &Reply, body: &[u8]) -> Option<Fault> {
+    let is_quota = |name: &http::HeaderName| {
+        let name = name.as_str().replace('-', "");
+        ["ratelimit", "quota", "retryafter"]
+            .iter()
+            .any(|it| name.contains(it))
+    };
+    let has_quota = reply.head.headers.keys().any(is_quota)
+        || states_quota(&visible_text(&String::from_utf8_lossy(body)));
+    let has_delay = crate::retry_after(&reply.head, None).is_some_and(|it| it > 0);
+    (has_quota && !has_delay).then(|| {
+        let status = reply.head.status.to_string();
+        let detail = describe(reply, reply.rpc_error());
+        let detail = detail.replacen(&status, &format!("{status} {QUOTA_MARK}"), 1);
+        Fault::new(Reason::RateLimited, CheckId::HttpStatus, detail)
+    })
 }
 
 /// Returns the fault for a redirect to the sign-in page `page`. The detail starts with `subject`.
@@ -228,8 +283,6 @@ fn insufficient_scope_challenge(reply: &Reply) -> Option<Challenge> {
 fn forbidden(reply: &Reply) -> Reason {
     if insufficient_scope_challenge(reply).is_some() {
         Reason::AuthScope
-    } else if reply.is_html {
-        Reason::WafChallenge
     } else {
         Reason::Forbidden
     }
@@ -384,7 +437,7 @@ mod tests {
                 Reason::WafChallenge,
             ),
             (
-                reply(403, &[], None, "<html>denied"),
+                reply(403, &[], None, "<html>Your IP is denied"),
                 anonymous,
                 Reason::WafChallenge,
             ),

@@ -43,6 +43,7 @@ pub mod outcome;
 pub mod period;
 pub mod placeholder;
 pub mod reason;
+mod refusal;
 pub mod regional;
 pub mod report;
 mod response;
@@ -67,6 +68,7 @@ pub mod internal {
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};
+    pub use crate::refusal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
     pub use crate::words::{
         change, changed_tools, changes, class_name, failure, hosted, next_step, phrase,
         phrase_of_code, region_name, verdict_name,

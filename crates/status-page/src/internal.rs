@@ -10,6 +10,7 @@
 mod days;
 mod gaps;
 mod incidents;
+mod lockouts;
 mod log;
 mod members;
 mod view;

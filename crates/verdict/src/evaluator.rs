@@ -21,6 +21,7 @@ mod apply;
 mod assign;
 mod backoff;
 mod ballot;
+pub(crate) mod barrier;
 mod budget;
 pub(crate) mod classify;
 mod confirm;
@@ -44,7 +45,7 @@ mod rules;
 mod samples;
 mod sampling;
 mod sequential;
-mod share;
+pub(crate) mod share;
 mod stance;
 mod state;
 mod suspect;
@@ -119,6 +120,7 @@ pub struct Evaluator {
     /// Since when fewer than two independent witnesses have been eligible to vote.
     too_few_since: Option<Ms>,
     weak: Weak,
+    barrier: barrier::Barrier,
     /// No confirmations are requested before this time, because the target is rate-limiting.
     paused_until: Ms,
     /// Earliest time at which agents may be asked to back off again.
@@ -203,6 +205,7 @@ impl Evaluator {
             },
             too_few_since: None,
             weak: Weak::default(),
+            barrier: barrier::Barrier::default(),
             paused_until: 0,
             next_backoff_at: 0,
             limited_at: 0,
@@ -276,6 +279,7 @@ impl Evaluator {
         self.is_page_deferred = has_start && !has_paged;
         self.flaps.apply_transitions(past);
         self.late.restore(past, now);
+        self.barrier.restore(past);
         if let Some(resumed) = past.iter().find(|it| it.previous == Verdict::Maintenance) {
             self.samples.retain(|sample| sample.began >= resumed.at);
         }

@@ -17,6 +17,7 @@
 //! The crate is deterministic and does no I/O. The caller passes in the time, in milliseconds on a
 //! monotonic clock. No result depends on randomness or on hash order.
 
+mod access;
 pub mod evaluator;
 pub mod mesh;
 mod pause;
@@ -34,8 +35,11 @@ pub use witness::{Panel, Place, Witness};
 /// Items for other Parallax crates. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::access::AccessHistory;
+    pub use crate::evaluator::barrier::{RULE_BLOCKED_ADDRESS, RULE_TOTAL_LIMIT};
     pub use crate::evaluator::classify::is_refusal;
     pub use crate::evaluator::late::is_past_outage;
+    pub use crate::evaluator::share::RULE_UNSTEADY_CHALLENGE;
     pub use crate::pause::{PAUSED_EXPLANATION, pause};
 }
 

@@ -156,9 +156,32 @@ async fn stopped_authorization_server_pages_while_its_token_is_valid() {
     tokio::time::sleep(Duration::from_secs(25)).await;
     assert_eq!(stopped.token_requests().len(), 1);
     stopped.close_issuer();
+    let coordinator = coordinator.stop().await.start().await;
 
     let found = incident(&coordinator, "docs", |_| true).await;
     assert_eq!(found["severity"], "critical", "{found:#}");
     let summary = found["summary"].as_str().unwrap();
     assert!(summary.contains("/token did not respond"), "{found:#}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_usual_answer_after_an_edit_survives_a_restart() {
+    let (coordinator, _agents) = mesh().await;
+    let open = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let locked = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    locked.script(|script| script.status = Some(401));
+    put(&coordinator, "docs", json!({ "url": open.url() })).await;
+    coordinator.until_verdict("docs", "up").await;
+    put(&coordinator, "docs", json!({ "url": locked.url() })).await;
+    until_incident(&coordinator, "docs", "warning", "not accepted the monitor").await;
+    locked.script(|script| script.status = Some(502));
+    incident(&coordinator, "docs", |it| it["severity"] == "critical").await;
+
+    let coordinator = coordinator.stop().await.start().await;
+    locked.script(|script| script.status = Some(401));
+    let found = incident(&coordinator, "docs", |it| {
+        it["members"][0]["verdict"] == "auth_walled"
+    })
+    .await;
+    assert_eq!(found["members"][0]["state"], "recovered", "{found:#}");
 }

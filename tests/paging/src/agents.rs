@@ -1,5 +1,6 @@
 //! What an agent's probe of a modelled target returns.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Instant;
 
@@ -21,13 +22,18 @@ const RESPONSE_TIME: Ms = 100;
 /// An outcome, and the pause that the target asked for.
 type Reply = (Outcome, Option<Ms>);
 
-static ERRORING: LazyLock<Reply> = LazyLock::new(|| classify(500, None));
-static UNAVAILABLE: LazyLock<Reply> = LazyLock::new(|| classify(503, Some("300")));
-static FORBIDDING: LazyLock<Reply> = LazyLock::new(|| classify(403, None));
-static RATE_LIMITING: LazyLock<Reply> = LazyLock::new(|| classify(429, Some("60")));
+static ERRORING: LazyLock<Reply> = LazyLock::new(|| classify(500, None, "not now"));
+static UNAVAILABLE: LazyLock<Reply> = LazyLock::new(|| classify(503, Some("300"), "not now"));
+static FORBIDDING: LazyLock<Reply> = LazyLock::new(|| classify(403, None, "your IP is blocked"));
+static RATE_LIMITING: LazyLock<Reply> = LazyLock::new(|| classify(429, Some("60"), "not now"));
+static LOCKED_OUT: LazyLock<BTreeMap<u16, Reply>> = LazyLock::new(|| {
+    [401, 403, 429]
+        .map(|it| (it, classify(it, None, "not now")))
+        .into()
+});
 
 /// Runs the real probe against a server that answers every request with `status`.
-fn classify(status: u16, retry_after: Option<&'static str>) -> Reply {
+fn classify(status: u16, retry_after: Option<&'static str>, message: &str) -> Reply {
     #[expect(
         clippy::disallowed_methods,
         reason = "an `Instant` has no other source"
@@ -46,7 +52,11 @@ fn classify(status: u16, retry_after: Option<&'static str>) -> Reply {
         }
         let status = StatusCode::from_u16(status).expect("a valid status");
         sequence.handle_head(exchange, Head { status, headers }, now);
-        sequence.handle_chunk(exchange, br#"{"message":"not now"}"#, now);
+        sequence.handle_chunk(
+            exchange,
+            format!(r#"{{"message":"{message}"}}"#).as_bytes(),
+            now,
+        );
         sequence.handle_end(exchange, now);
     }
     assert!(sequence.is_done(), "the probe still waits after {status}");
@@ -77,6 +87,7 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         Target::Unavailable => UNAVAILABLE.clone(),
         Target::Forbidding => FORBIDDING.clone(),
         Target::Refusing(share) if roll < share => FORBIDDING.clone(),
+        Target::LockedOut(status) => LOCKED_OUT[&status].clone(),
         Target::Reworded => {
             let checks = vec![CheckId::ContractBaseline];
             (Outcome::Degraded { checks }, None)
@@ -113,7 +124,12 @@ pub(crate) const fn has_failed(seen: &Seen) -> bool {
 }
 
 /// Returns how long an agent stops probing a target after this result.
-pub(crate) fn pause(seen: &Seen) -> Option<Ms> {
+pub(crate) fn pause(seen: &Seen, interval: Ms) -> Option<Ms> {
     let is_limited = seen.outcome.reason() == Some(Reason::RateLimited);
-    seen.retry_after.filter(|_| is_limited)
+    is_limited.then(|| seen.retry_after.unwrap_or(interval * 9 / 10))
+}
+
+/// Returns the HTTP status of a result where a verdict depends on it, and otherwise 0.
+pub(crate) fn status(seen: &Seen) -> u16 {
+    429 * u16::from(seen.outcome.reason() == Some(Reason::RateLimited))
 }

@@ -108,7 +108,9 @@ impl Coordinator {
         self.slo.start(now);
         self.page.start(now);
         self.gates.iter_mut().for_each(|it| it.restart(now));
+        let histories = reread(&self.tracker.histories);
         self.tracker = Tracker::default();
+        self.tracker.histories = histories;
         self.tracker.engine = Engine::new(self.store.last_id);
         for (id, _) in self.store.headers.iter().filter(|(_, it)| !it.is_final) {
             self.store
@@ -214,7 +216,7 @@ impl Coordinator {
 
     pub(crate) fn tick(&mut self, truth: &Truth, now: Ms) {
         self.verdicts.tick(truth, now);
-        self.slo.tick(truth, &self.verdicts, now);
+        self.slo.tick(truth, &self.verdicts, &self.tracker, now);
         self.scan(truth, now);
     }
 

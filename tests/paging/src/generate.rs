@@ -3,7 +3,7 @@
 use fastrand::Rng;
 
 use crate::history::{
-    Channel, Destination, History, Pipeline, Receiver, Route, Setup, Slo, Step, Target,
+    Channel, Destination, History, Login, Pipeline, Receiver, Route, Setup, Slo, Step, Target,
 };
 use crate::truth::SHORT_RESTART;
 
@@ -137,7 +137,23 @@ pub fn generate(seed: u64) -> History {
     if rng.bool() {
         add_ordinary_life(rng, &mut history);
     }
+    if rng.u8(..3) == 0 {
+        add_lockouts(rng, &mut history);
+    }
     history
+}
+
+/// Gives the first server a login, and turns some failures into lockouts.
+fn add_lockouts(rng: &mut Rng, history: &mut History) {
+    history.setup.login = pick(rng, &[Login::None, Login::Challenged, Login::Tokens]);
+    for (_, step) in &mut history.steps {
+        if let Step::Set(_, target) = step
+            && !target.serves()
+            && rng.u8(..3) == 0
+        {
+            *target = Target::LockedOut(pick(rng, &[401, 403, 429]));
+        }
+    }
 }
 
 /// Replaces some steps with slow answers, short restarts, edits and new agents.
@@ -174,6 +190,7 @@ pub(crate) fn faults(seed: u64) -> History {
             1 => Slo::Established,
             _ => Slo::None,
         },
+        login: Login::None,
     };
     let share = pick(rng, &[2, 3, 6]);
     let mut families = FAMILIES.to_vec();

@@ -23,6 +23,8 @@ pub struct Setup {
     pub has_alertmanager: bool,
     /// The SLO, which covers all monitors.
     pub slo: Slo,
+    /// How users sign in to the first server. The others are public.
+    pub login: Login,
 }
 
 impl Setup {
@@ -37,7 +39,19 @@ impl Setup {
         escalates: false,
         has_alertmanager: false,
         slo: Slo::None,
+        login: Login::None,
     };
+}
+
+/// Whether a server needs a login, and whether its monitor has one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Login {
+    /// The server is public.
+    None,
+    /// The monitor has no credential, so a working server always challenges it.
+    Challenged,
+    /// The coordinator obtains the monitor's tokens, and checks their endpoint.
+    Tokens,
 }
 
 /// Whether there is an SLO, and how much it has counted.
@@ -66,7 +80,10 @@ pub enum Target {
     Unavailable,
     /// The protocol works, but the monitored tool fails.
     ToolFailing,
-    /// Every response has status 403.
+    /// Users cannot get in. A public server answers with this status and no explanation, and the token
+    /// endpoint of one with [`Login::Tokens`] is down.
+    LockedOut(u16),
+    /// Every response has status 403, and says that the caller's address is blocked.
     Forbidding,
     /// Every response has status 429 and `Retry-After: 60`.
     RateLimiting,
@@ -76,7 +93,7 @@ pub enum Target {
     Failing(u8),
     /// The server is stopped for the first number of seconds and healthy for the second, in turns.
     Flapping(u64, u64),
-    /// This percentage of probes gets status 403.
+    /// This percentage of probes is blocked like that.
     Refusing(u8),
     /// Every probe succeeds, but a tool's description is not the approved one.
     Reworded,
@@ -280,7 +297,13 @@ impl fmt::Display for History {
         let (own, plain) = (format!("{:#?}", self.setup), format!("{:#?}", Setup::PLAIN));
         write!(f, "Setup {{")?;
         for (own, _) in own.lines().zip(plain.lines()).filter(|(a, b)| a != b) {
-            write!(f, " {}", own.trim().replace("slo: ", "slo: Slo::"))?;
+            write!(
+                f,
+                " {}",
+                own.trim()
+                    .replace("slo: ", "slo: Slo::")
+                    .replace("login: ", "login: Login::")
+            )?;
         }
         write!(f, " ..Setup::PLAIN }}, &{:?}", self.steps)
     }

@@ -22,7 +22,7 @@ mod world;
 
 pub use generate::generate;
 pub use history::{
-    Channel, Destination, History, Pipeline, Receiver, Route, Setup, Slo, Step, Target,
+    Channel, Destination, History, Login, Pipeline, Receiver, Route, Setup, Slo, Step, Target,
 };
 pub use oracle::{Promise, Violation};
 pub use shrink::shrink;

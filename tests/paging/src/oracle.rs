@@ -230,6 +230,10 @@ impl Oracle {
         self.observe(truth, now);
     }
 
+    pub(crate) fn has_worked(&self, monitor: usize) -> bool {
+        self.watches.get(monitor).is_none_or(|it| it.has_worked)
+    }
+
     /// Records that the truth has changed.
     pub(crate) fn observe(&mut self, truth: &Truth, now: Ms) {
         self.changed_at = now;

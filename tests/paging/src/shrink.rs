@@ -60,6 +60,7 @@ fn simplifications(history: &History) -> Vec<History> {
     add(&|it| it.setup.pages_warnings = plain.pages_warnings);
     add(&|it| it.setup.escalates = plain.escalates);
     add(&|it| it.setup.has_alertmanager = plain.has_alertmanager);
+    add(&|it| it.setup.login = plain.login);
     add(&|it| it.setup.slo = Slo::None);
     for (index, (wait, step)) in history.steps.iter().copied().enumerate() {
         add(&|it| it.steps[index].0 = (wait - wait % 60).max(1));

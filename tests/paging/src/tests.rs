@@ -2,6 +2,7 @@
 
 mod episodes;
 mod handovers;
+mod lockouts;
 mod outputs;
 mod regressions;
 

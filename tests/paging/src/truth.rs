@@ -1,6 +1,6 @@
 //! What is really the case: the targets, the agents, and what people have configured.
 
-use crate::history::{Channel, Destination, Route, Setup, Target};
+use crate::history::{Channel, Destination, Login, Route, Setup, Target};
 use crate::{MINUTE, Ms, SECOND, START};
 
 /// How long an incident stays unacknowledged before a team's route escalates it.
@@ -33,6 +33,8 @@ pub(crate) struct Monitor {
     pub(crate) team: Route,
     /// The present behaviour, which is never [`Target::Flapping`].
     pub(crate) target: Target,
+    pub(crate) login: Login,
+    pub(crate) issuer_down_since: Option<Ms>,
     pub(crate) exists: bool,
     pub(crate) is_paused: bool,
     pub(crate) in_maintenance: bool,
@@ -58,6 +60,10 @@ pub(crate) struct Monitor {
 impl Monitor {
     pub(crate) const fn is_probed(&self) -> bool {
         self.exists && !self.is_paused
+    }
+
+    pub(crate) fn can_succeed(&self) -> bool {
+        self.login != Login::Challenged
     }
 
     pub(crate) fn next_version(&self) -> String {
@@ -108,6 +114,8 @@ impl Truth {
             name: format!("{MONITOR_PREFIX}{index}"),
             team: [Route::TeamA, Route::TeamB][index % 2],
             target: Target::Healthy,
+            login: if index == 0 { setup.login } else { Login::None },
+            issuer_down_since: None,
             exists: true,
             is_paused: false,
             in_maintenance: false,

@@ -138,3 +138,56 @@ async fn the_challenge_request_follows_a_slash_redirect_and_closes_its_session()
         assert_eq!(request.contains("mcp-session-id: s-1"), has_session);
     }
 }
+
+/// Each row is one check: the responses to `GET` and `POST`, the result and the number of `POST`s.
+#[tokio::test]
+async fn a_token_endpoint_is_judged_by_its_usual_answer() {
+    let dialer = Dialer::new(DialerOptions::default()).unwrap();
+    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let origin = format!("http://{}", server.local_addr().unwrap());
+    let mut endpoint = authorizer::TokenEndpoint::configured(origin.parse().unwrap());
+    let (works, gone) = (
+        (401, r#"{"error":"invalid_client"}"#),
+        (404, r#"{"error":"Not Found"}"#),
+    );
+    let (denied, wall) = ((403, "<h1>Forbidden</h1>"), (403, "Just a moment..."));
+    for (get, post, expected, posts) in [
+        ((405, ""), works, Some(true), 0),
+        (denied, denied, None, 1),
+        ((503, ""), (503, ""), None, 1),
+        (wall, wall, Some(false), 1),
+        ((500, "oops"), works, Some(true), 1),
+        ((500, "oops"), works, Some(true), 0),
+        ((404, "Cannot GET /"), works, Some(true), 1),
+        (gone, gone, None, 1),
+        ((404, ""), works, Some(true), 1),
+        ((404, ""), (404, ""), None, 1),
+        ((503, ""), (429, ""), Some(false), 1),
+        (denied, (403, r#"{"error":"Access denied"}"#), None, 1),
+    ] {
+        let mut count = 0;
+        let serve = async {
+            loop {
+                let (mut stream, _) = server.accept().await.unwrap();
+                let mut request = Vec::new();
+                while !(request.starts_with(b"GET") && request.ends_with(b"\r\n\r\n")
+                    || request.ends_with(b"\r\ngrant_type=client_credentials"))
+                {
+                    assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0);
+                }
+                let is_post = request.starts_with(b"POST");
+                count += u32::from(is_post);
+                let (status, body) = if is_post { post } else { get };
+                let answer = format!(
+                    "HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n{body}",
+                    body.len()
+                );
+                stream.write_all(answer.as_bytes()).await.unwrap();
+            }
+        };
+        let mut net = Net::new(&dialer, home(&origin));
+        let found = tokio::select! { found = endpoint.check(&mut net) => found.ok(), never = serve => never };
+        assert_eq!((found, count), (expected, posts), "{get:?}");
+        endpoint = authorizer::TokenEndpoint::from_json(endpoint.to_json()).unwrap();
+    }
+}

@@ -16,6 +16,7 @@ use crate::base::tasks::TaskGroup;
 use crate::control::feed::FeedConsumers;
 use crate::resources::Resources;
 use crate::state::{Agents, AppState, Evidence, Features, Monitors, Scheduling};
+use crate::status::access_histories::AccessHistories;
 
 /// The components on which the services are built.
 pub(super) struct Parts<'a> {
@@ -26,6 +27,7 @@ pub(super) struct Parts<'a> {
     pub(super) monitors: &'a Monitors,
     pub(super) scheduling: &'a Scheduling,
     pub(super) evidence: &'a Evidence,
+    pub(super) access: AccessHistories,
 }
 
 /// Creates the services and loads their stored state.

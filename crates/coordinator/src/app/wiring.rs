@@ -77,6 +77,7 @@ pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
         rollups: data.rollups.clone(),
     };
     let parts = Parts {
+        access: Arc::default(),
         config,
         store: &wiring.store,
         resources: &resources,

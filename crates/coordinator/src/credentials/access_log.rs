@@ -96,6 +96,10 @@ impl AccessLog {
 
     /// Records the result of a token request. `failure` is `None` if a token was issued.
     fn record_request(&mut self, id: &MonitorId, failure: Option<Reason>, at: Ms) {
+        // A proxy may have answered, so the checks decide.
+        if failure == Some(Reason::Forbidden) {
+            return;
+        }
         self.check_errors.remove(id);
         if failure == Some(Reason::RateLimited) {
             self.issuer_responses.insert(id.clone(), at);

@@ -15,7 +15,7 @@ pub(super) enum Checked {
     Down(String),
     /// The endpoint was not found, has never responded, or is no longer the one in the metadata.
     Unusable,
-    /// The target does not respond either, so the coordinator's own network may be at fault.
+    /// A firewall blocks the coordinator, or its own network may be at fault.
     Inconclusive,
 }
 
@@ -32,16 +32,24 @@ pub(super) async fn first(mut net: Net, source: TokenSource) -> Checked {
             known @ Some(_) => known,
         },
     };
-    match endpoint {
-        Some(endpoint) if endpoint.check(&mut net).await.is_ok() => Checked::Up(endpoint),
-        Some(_) | None => Checked::Unusable,
+    if let Some(mut endpoint) = endpoint
+        && endpoint.check(&mut net).await == Ok(true)
+    {
+        return Checked::Up(endpoint);
     }
+    Checked::Unusable
 }
 
 /// Checks an endpoint that has responded before.
-pub(super) async fn again(mut net: Net, source: TokenSource, endpoint: TokenEndpoint) -> Checked {
-    let Err(problem) = endpoint.check(&mut net).await else {
-        return Checked::Up(endpoint);
+pub(super) async fn again(
+    mut net: Net,
+    source: TokenSource,
+    mut endpoint: TokenEndpoint,
+) -> Checked {
+    let problem = match endpoint.check(&mut net).await {
+        Ok(true) => return Checked::Up(endpoint),
+        Ok(false) => return Checked::Inconclusive,
+        Err(problem) => problem,
     };
     let challenge = challenge(&mut net).await;
     if net.exchanges().iter().all(|it| it.http_status.is_none()) {

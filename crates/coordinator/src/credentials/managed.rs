@@ -3,8 +3,9 @@
 use auth::internal::TokenEndpoint;
 use auth::renewal::{Ms, Renewal};
 use aws_lc_rs::digest::{SHA256, digest};
-use model::Monitor;
+use model::{Monitor, Reason};
 
+use super::access_log::cause;
 use super::entry::Entry;
 use super::token_source::{self, SourceError, TokenSource};
 use super::view::RenewalStatus;
@@ -85,9 +86,22 @@ impl ManagedCredential {
     /// authorization server.
     pub(super) fn needs_checks(&self) -> bool {
         let renewal = &self.renewal;
-        let is_quiet = !renewal.is_busy() && renewal.trouble().is_none();
-        let works = renewal.access().is_some() && renewal.record().refused.is_none();
-        is_quiet && works && renewal.poll_timeout().is_some()
+        let is_unclear = |reason, detail| cause(reason, detail) == Reason::Forbidden;
+        let is_quiet = !renewal.is_busy()
+            && renewal
+                .trouble()
+                .is_none_or(|it| is_unclear(it.reason, &it.detail));
+        let has_worked = renewal.access().is_some() || self.endpoint.is_some();
+        is_quiet
+            && has_worked
+            && renewal.record().refused.is_none()
+            && self.poll_timeout().is_some()
+    }
+
+    /// Returns when the renewal is due. A paused monitor only finishes what it has begun.
+    pub(super) fn poll_timeout(&self) -> Option<Ms> {
+        let is_wanted = !self.monitor.spec.is_paused() || self.renewal.is_busy();
+        self.renewal.poll_timeout().filter(|_| is_wanted)
     }
 
     /// Returns whether the monitor has settings that can change the result of a check.

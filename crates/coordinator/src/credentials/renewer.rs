@@ -120,7 +120,7 @@ impl Renewer {
                 }
                 Some(done) = self.exchanges.join_next() => self.handle_task_result(done).await,
                 Some(done) = self.checks.join_next() => match done {
-                    Ok(done) => self.handle_check(done),
+                    Ok(done) => self.handle_check(done).await,
                     Err(error) => tracing::error!(%error, "an authorization server check failed"),
                 },
                 _ = rounds.tick() => self.start_checks(),
@@ -169,6 +169,7 @@ impl Renewer {
         }
         let Some(monitor) = monitor.filter(|known| known.spec.authorization.is_some()) else {
             super::delete_entry(store, Kind::Credential, id).await?;
+            self.forget_endpoint(id).await?;
             self.unmanage(id);
             self.credentials.publish(id, None);
             return Ok(());
@@ -181,6 +182,7 @@ impl Renewer {
             && (bytes.is_some() || managed.bytes.is_none())
         {
             managed.monitor = monitor;
+            self.schedule(id);
             self.publish(id);
             return Ok(());
         }
@@ -191,7 +193,11 @@ impl Renewer {
                 ..fresh
             },
         };
+        let endpoint = self.stored_endpoint(id, &entry).await?;
         self.manage(monitor, entry, bytes);
+        self.managed
+            .entry(id.clone())
+            .and_modify(|it| it.endpoint = endpoint);
         Ok(())
     }
 
@@ -310,7 +316,11 @@ impl Renewer {
                 managed.renewal.handle_refusal(refusal, at);
             }
         }
+        let is_disproved = was_down && managed.endpoint.is_none();
         self.advance(&id).await;
+        if is_disproved && let Err(error) = self.forget_endpoint(&id).await {
+            tracing::warn!(%error, monitor = %id, "failed to delete the stored token endpoint");
+        }
     }
 
     fn update_renewal(&mut self, id: &MonitorId, change: impl FnOnce(&mut Renewal, Ms)) {
@@ -329,7 +339,7 @@ impl Renewer {
     fn schedule(&mut self, id: &MonitorId) {
         self.unschedule(id);
         let managed = self.managed.get(id);
-        if let Some(due) = managed.and_then(|managed| managed.renewal.poll_timeout()) {
+        if let Some(due) = managed.and_then(ManagedCredential::poll_timeout) {
             self.due.insert((due, id.clone()));
             self.due_at.insert(id.clone(), due);
         }

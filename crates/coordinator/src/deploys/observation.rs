@@ -182,7 +182,10 @@ impl Deploys {
             seen.interruption = Some(Interruption::Paused);
         } else if verdict == Verdict::Maintenance {
             seen.interruption = Some(Interruption::Maintenance);
-        } else if verdict == Verdict::AuthWalled {
+        } else if matches!(
+            verdict,
+            Verdict::AuthWalled | Verdict::RateLimited | Verdict::Unknown
+        ) {
             seen.lockout = self.lockout(&monitor, progress.watch.deployed_ms).await?;
         } else if verdict == Verdict::Outage {
             // Verdicts use the monotonic clock, and gates the wall clock.

@@ -1,13 +1,11 @@
 //! Collects the facts that decide whether a refusal pages and rolls back a deploy. The rules are in
 //! [`incident::internal::access`].
 
-use alerting::internal::first_failure;
-use incident::internal::access::{
-    AFTER_DEPLOY, Access, Known, LATE_DEPLOY, is_refusal, is_serving,
-};
-use model::verdict::Verdict;
+use alerting::internal::{access, first_failure, needs_history, shows_success};
+use incident::internal::access::{AFTER_DEPLOY, Access, Answer, Known, LATE_DEPLOY};
 use model::{Monitor, MonitorId, Outcome};
 use store::StoreError;
+use verdict::internal::RULE_BLOCKED_ADDRESS;
 use verdict::{Ms, Transition};
 
 use super::Deploys;
@@ -15,8 +13,8 @@ use super::records::Record as _;
 use crate::control::transitions;
 use crate::history::probes::{self, StoredProbe};
 
-/// Number of transitions that are searched for the latest success.
-const MAX_TRANSITIONS: usize = 50;
+/// Number of transitions that are read first. They nearly always include the latest success.
+const FIRST_READ: usize = 50;
 /// An edit cannot explain a refusal that begins this much later. It limits the probes that are read.
 const MAX_EDIT_AGE: Ms = 3_600_000;
 
@@ -29,7 +27,7 @@ impl Deploys {
         known: Known,
     ) -> Result<Access, StoreError> {
         let mut past = Vec::new();
-        if is_refusal(transition.verdict) {
+        if needs_history(transition) {
             past = self.transitions(&monitor.id).await?;
             // Older ones can have later times, if the clock was set back.
             let newer = past.iter().take_while(|it| it.at > transition.at).count();
@@ -59,9 +57,12 @@ impl Deploys {
         Ok(lockout.map(|it| format!("The server {}. {}.", it.headline(), latest.why)))
     }
 
-    /// Returns a monitor's recent transitions, newest first.
+    /// Returns a monitor's transitions, newest first, at least back to its latest success.
     async fn transitions(&self, id: &MonitorId) -> Result<Vec<Transition>, StoreError> {
-        let numbered = transitions::recent(&self.store, id, MAX_TRANSITIONS).await?;
+        let mut numbered = transitions::recent(&self.store, id, FIRST_READ).await?;
+        if numbered.len() == FIRST_READ && !numbered.iter().any(|(_, it)| shows_success(it)) {
+            numbered = transitions::recent(&self.store, id, store::MAX_TRANSITIONS).await?;
+        }
         Ok(numbered.into_iter().map(|(_, it)| it).collect())
     }
 
@@ -73,19 +74,37 @@ impl Deploys {
         past: &[Transition],
         known: Known,
     ) -> Result<Access, StoreError> {
-        let credentials = &self.credentials;
-        let mut access = Access {
-            has_worked: is_serving(current.verdict),
-            credential: credentials.diagnose(monitor, current.since, known.issuer_down_at),
-            is_near_deploy: false,
-        };
-        let served = past.iter().find(|it| is_serving(it.verdict));
-        if let Some(served) = served.filter(|_| !known.is_setup_mistake) {
+        // Without a name to resolve, only the agents' policy can have changed.
+        let is_policy = current.evidence.rule == RULE_BLOCKED_ADDRESS
+            && monitor
+                .spec
+                .url
+                .as_url()
+                .domain()
+                .is_none_or(|it| it == "localhost");
+        let (mut is_unproven, mut is_near_deploy) = (known.is_setup_mistake, false);
+        if let Some(served) = past
+            .iter()
+            .find(|it| shows_success(it))
+            .filter(|_| !is_unproven)
+        {
             let first = first_denial(past).unwrap_or(current);
-            access.has_worked = !self.is_broken_by_edit(&monitor.id, served, first).await?;
-            access.is_near_deploy = self.is_near_deploy(monitor.id.as_str(), first).await?;
+            is_unproven = is_policy || self.is_broken_by_edit(&monitor.id, served, first).await?;
+            is_near_deploy = self.is_near_deploy(monitor.id.as_str(), first).await?;
         }
-        Ok(access)
+        let credential = self
+            .credentials
+            .diagnose(monitor, current.since, known.issuer_down_at);
+        let mut access = access(current, past, credential, is_unproven);
+        let edit = self.credentials.access_edit(&monitor.id);
+        let is_edited = edit.is_some_and(|it| current.at < it.at + MAX_EDIT_AGE);
+        if access.answer == Answer::Unreachable && (is_policy || is_edited) {
+            access.answer = Answer::Other;
+        }
+        Ok(Access {
+            is_near_deploy,
+            ..access
+        })
     }
 
     /// Returns whether a monitor's URL or credential was edited between the transitions `served`
@@ -126,11 +145,11 @@ impl Deploys {
     }
 }
 
-/// Returns the first `auth_walled` transition after the latest success. A gap in the evidence
+/// Returns the first refusal of the present kind after the latest success. A gap in the evidence
 /// therefore does not make an old refusal look new. `past` is newest first.
 fn first_denial(past: &[Transition]) -> Option<&Transition> {
-    let unserved = past.iter().take_while(|it| !is_serving(it.verdict));
+    let unserved = past.iter().take_while(|it| !shows_success(it));
     unserved
-        .filter(|it| it.verdict == Verdict::AuthWalled)
+        .filter(|it| needs_history(it) && it.verdict == past[0].verdict)
         .last()
 }

@@ -25,6 +25,15 @@ impl Incidents {
         }
         let detail = self.sources.status.detail(monitor, None).await.ok()??;
         let mut probes = detail.last_probes.iter();
+        if transition.evidence.rule == verdict::internal::RULE_BLOCKED_ADDRESS {
+            let spec = self.monitor(monitor.as_str()).await.ok()??.spec;
+            if let Some(host) = spec.url.as_url().domain() {
+                let (_, found) = probes
+                    .find_map(|(_, it)| it.detail.as_deref()?.split_once("dns_blocked_addr: "))?;
+                let found = found.split(';').next()?;
+                return Some(format!("Check the DNS record of {host}: {found}"));
+            }
+        }
         probes.find_map(|(agent, probe)| cause(agent, probe))
     }
 }

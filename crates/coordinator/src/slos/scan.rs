@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use alerting::internal::Origin;
+use alerting::internal::{Origin, count_lockout};
 use model::Outcome;
 use prost::Message as _;
 use rpc::v1::record::Kind;
@@ -181,7 +181,7 @@ impl LaneScan<'_> {
         };
         let store = &self.sources.store;
         let period = self.periods.of(store, monitor, current, origin).await?;
-        let probe = Probe {
+        let mut probe = Probe {
             outcome,
             duration_us: record.total_us,
             witness,
@@ -189,6 +189,7 @@ impl LaneScan<'_> {
             is_single_witness: current.independent == 1,
             period,
         };
+        count_lockout(self.sources.access.read().get(monitor), &mut probe, at);
         let timing = Timing {
             at: at / 1000,
             received_at: from.received_at_ms / 1000,

@@ -239,7 +239,14 @@ impl State {
         let current = row.as_ref().filter(|row| !row.is_stale);
         let current = current.map(|row| (row.summary.verdict, row.summary.since));
         let is_changed = match row {
-            Some(_) => log.handle_verdict(current, now()),
+            Some(_) => {
+                let has_news = sources
+                    .access
+                    .read()
+                    .get(name)
+                    .is_some_and(|it| log.handle_access(it));
+                log.handle_verdict(current, now()) || has_news
+            }
             None => log.handle_deletion(now()),
         };
         if is_changed {

@@ -50,6 +50,25 @@ pub struct Access {
     pub credential: Credential,
     /// Whether the refusal began within [`AFTER_DEPLOY`] after a deploy, or [`LATE_DEPLOY`] before.
     pub is_near_deploy: bool,
+    /// Whether every probe gets a 429 that states no quota and no delay.
+    pub is_total_limit: bool,
+    /// How the refusal compares with the earlier answers, if the monitor has not worked.
+    pub answer: Answer,
+}
+
+/// What a refusal is for a monitor that has never had a success.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Answer {
+    /// It does not end a failure.
+    Other,
+    /// The usual refusal follows a failure. The monitor's settings still need attention.
+    Usual,
+    /// The challenge to a monitor without a credential is back, and was reported before the failure.
+    UsualChallenge,
+    /// Some probes get that challenge, and the others fail.
+    Unsteady,
+    /// The server gave that challenge, and now has no address that agents may reach.
+    Unreachable,
 }
 
 /// A reason to conclude that a server's users cannot sign in.
@@ -63,6 +82,10 @@ pub enum Lockout {
     NewDemand,
     /// The server has rejected a working credential since a deploy.
     AfterDeploy,
+    /// The server needed no credential, and now refuses callers without singling one out.
+    RefusesAll,
+    /// The server's name leads only to addresses that clients outside its network cannot use.
+    BlockedAddress,
 }
 
 impl Lockout {
@@ -74,6 +97,8 @@ impl Lockout {
             Self::NewTokenRejected => "is rejecting tokens that were just issued",
             Self::NewDemand => "is demanding a credential that was not needed before",
             Self::AfterDeploy => "is rejecting a credential that worked before a deploy",
+            Self::RefusesAll => "is refusing every client",
+            Self::BlockedAddress => "no longer resolves to a reachable address",
         }
     }
 }
@@ -87,10 +112,14 @@ impl Access {
         reason: Option<&str>,
         scope: Option<&str>,
     ) -> Option<Lockout> {
-        if !self.has_worked {
+        if !self.has_worked && self.answer != Answer::Unreachable {
             return None;
         }
-        if matches!(self.credential, Credential::IssuerDown { .. }) {
+        if reason == Some(Reason::DnsBlockedAddr.as_str()) {
+            return Some(Lockout::BlockedAddress);
+        } else if self.is_total_limit && self.credential == Credential::Absent {
+            return Some(Lockout::RefusesAll);
+        } else if matches!(self.credential, Credential::IssuerDown { .. }) {
             return (is_serving(verdict) || is_refusal(verdict)).then_some(Lockout::IssuerDown);
         }
         let reason: Reason = reason
@@ -98,14 +127,13 @@ impl Access {
             .parse()
             .ok()?;
         let is_about_token = matches!(reason, Reason::AuthTokenRejected | Reason::AuthScope);
-        // A 403 can also come from a firewall that blocks only the agents.
-        let is_demand = !matches!(reason, Reason::Forbidden | Reason::AuthScope);
         let is_about_tool = scope.is_some_and(|it| it.starts_with("tool "));
         match self.credential {
             // A tool can ask one user for consent.
             _ if reason == Reason::Forbidden && is_about_tool => None,
             _ if matches!(reason, Reason::WafChallenge | Reason::RateLimited) => None,
-            Credential::Absent => is_demand.then_some(Lockout::NewDemand),
+            Credential::Absent if reason == Reason::Forbidden => Some(Lockout::RefusesAll),
+            Credential::Absent => Some(Lockout::NewDemand),
             Credential::NewTokenRejected if is_about_token => Some(Lockout::NewTokenRejected),
             // A restart can invalidate the tokens of a server that accepts new ones.
             Credential::Renewable if is_about_token => None,
@@ -133,8 +161,16 @@ impl Access {
             let (name, details) = (&seen.subject.name, &condition.details);
             seen.text = format!("{name} {}. {}", details.headline, details.summary);
             seen.signal = Signal::Failing(condition);
+        } else if self.answer == Answer::UsualChallenge {
+            seen.signal = Signal::Clear;
+            "The server asks for a credential again, as it did before the failure"
+                .clone_into(&mut seen.text);
         } else if is_refused && let Signal::Failing(condition) = &mut seen.signal {
-            if !self.has_worked {
+            if self.answer == Answer::Unsteady {
+                condition.keeps_severity = false;
+                "fails some requests".clone_into(&mut condition.details.headline);
+            } else if !self.has_worked {
+                condition.keeps_severity = self.answer == Answer::Other;
                 SETUP_HEADLINE.clone_into(&mut condition.details.headline);
                 condition.details.summary +=
                     ". No probe has succeeded with this URL and credential, so check them";
@@ -149,7 +185,9 @@ impl Access {
         let refusal = seen.condition();
         let mut since = refusal.map_or(seen.at, |refusal| refusal.since);
         let mut details = refusal.map_or_else(Details::default, |it| it.details.clone());
-        if let Credential::IssuerDown { since: at, detail } = &self.credential {
+        if let Credential::IssuerDown { since: at, detail } = &self.credential
+            && lockout == Lockout::IssuerDown
+        {
             let summary = "The coordinator's requests to it fail, so users probably cannot sign in";
             let detail = detail.as_ref().map(|detail| format!(" ({detail})"));
             since = *at;

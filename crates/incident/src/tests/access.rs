@@ -1,11 +1,13 @@
 use super::*;
-use crate::internal::access::{Access, Credential, Lockout, known, review, under_review};
+use crate::internal::access::{Access, Answer, Credential, Lockout, known, review, under_review};
 
 fn access(credential: Credential, is_near_deploy: bool) -> Access {
     Access {
         has_worked: true,
         credential,
         is_near_deploy,
+        is_total_limit: false,
+        answer: Answer::Other,
     }
 }
 
@@ -46,7 +48,12 @@ fn only_refusals_that_affect_users_are_lockouts() {
         (Absent, "auth_required", demand, demand),
         (Absent, "auth_malformed", demand, demand),
         (Absent, "auth_client_certificate", demand, demand),
-        (Absent, "forbidden", None, None),
+        (
+            Absent,
+            "forbidden",
+            Some(Lockout::RefusesAll),
+            Some(Lockout::RefusesAll),
+        ),
         (Absent, "waf_challenge", None, None),
         (Stored, "auth_token_rejected", None, deploy),
         (Stored, "auth_client_certificate", None, deploy),

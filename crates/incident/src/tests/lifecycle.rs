@@ -20,7 +20,7 @@ fn verdicts_open_incidents_after_their_delays() {
         "a auth_walled; = warning",
         "a unknown too_few_to_tell; = warning",
         "a degraded; 599; =; 1; = warning",
-        "a rate_limited; 599; =; 1; = warning",
+        "a rate_limited; 59; =; 1; = warning",
         "a degraded; 300; a rate_limited; 300; = warning",
         "a degraded; 599; a up; 1; a degraded; 599; =",
         "a unknown witnesses_silent; 899; =; 1; = warning",

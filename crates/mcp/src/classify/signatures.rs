@@ -134,7 +134,7 @@ pub(crate) fn is_site_outage(fault: &Fault) -> bool {
 }
 
 /// Removes styles, scripts and tags, and collapses white space.
-fn visible_text(page: &str) -> String {
+pub(super) fn visible_text(page: &str) -> String {
     static MARKUP: LazyLock<Regex> =
         LazyLock::new(|| pattern(r"(?is)<style\b[^<]*|<script\b[^<]*|<[a-z/!?][^<>]*>"));
     if page.is_empty() {

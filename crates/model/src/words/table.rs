@@ -54,7 +54,7 @@ pub(super) const fn row(reason: Reason) -> Row {
         R::Client4xx => ("HTTP 4xx from the server", PROXY),
         R::RateLimited => ("rate limit reached", "Raise the server's rate limit for the agents, or lengthen the monitor's interval."),
         R::WafChallenge => ("firewall challenge or block page", "Check the firewall's bot rules. MCP clients cannot pass a challenge either."),
-        R::Forbidden => ("access forbidden", "Check the credential's permissions and the server's IP allow list."),
+        R::Forbidden => ("access forbidden", "Check the host's access settings, the credential's permissions and any IP allow list."),
         R::AuthRequired => ("login required", CREDENTIAL),
         R::AuthMalformed => ("login required, with no valid challenge", CREDENTIAL),
         R::AuthTokenRejected => ("credential rejected", "Check whether users can still log in. If they can, replace the monitor's credential."),

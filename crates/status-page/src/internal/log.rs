@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use verdict::internal::is_refusal;
+use verdict::internal::{AccessHistory, is_refusal};
 use verdict::{Ms, Transition};
 
 use super::Gaps;
@@ -93,6 +93,8 @@ pub struct Log {
     pub(super) gaps: Gaps,
     /// The outages whose probes arrived only after the recovery, each with when it was declared.
     pub(super) late: Vec<(Ms, Range<Ms>)>,
+    #[serde(default)]
+    access: AccessHistory,
     /// A verdict whose transition has not been stored yet.
     #[serde(skip)]
     unstored: Option<Entry>,
@@ -115,9 +117,16 @@ impl Log {
         }
     }
 
+    /// Applies what incidents have concluded about refusals. Returns `true` if the stored form has
+    /// changed.
+    pub fn handle_access(&mut self, history: &AccessHistory) -> bool {
+        self.access.merge(history)
+    }
+
     /// Records that the monitor no longer exists. Returns `true` if the stored form has changed.
     pub fn handle_deletion(&mut self, now: Ms) -> bool {
         self.push(now, now, Service::Unmonitored);
+        self.access.end(now);
         self.stale_since = None;
         self.latest.take().is_some()
     }
@@ -150,6 +159,7 @@ impl Log {
     /// Returns the entries, oldest first. They end at `left_at`, when the monitor left a component.
     pub(super) fn entries(&self, left_at: Option<Ms>) -> impl Iterator<Item = Entry> {
         let all = self.entries.iter().copied().chain(self.unstored);
+        let all = super::lockouts::overlay(all.collect(), &self.access).into_iter();
         let end = left_at.map(|at| Entry {
             at,
             from: at,
@@ -160,7 +170,11 @@ impl Log {
     }
 
     pub(super) fn last(&self) -> Option<Entry> {
-        self.unstored.or(self.entries.last().copied())
+        if self.access.lockouts.is_empty() {
+            self.unstored.or(self.entries.last().copied())
+        } else {
+            self.entries(None).last()
+        }
     }
 
     /// Returns the entry for a new state, or `None` if the state is unchanged.

@@ -41,7 +41,9 @@ impl Evaluator {
         let may_page = is_outage && self.may_page(&finding, now);
         let is_page_due = self.is_page_deferred && may_page;
         if is_same_verdict && !is_page_due {
-            self.standing.reason = finding.reason;
+            if finding.verdict != Verdict::AuthWalled {
+                self.standing.reason = finding.reason;
+            }
             if self.is_weak_outage() {
                 // A quorum may have confirmed the outage since.
                 finding.rule.clone_into(&mut self.standing.evidence.rule);
@@ -132,12 +134,22 @@ impl Evaluator {
         since.is_some_and(|since| now.saturating_sub(since) < SHRINK_DELAY)
     }
 
-    /// Returns `false` if the verdict's meaning changes: why it is `unknown`, whether the target is
-    /// healthy during maintenance or between flaps, whether some agents
-    /// fail or are only turned away, and in that case whether any other still succeeds.
+    /// Returns `false` if the verdict's meaning changes: why it is `unknown` or a refusal, whether the
+    /// target is healthy during maintenance or between flaps, whether some agents fail or are only
+    /// turned away, and in that case whether any other still succeeds.
     fn has_same_meaning(&self, finding: &Finding, tally: &Tally) -> bool {
         let (new, old) = (finding.reason.as_deref(), self.standing.reason.as_deref());
-        if !is_partial(finding.verdict) {
+        if finding.verdict == Verdict::RateLimited {
+            return finding.rule == self.standing.evidence.rule;
+        } else if finding.verdict == Verdict::AuthWalled {
+            // While agents disagree, the most common reason would keep changing.
+            let reason = |(index, _)| self.ballots.votes(index)[finding.level].observation.error();
+            let mut reasons = self.panel.members(finding.failing).filter_map(reason);
+            let is_same =
+                new == old || !is_refusal(new) || reasons.any(|it| Some(it.1.as_str()) == old);
+            return is_same
+                && finding.rule.starts_with('3') == self.standing.evidence.rule.starts_with('3');
+        } else if !is_partial(finding.verdict) {
             return !matches!(finding.verdict, Verdict::Unknown | Verdict::Maintenance)
                 && ![new, old].contains(&Some("flapping"))
                 || new == old;

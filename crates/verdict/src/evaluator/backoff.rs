@@ -93,7 +93,12 @@ impl Evaluator {
             .iter()
             .flatten()
             .any(|observation| observation.is_limited());
-        if !is_limited || self.is_replaying || now < self.next_backoff_at {
+        // Each agent pauses by itself. A pause for all would hide whether anybody gets through.
+        if !is_limited
+            || self.is_replaying
+            || self.barrier.is_suspected()
+            || now < self.next_backoff_at
+        {
             return;
         }
         let ttl = self.policy.ttl();

@@ -126,6 +126,10 @@ impl Evaluator {
                 // The next failure is a new fault.
                 self.pace = Pace::default();
             }
+            if self.is_challenged_again(&finding) {
+                self.samples.clear();
+                self.pace = Pace::default();
+            }
             self.apply(finding, &tally, mesh, now);
             self.unrecovered = Unrecovered::after(self.unrecovered, &self.standing);
         }
@@ -136,6 +140,17 @@ impl Evaluator {
         self.update_regions(self.faulty(mesh), now);
         let next_sample = self.sample(&tally, mesh, now);
         self.finish_evaluation(&tally, rule_deadline.min(next_sample), now);
+    }
+
+    /// Returns whether `finding` ends an outage with steady challenges, which can be a recovery.
+    fn is_challenged_again(&self, finding: &Finding) -> bool {
+        (self.standing.verdict, finding.verdict) == (Verdict::Outage, Verdict::AuthWalled)
+            && finding.rule != super::share::RULE_UNSTEADY_CHALLENGE
+            && self
+                .ballots
+                .all()
+                .iter()
+                .any(|it| it.observation.is_challenge())
     }
 
     /// Prepares the panel and the samples for the agents that may vote.

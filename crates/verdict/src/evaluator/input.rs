@@ -25,7 +25,7 @@ impl Evaluator {
     }
 
     /// Like [`Self::handle_outcome`], with the HTTP status of a failure, or 0 if it has none.
-    /// [`Self::failing_share`] reports it.
+    /// [`Self::failing_share`] reports it. Pass 0 for a 429 that states this client's quota.
     pub fn handle_response(
         &mut self,
         agent: &str,
@@ -59,6 +59,7 @@ impl Evaluator {
             return self.handle_overtaken(index, observations, seen, mesh, now);
         }
         self.ballots[index].record_result();
+        self.track_barrier(index, seen, http_status, mesh);
         self.edges.record(index, seen, now);
         self.record_server_version(index, seen, now);
         self.record_for_alternative_rule(index, seen, now);

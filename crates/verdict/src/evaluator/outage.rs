@@ -5,6 +5,7 @@ use model::verdict::Verdict;
 use super::Evaluator;
 use super::ballot::{Ballot, Vote};
 use super::decide::Finding;
+use super::sequential::Weight;
 use super::state::WEAKLY_ATTESTED;
 use super::tally::{LevelTally, Tally};
 use super::weak::RULE_WEAK_OUTAGE;
@@ -52,7 +53,10 @@ impl Evaluator {
                 && level.fail.count_ones() < level.denied.count_ones();
             // One more or one fewer denied agent must not end a declared outage.
             let is_declared = self.standing.verdict == Verdict::Outage;
-            let is_clear = !is_declared || self.are_exceptions(level.fail, level.denied);
+            let is_unproven = |it: &Weight| it.recovered_since.is_none() && it.may_be_recovering();
+            let is_clear = !is_declared
+                || self.are_exceptions(level.fail, level.denied)
+                    && !self.unsteady_outage(tally).is_some_and(is_unproven);
             let is_denied =
                 is_mostly_denied && is_clear && self.meets_outage_conditions(level.denied, level);
             is_denied

@@ -7,7 +7,7 @@ use super::ballot::Vote;
 use super::classify::RULE_UNNOTICED;
 use super::decide::Finding;
 use super::flap::FLAP_WINDOW;
-use super::share::FAILURE_MEMORY;
+use super::share::{FAILURE_MEMORY, RULE_UNSTEADY_CHALLENGE};
 use super::tally::{LevelTally, Tally};
 use super::{Evaluator, MAX_PAUSE, RULE_WEAK_OUTAGE_PENDING};
 use crate::Ms;
@@ -27,15 +27,18 @@ impl Evaluator {
         if self.alternative_rule.is_some() {
             return self.alternative_rule_finding(now);
         }
-        if let Some(finding) = self.mesh_anomaly(mesh) {
+        if let Some(finding) = self.mesh_anomaly(mesh).or_else(|| self.barred(tally, mesh)) {
             return Some(finding);
         }
         let finding = self
             .declared_outage(tally, mesh, now)
             .or_else(|| self.ongoing_outage(tally, now))
             .or_else(|| self.too_few_to_tell(tally, now));
-        if finding.is_some() {
-            return finding;
+        if let Some(mut finding) = finding {
+            if finding.verdict == Verdict::AuthWalled && self.fails_between_challenges(tally) {
+                finding.rule = RULE_UNSTEADY_CHALLENGE;
+            }
+            return Some(finding);
         }
         if let Some(since) = self.too_few_since.filter(|_| !self.weak.is_single) {
             let is_long = now.saturating_sub(since) > self.policy.ttl();
@@ -167,7 +170,10 @@ impl Evaluator {
             .find_map(|(level_index, level)| {
                 let persistent = level.persistent;
                 let faults = self.panel.independent(persistent);
-                if faults == 0 {
+                // Agents that are recovering keep a fault going, but do not start one.
+                let is_known =
+                    matches!(self.standing.verdict, Verdict::Regional | Verdict::Partial);
+                if faults == 0 || !is_known && persistent & !level.ok == 0 {
                     return None;
                 }
                 // A shared agent version or transit does not weaken a success.
@@ -220,7 +226,8 @@ impl Evaluator {
             level.limited != 0 && outnumber_successes && self.is_quorum(level.limited, tally)
         });
         let (level_index, level) = found?;
-        Some(self.failure_finding(Verdict::RateLimited, "4", level_index, level.limited))
+        let rule = self.barrier.rule().unwrap_or("4");
+        Some(self.failure_finding(Verdict::RateLimited, rule, level_index, level.limited))
     }
 
     /// Keeps the `rate_limited` verdict while a limit lets occasional requests through. It ends
@@ -238,7 +245,7 @@ impl Evaluator {
         let level_index = self.standing.evidence.level.min(tally.levels.len() - 1);
         let mut finding = self.failure_finding(
             Verdict::RateLimited,
-            "4",
+            self.barrier.rule().unwrap_or("4"),
             level_index,
             tally.levels[level_index].limited,
         );

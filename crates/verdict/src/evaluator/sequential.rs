@@ -127,7 +127,9 @@ impl Weight {
                     is_path_in_doubt = reason.class() == Class::Network
                 }
                 // A refusal shows that the path works, but says nothing about the server behind it.
-                Observation::Refused { .. } if failed != 0 && !is_path_in_doubt => {
+                Observation::Refused { .. }
+                    if failed != 0 && !is_path_in_doubt && !sample.observation.is_challenge() =>
+                {
                     weight.was_limited |= sample.observation.is_limited();
                     weight.probed_at = sample.began;
                     continue;
@@ -148,7 +150,7 @@ impl Weight {
             } else {
                 has_spell_ended |= failing & bit != 0;
                 failing &= !bit;
-                if sample.observation.is_ok() {
+                if sample.observation.is_ok() || sample.observation.is_challenge() {
                     weight.recovered |= failed & bit;
                 }
             }
@@ -161,8 +163,8 @@ impl Weight {
         let step = |(fail, other): Steps| if is_fail { fail } else { other };
         self.nearly_all.add(step(NEARLY_ALL), MAX_SCORE, at);
         self.most.add(step(MOST), MAX_SCORE, at);
-        // A refusal is an answer, but no recovery.
-        if is_fail || sample.observation.is_ok() {
+        // Another refusal is an answer, but no recovery.
+        if is_fail || sample.observation.is_ok() || sample.observation.is_challenge() {
             self.nearly_none.add(step(NEARLY_NONE), MAX_SCORE, at);
             self.few.add(step(FEW), MAX_SCORE, at);
         }

@@ -14,6 +14,9 @@ use crate::Ms;
 use crate::transition::Share;
 use crate::witness::Set;
 
+/// Label of the rule for a target that challenges some probes and fails the others.
+pub const RULE_UNSTEADY_CHALLENGE: &str = "3c";
+
 /// The results are dropped when no probe has failed for this long.
 pub(super) const FAILURE_MEMORY: Ms = 300_000;
 /// For a call that only scheduled probes make, they are kept for at least this many of those.
@@ -176,7 +179,12 @@ impl Evaluator {
     /// A quorum and most of the voters must mostly fail. Agents that succeed only now and then are
     /// on their side, so only steady successes count against the outage.
     pub(super) fn masked_outage(&self, level_index: usize, level: &LevelTally) -> Option<Set> {
-        let voters = level.fail | level.ok;
+        let is_challenged = |index: usize| {
+            self.ballots.votes(index)[level_index]
+                .observation
+                .is_challenge()
+        };
+        let voters = level.fail | level.ok | level.denied & self.set_of(is_challenged);
         let down = voters & self.mostly_failing(level_index);
         if down == 0 {
             return None;
@@ -253,6 +261,13 @@ impl Evaluator {
         }
     }
 
+    /// Rule 3c. Once it applies, it lasts until the failures are forgotten.
+    pub(super) fn fails_between_challenges(&self, tally: &Tally) -> bool {
+        let is_known = self.standing.evidence.rule == RULE_UNSTEADY_CHALLENGE;
+        is_known && !self.samples.is_empty()
+            || !self.policy.holds_credential && self.intermittent_agents(0, tally.eligible) != 0
+    }
+
     /// Returns whether the failures on a level strike at random, rather than all agents at once.
     pub(super) fn fails_at_random(&self, level: usize) -> bool {
         let weight = &self.samples.level(level).overall;
@@ -304,6 +319,9 @@ impl Evaluator {
             Verdict::Degraded | Verdict::Partial
                 if standing.evidence.rule == "3" && standing.evidence.rhythm_ms.is_none() =>
             {
+                weight.scattered_since()
+            }
+            Verdict::AuthWalled if standing.evidence.rule == RULE_UNSTEADY_CHALLENGE => {
                 weight.scattered_since()
             }
             Verdict::Up

@@ -44,6 +44,18 @@ pub(super) enum Checks {
 }
 
 impl Observation {
+    /// Returns whether the target asked for a credential. If the monitor has none, that can be all that
+    /// a working server ever says.
+    pub(super) const fn is_challenge(self) -> bool {
+        matches!(
+            self,
+            Self::Refused {
+                reason: Reason::AuthRequired | Reason::AuthMalformed,
+                ..
+            }
+        )
+    }
+
     pub(super) const fn is_ok(self) -> bool {
         matches!(self, Self::Ok(_))
     }

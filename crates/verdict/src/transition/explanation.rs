@@ -51,7 +51,7 @@ fn explain_share(standing: &Standing, share: &Share) -> String {
     let evidence = &standing.evidence;
     let calls =
         tool(&evidence.about).map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
-    if standing.verdict == Verdict::Partial {
+    if matches!(standing.verdict, Verdict::Partial | Verdict::AuthWalled) {
         format!("{}. {share}{calls}", explain_verdict(standing))
     } else {
         format!("{share}{calls}")
@@ -257,6 +257,9 @@ fn explain_unknown(standing: &Standing) -> String {
             witnesses(evidence.independent_failing),
             evidence.quorum,
         ),
+        Some("dns_blocked_addr") => {
+            "The target has no address that its agents may reach".to_owned()
+        }
         Some("mesh_anomaly") => {
             "The target's state is unknown: the agents' canaries and at least half of all targets, \
              at several hosting providers, failed at the same time. Check the agents' network"

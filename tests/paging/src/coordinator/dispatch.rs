@@ -44,6 +44,10 @@ impl Coordinator {
     }
 
     fn commit(&mut self, now: Ms) {
+        for name in std::mem::take(&mut self.tracker.changed_histories) {
+            self.page
+                .handle_access(&name, self.tracker.histories.get(&name), now);
+        }
         let (store, mut changed) = (&mut self.store, Vec::new());
         for write in self.tracker.engine.take_writes() {
             match write {

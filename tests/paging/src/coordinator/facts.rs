@@ -2,17 +2,17 @@
 
 use std::task::{Context, Poll, Waker};
 
-use alerting::internal::{Diagnosis, Facts, MonitorState};
+use alerting::internal::{Diagnosis, Facts, MonitorState, access};
 use api_types::Time;
 use api_types::incidents::IncidentDeploy;
 use incident::MonitorInfo;
-use incident::internal::access::{Access, Credential, Known};
+use incident::internal::access::{Credential, Known};
 use verdict::Transition;
 
 use super::resources;
 use super::verdicts::{self, AGENTS, Verdicts};
-use crate::Ms;
-use crate::truth::{MONITOR_PREFIX, Truth};
+use crate::truth::{MONITOR_PREFIX, Monitor, Truth};
+use crate::{Login, MINUTE, Ms};
 
 /// The truth and the verdicts at one time.
 pub(super) struct Moment<'a>(pub(super) &'a Truth, pub(super) &'a Verdicts, pub(super) Ms);
@@ -90,16 +90,26 @@ impl Facts<()> for Moment<'_> {
         Ok(self.1.transitions(index_of(name)).first().cloned())
     }
 
-    async fn diagnose(&self, name: &str, _: &Transition, _: Known) -> Answer<Diagnosis> {
+    async fn diagnose(&self, name: &str, current: &Transition, known: Known) -> Answer<Diagnosis> {
+        let past = self.1.transitions(index_of(name));
+        let past = &past[past.partition_point(|it| it.at > current.at)..];
+        let credential = credential(&self.0.monitors[index_of(name)], self.2);
         Ok(self.monitor_info(name).await?.map(|monitor| Diagnosis {
             monitor,
-            access: Access {
-                has_worked: self.0.monitors[index_of(name)].succeeded_at > 0,
-                credential: Credential::Absent,
-                // This matters only with a credential.
-                is_near_deploy: false,
-            },
+            access: access(current, past, credential, known.is_setup_mistake),
             cause: None,
         }))
+    }
+}
+
+/// Returns what the checks of a monitor's token endpoint show. They need a minute to be sure.
+pub(super) fn credential(monitor: &Monitor, now: Ms) -> Credential {
+    match monitor.issuer_down_since {
+        Some(since) if now >= since + MINUTE => Credential::IssuerDown {
+            since,
+            detail: None,
+        },
+        _ if monitor.login == Login::Tokens => Credential::Renewable,
+        _ => Credential::Absent,
     }
 }

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use alerting::internal::Findings;
+use incident::internal::access::Credential;
 use notify::internal::{Coverage, Watched, channel_alarms};
 
+use super::facts::credential;
 use super::resources::labels;
 use super::{Coordinator, Moment, run};
 use crate::Ms;
@@ -25,6 +27,14 @@ impl Coordinator {
         findings.add_unwatched(unwatched.map(|it| it.name.as_str()), now);
         findings.add_alarms(channel_alarms(&self.pager.outbox, now), now);
         findings.add_slos(self.slo.found.clone(), now);
+        let is_troubled =
+            |it: &&Monitor| matches!(credential(it, now), Credential::IssuerDown { .. });
+        findings.troubled = truth
+            .monitors
+            .iter()
+            .filter(is_troubled)
+            .map(|it| it.name.clone())
+            .collect();
         let facts = Moment(truth, &self.verdicts, now);
         run(self.tracker.handle_scan(&facts, findings));
         self.has_work = true;

@@ -2,7 +2,9 @@
 
 use std::collections::VecDeque;
 
-use alerting::internal::{MAX_LEAD_IN, Origin, SloAlerts, has_led_to_outage, lead_in, period};
+use alerting::internal::{
+    MAX_LEAD_IN, Origin, SloAlerts, Tracker, count_lockout, has_led_to_outage, lead_in, period,
+};
 use model::Outcome;
 use slo::internal::{Alerts, Grade, Timing, count, is_countable, mark_paged, staleness};
 use slo::{Counts, Criteria, Objective, Period, Probe, Series, Witness};
@@ -120,7 +122,7 @@ impl SloCounter {
         }
     }
 
-    pub(super) fn tick(&mut self, truth: &Truth, verdicts: &Verdicts, now: Ms) {
+    pub(super) fn tick(&mut self, truth: &Truth, verdicts: &Verdicts, tracker: &Tracker, now: Ms) {
         let is_settled = |it: &mut StoredProbe| it.received_at + SETTLE_DELAY <= now;
         while let Some(mut it) = self.uncounted.pop_front_if(is_settled) {
             let (name, at) = (&truth.monitors[it.monitor].name, it.at / SECOND);
@@ -131,6 +133,7 @@ impl SloCounter {
                 received_at: it.received_at,
             };
             it.probe.period = period(verdicts.transitions(it.monitor), now, origin);
+            count_lockout(tracker.histories.get(name), &mut it.probe, it.at);
             let mut counts = Counts::default();
             let timing = it.timing(truth);
             let grade = count(Criteria::default(), name, &it.probe, timing, &mut counts);

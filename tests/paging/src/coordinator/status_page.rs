@@ -7,6 +7,7 @@ use resource::{ComponentSpec, StatusPageSpec};
 use status_page::Page;
 use status_page::internal::{Gaps, Logs, Members, View};
 use verdict::Transition;
+use verdict::internal::AccessHistory;
 
 use super::store::reread;
 use super::verdicts::Verdicts;
@@ -72,6 +73,18 @@ impl StatusPage {
     pub(super) fn handle_transition(&mut self, monitor: &str, transition: &Transition, now: Ms) {
         if let Some(log) = self.logs.get_mut(monitor) {
             log.handle_transition(transition);
+            self.changed_at = now;
+        }
+    }
+
+    pub(super) fn handle_access(
+        &mut self,
+        monitor: &str,
+        history: Option<&AccessHistory>,
+        now: Ms,
+    ) {
+        if let Some((log, history)) = self.logs.get_mut(monitor).zip(history) {
+            log.handle_access(history);
             self.changed_at = now;
         }
     }

@@ -6,7 +6,7 @@ use alerting::internal::AgentState;
 use model::verdict::Verdict;
 use verdict::{Ask, Attested, Call, Evaluator, Mesh, Policy, Seen, SelfTest, Transition, Witness};
 
-use crate::agents::{TOOL, has_failed};
+use crate::agents::{TOOL, has_failed, status};
 use crate::truth::{Link, PROBE_TIMEOUT, Truth};
 use crate::{Ms, SECOND};
 
@@ -121,7 +121,7 @@ impl Verdicts {
             evaluator.begin_reading();
             for (agent, seen, at) in &entry.evidence {
                 let agent = AGENTS[*agent].0;
-                evaluator.handle_outcome(agent, seen, &self.mesh, *at);
+                evaluator.handle_response(agent, seen, status(seen), &self.mesh, *at);
                 if has_failed(seen) {
                     evaluator.handle_attestation(agent, seen.seq, Attested::Full, &self.mesh, *at);
                 }
@@ -217,7 +217,7 @@ impl Verdicts {
                 return evaluator.handle_outcome(name, &seen, mesh, now);
             }
             mesh.handle_failure(name, &evaluator.policy().hosting, now);
-            evaluator.handle_outcome(name, &seen, mesh, now);
+            evaluator.handle_response(name, &seen, status(&seen), mesh, now);
             let attested = mesh.attest(name, &SELF_TEST, now);
             evaluator.handle_attestation(name, seen.seq, attested, mesh, now);
         });

@@ -95,7 +95,7 @@ impl Oracle {
     ) -> Option<Breach> {
         let reachable_since = self.reachable_since(service.destination);
         let watch = &mut self.watches[monitor];
-        let duty = &mut watch.duties[channel as usize];
+        let (is_snoozed, duty) = (watch.is_snoozed(now), &mut watch.duties[channel as usize]);
         if now < reachable_since {
             // Alertmanager ends an alert that is not sent again.
             duty.held_at
@@ -122,8 +122,6 @@ impl Oracle {
             Condition::Impaired(scope) if matches!(target, Target::Failing(70..)) => scope,
             Condition::Impaired(_) | Condition::Healthy => return None,
         };
-        let is_snoozed =
-            now < watch.snoozed_until || scope <= watch.snoozed.0 && now < watch.snoozed.1;
         if !has_lasted(watch.visible_since, limit, now) || is_snoozed {
             return None;
         }
@@ -221,6 +219,8 @@ impl Oracle {
                     )
                     && !alert.content.is_about_slo()
             };
+            let is_blind =
+                |index: usize| !alert.content.is_critical && !truth.monitors[index].can_succeed();
             let named = self.watches.iter().enumerate();
             let mut named = named.filter(|(index, _)| alert.content.monitors >> index & 1 == 1);
             let rule = if is_unused {
@@ -231,7 +231,8 @@ impl Oracle {
                     continue;
                 }
                 "an alert about the mesh outlasts its fault"
-            } else if named.all(|(_, watch)| has_left(watch) || has_recovered(watch))
+            } else if named
+                .all(|(index, watch)| has_left(watch) || has_recovered(watch) && !is_blind(index))
                 && !self.may_be_unnamed(alert, place, now)
             {
                 "an alert outlasts the problems of its monitors"

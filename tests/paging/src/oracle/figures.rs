@@ -77,7 +77,8 @@ impl Oracle {
                 bounds.min_down += duration;
             }
             let is_settled = now > watch.harmed_at + 21 * MINUTE;
-            if is_known && is_settled && monitor.target == Target::Healthy {
+            if is_known && is_settled && monitor.target == Target::Healthy && monitor.can_succeed()
+            {
                 bounds.min_up += duration;
                 bounds.recent_up = (bounds.recent_up + duration).min(5 * MINUTE);
             } else {

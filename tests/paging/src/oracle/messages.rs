@@ -62,6 +62,7 @@ impl Oracle {
         let is_healthy = |index: usize| {
             self.watches.get(index).is_some_and(|it| {
                 it.condition == Condition::Healthy
+                    && truth.monitors[index].can_succeed()
                     && it.visible_since < quiet_since
                     && it.unsteady_at == 0
             })

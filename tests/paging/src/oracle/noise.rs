@@ -20,6 +20,7 @@ const fn pages_for(target: Target, interval: u64) -> u32 {
         | Target::Hanging
         | Target::Erroring
         | Target::Unavailable
+        | Target::LockedOut(_)
         | Target::ToolFailing
         | Target::Regional => 1,
     }

@@ -195,9 +195,13 @@ impl Oracle {
             let rule = match attempt.decision.as_str() {
                 "pending" if is_overdue => "a gate never ends",
                 "promote" | "rollback" => continue,
-                _ if is_plain && monitor.target.serves() => "a healthy release is not promoted",
+                _ if is_plain && monitor.target.serves() && monitor.can_succeed() => {
+                    "a healthy release is not promoted"
+                }
                 // Few probes end while a server hangs, and these lenient rules need many.
                 _ if monitor.target == Target::Hanging => continue,
+                // The simulated gates do not ask about lockouts.
+                _ if matches!(monitor.target, Target::LockedOut(_)) => continue,
                 _ if is_plain && watch.condition == Condition::Down(Scope::Server) => {
                     "a dead release is not rolled back"
                 }

@@ -1,7 +1,7 @@
 //! Follows one monitor's real problems, and who has taken responsibility for them.
 
 use super::{has_lasted, is_escalated, is_routed};
-use crate::history::{Channel, Destination, Target};
+use crate::history::{Channel, Destination, Login, Target};
 use crate::truth::{Link, PROBE_TIMEOUT, SHORT_RESTART, Truth};
 use crate::{MINUTE, Ms, SECOND};
 
@@ -97,6 +97,8 @@ pub(super) struct Watch {
     failed_at: Ms,
     pub(super) flapped_at: Ms,
     is_repeated: bool,
+    /// Whether Parallax must have seen the server healthy, so that it knows the usual answer.
+    pub(super) has_worked: bool,
     /// Whether the author of the latest snooze had seen the server flap.
     is_flap_snoozed: bool,
     /// When the server last failed a share of its probes, or was slow.
@@ -118,6 +120,17 @@ pub(super) struct Watch {
 /// Returns how long Parallax may take to reach a verdict and to send it.
 pub(super) const fn detection(truth: &Truth) -> Ms {
     truth.interval() + PROBE_TIMEOUT + 30 * SECOND
+}
+
+/// Returns how much longer than an outage a lockout may take to show. Agents must not probe more often
+/// after a 429, so that takes three scheduled probes.
+const fn time_to_confirm_lockout(truth: &Truth, target: Target) -> Ms {
+    30 * SECOND
+        + if matches!(target, Target::LockedOut(429)) {
+            2 * truth.interval()
+        } else {
+            0
+        }
 }
 
 /// Returns whether enough agents are connected to confirm an outage: three, or any of a fleet of at
@@ -146,7 +159,14 @@ impl Watch {
             (self.scope, self.snoozed) = Default::default();
         }
 
-        let condition = condition(monitor.target, connected);
+        self.has_worked = monitor.exists
+            && (self.has_worked || self.probed_at > 0 && self.has_recovered(truth, 0, now));
+        let is_lockout = matches!(monitor.target, Target::LockedOut(_));
+        let condition = if is_lockout && !self.has_worked {
+            Condition::Impaired(Scope::Server)
+        } else {
+            condition(monitor.target, connected)
+        };
         if condition != self.condition {
             let is_forgotten =
                 self.has_recovered(truth, REPEAT_WINDOW, now) && !self.is_flapping(truth, now);
@@ -165,9 +185,15 @@ impl Watch {
             }
         }
 
-        self.update_target(monitor.target, now);
+        self.update_target(monitor.target, monitor.login == Login::Tokens, now);
         if matches!(monitor.target, Target::Failing(_)) && self.target_since == now {
             self.visible_since = Ms::MAX;
+        }
+        let is_visible = monitor.is_probed() && !monitor.in_maintenance && can_confirm(truth);
+        if is_lockout && (self.target_since == now || !is_visible) {
+            self.obscured_until = self
+                .obscured_until
+                .max(now + time_to_confirm_lockout(truth, monitor.target));
         }
         if monitor.target == Target::RateLimiting {
             self.obscured_until = self.obscured_until.max(now + RATE_LIMIT_PAUSE);
@@ -178,7 +204,6 @@ impl Watch {
                 .obscured_until
                 .max((now + MESH_CHANGE).max(self.regional_at + REGIONAL_MEMORY));
         }
-        let is_visible = monitor.is_probed() && !monitor.in_maintenance && can_confirm(truth);
         self.visible_since = match is_visible && now >= self.obscured_until {
             true if before == self.view => self.visible_since.min(now),
             true => now,
@@ -190,6 +215,13 @@ impl Watch {
             self.unprobed_at = now;
         }
         self.update_routes(truth, index, now);
+    }
+
+    pub(super) fn is_snoozed(&self, now: Ms) -> bool {
+        let (Condition::Down(scope) | Condition::Impaired(scope)) = self.condition else {
+            return false;
+        };
+        now < self.snoozed_until || scope <= self.snoozed.0 && now < self.snoozed.1
     }
 
     fn has_recovered(&self, truth: &Truth, duration: Ms, now: Ms) -> bool {
@@ -237,10 +269,15 @@ impl Watch {
         }
     }
 
-    fn update_target(&mut self, target: Target, now: Ms) {
+    fn update_target(&mut self, target: Target, has_tokens: bool, now: Ms) {
         let before = self.target.replace(target);
         if before != Some(target) {
             self.target_since = now;
+            // A server and its token endpoint fail separately, so this can be a second failure.
+            let has_lockout = [before, Some(target)]
+                .iter()
+                .any(|it| matches!(it, Some(Target::LockedOut(_))));
+            self.is_repeated |= has_tokens && has_lockout && self.since < now;
         }
         if [before, Some(target)]
             .iter()
@@ -308,9 +345,11 @@ impl Watch {
 const fn condition(target: Target, connected: u8) -> Condition {
     match target {
         Target::Healthy | Target::Flapping(..) => Condition::Healthy,
-        Target::Stopped | Target::Hanging | Target::Erroring | Target::Unavailable => {
-            Condition::Down(Scope::Server)
-        }
+        Target::Stopped
+        | Target::Hanging
+        | Target::Erroring
+        | Target::Unavailable
+        | Target::LockedOut(_) => Condition::Down(Scope::Server),
         Target::ToolFailing => Condition::Down(Scope::Tool),
         Target::Failing(_) => Condition::Impaired(Scope::Server),
         // The only connected agent cannot tell a regional fault from an outage.

@@ -4,7 +4,7 @@ use verdict::Ask;
 
 use super::{Event, World};
 use crate::coordinator::{Request, Upload};
-use crate::history::Target;
+use crate::history::{Login, Target};
 use crate::truth::Link;
 use crate::{Ms, SECOND, agents};
 
@@ -73,9 +73,21 @@ impl World {
             }
             return;
         }
-        let mut seen = agents::probe(server.target, agent, ask, self.rng.u8(..100), now);
+        // The last token outlasts its issuer.
+        let target = server
+            .issuer_down_since
+            .map_or(server.target, |_| Target::Healthy);
+        let mut seen = agents::probe(target, agent, ask, self.rng.u8(..100), now);
         seen.seq = self.sequence;
         let has_failed = agents::has_failed(&seen);
+        if server.login == Login::Challenged && !has_failed {
+            seen.outcome = agents::probe(Target::LockedOut(401), agent, ask, 0, now).outcome;
+        }
+        // For a monitor that has seen nothing better, a refusal can be the usual answer.
+        let is_refused = server.target.refuses() || matches!(server.target, Target::LockedOut(_));
+        if is_refused && !self.oracle.has_worked(monitor) {
+            server.succeeded_at = now;
+        }
         if has_failed {
             server.failed_probes += 1;
         } else if server.target != Target::ToolFailing {
@@ -113,7 +125,7 @@ impl World {
 
     pub(super) fn end_probe(&mut self, monitor: usize, agent: usize, upload: Upload) {
         let prober = &mut self.probers[monitor][agent];
-        if let Some(pause) = agents::pause(&upload.seen) {
+        if let Some(pause) = agents::pause(&upload.seen, self.truth.interval()) {
             prober.limited_until = self.now + pause;
         }
         match self.truth.agents[agent] {

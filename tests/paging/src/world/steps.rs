@@ -1,7 +1,7 @@
 //! Applies the steps of a history. A step that is impossible in the present state has no effect.
 
 use super::{Event, Prober, World};
-use crate::history::{Channel, Destination, Route, Step, Target};
+use crate::history::{Channel, Destination, Login, Route, Step, Target};
 use crate::oracle::{Silence, Violation};
 use crate::truth::{ChannelSettings, Link, Monitor};
 use crate::{Ms, SECOND};
@@ -120,6 +120,26 @@ impl World {
     pub(super) fn set_target(&mut self, monitor: usize, target: Target) {
         let Some(server) = self.truth.monitors.get_mut(monitor) else {
             return;
+        };
+        let is_lockout = matches!(target, Target::LockedOut(_));
+        let is_issuer_down = is_lockout && server.login == Login::Tokens;
+        // The checks of a token endpoint are probes too.
+        server.failed_probes += u32::from(is_issuer_down);
+        if server.issuer_down_since.is_some() && !is_issuer_down {
+            server.succeeded_at = self.now + 1;
+        }
+        server.issuer_down_since =
+            is_issuer_down.then(|| server.issuer_down_since.unwrap_or(self.now));
+        // A challenge hides whatever is behind it.
+        let is_hidden = is_lockout
+            || matches!(
+                target,
+                Target::ToolFailing | Target::Reworded | Target::Slow
+            );
+        let target = if is_hidden && server.login == Login::Challenged {
+            Target::Healthy
+        } else {
+            target
         };
         if let Target::Flapping(down, up) = target {
             server.target = Target::Healthy;

@@ -21,6 +21,7 @@ pub(super) async fn build(
 ) -> anyhow::Result<Arc<Incidents>> {
     let incidents = Incidents::load(Sources {
         store: parts.store.clone(),
+        access: parts.access.clone(),
         status: parts.monitors.status.clone(),
         assignments: parts.scheduling.assignments.clone(),
         fleet: parts.agents.fleet.clone(),

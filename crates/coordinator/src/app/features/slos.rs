@@ -13,6 +13,7 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Arc<Slos>> {
     let slos = Slos::load(Sources {
         store: parts.store.clone(),
         resources: parts.resources.clone(),
+        access: parts.access.clone(),
         status: parts.monitors.status.clone(),
         budgets: parts.scheduling.budgets.clone(),
     });

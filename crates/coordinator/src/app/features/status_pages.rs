@@ -17,6 +17,7 @@ pub(super) async fn build(
     let sources = Sources {
         store: parts.store.clone(),
         resources: Arc::clone(parts.resources),
+        access: parts.access.clone(),
         status: parts.monitors.status.clone(),
         maintenance: Arc::clone(&parts.monitors.maintenance.schedule),
         incidents: Arc::clone(incidents),

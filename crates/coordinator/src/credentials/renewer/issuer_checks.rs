@@ -3,11 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use auth::internal::TokenEndpoint;
 use auth::renewal::Ms;
 use futures_util::future::Either;
 use model::MonitorId;
+use serde_json::Value;
+use store::{Store as _, StoreError, Transaction};
 
 use super::{Renewer, now};
+use crate::base::table::{OnCorrupt, Table};
+use crate::credentials::entry::Entry;
 use crate::credentials::issuer_check::{self, Checked};
 use crate::credentials::managed::ManagedCredential;
 use crate::credentials::token_source;
@@ -18,6 +23,9 @@ pub(super) const CHECK_INTERVAL: Ms = 20_000;
 const FIRST_CHECK_RETRY_DELAY: Ms = 600_000;
 /// Maximum number of checks in flight. Half of them may be first checks.
 const MAX_CHECKS: usize = 256;
+
+/// The endpoints that have passed a check, by monitor name.
+const ENDPOINTS: Table<Value> = Table::named("token-endpoints", OnCorrupt::Ignore);
 
 /// The monitors that share a check, each with the version of its credential.
 type Group = Vec<(MonitorId, u64)>;
@@ -75,7 +83,33 @@ impl Renewer {
         self.checks.spawn(async move { (group, check.await) });
     }
 
-    pub(super) fn handle_check(&mut self, (group, checked): FinishedCheck) {
+    /// Returns the endpoint that passed a check before the coordinator started.
+    pub(super) async fn stored_endpoint(
+        &self,
+        id: &MonitorId,
+        entry: &Entry,
+    ) -> Result<Option<TokenEndpoint>, StoreError> {
+        // The tokens are discarded whenever the settings change.
+        if entry.record.is_none() {
+            return self.forget_endpoint(id).await.map(|()| None);
+        }
+        let row = ENDPOINTS.get(&self.store, id.as_str()).await?;
+        Ok(row.and_then(TokenEndpoint::from_json))
+    }
+
+    pub(super) async fn forget_endpoint(&self, id: &MonitorId) -> Result<(), StoreError> {
+        if ENDPOINTS.get(&self.store, id.as_str()).await?.is_some() {
+            self.store_endpoint(id, None).await?;
+        }
+        Ok(())
+    }
+
+    async fn store_endpoint(&self, id: &MonitorId, row: Option<&Value>) -> Result<(), StoreError> {
+        let transaction = ENDPOINTS.write(Transaction::new(), id.as_str(), row)?;
+        self.store.commit(transaction).await.map(drop)
+    }
+
+    pub(super) async fn handle_check(&mut self, (group, checked): FinishedCheck) {
         let at = now();
         for (id, version) in group {
             let is_current =
@@ -85,8 +119,16 @@ impl Renewer {
             };
             match &checked {
                 Checked::Up(endpoint) => {
-                    managed.endpoint.get_or_insert_with(|| endpoint.clone());
+                    let before = managed.endpoint.as_ref().and_then(|it| it.usual);
+                    let own = managed.endpoint.get_or_insert_with(|| endpoint.clone());
+                    own.usual = endpoint.usual;
+                    let row = (before != own.usual).then(|| own.to_json());
                     self.credentials.record_check(&id, None, at);
+                    if row.is_some()
+                        && let Err(error) = self.store_endpoint(&id, row.as_ref()).await
+                    {
+                        tracing::warn!(%error, monitor = %id, "failed to store the token endpoint");
+                    }
                 }
                 Checked::Down(_) if managed.endpoint.is_none() => {}
                 Checked::Down(problem) => self.credentials.record_check(&id, Some(problem), at),

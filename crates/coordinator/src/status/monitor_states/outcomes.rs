@@ -72,9 +72,7 @@ impl MonitorStates {
             state.mesh.handle_failure(agent, hosting, now);
         }
         let evaluations = evaluator.evaluations();
-        let status = record.detail.as_ref().map_or(0, |it| it.http_status);
-        let status = u16::try_from(status).unwrap_or(0);
-        evaluator.handle_response(agent, &seen, status, &state.mesh, now);
+        evaluator.handle_response(agent, &seen, status(record), &state.mesh, now);
         let is_unchanged = evaluator.evaluations() == evaluations
             && record.answerer.is_none()
             && !evaluator.has_output()
@@ -186,4 +184,15 @@ fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> See
         retry_after: retry_after.map(|seconds| u64::from(seconds) * 1000),
         ..Seen::default()
     }
+}
+
+/// Returns the HTTP status for the evaluator, which takes a 429 as possibly meant for everybody.
+fn status(record: &v1::ProbeOutcome) -> u16 {
+    let detail = record
+        .detail
+        .as_ref()
+        .filter(|it| !it.text.contains(model::internal::QUOTA_MARK));
+    detail
+        .and_then(|it| it.http_status.try_into().ok())
+        .unwrap_or(0)
 }

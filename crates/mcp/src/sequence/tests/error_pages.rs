@@ -81,7 +81,25 @@ fn firewall_blocks_and_bot_challenges_stay_refusals() {
             "<html>This service is disabled in your country",
             Reason::WafChallenge,
         ),
-        (403, "error code: 1010", Reason::Forbidden),
+        (403, "error code: 1010", Reason::WafChallenge),
+        (
+            403,
+            r#"{"message":"Your IP address is not allowed"}"#,
+            Reason::WafChallenge,
+        ),
+        (403, "<html><script>solve()</script>", Reason::WafChallenge),
+        // Nothing in these pages is about the caller.
+        (403, "<html>No permission for slack-bot", Reason::Forbidden),
+        (
+            403,
+            "<html><h1>403 Forbidden</h1><hr>nginx",
+            Reason::Forbidden,
+        ),
+        (
+            403,
+            "<html>Your client does not have permission to get URL",
+            Reason::Forbidden,
+        ),
         (429, "error code: 1015", Reason::RateLimited),
         (
             403,
@@ -102,4 +120,31 @@ fn firewall_blocks_and_bot_challenges_stay_refusals() {
     let challenge = [("x-vercel-mitigated", "challenge")];
     let run = run(plan(), |_| raw(429, &challenge, ""));
     assert_eq!(run.failure().1, Reason::WafChallenge);
+}
+
+#[test]
+fn a_429_says_whether_it_states_a_quota() {
+    for (header, body, has_quota) in [
+        (("ratelimit-policy", "10;w=60"), "", true),
+        (("x-rate-limit-remaining", "0"), "", true),
+        (("retry-after", "0"), "", true),
+        (
+            ("server", "uvicorn"),
+            "Rate limit exceeded: 5 per 1 minute",
+            true,
+        ),
+        (("server", "nginx"), "Too Many Requests", false),
+    ] {
+        let run = run(plan(), |_| raw(429, &[header], body));
+        assert_eq!(run.failure().1, Reason::RateLimited);
+        assert_eq!(
+            detail(&run).contains(model::internal::QUOTA_MARK),
+            has_quota,
+            "{header:?}"
+        );
+    }
+    let run = run(plan(), |_| {
+        raw(429, &[("content-type", "text/html")], "Rate exceeded.")
+    });
+    assert_eq!(run.failure().1, Reason::Client4xx);
 }

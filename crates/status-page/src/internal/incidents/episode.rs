@@ -1,6 +1,6 @@
 //! The periods in which a monitor's target was unavailable.
 
-use api_types::incidents::{Incident, IncidentKind, IncidentMember, MemberState};
+use api_types::incidents::{Incident, IncidentKind, IncidentMember, IncidentSeverity, MemberState};
 use model::verdict::Verdict;
 use verdict::Ms;
 
@@ -101,7 +101,10 @@ impl<'a> Episode<'a> {
                 (from..until).contains(&ms(entry.at)) && unavailable(verdict).is_some()
             })
         };
-        overlaps && failure(incident, member).is_some() || is_measured(incident) && is_recorded()
+        // A lockout has no verdict of its own.
+        let has_paged = is_measured(incident) && incident.severity == IncidentSeverity::Critical;
+        overlaps && (has_paged || failure(incident, member).is_some())
+            || is_measured(incident) && is_recorded()
     }
 
     /// Ends an episode that has no current evidence, because a person closed its incident at `at`.

@@ -123,3 +123,38 @@ fn flags_a_refused_credential_that_used_to_work() {
         assert_eq!(last.why.contains(words), is_flagged, "{}", last.why);
     }
 }
+
+#[test]
+fn a_barrier_must_stop_every_probe() {
+    for (reason, status, rule) in [
+        (Reason::DnsBlockedAddr, 0, "2e"),
+        (Reason::RateLimited, 429, "4b"),
+    ] {
+        for stopped in [2, 3] {
+            let mut world = World::new(3, |_, _| Behavior::Healthy);
+            world.run(60 * SECOND);
+            for seq in 0..15 {
+                let (agent, now) = (format!("agent-{}", seq % 3), (61 + 3 * seq) * SECOND);
+                let outcome = if seq % 3 < stopped {
+                    failed(Step::Initialize, reason)
+                } else {
+                    Outcome::Ok
+                };
+                let seen = Seen {
+                    began: now,
+                    seq,
+                    outcome,
+                    ..Seen::default()
+                };
+                let (evaluator, mesh) = (&mut world.evaluator, &world.mesh);
+                evaluator.handle_response(&agent, &seen, status, mesh, now);
+                evaluator.handle_attestation(&agent, seq, Attested::Full, mesh, now);
+            }
+            assert_eq!(
+                world.evaluator.standing.evidence.rule == rule,
+                stopped == 3,
+                "{reason} {stopped}"
+            );
+        }
+    }
+}

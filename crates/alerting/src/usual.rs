@@ -1,0 +1,75 @@
+//! Compares a refusal with what the server usually says to its monitor.
+
+use incident::internal::access::{Access, Answer, Credential, is_refusal, is_serving};
+use model::Reason;
+use model::verdict::Verdict;
+use verdict::Transition;
+use verdict::internal::{RULE_BLOCKED_ADDRESS, RULE_TOTAL_LIMIT, RULE_UNSTEADY_CHALLENGE};
+
+/// Returns whether probes succeeded at a transition. A partial fault can be declared without any.
+#[must_use]
+pub fn shows_success(it: &Transition) -> bool {
+    is_serving(it.verdict) && (it.verdict != Verdict::Partial || it.evidence.independent_ok > 0)
+}
+
+/// Returns whether the meaning of a transition depends on the earlier ones.
+#[must_use]
+pub fn needs_history(it: &Transition) -> bool {
+    is_refusal(it.verdict) || it.evidence.rule == RULE_BLOCKED_ADDRESS
+}
+
+/// Describes a monitor's access at `current`, apart from deploys. `past` has the transitions up to
+/// that one, newest first. `is_unproven` is set if their successes had another URL or credential.
+#[must_use]
+pub fn access(
+    current: &Transition,
+    past: &[Transition],
+    credential: Credential,
+    is_unproven: bool,
+) -> Access {
+    let success = past.iter().position(shows_success);
+    let has_worked = shows_success(current) || success.is_some() && !is_unproven;
+    let answer = if has_worked || !needs_history(current) {
+        Answer::Other
+    } else {
+        answer(current, &past[..success.unwrap_or(past.len())], &credential)
+    };
+    Access {
+        has_worked,
+        credential,
+        is_near_deploy: false,
+        is_total_limit: current.evidence.rule == RULE_TOTAL_LIMIT,
+        answer,
+    }
+}
+
+fn answer(current: &Transition, past: &[Transition], credential: &Credential) -> Answer {
+    let is_challenge = |it: &Transition| {
+        let reason = it.reason.as_deref().and_then(|it| it.parse().ok());
+        *credential == Credential::Absent
+            && matches!(reason, Some(Reason::AuthRequired | Reason::AuthMalformed))
+    };
+    let is_failure = |it: &Transition| {
+        matches!(it.verdict, Verdict::Outage | Verdict::Partial)
+            || [RULE_UNSTEADY_CHALLENGE, RULE_BLOCKED_ADDRESS].contains(&&*it.evidence.rule)
+    };
+    let Some(failure) = past.iter().position(is_failure) else {
+        return Answer::Other;
+    };
+    let was_challenged = past[failure..].iter().any(is_challenge);
+    // A refusal that has only ever followed an outage may be a part of it, unless no other is known.
+    let is_same = |it: &Transition| it.reason == current.reason;
+    let first = past.iter().rfind(|it| is_refusal(it.verdict));
+    let is_usual = first.is_some_and(is_same)
+        || past[failure..]
+            .iter()
+            .any(|it| is_same(it) && it.previous == Verdict::AuthWalled);
+    match (is_challenge(current), is_failure(current)) {
+        (true, true) => Answer::Unsteady,
+        (true, false) if was_challenged => Answer::UsualChallenge,
+        (true, false) => Answer::Usual,
+        (false, true) if was_challenged => Answer::Unreachable,
+        (false, false) if is_usual => Answer::Usual,
+        (false, _) => Answer::Other,
+    }
+}

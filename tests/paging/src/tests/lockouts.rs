@@ -1,0 +1,61 @@
+//! Refusals, judged by the usual answer. [`play`] also checks the SLO and the status page.
+
+use super::{fleets, play};
+use crate::Channel::PagerA;
+use crate::Destination::PagerDuty;
+use crate::Step::{Acknowledge, Restart, Set};
+use crate::Target::{Erroring, Forbidding, Healthy, LockedOut, RateLimiting};
+use crate::{Login, Setup, Slo};
+
+#[test]
+fn a_lockout_pages_once_and_is_downtime() {
+    for fleet in fleets() {
+        for (login, target, pages) in [
+            (Login::None, LockedOut(401), 1),
+            (Login::None, LockedOut(403), 1),
+            (Login::None, LockedOut(429), 1),
+            (Login::Tokens, LockedOut(404), 1),
+            (Login::None, Forbidding, 0),
+            (Login::None, RateLimiting, 0),
+        ] {
+            let setup = Setup {
+                login,
+                slo: Slo::New,
+                ..fleet
+            };
+            let steps = [
+                (300, Set(0, target)),
+                (400, Restart(10)),
+                (400, Set(0, Healthy)),
+            ];
+            let report = play(setup, &steps);
+            let found = (report.pages(PagerDuty(0)), report.public_incidents);
+            assert_eq!(found, (pages, pages), "{target:?} {setup:?}");
+        }
+    }
+}
+
+#[test]
+fn the_return_of_the_usual_challenge_is_a_recovery() {
+    let steps = [
+        (300, Set(0, Erroring)),
+        (150, Acknowledge(PagerA)),
+        (10, Restart(10)),
+        (60, Set(0, Healthy)),
+        (900, Set(0, Erroring)),
+    ];
+    for fleet in fleets() {
+        let report = play(
+            Setup {
+                login: Login::Challenged,
+                ..fleet
+            },
+            &steps,
+        );
+        assert_eq!(
+            (report.pages(PagerDuty(0)), report.public_incidents),
+            (2, 2),
+            "{fleet:?}"
+        );
+    }
+}
