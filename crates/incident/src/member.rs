@@ -167,7 +167,8 @@ impl Member {
         if active.is_none() || !is_unknown || member.verdict == seen.verdict {
             member.details = condition.details.clone();
         }
-        if rank(seen.verdict) >= rank(member.worst.0) {
+        // A lockout and a mere refusal share a verdict, and differ in severity.
+        if (rank(seen.verdict), condition.severity) >= (rank(member.worst.0), member.severity) {
             member.worst = (seen.verdict, condition.details.clone());
         }
         member.monitor.clone_from(&seen.monitor);

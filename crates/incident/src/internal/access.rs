@@ -156,6 +156,7 @@ impl Access {
         let pages = model::internal::pages_on_refusal(&change.monitor.labels);
         let is_refused = is_refusal(change.verdict);
         let [mut seen, mesh] = change.observations();
+        let hosting = seen.hosting().to_owned();
         if let Some(lockout) = lockout {
             let condition = self.condition(lockout, &seen);
             let (name, details) = (&seen.subject.name, &condition.details);
@@ -171,6 +172,8 @@ impl Access {
                 "fails some requests".clone_into(&mut condition.details.headline);
             } else if !self.has_worked {
                 condition.keeps_severity = self.answer == Answer::Other;
+                // It lasts until an edit, so it must not share an alert with a passing refusal.
+                condition.group = Group::Key(format!("setup {hosting}"));
                 SETUP_HEADLINE.clone_into(&mut condition.details.headline);
                 condition.details.summary +=
                     ". No probe has succeeded with this URL and credential, so check them";

@@ -112,7 +112,9 @@ impl Evaluator {
                 .run
                 .take()
                 .is_some_and(|it| it.rule == RULE_TOTAL_LIMIT && !it.is_proven);
-            let doubt = barrier.doubt.saturating_sub(1) + DOUBT_PER_RUN * u8::from(is_broken);
+            // Only a success shows that the limit lets some probes through.
+            let is_leaky = is_broken && reason.is_none();
+            let doubt = barrier.doubt.saturating_sub(1) + DOUBT_PER_RUN * u8::from(is_leaky);
             barrier.doubt = doubt.min(MAX_DOUBT);
             return;
         };

@@ -4,7 +4,7 @@ use super::{fleets, play};
 use crate::Channel::PagerA;
 use crate::Destination::PagerDuty;
 use crate::Step::{Acknowledge, Restart, Set};
-use crate::Target::{Erroring, Forbidding, Healthy, LockedOut, RateLimiting};
+use crate::Target::{Erroring, Forbidding, Hanging, Healthy, LockedOut, RateLimiting, Stopped};
 use crate::{Login, Setup, Slo};
 
 #[test]
@@ -58,4 +58,36 @@ fn the_return_of_the_usual_challenge_is_a_recovery() {
             "{fleet:?}"
         );
     }
+}
+
+#[test]
+fn a_late_timeout_does_not_delay_the_page_for_a_total_limit() {
+    let setup = Setup {
+        agents: 2,
+        interval: 60,
+        ..Setup::PLAIN
+    };
+    let report = play(
+        setup,
+        &[(132, Set(1, Hanging)), (28, Set(1, LockedOut(429)))],
+    );
+    assert_eq!(report.pages(PagerDuty(1)), 1);
+}
+
+#[test]
+fn a_setup_mistake_stays_out_of_the_alert_of_another_monitor() {
+    let setup = Setup {
+        login: Login::Challenged,
+        ..Setup::PLAIN
+    };
+    let steps = [
+        (1, Set(1, Forbidding)),
+        (120, Set(1, Stopped)),
+        (120, Set(1, Healthy)),
+    ];
+    let report = play(setup, &steps);
+    assert_eq!(
+        (report.pages(PagerDuty(0)), report.pages(PagerDuty(1))),
+        (0, 1)
+    );
 }
