@@ -6,6 +6,7 @@ mod access;
 mod backup;
 mod bad_inputs;
 mod browser;
+mod chains;
 mod channels;
 mod cluster;
 mod compatibility;

@@ -354,12 +354,14 @@ fn tests_cited_by_the_security_page_exist() {
 }
 
 #[test]
-fn unsafe_code_is_confined_to_one_module() {
+fn unsafe_code_is_confined_to_its_modules() {
     for file in files(&root().join("crates"), &["rs"]) {
         let text = std::fs::read_to_string(&file).unwrap();
         let expects = text.contains("expect(unsafe_code");
         let within = file.parent().unwrap();
-        let may = file.ends_with("dial/src/tcp_info.rs") || within.ends_with("dial/src/tcp_info");
+        let may = file.ends_with("x509/src/aws_lc.rs")
+            || file.ends_with("dial/src/tcp_info.rs")
+            || within.ends_with("dial/src/tcp_info");
         assert!(!expects || may, "{} uses unsafe code", file.display());
     }
 }

@@ -61,6 +61,7 @@ pub(crate) fn outcome(
         ..Default::default()
     };
     convert::outcome_into(&report.outcome, &mut record);
+    rpc::internal::attach_lifetime(&mut record, report);
     if report.outcome != Outcome::Ok {
         record.detail = Some(detail(report));
     } else if trace.is_some() {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use model::report::CertificateFault as Fault;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, Error};
-use x509::internal::{Host, Unsupported};
+use x509::internal::{Client, Rejection, RejectionKind, Unsupported};
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::oid_registry::OID_PKIX_ACCESS_DESCRIPTOR_CA_ISSUERS;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
@@ -93,13 +93,21 @@ pub(crate) fn diagnosis(
         .collect();
     let path = path(&own, &sent);
     let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-    let is_trusted = match common_time(&path, seconds) {
+    let is_trusted = || match common_time(&path, seconds) {
         Some(then) => trusts(intermediates, then),
         // The validity periods do not overlap, so trust cannot be checked. Report only the dates.
         None => true,
     };
     let mut found: Vec<(Fault, String)> = leaf_validity_fault(&own, seconds).into_iter().collect();
-    if !is_trusted {
+    if let Some(rejection) = Rejection::of(&error) {
+        let fault = match rejection.kind {
+            RejectionKind::RootExpired => Fault::IntermediateExpired,
+            RejectionKind::RootNotYetValid => Fault::IntermediateNotYetValid,
+            RejectionKind::Namesake => Fault::AuthorityUnknown,
+            RejectionKind::Invalid => Fault::Malformed,
+        };
+        found.push((fault, model::text::line(&rejection.to_string(), MAX_TEXT)));
+    } else if !is_trusted() {
         let (fault, description) = trust_fault(&path);
         // If there is another cause, keep only the text before the colon, so that all fits on one
         // line.
@@ -114,6 +122,7 @@ pub(crate) fn diagnosis(
     found.extend(
         path[1..]
             .iter()
+            .filter(|cert| Rejection::of(&error).is_none() || !is_self_issued(cert))
             .filter_map(|cert| intermediate_validity_fault(cert, seconds)),
     );
     found.extend(wrong_name(leaf, &own, name));
@@ -185,13 +194,6 @@ fn common_time(path: &[&X509Certificate<'_>], now: i64) -> Option<UnixTime> {
     }
     let then = u64::try_from(now.clamp(begin, end)).ok()?;
     Some(UnixTime::since_unix_epoch(Duration::from_secs(then)))
-}
-
-/// Returns `true` if `now` is within the certificate's validity period.
-pub(crate) fn is_valid_at(der: &CertificateDer<'_>, now: UnixTime) -> bool {
-    let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-    X509Certificate::from_der(der)
-        .is_ok_and(|(_, cert)| leaf_validity_fault(&cert, seconds).is_none())
 }
 
 fn leaf_validity_fault(own: &X509Certificate<'_>, now: i64) -> Option<(Fault, String)> {
@@ -286,7 +288,7 @@ fn wrong_name(
     own: &X509Certificate<'_>,
     name: &ServerName<'_>,
 ) -> Option<(Fault, String)> {
-    x509::internal::verify_host(leaf, Host::Https(name)).err()?;
+    x509::internal::verify_host(leaf, name, Client::Https).err()?;
     let mut names = crate::verify::names(own);
     if names.is_empty() {
         names = x509::internal::common_names(leaf);

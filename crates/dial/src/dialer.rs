@@ -125,7 +125,7 @@ impl Dialer {
     /// Fails if a CA certificate is unusable.
     pub fn trusting(self, roots: &Roots) -> Result<Self, SetupError> {
         Ok(Self {
-            tls: self.tls.trusting(roots)?,
+            tls: self.tls.trusting(roots),
             ..self
         })
     }

@@ -1,5 +1,5 @@
 //! Reads the kernel's statistics of a connection (`TCP_INFO`) and its ICMP errors
-//! ([`undelivered`]). This is the only module with `unsafe` code.
+//! ([`undelivered`]). This is the crate's only module with `unsafe` code.
 
 #[cfg(target_os = "linux")]
 pub mod undelivered;

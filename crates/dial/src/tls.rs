@@ -70,13 +70,6 @@ pub(crate) struct TlsClient {
 
 impl TlsClient {
     pub(crate) fn new(options: &TlsOptions) -> Result<Self, SetupError> {
-        let mut roots = RootCertStore::empty();
-        let system = rustls_native_certs::load_native_certs();
-        roots.add_parsable_certificates(system.certs.iter().cloned());
-        if roots.is_empty() {
-            // A minimal container image has no CA store.
-            roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
-        }
         let mut extra_certificates = Vec::new();
         for path in &options.extra_roots {
             let bad = |problem: String| SetupError::Roots {
@@ -88,7 +81,9 @@ impl TlsClient {
             let before = extra_certificates.len();
             for cert in certs {
                 let cert = cert.map_err(|e| bad(e.to_string()))?;
-                roots.add(cert.clone()).map_err(|e| bad(e.to_string()))?;
+                RootCertStore::empty()
+                    .add(cert.clone())
+                    .map_err(|e| bad(e.to_string()))?;
                 extra_certificates.push(cert);
             }
             if extra_certificates.len() == before {
@@ -97,7 +92,7 @@ impl TlsClient {
         }
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let identity = options.client.as_ref().map(Identity::open);
-        let trust = Trust::new(&provider, roots, system.certs.into(), extra_certificates)?;
+        let trust = Trust::new(provider.signature_verification_algorithms).with(extra_certificates);
         Ok(Self {
             provider,
             trust: Arc::new(trust),
@@ -124,15 +119,11 @@ impl TlsClient {
     }
 
     /// Returns a copy that also trusts these CAs.
-    pub(crate) fn trusting(&self, additional: &Roots) -> Result<Self, SetupError> {
-        let roots = additional.join(&self.trust.roots);
-        let roots = roots.map_err(|error| SetupError::Tls(error.to_string()))?;
-        let listed = [&self.trust.listed[..], additional.certificates()].concat();
-        let system = Arc::clone(&self.trust.system);
-        Ok(Self {
-            trust: Arc::new(Trust::new(&self.provider, roots, system, listed)?),
+    pub(crate) fn trusting(&self, additional: &Roots) -> Self {
+        Self {
+            trust: Arc::new(self.trust.with(additional.certificates().to_vec())),
             ..self.clone()
-        })
+        }
     }
 
     /// Initialises the random number generator. The first call seeds it from CPU jitter, which

@@ -2,97 +2,79 @@
 
 use std::sync::Arc;
 
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::ServerCertVerifier as _;
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
-use x509::internal::{Chain, Host};
-
-use crate::diagnose;
-use crate::options::SetupError;
+use x509::internal::{Chain, Client, Trusted, Verified};
 
 /// The trusted CAs.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Trust {
-    webpki: Arc<WebPkiServerVerifier>,
-    pub(crate) roots: Arc<RootCertStore>,
-    /// The certificates of the system's store.
-    pub(crate) system: Arc<[CertificateDer<'static>]>,
-    /// The certificates that the user listed.
-    pub(crate) listed: Vec<CertificateDer<'static>>,
+    certificates: Trusted,
+    /// Mozilla's CAs, for a minimal container image that has no store. They are only names and keys,
+    /// which AWS-LC cannot use.
+    built_in: Option<Arc<RootCertStore>>,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Trust {
-    /// `roots` contains both `system` and `listed`.
-    pub(crate) fn new(
-        provider: &Arc<CryptoProvider>,
-        roots: RootCertStore,
-        system: Arc<[CertificateDer<'static>]>,
-        listed: Vec<CertificateDer<'static>>,
-    ) -> Result<Self, SetupError> {
-        let roots = Arc::new(roots);
-        let webpki =
-            WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(provider));
-        let webpki = webpki.build();
-        Ok(Self {
-            webpki: webpki.map_err(|error| SetupError::Tls(error.to_string()))?,
-            roots,
-            system,
-            listed,
-            algorithms: provider.signature_verification_algorithms,
-        })
+    /// Trusts the system's CAs.
+    pub(crate) fn new(algorithms: WebPkiSupportedAlgorithms) -> Self {
+        let certificates = Trusted::default().with(rustls_native_certs::load_native_certs().certs);
+        let built_in = || Arc::new(webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect());
+        Self {
+            built_in: certificates.is_empty().then(built_in),
+            certificates,
+            algorithms,
+        }
     }
 
-    /// Verifies a chain as webpki does, and otherwise as OpenSSL does. In the second case, returns
-    /// a description of what webpki rejects.
+    /// Returns a copy that also trusts these certificates.
+    pub(crate) fn with(&self, more: Vec<CertificateDer<'static>>) -> Self {
+        Self {
+            certificates: self.certificates.clone().with(more),
+            ..self.clone()
+        }
+    }
+
+    /// Verifies a chain. Returns `None` for a valid one that leads to a built-in CA.
     pub(crate) fn verify(
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         now: UnixTime,
-    ) -> Result<Option<String>, Error> {
-        let mut deviation = None;
-        if let Err(error) = self.verify_strictly(leaf, intermediates, name, now) {
-            let chain = Chain {
-                leaf,
-                intermediates,
-                host: Host::Https(name),
-                now,
-                algorithms: self.algorithms.all,
-            };
-            let trusted = self.listed.iter().chain(self.system.iter());
-            deviation = Some(x509::internal::reconsider(error, chain, trusted)?);
-        }
-        x509::internal::check_server_key(leaf)?;
-        Ok(deviation)
-    }
-
-    /// Verifies with webpki, and also accepts a server certificate that the user has listed as a CA.
-    ///
-    /// `openssl req -x509` creates certificates with `CA:TRUE`. webpki rejects such a certificate
-    /// from a server even if it is a trusted root. Accepting it is safe, because the holder of its
-    /// key could issue a regular server certificate anyway.
-    fn verify_strictly(
-        &self,
-        leaf: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        now: UnixTime,
-    ) -> Result<(), Error> {
-        let webpki = &self.webpki;
-        match webpki.verify_server_cert(leaf, intermediates, name, &[], now) {
-            // rustls reports a CA certificate that is used as a server certificate as `Other`.
-            Err(Error::InvalidCertificate(CertificateError::Other(_)))
-                if self.listed.iter().any(|it| it == leaf) && diagnose::is_valid_at(leaf, now) =>
-            {
-                rustls::client::verify_server_name(&ParsedCertificate::try_from(leaf)?, name)
+    ) -> Result<Option<Verified>, Error> {
+        let chain = Chain {
+            leaf,
+            intermediates,
+            host: Some(name),
+            client: Client::Https,
+            now,
+        };
+        let verified = match (
+            x509::internal::verify(chain, &self.certificates),
+            &self.built_in,
+        ) {
+            (Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)), Some(roots)) => {
+                let (parsed, algorithms) =
+                    (ParsedCertificate::try_from(leaf)?, self.algorithms.all);
+                verify_server_cert_signed_by_trust_anchor(
+                    &parsed,
+                    roots,
+                    intermediates,
+                    now,
+                    algorithms,
+                )?;
+                verify_server_name(&parsed, name)?;
+                None
             }
-            verified => verified.map(drop),
-        }
+            (verified, _) => Some(verified?),
+        };
+        x509::internal::check_server_key(leaf)?;
+        Ok(verified)
     }
 }
 
@@ -180,7 +162,7 @@ mod tests {
         ];
         for (what, presented, named, faults) in table {
             let tls = match named {
-                Some(named) => system.trusting(&named.pem().parse().unwrap()).unwrap(),
+                Some(named) => system.trusting(&named.pem().parse().unwrap()),
                 None => system.clone(),
             };
             let found = match handshake(&tls, presented, &key).await {
@@ -190,7 +172,7 @@ mod tests {
             assert_eq!(found, faults, "{what}");
         }
         // The certificate is public, so the server must also prove that it has the key.
-        let tls = system.trusting(&good.pem().parse().unwrap()).unwrap();
+        let tls = system.trusting(&good.pem().parse().unwrap());
         assert!(handshake(&tls, &good, &other).await.is_err());
     }
 }

@@ -2,12 +2,13 @@
 
 use std::sync::{Arc, OnceLock};
 
+use model::Severity;
 use model::report::{Certificate, CertificateFault};
 use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
-use x509::internal::Unsupported;
+use x509::internal::{Rejection, RejectionKind, Remarks, Unsupported};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
@@ -37,9 +38,9 @@ pub(crate) struct Verification {
     pub(crate) refused: Option<Error>,
 }
 
-/// The first certificate chain that a dialer accepted only by the rules of OpenSSL.
+/// The first certificate chain that a dialer accepted and some clients would reject.
 #[derive(Debug, Clone, Default)]
-pub struct Deviation(Arc<OnceLock<String>>);
+pub struct Deviation(Arc<OnceLock<Remarks>>);
 
 impl Deviation {
     /// Starts to record for `dialer` and its future clones.
@@ -49,8 +50,28 @@ impl Deviation {
 
     /// Returns what stricter clients reject about the chain, if there was such a chain.
     #[must_use]
-    pub fn description(&self) -> Option<&str> {
-        self.0.get().map(String::as_str)
+    pub fn description(&self) -> Option<(Severity, String)> {
+        let Remarks {
+            deviations,
+            missing,
+        } = self.0.get()?;
+        Some(if deviations.is_empty() {
+            let missing = missing.join(", ");
+            (
+                Severity::Note,
+                format!(
+                    "Python 3.13 and later reject the chain by default, because it lacks {missing}"
+                ),
+            )
+        } else {
+            let found = deviations.join(" and ");
+            (
+                Severity::Degrade,
+                format!(
+                    "the certificate {found}; the SDK clients accept this, but stricter clients do not"
+                ),
+            )
+        })
     }
 }
 
@@ -110,7 +131,9 @@ impl ServerCertVerifier for Recorder {
             verify(intermediates, at).map_or_else(|error| has_path(&error), |_| true)
         };
         let verified = verify(intermediates, now);
-        if verified.as_ref().map_or_else(has_path, |_| true) {
+        if let Ok(Some(verified)) = &verified {
+            seen.path_not_after = Some(verified.not_after);
+        } else if verified.as_ref().map_or_else(has_path, |_| true) {
             seen.path_not_after = diagnose::path_expiry(end_entity, intermediates, now, &trusts);
         }
         let verified = verified.map_err(|error| {
@@ -122,8 +145,10 @@ impl ServerCertVerifier for Recorder {
             diagnosis.error
         });
         *self.seen.lock() = seen;
-        if let (Some(description), Some(deviation)) = (verified?, &self.deviation) {
-            deviation.0.get_or_init(|| description);
+        if let (Some(verified), Some(deviation)) = (verified?, &self.deviation)
+            && verified.remarks != Remarks::default()
+        {
+            deviation.0.get_or_init(|| verified.remarks);
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -156,6 +181,7 @@ impl ServerCertVerifier for Recorder {
 /// Returns `true` for the errors that arise only after a path to a trusted CA was found.
 fn has_path(error: &Error) -> bool {
     Unsupported::of(error).is_some()
+        || Rejection::of(error).is_some_and(|it| it.kind == RejectionKind::RootNotYetValid)
         || matches!(
             error,
             Error::InvalidCertificate(

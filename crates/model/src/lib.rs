@@ -38,6 +38,7 @@ pub mod hosting;
 pub mod instance;
 pub mod json;
 pub mod json_schema;
+mod lifetime;
 pub mod monitor;
 pub mod outcome;
 pub mod period;
@@ -65,6 +66,7 @@ pub mod internal {
     }
 
     pub use crate::client::marks::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
+    pub use crate::lifetime::certificate_lifetime;
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};

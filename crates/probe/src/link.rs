@@ -177,7 +177,7 @@ impl Link {
         }
         drivers.shutdown().await;
         Facts {
-            deviation: self.deviation.description().map(str::to_owned),
+            deviation: self.deviation.description(),
             fallback: self.fallback.description().map(str::to_owned),
             ..self.state().observer.facts()
         }

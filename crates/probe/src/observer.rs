@@ -27,7 +27,7 @@ pub(crate) struct Facts {
     pub(crate) instances: Vec<String>,
     pub(crate) alt_svc: Vec<Alternative>,
     /// What strict clients reject about a certificate that was verified by the rules of OpenSSL.
-    pub(crate) deviation: Option<String>,
+    pub(crate) deviation: Option<(model::Severity, String)>,
     /// The addresses that failed before another one accepted a connection.
     pub(crate) fallback: Option<String>,
 }

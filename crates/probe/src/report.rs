@@ -220,11 +220,9 @@ fn examine(probed: &mut Probed, comparison: &Comparison) {
         let days = probed.plan.expect.certificate_days;
         check_certificates(connection, days, probed.wall, sequence);
     }
-    if let Some(deviation) = &probed.facts.deviation {
-        let detail =
-            format!("{deviation}; the SDK clients accept this, but stricter clients do not");
+    if let Some((severity, detail)) = &probed.facts.deviation {
         let findings = sequence.findings_mut();
-        findings.violate_mildly(CheckId::NetTls, Severity::Degrade, Step::Close, detail);
+        findings.violate_mildly(CheckId::NetTls, *severity, Step::Close, detail);
     }
     check_health(probed.health.as_ref(), sequence);
     comparison.examine(sequence.findings_mut());
@@ -346,9 +344,7 @@ fn check_certificates(
 /// Returns the warning margin in seconds, based on the lifetime of the certificate that expires at
 /// `end`.
 fn margin(chain: &[Certificate], end: i64) -> i64 {
-    let first = chain.iter().filter(|item| item.not_after == end);
-    let lifetimes = first.map(|item| end.saturating_sub(item.not_before));
-    lifetimes.min().map_or(CERTIFICATE_MARGIN, |lifetime| {
+    model::internal::certificate_lifetime(chain, end).map_or(CERTIFICATE_MARGIN, |lifetime| {
         CERTIFICATE_MARGIN.min(lifetime / 3)
     })
 }

@@ -5,6 +5,7 @@
 //! or removed. A test enforces this by comparing `proto/` with the committed descriptor set.
 
 pub mod convert;
+mod lifetime;
 pub mod limits;
 mod probe_spec;
 mod response;
@@ -12,6 +13,7 @@ mod response;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::lifetime::{attach_lifetime, lifetime_of};
     pub use crate::probe_spec::{decode_probe, encode_probe};
     pub use crate::response::{
         attach_response, failure_key, finding_of, response_of, without_response,

@@ -5,15 +5,13 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::sign::SingleCertAndKey;
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio_postgres_rustls::MakeRustlsConnect;
-use x509::internal::{Chain, Host, verify_tls12_signature, verify_tls13_signature};
+use x509::internal::{Chain, Client, Trusted, verify_tls12_signature, verify_tls13_signature};
 
 use crate::OpenError;
 use crate::database_url::invalid;
@@ -155,7 +153,7 @@ impl TlsSettings {
     }
 
     /// Returns the trusted CAs, or `None` if the server's certificate is not to be verified.
-    fn load_roots(&self) -> Result<Option<Roots>, OpenError> {
+    fn load_roots(&self) -> Result<Option<Trusted>, OpenError> {
         let file = self.roots.as_deref().filter(|_| !self.names_system_roots());
         let certificates = match (self.mode(), file) {
             (Mode::Disable, _) | (Mode::Prefer | Mode::Require, None) => return Ok(None),
@@ -164,17 +162,13 @@ impl TlsSettings {
                 rustls_native_certs::load_native_certs().certs
             }
         };
-        let mut store = RootCertStore::empty();
-        store.add_parsable_certificates(certificates.iter().cloned());
-        if store.is_empty() {
+        let trusted = Trusted::default().with(certificates);
+        if trusted.is_empty() {
             return Err(invalid(
                 "no CA certificate is trusted; set sslrootcert to the file of the CA's certificate",
             ));
         }
-        Ok(Some(Roots {
-            store,
-            certificates,
-        }))
+        Ok(Some(trusted))
     }
 }
 
@@ -194,16 +188,9 @@ fn read_certificates(
     )))
 }
 
-/// The trusted CAs, in the forms that rustls and `x509` need.
-#[derive(Debug)]
-struct Roots {
-    store: RootCertStore,
-    certificates: Vec<CertificateDer<'static>>,
-}
-
 #[derive(Debug)]
 struct Verifier {
-    roots: Option<Roots>,
+    roots: Option<Trusted>,
     checks_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -220,32 +207,14 @@ impl ServerCertVerifier for Verifier {
         let Some(roots) = &self.roots else {
             return Ok(ServerCertVerified::assertion());
         };
-        let algorithms = self.algorithms.all;
-        let strict = ParsedCertificate::try_from(end_entity).and_then(|parsed| {
-            let store = &roots.store;
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                store,
-                intermediates,
-                now,
-                algorithms,
-            )?;
-            if self.checks_name {
-                verify_server_name(&parsed, server_name)?;
-            }
-            Ok(())
-        });
-        if let Err(error) = strict {
-            let host = self.checks_name.then_some(Host::Libpq(server_name));
-            let chain = Chain {
-                leaf: end_entity,
-                intermediates,
-                host: host.unwrap_or(Host::Any),
-                now,
-                algorithms,
-            };
-            x509::internal::reconsider(error, chain, &roots.certificates)?;
-        }
+        let chain = Chain {
+            leaf: end_entity,
+            intermediates,
+            host: self.checks_name.then_some(server_name),
+            client: Client::Libpq,
+            now,
+        };
+        x509::internal::verify(chain, roots)?;
         Ok(ServerCertVerified::assertion())
     }
 

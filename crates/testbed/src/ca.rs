@@ -89,6 +89,7 @@ impl Ca {
         let owned: Vec<String> = names.iter().map(|&name| name.to_owned()).collect();
         let mut params = CertificateParams::new(owned).context("invalid certificate name")?;
         let now = now()?;
+        params.use_authority_key_identifier_extension = true;
         let (from, to) = match flaw {
             Flaw::None => (now - DAY, now + 90 * DAY),
             Flaw::Expired => (now - 30 * DAY, now - DAY),

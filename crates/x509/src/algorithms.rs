@@ -1,47 +1,42 @@
-//! Recognises the keys and signatures that OpenSSL accepts and rustls cannot verify.
+//! Recognises the keys and signatures that OpenSSL accepts, and those of them that Parallax lacks.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use rustls::pki_types::SignatureVerificationAlgorithm;
+use rustls::pki_types::alg_id;
 use rustls::{CertificateError, Error, OtherError};
 use x509_parser::asn1_rs::{FromDer as _, Oid};
 
 use crate::der;
-use crate::parts::{AUTHORITY_KEY_ID, Parts, SUBJECT_KEY_ID};
+use crate::parts::Parts;
 
 /// The sizes of the RSA keys that rustls verifies, in bits. Python rejects smaller ones too.
 const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 /// The smallest elliptic curve point that Python accepts, in bytes: two coordinates of 224 bits.
 const MIN_POINT_BYTES: usize = 56;
+/// Ed25519 and ML-DSA, which have one identifier for both keys and signatures.
+const MODERN: [&str; 4] = [
+    "1.3.101.112",
+    "2.16.840.1.101.3.4.3.17",
+    "2.16.840.1.101.3.4.3.18",
+    "2.16.840.1.101.3.4.3.19",
+];
 /// The start of the object identifiers of SHA-2 and SHA-3.
 const NIST_HASH: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 
 /// A certificate that may be valid, but exceeds what Parallax can verify.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("the certificate {limit}, which Parallax cannot verify; reissue it with {fix}")]
+#[error(
+    "the certificate {limit}, which Parallax cannot verify; reissue it with ECDSA P-256 and SHA-256"
+)]
 pub struct Unsupported {
     limit: String,
-    fix: &'static str,
 }
 
 impl Unsupported {
     /// `limit` is a phrase that follows "the certificate".
     pub(crate) const fn algorithm(limit: String) -> Self {
-        let fix = "ECDSA P-256 and SHA-256";
-        Self { limit, fix }
-    }
-
-    /// Returns the limit if webpki gave up on a path because of its length.
-    pub(crate) fn depth(error: &Error) -> Option<Self> {
-        let Error::InvalidCertificate(CertificateError::Other(other)) = error else {
-            return None;
-        };
-        let cause = other.0.downcast_ref();
-        matches!(cause, Some(webpki::Error::MaximumPathDepthExceeded)).then(|| Self {
-            limit: "has more than six intermediates".to_owned(),
-            fix: "a shorter chain",
-        })
+        Self { limit }
     }
 
     /// Returns the limit that `error` stands for, if any.
@@ -123,25 +118,34 @@ fn identifier(algorithm: &[u8]) -> Option<String> {
     Some(id.to_id_string())
 }
 
-/// Returns the family and the name of a signature algorithm that OpenSSL accepts. SHA-1 and MD5 are
-/// absent, because Node.js and Python reject them.
-fn signature(algorithm: &[u8]) -> Option<(Family, &'static str)> {
+/// Returns the family of a signature algorithm that OpenSSL accepts, and its name if AWS-LC may lack it.
+/// SHA-1 and MD5 are absent, because Node.js and Python reject them.
+fn signature(algorithm: &[u8]) -> Option<(Family, Option<&'static str>)> {
     let id = identifier(algorithm)?;
     let (arc, number) = id.rsplit_once('.')?;
     let has_strong_hash = || algorithm.windows(NIST_HASH.len()).any(|it| it == NIST_HASH);
     Some(match (arc, number.parse::<u8>().ok()?) {
         ("1.2.840.113549.1.1", 10) if has_strong_hash() => {
-            (Family::RsaPss, "RSA-PSS and uncommon parameters")
+            let common = [
+                alg_id::RSA_PSS_SHA256,
+                alg_id::RSA_PSS_SHA384,
+                alg_id::RSA_PSS_SHA512,
+            ];
+            let is_common = common
+                .iter()
+                .any(|it| Some(&**it) == der::content(algorithm));
+            (
+                Family::RsaPss,
+                (!is_common).then_some("RSA-PSS and uncommon parameters"),
+            )
         }
-        ("1.2.840.113549.1.1", 11..=13) => (Family::Rsa, "RSA"),
-        ("1.2.840.113549.1.1", 14) => (Family::Rsa, "RSA and SHA-224"),
-        ("1.2.840.113549.1.1", 15 | 16) => (Family::Rsa, "RSA and a truncated SHA-512"),
-        ("1.2.840.10045.4.3", 1) => (Family::Ecdsa, "ECDSA and SHA-224"),
-        ("1.2.840.10045.4.3", 2..=4) => (Family::Ecdsa, "ECDSA on an uncommon curve"),
-        ("2.16.840.1.101.3.4.3", 1..=8) => (Family::Dsa, "DSA"),
-        ("2.16.840.1.101.3.4.3", 9..=12) => (Family::Ecdsa, "ECDSA and SHA-3"),
-        ("2.16.840.1.101.3.4.3", 13..=16) => (Family::Rsa, "RSA and SHA-3"),
-        ("1.3.101", 113) => (Family::Ed448, "Ed448"),
+        ("1.2.840.113549.1.1", 11..=14) => (Family::Rsa, None),
+        ("1.2.840.113549.1.1", 15 | 16) => (Family::Rsa, Some("RSA and a truncated SHA-512")),
+        ("1.2.840.10045.4.3", 1..=4) => (Family::Ecdsa, None),
+        ("2.16.840.1.101.3.4.3", 1..=8) => (Family::Dsa, Some("DSA")),
+        ("2.16.840.1.101.3.4.3", 9..=12) => (Family::Ecdsa, Some("ECDSA and SHA-3")),
+        ("2.16.840.1.101.3.4.3", 13..=16) => (Family::Rsa, Some("RSA and SHA-3")),
+        ("1.3.101", 113) => (Family::Ed448, Some("Ed448")),
         _ => return None,
     })
 }
@@ -152,34 +156,33 @@ pub(crate) fn unsupported_key(leaf: &Parts<'_>) -> Option<Unsupported> {
     Some(Unsupported::algorithm(format!("has {key}")))
 }
 
-/// Returns the limit if `issuer` may have signed `subject`, but none of `supported` can verify that.
+fn is_modern(algorithm: &[u8]) -> bool {
+    identifier(algorithm).is_some_and(|it| MODERN.contains(&&*it))
+}
+
+pub(crate) fn has_strong_key(parts: &Parts<'_>) -> bool {
+    Key::of(parts).is_some()
+        || der::members(parts.key).is_some_and(|it| it.first().is_some_and(|it| is_modern(it)))
+}
+
+pub(crate) fn has_strong_signature(parts: &Parts<'_>) -> bool {
+    signature(parts.algorithm).is_some() || is_modern(parts.algorithm)
+}
+
+/// Explains a signature that AWS-LC did not verify. Returns `None` if it must be wrong.
 pub(crate) fn unsupported_signature(
     subject: &Parts<'_>,
     issuer: &Parts<'_>,
-    supported: &[&dyn SignatureVerificationAlgorithm],
 ) -> Option<Unsupported> {
-    if subject.issuer != issuer.subject || names_another_key(subject, issuer) == Some(true) {
-        return None;
-    }
-    let (key, (family, name)) = (Key::of(issuer)?, signature(subject.algorithm)?);
+    let (key, (family, uncommon)) = (Key::of(issuer)?, signature(subject.algorithm)?);
     if family != key.family && (family, key.family) != (Family::RsaPss, Family::Rsa) {
         return None;
     }
-    let is_supported = supported.iter().any(|it| {
-        *it.public_key_alg_id() == *key.algorithm
-            && Some(&*it.signature_alg_id()) == der::content(subject.algorithm)
-    });
-    let name = key
-        .unsupported()
-        .or((!is_supported).then(|| name.to_owned()))?;
+    let curves = [alg_id::ECDSA_P256, alg_id::ECDSA_P384, alg_id::ECDSA_P521];
+    let is_other_curve = family == Family::Ecdsa && !curves.iter().any(|it| **it == *key.algorithm);
+    let uncommon = uncommon.or(is_other_curve.then_some("ECDSA on an uncommon curve"));
+    let name = key.unsupported().or(uncommon.map(str::to_owned))?;
     Some(Unsupported::algorithm(format!(
         "chain is signed with {name}"
     )))
-}
-
-/// Returns whether the key identifiers show that `subject` has another issuer of the same name.
-fn names_another_key(subject: &Parts<'_>, issuer: &Parts<'_>) -> Option<bool> {
-    let fields = der::members(subject.extension(AUTHORITY_KEY_ID)?)?;
-    let named = fields.into_iter().find(|field| field[0] == 0x80)?;
-    Some(der::content(named)? != der::content(issuer.extension(SUBJECT_KEY_ID)?)?)
 }

@@ -2,8 +2,6 @@
 
 use x509_parser::asn1_rs::{Any, FromDer as _};
 
-pub(crate) const BOOLEAN: u8 = 0x01;
-pub(crate) const OCTET_STRING: u8 = 0x04;
 pub(crate) const OID: u8 = 0x06;
 pub(crate) const SEQUENCE: u8 = 0x30;
 
@@ -52,7 +50,7 @@ mod tests {
             (201, &[4, 0x81, 0xc9]),
             (256, &[4, 0x82, 1, 0]),
         ] {
-            let encoded = element(OCTET_STRING, &vec![7; length]);
+            let encoded = element(4, &vec![7; length]);
             assert_eq!(&encoded[..head.len()], head);
             assert_eq!(content(&encoded).map(<[u8]>::len), Some(length));
         }

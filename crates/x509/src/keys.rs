@@ -7,16 +7,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{DigitallySignedStruct, Error};
 
 use crate::algorithms;
-use crate::parts::Parts;
-
-/// Returns a certificate with the same key that rustls can parse.
-fn bare(certificate: &CertificateDer<'_>) -> CertificateDer<'static> {
-    let Some(mut parts) = Parts::parse(certificate) else {
-        return certificate.clone().into_owned();
-    };
-    parts.extensions.clear();
-    parts.encode()
-}
+use crate::parts::{Parts, bare};
 
 /// Like [`CertifiedKey::from_der`], for a certificate of any version. The chain is sent unchanged.
 ///

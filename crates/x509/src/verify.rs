@@ -1,24 +1,27 @@
-//! Verifies a rewritten chain with webpki.
+//! Verifies a chain with AWS-LC, and corrects the result where OpenSSL's would differ.
 
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::pki_types::{
-    AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, UnixTime,
+use aws_lc_sys::{
+    X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID, X509_V_ERR_CERT_SIGNATURE_FAILURE,
+    X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_INVALID_CA, X509_V_ERR_INVALID_PURPOSE,
+    X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT,
+    X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
 };
-use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, Error, RootCertStore};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{CertificateError, Error};
+use x509_parser::extensions::ParsedExtension as Extension;
 
 use crate::algorithms::{self, Unsupported};
-use crate::names::{self, Host};
+use crate::aws_lc::{self, Validation};
+use crate::names::{Client, verify_host};
 use crate::parts::Parts;
-use crate::rewrite::{self, Path};
-use crate::usage;
+use crate::rejection::RejectionKind::{Invalid, Namesake, RootExpired, RootNotYetValid};
+use crate::remarks::Remarks;
+use crate::trusted::Trusted;
 
 /// The maximum number of a server's intermediates that are considered.
 const MAX_INTERMEDIATES: usize = 16;
-/// An `AlgorithmIdentifier` from the example arc 2.999 (ITU-T X.660), and an empty key of that type.
-/// They replace the algorithm and the key of a signature that is not to be verified.
-const SKIPPED_ALGORITHM: &[u8] = &[0x30, 4, 6, 2, 0x88, 0x37];
-const SKIPPED_KEY: &[u8] = &[0x30, 9, 0x30, 4, 6, 2, 0x88, 0x37, 3, 1, 0];
+/// The object identifier of `proxyCertInfo` (RFC 3820).
+const PROXY: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 1, 14];
 
 /// A server's certificates, and what they must satisfy.
 #[derive(Debug, Clone, Copy)]
@@ -27,200 +30,217 @@ pub struct Chain<'a> {
     pub leaf: &'a CertificateDer<'a>,
     /// The other certificates that it sent.
     pub intermediates: &'a [CertificateDer<'a>],
-    /// The host that the certificate must name.
-    pub host: Host<'a>,
+    /// The host that the certificate must name, if that is checked.
+    pub host: Option<&'a ServerName<'a>>,
+    /// Whose rules apply.
+    pub client: Client,
     /// The time at which the certificates must be valid.
     pub now: UnixTime,
-    /// The signature algorithms of the crypto provider.
-    pub algorithms: &'a [&'a dyn SignatureVerificationAlgorithm],
 }
 
-/// Verifies a chain that webpki rejected with `error`, by the rules of OpenSSL. Returns a sentence
-/// that describes how the valid chain deviates from the rules of webpki.
+/// A valid chain.
+#[derive(Debug, Clone)]
+pub struct Verified {
+    /// The earliest expiry in the path, including its root, in seconds since the Unix epoch.
+    pub not_after: i64,
+    /// What some clients reject about it.
+    pub remarks: Remarks,
+}
+
+/// Verifies a chain by the rules of OpenSSL at security level 2.
 ///
 /// # Errors
 /// Fails if the chain is invalid, and with [`Unsupported`] if a part of it remains unverified.
-/// The host is checked last, so an error about the name implies that the chain has no other fault.
-pub fn reconsider<'a, 'b: 'a>(
-    error: Error,
-    chain: Chain<'a>,
-    trusted: impl IntoIterator<Item = &'a CertificateDer<'b>>,
-) -> Result<String, Error> {
-    let Some(mut path) = gather(chain, trusted) else {
-        return Err(error);
-    };
-    let mut deviations = rewrite::rewrite(&mut path, chain.host);
-    let leaf = &path.leaf;
-    let is_listed = |root: &Parts<'_>| root.original == leaf.original;
-    let verified = if leaf.issuer == leaf.subject && path.roots.iter().any(is_listed) {
-        if deviations.is_empty() {
-            deviations.push("is self-signed with an uncommon algorithm");
-        }
-        verify_listed(leaf, chain)
-    } else {
-        let Path {
-            intermediates,
-            roots,
-            ..
-        } = &mut path;
-        intermediates.retain(|it| it.version == 3 && usage::may_issue(it));
-        roots.retain(|root| usage::is_usable_root(root, intermediates, chain.now));
-        if deviations.is_empty() {
-            Err(error)
-        } else {
-            verify_path(&path, chain, &[])
-        }
-    };
-    if let Err(error) = verified {
-        let limit = skip_unsupported_signatures(&mut path, chain);
-        let limit = limit.filter(|_| verify_path(&path, chain, &[&Skip]).is_ok());
-        let depth = Unsupported::depth(&error).filter(|_| !path.roots.is_empty());
-        let limit = limit.or(depth).ok_or(error)?;
-        names::verify_host(chain.leaf, chain.host)?;
+/// An error about a date or the name implies that no other fault was found.
+pub fn verify(chain: Chain<'_>, trusted: &Trusted) -> Result<Verified, Error> {
+    let now = i64::try_from(chain.now.as_secs()).unwrap_or(i64::MAX);
+    let mut sent = vec![Parts::parse(chain.leaf).ok_or(CertificateError::BadEncoding)?];
+    sent.extend(
+        chain
+            .intermediates
+            .iter()
+            .take(MAX_INTERMEDIATES)
+            .filter_map(|it| Parts::parse(it)),
+    );
+    let trusted = trusted.candidates(&sent);
+    if trusted.is_empty() {
+        return Err(CertificateError::UnknownIssuer.into());
+    }
+    // AWS-LC finds a self-signed certificate that may not sign others only as a partial chain.
+    let is_root = |it: &Parts<'_>| it.names_as_issuer(it);
+    let is_partial =
+        is_root(&sent[0]) || chain.client == Client::Https && !trusted.iter().any(is_root);
+    let [others, anchors] =
+        [&sent[1..], &trusted].map(|all| Vec::from_iter(all.iter().map(|it| it.original)));
+    let validation = aws_lc::validate(chain.leaf, &others, &anchors, is_partial, now);
+    let validation = validation.ok_or(CertificateError::BadEncoding)?;
+    let known: Vec<&Parts<'_>> = sent.iter().chain(&trusted).collect();
+    let path = validation
+        .path
+        .iter()
+        .map(|der| known.iter().copied().find(|it| it.original == *der));
+    let path = path.collect::<Option<Vec<_>>>().filter(|it| !it.is_empty());
+    let path = path.ok_or(CertificateError::BadEncoding)?;
+
+    let limit = check_faults(&validation, &path, &known)?;
+    check_omissions(&path)?;
+    check_dates(&path, now)?;
+    let uses_common_name = chain
+        .host
+        .map(|host| verify_host(chain.leaf, host, chain.client))
+        .transpose()?;
+    if let Some(limit) = limit {
         return Err(limit.into());
     }
-    names::verify_host(chain.leaf, chain.host)?;
-    Ok(format!("the certificate {}", deviations.join(" and ")))
-}
-
-/// Parses the server's certificates, and the trusted ones that they name as issuers.
-fn gather<'a, 'b: 'a>(
-    chain: Chain<'a>,
-    trusted: impl IntoIterator<Item = &'a CertificateDer<'b>>,
-) -> Option<Path<'a>> {
-    let leaf = Parts::parse(chain.leaf)?;
-    let intermediates = chain.intermediates.iter().take(MAX_INTERMEDIATES);
-    let intermediates: Vec<_> = intermediates.filter_map(|it| Parts::parse(it)).collect();
-    let sent = std::iter::once(&leaf).chain(&intermediates);
-    let issuers: Vec<_> = sent
-        .map(|it| (it.issuer, names::canonical(it.issuer)))
-        .collect();
-    let roots = trusted.into_iter().filter_map(|it| Parts::parse(it));
-    let roots = roots.filter(|root| {
-        let subject = names::canonical(root.subject);
-        (issuers.iter()).any(|(raw, it)| *raw == root.subject || (it.is_some() && *it == subject))
+    // A renewed copy of a CA takes over when the one in the path expires.
+    let ends = path[1..].iter().filter_map(|own| {
+        let copies = known
+            .iter()
+            .filter(|it| (it.key, it.subject, it.issuer) == (own.key, own.subject, own.issuer));
+        let copies = copies.filter(|it| !is_root(it) || anchors.contains(&it.original));
+        copies.map(|it| it.not_after()).max()
     });
-    Some(Path {
-        roots: roots.collect(),
-        leaf,
-        intermediates,
+    Ok(Verified {
+        not_after: ends.fold(path[0].not_after(), i64::min),
+        remarks: Remarks::of(&path, uses_common_name == Some(true)),
     })
 }
 
-/// Verifies a self-signed certificate that is itself trusted. Its signature proves nothing more.
-fn verify_listed(leaf: &Parts<'_>, chain: Chain<'_>) -> Result<(), Error> {
-    let mut path = Path {
-        leaf: leaf.clone(),
-        intermediates: Vec::new(),
-        roots: vec![leaf.clone()],
+/// Fails with the first real fault that AWS-LC found. Returns what it could not verify, if anything.
+fn check_faults(
+    validation: &Validation<'_>,
+    path: &[&Parts<'_>],
+    known: &[&Parts<'_>],
+) -> Result<Option<Unsupported>, Error> {
+    let top = path.len() - 1;
+    let invalid = |code, depth: usize| {
+        Invalid.of(
+            path[depth.min(top)],
+            &format!("is rejected: {}", aws_lc::describe(code)),
+        )
     };
-    path.leaf.algorithm = SKIPPED_ALGORITHM;
-    path.roots[0].key = SKIPPED_KEY;
-    verify_path(&path, chain, &[&Skip])
-}
-
-/// Marks the signatures that cannot be verified for [`Skip`]. Returns the first such limit.
-fn skip_unsupported_signatures(path: &mut Path<'_>, chain: Chain<'_>) -> Option<Unsupported> {
-    let issuers = [&path.intermediates[..], &path.roots].concat();
-    let (mut first, mut skipped) = (None, Vec::new());
-    for subject in std::iter::once(&mut path.leaf).chain(&mut path.intermediates) {
-        let original = subject.clone();
-        for issuer in &issuers {
-            let limit = algorithms::unsupported_signature(&original, issuer, chain.algorithms);
-            if limit.is_some() {
-                first = first.or(limit);
-                subject.algorithm = SKIPPED_ALGORITHM;
-                skipped.push(issuer.original);
+    let explain_signature = |depth: usize| {
+        let limit = algorithms::unsupported_signature(path[depth], path[depth + 1]);
+        limit.ok_or_else(|| {
+            Namesake.of(
+                path[depth],
+                "has a wrong signature; its CA may have been replaced by one of the same name",
+            )
+        })
+    };
+    let mut limit = None;
+    for &(code, depth) in &validation.faults {
+        match code {
+            X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT
+            | X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
+            | X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT
+            | X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN => return Err(missing_issuer(path[top], known)),
+            // `check_dates` also covers a validation that was abandoned.
+            X509_V_ERR_CERT_HAS_EXPIRED | X509_V_ERR_CERT_NOT_YET_VALID => {}
+            X509_V_ERR_INVALID_CA | X509_V_ERR_INVALID_PURPOSE
+                if depth > 0 && depth == top && is_unmarked_root(path[top]) => {}
+            X509_V_ERR_CERT_SIGNATURE_FAILURE if depth < top => {
+                limit = Some(explain_signature(depth)?)
             }
+            _ => return Err(invalid(code, depth)),
         }
     }
-    for issuer in path.intermediates.iter_mut().chain(&mut path.roots) {
-        if skipped.contains(&issuer.original) {
-            issuer.key = SKIPPED_KEY;
-        }
+    let Some((code, depth)) = validation.fatal else {
+        return Ok(limit);
+    };
+    // AWS-LC gives up at a key that it does not know, before it has verified any signature.
+    for depth in
+        (0..top).filter(|it| !aws_lc::is_signed_by(path[*it].original, path[it + 1].original))
+    {
+        limit = Some(explain_signature(depth)?);
     }
-    first
+    let limit = limit.or_else(|| algorithms::unsupported_key(path[0]));
+    limit.map(Some).ok_or_else(|| invalid(code, depth))
 }
 
-/// Verifies everything but the host, with the chain's algorithms and `more`.
-fn verify_path(
-    path: &Path<'_>,
-    chain: Chain<'_>,
-    more: &[&dyn SignatureVerificationAlgorithm],
-) -> Result<(), Error> {
-    let sent = std::iter::once(&path.leaf).chain(&path.intermediates);
-    let originals: Vec<_> = sent.map(|it| (it.encode_signed(), it.signed)).collect();
-    let over_originals = chain.algorithms.iter().map(|algorithm| OverOriginal {
-        algorithm: *algorithm,
-        originals: &originals,
-    });
-    let over_originals: Vec<_> = over_originals.collect();
-    let mut algorithms = more.to_vec();
-    for algorithm in &over_originals {
-        algorithms.push(algorithm);
+/// Explains why a path ends at `last`. AWS-LC passes over an unsuitable issuer without a word.
+fn missing_issuer(last: &Parts<'_>, known: &[&Parts<'_>]) -> Error {
+    let may_not_sign =
+        |it: &Extension<'_>| matches!(it, Extension::KeyUsage(it) if !it.key_cert_sign());
+    match known
+        .iter()
+        .find(|it| last.names_as_issuer(it) && !last.names_as_issuer(last))
+    {
+        Some(issuer) if issuer.has(may_not_sign) => Invalid.of(
+            issuer,
+            "may not sign certificates: its keyUsage lacks keyCertSign",
+        ),
+        Some(_) => Namesake.of(
+            last,
+            "names another key or serial number than its CA has; that CA may have been reissued",
+        ),
+        None => CertificateError::UnknownIssuer.into(),
     }
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(path.roots.iter().map(Parts::encode));
-    let intermediates: Vec<_> = path.intermediates.iter().map(Parts::encode).collect();
-    verify_server_cert_signed_by_trust_anchor(
-        &ParsedCertificate::try_from(&path.leaf.encode())?,
-        &roots,
-        &intermediates,
-        chain.now,
-        &algorithms,
-    )?;
-    if usage::may_serve(&path.leaf) {
-        Ok(())
+}
+
+/// OpenSSL lets `keyCertSign` stand in for `basicConstraints` in a trusted certificate.
+fn is_unmarked_root(root: &Parts<'_>) -> bool {
+    matches!(root.parsed.basic_constraints(), Ok(None))
+        && root.has(|it| matches!(it, Extension::KeyUsage(it) if it.key_cert_sign()))
+        && root
+            .parsed
+            .extended_key_usage()
+            .is_ok_and(|it| it.is_none_or(|it| it.value.server_auth))
+}
+
+/// Makes the checks that OpenSSL has and AWS-LC lacks.
+fn check_omissions(path: &[&Parts<'_>]) -> Result<(), Error> {
+    for (depth, it) in path.iter().enumerate() {
+        let below = path[..depth]
+            .iter()
+            .skip(1)
+            .filter(|it| it.issuer != it.subject)
+            .count();
+        let is_exceeded = |it: &Extension<'_>| matches!(it, Extension::BasicConstraints(it) if it.path_len_constraint.is_some_and(|max| below > max as usize));
+        let problem = if !algorithms::has_strong_key(it) {
+            "has a key that is too weak; use RSA with 2048 bits or ECDSA P-256"
+        } else if depth + 1 < path.len() && !algorithms::has_strong_signature(it) {
+            "has a signature that is too weak, such as one with SHA-1; sign it with SHA-256"
+        } else if it.has(is_exceeded) {
+            "is rejected: path length constraint exceeded"
+        } else if it
+            .parsed
+            .iter_extensions()
+            .any(|it| it.oid.as_bytes() == PROXY)
+        {
+            "is a proxy certificate"
+        } else {
+            continue;
+        };
+        return Err(Invalid.of(it, problem));
+    }
+    Ok(())
+}
+
+fn check_dates(path: &[&Parts<'_>], now: i64) -> Result<(), Error> {
+    if let [_, .., root] = path {
+        let validity = &root.parsed.validity;
+        if now > root.not_after() {
+            return Err(RootExpired.of(
+                root,
+                &format!("is the trusted CA, and expired on {}", validity.not_after),
+            ));
+        } else if now < root.not_before() {
+            return Err(RootNotYetValid.of(
+                root,
+                &format!(
+                    "is the trusted CA, and is not valid before {}",
+                    validity.not_before
+                ),
+            ));
+        }
+    }
+    if path.iter().any(|it| now > it.not_after()) {
+        Err(CertificateError::Expired.into())
+    } else if path.iter().any(|it| now < it.not_before()) {
+        Err(CertificateError::NotValidYet.into())
     } else {
-        Err(CertificateError::InvalidPurpose.into())
-    }
-}
-
-/// Verifies the signature of a rewritten certificate over the bytes that its issuer signed.
-#[derive(Debug)]
-struct OverOriginal<'a> {
-    algorithm: &'a dyn SignatureVerificationAlgorithm,
-    /// The signed part of each certificate, rewritten and as it was received.
-    originals: &'a [(Vec<u8>, &'a [u8])],
-}
-
-impl SignatureVerificationAlgorithm for OverOriginal<'_> {
-    fn verify_signature(
-        &self,
-        key: &[u8],
-        message: &[u8],
-        signature: &[u8],
-    ) -> Result<(), InvalidSignature> {
-        let mut originals = self.originals.iter();
-        let found = originals.find(|(rewritten, _)| rewritten == message);
-        let (_, original) = found.ok_or(InvalidSignature)?;
-        self.algorithm.verify_signature(key, original, signature)
-    }
-
-    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.algorithm.public_key_alg_id()
-    }
-
-    fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        self.algorithm.signature_alg_id()
-    }
-}
-
-/// Passes the signatures that are marked as skipped, so that webpki checks the rest of a path.
-#[derive(Debug)]
-struct Skip;
-
-impl SignatureVerificationAlgorithm for Skip {
-    fn verify_signature(&self, _: &[u8], _: &[u8], _: &[u8]) -> Result<(), InvalidSignature> {
         Ok(())
-    }
-
-    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.signature_alg_id()
-    }
-
-    fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        AlgorithmIdentifier::from_slice(&SKIPPED_ALGORITHM[2..])
     }
 }
 

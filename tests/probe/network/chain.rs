@@ -148,12 +148,12 @@ async fn wrong_name_is_reported_with_other_faults() {
 /// The relevant expiry is that of the trusted path, not that of extra certificates sent with it.
 #[tokio::test]
 async fn expiry_is_taken_from_the_trusted_path() {
-    // The root expires in two days, but clients do not check the expiry of a trust anchor.
-    let ca = Ca::ending(2).unwrap();
+    // The root expires first. OpenSSL checks it whether or not the server sends it.
+    let ca = Ca::ending(45).unwrap();
     let file = trust(&ca);
     for (chain, presented, sent) in [
         (Chain::Whole, 59, 2),
-        (Chain::WithRoot, 1, 3),
+        (Chain::WithRoot, 44, 3),
         (Chain::CrossSignedExpired, -2, 3),
     ] {
         let site = ca.chained(&["127.0.0.1"], chain).unwrap();
@@ -170,7 +170,7 @@ async fn expiry_is_taken_from_the_trusted_path() {
             [presented, presented + 1].contains(&days(tls.earliest_not_after)),
             "{chain:?}"
         );
-        assert!([59, 60].contains(&days(tls.path_not_after)), "{chain:?}");
+        assert!([44, 45].contains(&days(tls.path_not_after)), "{chain:?}");
         assert_eq!(tls.chain.len(), sent, "{chain:?}");
         assert_eq!(tls.faults, [], "{chain:?}");
     }

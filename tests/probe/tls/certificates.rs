@@ -21,9 +21,7 @@ const DEGRADED: [(&str, &str); 5] = [
     ("intermediate with policies", "critical policy"),
 ];
 /// The cases that the probe cannot verify, and words of the cause.
-const INCONCLUSIVE: [(&str, &str); 5] = [
-    ("seven intermediates", "six intermediates"),
-    ("signed with sha224", "SHA-224"),
+const INCONCLUSIVE: [(&str, &str); 3] = [
     ("root with ed448", "Ed448"),
     ("key pss", "RSA-PSS key"),
     ("TLS 1.3 with secp521r1", "P-521"),
@@ -45,7 +43,49 @@ fn works(mut client: Command, servers: &BTreeMap<String, String>) -> Vec<bool> {
 }
 
 fn assert_causes(reports: &BTreeMap<&str, Report>) {
-    assert_eq!(reports["usual"].outcome, Outcome::Ok);
+    for name in ["usual", "seven intermediates", "signed with sha224"] {
+        assert_eq!(reports[name].outcome, Outcome::Ok, "{name}");
+    }
+    let note = reports["usual"]
+        .checks
+        .iter()
+        .find(|it| it.id == CheckId::NetTls);
+    let note = note.unwrap().detail.clone().unwrap();
+    assert!(
+        note.contains("Python 3.13") && note.ends_with("lacks keyUsage in a CA"),
+        "{note}"
+    );
+    for (name, reason, cause) in [
+        (
+            "version 1, expired root",
+            Reason::TlsCertExpired,
+            "trusted CA",
+        ),
+        (
+            "version 1, root is no CA",
+            Reason::TlsCertUntrusted,
+            "invalid CA",
+        ),
+        (
+            "version 1, wrongly signed",
+            Reason::TlsCertUntrusted,
+            "wrong signature",
+        ),
+        (
+            "version 1, intermediate may not sign",
+            Reason::TlsCertUntrusted,
+            "keyCertSign",
+        ),
+        ("signed with sha1", Reason::TlsCertUntrusted, "SHA-1"),
+        ("root with rsa1024", Reason::TlsCertUntrusted, "too weak"),
+    ] {
+        assert_eq!(reports[name].outcome.reason(), Some(reason), "{name}");
+        assert!(
+            reports[name].summary.contains(cause),
+            "{}",
+            reports[name].summary
+        );
+    }
     for (name, cause) in DEGRADED {
         let (report, checks) = (&reports[name], vec![CheckId::NetTls]);
         assert_eq!(report.outcome, Outcome::Degraded { checks }, "{name}");

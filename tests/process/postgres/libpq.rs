@@ -19,6 +19,7 @@ const CERTIFICATES: &str = r#"
     new middle middle -out middle.csr; sign middle root -extfile ca.ext
     new v1 localhost -out v1.csr; sign v1 root
     new chain localhost -out chain.csr; sign chain middle; cat middle.crt >> chain.crt
+    new second db/CN=localhost -out second.csr; sign second root
     new client parallax -out client.csr; sign client root
 "#;
 
@@ -124,6 +125,7 @@ fn certificates_are_accepted_as_in_psql() {
         "ME@127.0.0.1:PORT?sslmode=verify-ca&sslrootcert=DIR/self.crt",
         "ME@localhost:PORT?sslmode=verify-full&sslrootcert=DIR/root.crt",
         "ME@localhost:PORT?sslmode=verify-full&sslrootcert=DIR/self.crt",
+        "ME@localhost:PORT?sslmode=verify-full&sslrootcert=DIR/middle.crt",
         "ME@db.invalid:PORT?hostaddr=127.0.0.1&sslmode=verify-full&sslrootcert=DIR/root.crt",
         "ME@127.0.0.1:PORT?sslmode=verify-full&sslrootcert=DIR/self.crt",
     ];
@@ -137,7 +139,7 @@ fn certificates_are_accepted_as_in_psql() {
     for mut server in Server::each_version() {
         shell(&server, CERTIFICATES).unwrap();
         let mut found = Vec::new();
-        for name in ["self", "v1", "chain"] {
+        for name in ["self", "v1", "chain", "second"] {
             present(&mut server, name);
             let rows = disagreements(&server, &modes).into_iter();
             found.extend(rows.map(|row| format!("{name}: {row}")));

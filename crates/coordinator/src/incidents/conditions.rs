@@ -96,7 +96,12 @@ impl Scan {
             let certificate = summary.certificate_expires_at;
             // An edit or a restart can leave the verdict `up` until the next probe.
             let is_reached = summary.verdict == Verdict::Up && summary.is_probed;
-            let signal = match expiry(certificate, credentials.get(&*name).copied(), wall, now) {
+            // Clients renew when a half or a third of the lifetime is left.
+            let notice = summary
+                .certificate_lifetime
+                .map_or(CERTIFICATE_NOTICE, |it| i64::from(it / 4));
+            let overdue = certificate.filter(|at| *at <= wall.as_second() + notice);
+            let signal = match expiry(overdue, credentials.get(&*name).copied(), wall, now) {
                 Some(condition) => Signal::Failing(condition),
                 // A server that cannot be reached shows no certificate.
                 None if certificate.is_none() && !is_reached => Signal::Unknown,
@@ -180,16 +185,17 @@ mod tests {
     fn scans_examine_only_monitors_with_a_problem_and_skip_stale_ones() {
         let summaries = Summaries::default();
         let now = telemetry::clock::wall().as_second();
-        for number in 0..1000 {
+        for number in 0..1000_usize {
             let monitor = model::Monitor {
                 id: format!("m{number}").parse().unwrap(),
                 generation: 1,
                 spec: model::MonitorSpec::new("https://mcp.example.com/".parse().unwrap()),
             };
             summaries.declare(&monitor, 0);
-            let days = if number == 1 { 3 } else { 60 };
+            let days = [60, 3, 60, 60, 60, 3, 1].get(number).unwrap_or(&60);
             let summary = Summary {
                 is_drifting: number == 2,
+                certificate_lifetime: matches!(number, 5 | 6).then_some(6 * 86_400),
                 certificate_expires_at: Some(now + days * 86_400),
                 ..Summary::unknown(0)
             };
@@ -205,8 +211,8 @@ mod tests {
         scan.scan_contracts(&summaries, &known, 0);
         scan.scan_expiries(&summaries, &BTreeMap::new(), &known, 0);
         let found: BTreeSet<Subject> = scan.findings.signals.into_keys().collect();
-        assert_eq!(found, [expiry("m1"), contract("m2")].into());
+        assert_eq!(found, [expiry("m1"), expiry("m6"), contract("m2")].into());
         assert_eq!(scan.findings.skipped, [expiry("m3"), contract("m3")].into());
-        assert_eq!(scan.examined, 5);
+        assert_eq!(scan.examined, 7);
     }
 }

@@ -46,6 +46,8 @@ pub(crate) struct Summary {
     pub(crate) is_probed: bool,
     /// The earliest certificate expiry in those regions, in seconds since the Unix epoch.
     pub(crate) certificate_expires_at: Option<i64>,
+    /// The lifetime of that certificate in seconds, if it is short.
+    pub(crate) certificate_lifetime: Option<u32>,
 }
 
 impl Summary {
@@ -61,6 +63,7 @@ impl Summary {
             drift_class: None,
             is_probed: false,
             certificate_expires_at: None,
+            certificate_lifetime: None,
         }
     }
 }

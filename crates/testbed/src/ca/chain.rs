@@ -61,6 +61,8 @@ impl Ca {
             | Chain::CrossSignedExpired
             | Chain::SelfSigned => (now - 60 * DAY, now + 60 * DAY),
         };
+        intermediate.use_authority_key_identifier_extension = true;
+        params.use_authority_key_identifier_extension = true;
         intermediate.not_before = epoch + from;
         intermediate.not_after = epoch + to;
         let intermediate_key = KeyPair::generate().context("generating the intermediate's key")?;

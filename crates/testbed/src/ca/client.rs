@@ -42,7 +42,9 @@ impl Ca {
         };
         let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
         let key = KeyPair::generate().context("generating the server's key")?;
-        let cert = CertificateParams::new(names)?.signed_by(&key, &self.issuer);
+        let mut params = CertificateParams::new(names)?;
+        params.use_authority_key_identifier_extension = true;
+        let cert = params.signed_by(&key, &self.issuer);
         let cert = cert.context("signing the server certificate")?;
         let der = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
         let mut config = ServerConfig::builder_with_provider(provider)

@@ -31,17 +31,20 @@ fn fixture_ca() -> CertificateDer<'static> {
 fn check(
     leaf: &CertificateDer<'_>,
     ca: &CertificateDer<'_>,
-    host: Host<'_>,
+    (host, client): (Option<&ServerName<'_>>, Client),
     now: u64,
-) -> Result<String, Error> {
+) -> Result<Verified, Error> {
     let chain = Chain {
         leaf,
         intermediates: &[],
         host,
         now: UnixTime::since_unix_epoch(Duration::from_secs(now)),
-        algorithms: default_provider().signature_verification_algorithms.all,
+        client,
     };
-    reconsider(CertificateError::NotValidForName.into(), chain, [ca])
+    verify(
+        chain,
+        &Trusted::default().with(vec![ca.clone().into_owned()]),
+    )
 }
 
 fn name(host: &'static str) -> ServerName<'static> {
@@ -69,11 +72,15 @@ fn leaf(ca: &CertifiedIssuer<'_, KeyPair>, common: &str, more: &[&str]) -> Certi
 #[test]
 fn version_1_is_valid_only_for_its_name_period_and_issuer() {
     let (localhost, other) = (name("localhost"), name("other.example"));
-    let (leaf, issuer, host) = (version_1(), fixture_ca(), Host::Https(&localhost));
-    let deviations = check(&leaf, &issuer, host, NOW).unwrap();
+    let (leaf, issuer, host) = (version_1(), fixture_ca(), (Some(&localhost), Client::Https));
+    let deviations = check(&leaf, &issuer, host, NOW)
+        .unwrap()
+        .remarks
+        .deviations
+        .concat();
     assert!(deviations.contains("version 1") && deviations.contains("common name"));
-    assert!(check(&leaf, &issuer, Host::Any, NOW).is_ok());
-    assert!(check(&leaf, &issuer, Host::Https(&other), NOW).is_err());
+    assert!(check(&leaf, &issuer, (None, Client::Https), NOW).is_ok());
+    assert!(check(&leaf, &issuer, (Some(&other), Client::Https), NOW).is_err());
     assert!(check(&leaf, &issuer, host, NOW / 2).is_err());
     assert!(check(&leaf, &issuer, host, NOW * 4).is_err());
     assert!(check(&leaf, ca(None).der(), host, NOW).is_err());
@@ -86,7 +93,7 @@ fn no_byte_of_a_certificate_can_be_changed() {
     for index in 1..leaf.len() {
         let mut changed = leaf.to_vec();
         changed[index] ^= 0x10;
-        let result = check(&changed.into(), &issuer, Host::Any, NOW);
+        let result = check(&changed.into(), &issuer, (None, Client::Https), NOW);
         assert!(result.is_err(), "byte {index}");
     }
 }
@@ -108,7 +115,7 @@ fn common_name_counts_only_without_other_names_of_its_kind() {
         ("192.0.2.1", &["192.0.2.2"], "192.0.2.1", false, false),
     ] {
         let (leaf, name) = (leaf(&ca, common, more), name(host));
-        let hosts = [Host::Https(&name), Host::Libpq(&name)];
+        let hosts = [(Some(&name), Client::Https), (Some(&name), Client::Libpq)];
         let accepted = hosts.map(|host| check(&leaf, ca.der(), host, NOW).is_ok());
         assert_eq!(accepted, [for_https, for_libpq], "{common} {more:?} {host}");
     }
@@ -121,7 +128,7 @@ fn name_constraints_apply_to_the_common_name() {
         let result = check(
             &leaf(&ca, host, &[]),
             ca.der(),
-            Host::Https(&name(host)),
+            (Some(&name(host)), Client::Https),
             NOW,
         );
         assert_eq!(result.is_ok(), is_valid, "{host}");
@@ -129,17 +136,30 @@ fn name_constraints_apply_to_the_common_name() {
 }
 
 #[test]
-fn the_marker_of_skipped_signatures_does_not_pass() {
-    let (leaf, issuer) = (version_1(), fixture_ca());
-    let mut forged = Parts::parse(&leaf).unwrap();
-    forged.algorithm = SKIPPED_ALGORITHM;
-    let error = check(
-        &forged.encode(),
-        &issuer,
-        Host::Https(&name("localhost")),
-        NOW,
+fn the_root_must_be_a_valid_ca_and_its_expiry_counts() {
+    let run = |is_ca, now| {
+        let mut params = CertificateParams::default();
+        (params.is_ca, params.not_after) = (is_ca, rcgen::date_time_ymd(2030, 1, 1));
+        let root = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let result = check(
+            &leaf(&root, "a", &["a.example"]),
+            root.der(),
+            (None, Client::Https),
+            now,
+        );
+        result.map_err(|it| crate::rejection::Rejection::of(&it).unwrap().kind)
+    };
+    let verified = run(IsCa::Ca(BasicConstraints::Unconstrained), NOW - 9).unwrap();
+    assert_eq!(u64::try_from(verified.not_after), Ok(NOW));
+    assert_eq!(
+        verified.remarks.missing,
+        ["authorityKeyIdentifier", "keyUsage in a CA"]
     );
-    assert!(Unsupported::of(&error.unwrap_err()).is_none());
+    assert_eq!(
+        run(IsCa::Ca(BasicConstraints::Unconstrained), NOW + 1).unwrap_err(),
+        RootExpired
+    );
+    assert_eq!(run(IsCa::ExplicitNoCa, NOW - 9).unwrap_err(), Invalid);
 }
 
 #[test]

@@ -148,6 +148,9 @@ async fn failing_target_yields_no_auth_state() {
 async fn mutual_tls_server() -> (v1::ProbeSpec, Arc<AtomicU32>) {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params
+        .distinguished_name
+        .push(rcgen::DnType::CommonName, "CA");
     let key = KeyPair::generate().unwrap();
     let ca = params.self_signed(&key).unwrap();
     let issuer = Issuer::new(params, key);

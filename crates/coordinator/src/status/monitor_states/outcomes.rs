@@ -33,7 +33,7 @@ impl MonitorStates {
         }
         let now = self.clock.ms(context.received);
         self.last_evidence.fetch_max(now, Ordering::Relaxed);
-        let responder = record.answerer.as_ref().map(Responder::of);
+        let responder = Responder::in_record(record);
         let mut seen = seen(
             record,
             outcome,

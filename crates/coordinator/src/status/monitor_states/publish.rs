@@ -29,6 +29,7 @@ impl State {
             drift_class: drift.flatten(),
             is_probed: false,
             certificate_expires_at: None,
+            certificate_lifetime: None,
         };
         // Without a current result, the certificate may have been renewed unseen.
         let views = evaluator.regions(&self.mesh, self.latest);
@@ -39,6 +40,12 @@ impl State {
             let expiry = region.certificate_expires_at().map(|at| at.as_second());
             let known = summary.certificate_expires_at;
             summary.certificate_expires_at = expiry.into_iter().chain(known).min();
+            if summary.certificate_expires_at != known {
+                let mut responders = region.probes.iter().filter_map(|it| it.responder.as_ref());
+                let expiring = responders
+                    .find(|it| it.certificate_expires_at.map(|at| at.as_second()) == expiry);
+                summary.certificate_lifetime = expiring.and_then(|it| it.certificate_lifetime);
+            }
         }
         if entry.published.replace(summary) != Some(summary) {
             if let Some(clock) = self.clock {

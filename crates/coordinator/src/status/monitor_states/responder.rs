@@ -26,9 +26,19 @@ pub(crate) struct Responder {
     pub(crate) transport: Option<Transport>,
     /// The earliest expiry among the certificates that a client depends on.
     pub(crate) certificate_expires_at: Option<jiff::Timestamp>,
+    /// The lifetime of that certificate in seconds, if it is short.
+    pub(crate) certificate_lifetime: Option<u32>,
 }
 
 impl Responder {
+    pub(super) fn in_record(record: &v1::ProbeOutcome) -> Option<Self> {
+        let responder = Self::of(record.answerer.as_ref()?);
+        Some(Self {
+            certificate_lifetime: rpc::internal::lifetime_of(record),
+            ..responder
+        })
+    }
+
     /// Parses an agent's report. An edge provider that this version does not know is ignored.
     pub(super) fn of(sent: &v1::Answerer) -> Self {
         let text = |text: &str| model::text::line(text, MAX_NAME);
@@ -46,6 +56,7 @@ impl Responder {
                 pop: given(&sent.edge_pop),
                 id: given(&sent.edge_id),
             }),
+            certificate_lifetime: None,
             address: sent.address.parse().ok(),
             transport: sent.transport.parse().ok(),
             certificate_expires_at: (sent.certificate_ends_at != 0)
@@ -61,6 +72,9 @@ impl Responder {
         let expires_at = new.certificate_expires_at.or(known.certificate_expires_at);
         if (transport, expires_at) != (new.transport, new.certificate_expires_at) {
             let new = Arc::make_mut(&mut new);
+            if new.certificate_expires_at.is_none() {
+                new.certificate_lifetime = known.certificate_lifetime;
+            }
             (new.transport, new.certificate_expires_at) = (transport, expires_at);
         }
         new
