@@ -80,10 +80,17 @@ impl<'a> Key<'a> {
         };
         let key = der::content(key)?.get(1..)?;
         let has_named_curve = der::members(algorithm)?.last()?[0] == der::OID;
+        // A compressed point has one coordinate (SEC 1 §2.3.3).
+        let min_point = MIN_POINT_BYTES
+            / if matches!(key.first(), Some(2 | 3)) {
+                2
+            } else {
+                1
+            };
         let family = match identifier(algorithm)?.as_str() {
             "1.2.840.113549.1.1.1" => Family::Rsa,
             "1.2.840.113549.1.1.10" => Family::RsaPss,
-            "1.2.840.10045.2.1" if has_named_curve && key.len() > MIN_POINT_BYTES => Family::Ecdsa,
+            "1.2.840.10045.2.1" if has_named_curve && key.len() > min_point => Family::Ecdsa,
             "1.3.101.113" => Family::Ed448,
             "1.2.840.10040.4.1" if key.len() >= RSA_BITS.start() / 8 => Family::Dsa,
             _ => return None,

@@ -87,6 +87,7 @@ pub(crate) fn validate<'a>(
     sent: &[&'a [u8]],
     trusted: &[&'a [u8]],
     is_partial: bool,
+    constrains_common_names: bool,
     now: i64,
 ) -> Option<Validation<'a>> {
     let leaf = parse(leaf)?;
@@ -117,6 +118,10 @@ pub(crate) fn validate<'a>(
             return None;
         }
         sys::X509_STORE_CTX_set_flags(context.0, flags);
+        if !constrains_common_names {
+            let flag = sys::X509_CHECK_FLAG_NEVER_CHECK_SUBJECT.unsigned_abs();
+            sys::X509_VERIFY_PARAM_set_hostflags(sys::X509_STORE_CTX_get0_param(context.0), flag);
+        }
         sys::X509_STORE_CTX_set_time_posix(context.0, 0, now);
         sys::X509_STORE_CTX_set_verify_cb(context.0, Some(record));
         let fatal = (sys::X509_verify_cert(context.0) != 1).then(|| latest_fault(context.0));

@@ -62,7 +62,7 @@ pub fn verify_host(
         usize::MAX
     };
     let mut common = parsed.subject().iter_common_name().take(count);
-    if !has_same_kind && common.any(|it| it.as_str().is_ok_and(is_host)) {
+    if !has_same_kind && common.any(|it| str::from_utf8(it.as_slice()).is_ok_and(is_host)) {
         return Ok(true);
     }
     let names = listed.iter().flat_map(|it| &it.value.general_names);
@@ -96,7 +96,7 @@ pub fn common_names(certificate: &CertificateDer<'_>) -> Vec<String> {
         .iter()
         .flat_map(|it| it.parsed.subject().iter_common_name());
     names
-        .filter_map(|it| Some(it.as_str().ok()?.to_owned()))
+        .filter_map(|it| Some(str::from_utf8(it.as_slice()).ok()?.to_owned()))
         .collect()
 }
 

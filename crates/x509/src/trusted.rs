@@ -45,6 +45,8 @@ impl Trusted {
     /// Returns the certificates that `sent` names as issuers, their own issuers, and so on.
     pub(crate) fn candidates(&self, sent: &[Parts<'_>]) -> Vec<Parts<'_>> {
         let mut wanted: Vec<u64> = sent.iter().map(|it| fingerprint(it.issuer)).collect();
+        // The server's own certificate may be listed.
+        wanted.extend(sent.first().map(|it| fingerprint(it.subject)));
         let (mut seen, mut found) = (Vec::new(), Vec::new());
         while let Some(name) = wanted.pop() {
             if !seen.contains(&name) {

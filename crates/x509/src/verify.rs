@@ -2,9 +2,10 @@
 
 use aws_lc_sys::{
     X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID, X509_V_ERR_CERT_SIGNATURE_FAILURE,
-    X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_INVALID_CA, X509_V_ERR_INVALID_PURPOSE,
+    X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_EXCLUDED_VIOLATION, X509_V_ERR_INVALID_CA,
+    X509_V_ERR_INVALID_PURPOSE, X509_V_ERR_PERMITTED_VIOLATION,
     X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT,
-    X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
+    X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY, X509_V_ERR_UNSUPPORTED_NAME_SYNTAX,
 };
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, Error};
@@ -66,14 +67,8 @@ pub fn verify(chain: Chain<'_>, trusted: &Trusted) -> Result<Verified, Error> {
     if trusted.is_empty() {
         return Err(CertificateError::UnknownIssuer.into());
     }
-    // AWS-LC finds a self-signed certificate that may not sign others only as a partial chain.
-    let is_root = |it: &Parts<'_>| it.names_as_issuer(it);
-    let is_partial =
-        is_root(&sent[0]) || chain.client == Client::Https && !trusted.iter().any(is_root);
-    let [others, anchors] =
-        [&sent[1..], &trusted].map(|all| Vec::from_iter(all.iter().map(|it| it.original)));
-    let validation = aws_lc::validate(chain.leaf, &others, &anchors, is_partial, now);
-    let validation = validation.ok_or(CertificateError::BadEncoding)?;
+    let validation =
+        validate(&sent, &trusted, chain.client, now).ok_or(CertificateError::BadEncoding)?;
     let known: Vec<&Parts<'_>> = sent.iter().chain(&trusted).collect();
     let path = validation
         .path
@@ -97,13 +92,65 @@ pub fn verify(chain: Chain<'_>, trusted: &Trusted) -> Result<Verified, Error> {
         let copies = known
             .iter()
             .filter(|it| (it.key, it.subject, it.issuer) == (own.key, own.subject, own.issuer));
-        let copies = copies.filter(|it| !is_root(it) || anchors.contains(&it.original));
+        let copies = copies
+            .filter(|it| !is_root(it) || trusted.iter().any(|own| own.original == it.original));
         copies.map(|it| it.not_after()).max()
     });
     Ok(Verified {
         not_after: ends.fold(path[0].not_after(), i64::min),
         remarks: Remarks::of(&path, uses_common_name == Some(true)),
     })
+}
+
+fn is_root(certificate: &Parts<'_>) -> bool {
+    certificate.names_as_issuer(certificate)
+}
+
+/// Asks AWS-LC, and asks again with other options if it finds a fault that OpenSSL may not.
+fn validate<'a>(
+    sent: &[Parts<'a>],
+    trusted: &[Parts<'a>],
+    client: Client,
+    now: i64,
+) -> Option<Validation<'a>> {
+    let leaf = sent[0].original;
+    let [others, anchors] =
+        [&sent[1..], trusted].map(|all| Vec::from_iter(all.iter().map(|it| it.original)));
+    if is_root(&sent[0]) && anchors.contains(&leaf) {
+        // AWS-LC would compare it only with the first of its name, and only in a partial chain.
+        return aws_lc::validate(leaf, &[], &[leaf], true, true, now);
+    }
+    let mut is_partial = client == Client::Https && !trusted.iter().any(is_root);
+    let mut found = aws_lc::validate(leaf, &others, &anchors, is_partial, true, now)?;
+    if client == Client::Https
+        && found
+            .faults
+            .iter()
+            .any(|it| it.0 == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT)
+    {
+        // The path has reached a trusted intermediate, above which sent certificates are not used.
+        is_partial = true;
+        found = aws_lc::validate(leaf, &others, &anchors, is_partial, true, now)?;
+    }
+    let constraints = [
+        X509_V_ERR_EXCLUDED_VIOLATION,
+        X509_V_ERR_PERMITTED_VIOLATION,
+        X509_V_ERR_UNSUPPORTED_NAME_SYNTAX,
+    ];
+    if found
+        .faults
+        .iter()
+        .any(|(code, depth)| *depth > 0 && constraints.contains(code))
+    {
+        // AWS-LC takes a CA's common name for a host if it has a dot. Only the leaf's can be one.
+        let mut again = aws_lc::validate(leaf, &others, &anchors, is_partial, false, now)?;
+        again
+            .faults
+            .extend(found.faults.iter().filter(|it| it.1 == 0));
+        again.fatal = again.fatal.or(found.fatal);
+        return Some(again);
+    }
+    Some(found)
 }
 
 /// Fails with the first real fault that AWS-LC found. Returns what it could not verify, if anything.
