@@ -66,10 +66,9 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
             .any(|it| is_same(it) && it.previous == Verdict::AuthWalled);
     match (is_challenge(current), is_failure(current)) {
         (true, true) => Answer::Unsteady,
-        (true, false) if was_challenged => Answer::UsualChallenge,
-        (true, false) => Answer::Usual,
+        (true, false) => Answer::UsualChallenge,
         (false, true) if was_challenged => Answer::Unreachable,
-        (false, false) if is_usual => Answer::Usual,
+        (false, false) if is_usual && !was_challenged => Answer::Usual,
         (false, _) => Answer::Other,
     }
 }

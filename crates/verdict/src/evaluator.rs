@@ -280,7 +280,7 @@ impl Evaluator {
         self.flaps.apply_transitions(past);
         self.late.restore(past, now);
         self.barrier.restore(past);
-        if let Some(resumed) = past.iter().find(|it| it.previous == Verdict::Maintenance) {
+        if let Some(resumed) = past.iter().find(|it| recovery::discards_samples(it)) {
             self.samples.retain(|sample| sample.began >= resumed.at);
         }
         (self.incident, self.next_evaluation) = (None, now);

@@ -63,7 +63,7 @@ pub enum Answer {
     Other,
     /// The usual refusal follows a failure. The monitor's settings still need attention.
     Usual,
-    /// The challenge to a monitor without a credential is back, and was reported before the failure.
+    /// A monitor without a credential is challenged after a failure, which is all that it can get.
     UsualChallenge,
     /// Some probes get that challenge, and the others fail.
     Unsteady,
@@ -164,7 +164,7 @@ impl Access {
             seen.signal = Signal::Failing(condition);
         } else if self.answer == Answer::UsualChallenge {
             seen.signal = Signal::Clear;
-            "The server asks for a credential again, as it did before the failure"
+            "The server responds again. It asks for a credential, which the monitor lacks"
                 .clone_into(&mut seen.text);
         } else if is_refused && let Signal::Failing(condition) = &mut seen.signal {
             if self.answer == Answer::Unsteady {

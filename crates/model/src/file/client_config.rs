@@ -1,7 +1,7 @@
 //! The configuration files of MCP clients, and the `server.json` of the MCP registry.
 //!
 //! Only a server's URL and headers are imported. These files belong to other programs, so unknown
-//! fields are no error, and an entry that cannot be imported does not affect the others.
+//! fields are ignored, and an entry that cannot be imported does not affect the others.
 
 mod bridge;
 mod history;

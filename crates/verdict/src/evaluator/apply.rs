@@ -136,7 +136,7 @@ impl Evaluator {
 
     /// Returns `false` if the verdict's meaning changes: why it is `unknown` or a refusal, whether the
     /// target is healthy during maintenance or between flaps, whether some agents fail or are only
-    /// turned away, and in that case whether any other still succeeds.
+    /// refused, and in that case whether any other still succeeds.
     fn has_same_meaning(&self, finding: &Finding, tally: &Tally) -> bool {
         let (new, old) = (finding.reason.as_deref(), self.standing.reason.as_deref());
         if finding.verdict == Verdict::RateLimited {

@@ -77,7 +77,7 @@ impl Evaluator {
         self.mesh_report
             .record_hosting_change(&self.policy.hosting, &policy.hosting);
         self.alternative_rule = AlternativeRule::for_policy(&policy, self.panel.witnesses().len());
-        // An edit is no recovery, so what shows a degradation stays until new results outweigh it.
+        // An edit is not a recovery, so evidence of a degradation stays until results outweigh it.
         let is_slow = self.standing.reason.as_deref() == Some("latency");
         let is_intermittent = self.is_unsteady();
         let old = std::mem::replace(&mut self.policy, policy);

@@ -93,7 +93,7 @@ impl Evaluator {
             .iter()
             .flatten()
             .any(|observation| observation.is_limited());
-        // Each agent pauses by itself. A pause for all would hide whether anybody gets through.
+        // Each agent pauses by itself. A pause for all would hide whether any probe gets through.
         if !is_limited
             || self.is_replaying
             || self.barrier.is_suspected()

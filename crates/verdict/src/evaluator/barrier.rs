@@ -1,4 +1,4 @@
-//! Rules 2e and 4b: every probe is stopped by something that is no failure for one agent alone.
+//! Rules 2e and 4b: every probe is stopped by something that does not count as a failure.
 //! Whether users are locked out too depends on what worked before, which incidents decide.
 
 use model::verdict::Verdict;
@@ -75,7 +75,7 @@ impl Barrier {
             .map(|it| it.rule)
     }
 
-    /// Returns whether nobody may be getting through.
+    /// Returns whether the barrier may be stopping every client.
     pub(super) fn is_suspected(&self) -> bool {
         self.run
             .as_ref()
@@ -91,11 +91,18 @@ impl Evaluator {
         let class = reason
             .filter(|it| *it != Reason::DnsBlockedAddr)
             .map(Reason::class);
-        // The fault of an agent that never met the barrier does not show that anybody gets through.
+        // The fault of an agent that never met the barrier does not show that clients get through.
         let is_outsider = self.barrier.run.as_ref().is_some_and(|it| {
             it.rule == RULE_TOTAL_LIMIT && it.agents != 0 && it.agents >> index & 1 == 0
         });
+        // A slow probe from before the run says nothing about the barrier.
+        let is_late = self
+            .barrier
+            .run
+            .as_ref()
+            .is_some_and(|it| seen.began < it.since);
         if voters >> index & 1 == 0
+            || is_late && reason.is_none()
             || class == Some(Class::Ours)
             || class == Some(Class::Network) && is_outsider
         {

@@ -186,7 +186,7 @@ impl Evaluator {
             votes.for_each(Vote::restart_streak);
         }
         let ended = self.standing.evidence.level;
-        // An outage can ease into a smaller share of failures, which is no recovery.
+        // An outage can ease into a smaller share of failures, which is not a recovery.
         let eased_at = self
             .unsteady_outage(tally)
             .and_then(Weight::eased_since)

@@ -20,7 +20,7 @@ const MIN_FAILURES: u32 = 4;
 /// [`QUIET_PERIOD`]. Fewer are ordinary restarts.
 const MIN_UNREPORTED: usize = 5;
 const QUIET_PERIOD: Ms = 120_000;
-/// A failure that lasts longer is no flap, however long the recent outages were.
+/// A failure that lasts longer is not a flap, however long the recent outages were.
 const MAX_FLAP: Ms = 60_000;
 /// Maximum number of stored flaps.
 const MAX_FLAPS: usize = 64;

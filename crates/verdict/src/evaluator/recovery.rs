@@ -7,6 +7,7 @@
 use model::verdict::Verdict;
 
 use super::decide::Finding;
+use super::share::RULE_UNSTEADY_CHALLENGE;
 use super::state::NO_EVIDENCE;
 use super::tally::Tally;
 use super::{Evaluator, Standing};
@@ -53,6 +54,14 @@ const fn implies_success(verdict: Verdict) -> bool {
         | Verdict::Unknown
         | Verdict::Maintenance => false,
     }
+}
+
+/// Returns whether the samples from before a transition were discarded when it was made. A replay
+/// that kept them would take the next outage for an unsteady one, and delay its end.
+pub(super) fn discards_samples(it: &Transition) -> bool {
+    let is_steady = matches!(it.verdict, Verdict::Up | Verdict::AuthWalled)
+        && it.evidence.rule != RULE_UNSTEADY_CHALLENGE;
+    it.previous == Verdict::Maintenance || it.previous == Verdict::Outage && is_steady
 }
 
 impl Evaluator {

@@ -295,7 +295,7 @@ impl Evaluator {
         // A regional or partial fault ends only when no agent fails any more.
         let has_recovered = |level: &LevelTally| level.fail == 0 && level.persistent == 0;
         let was_fault = matches!(was, Verdict::Regional | Verdict::Partial);
-        // Each affected agent must succeed. A refusal is no success, and an edit discards the votes.
+        // Each affected agent must succeed. A refusal does not count, and an edit discards the votes.
         let is_awaited = |said: &Said| {
             self.panel.find(&said.agent).is_some_and(|index| {
                 let is_refused = (protocol.denied | protocol.limited) >> index & 1 == 1;

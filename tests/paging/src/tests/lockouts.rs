@@ -4,7 +4,9 @@ use super::{fleets, play};
 use crate::Channel::PagerA;
 use crate::Destination::PagerDuty;
 use crate::Step::{Acknowledge, Restart, Set};
-use crate::Target::{Erroring, Forbidding, Hanging, Healthy, LockedOut, RateLimiting, Stopped};
+use crate::Target::{
+    Erroring, Flapping, Forbidding, Hanging, Healthy, LockedOut, RateLimiting, Slow, Stopped,
+};
 use crate::{Login, Setup, Slo};
 
 #[test]
@@ -90,4 +92,52 @@ fn a_setup_mistake_stays_out_of_the_alert_of_another_monitor() {
         (report.pages(PagerDuty(0)), report.pages(PagerDuty(1))),
         (0, 1)
     );
+}
+
+const CHALLENGED: Setup = Setup {
+    login: Login::Challenged,
+    ..Setup::PLAIN
+};
+
+#[test]
+fn the_first_challenge_ends_an_outage_that_predates_the_monitor() {
+    let setup = Setup {
+        pages_warnings: true,
+        ..CHALLENGED
+    };
+    let report = play(setup, &[(1, Set(0, Stopped)), (120, Set(0, Healthy))]);
+    assert_eq!(report.pages(PagerDuty(0)), 1);
+}
+
+#[test]
+fn a_rate_limit_does_not_replace_the_usual_challenge() {
+    let steps = [
+        (120, Set(0, RateLimiting)),
+        (60, Set(0, Stopped)),
+        (227, Set(0, RateLimiting)),
+    ];
+    assert_eq!(play(CHALLENGED, &steps).pages(PagerDuty(0)), 1);
+}
+
+#[test]
+fn a_restart_does_not_delay_the_end_of_a_second_outage() {
+    let setup = Setup {
+        agents: 2,
+        interval: 60,
+        ..CHALLENGED
+    };
+    let report = play(
+        setup,
+        &[(168, Set(0, Flapping(205, 278))), (540, Restart(1))],
+    );
+    assert_eq!(report.pages(PagerDuty(0)), 2);
+}
+
+#[test]
+fn a_late_success_does_not_delay_the_page_for_a_total_limit() {
+    let report = play(
+        Setup::PLAIN,
+        &[(76, Set(0, Slow)), (4, Set(0, LockedOut(429)))],
+    );
+    assert_eq!(report.pages(PagerDuty(0)), 1);
 }

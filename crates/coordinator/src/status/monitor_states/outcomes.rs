@@ -186,7 +186,7 @@ fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> See
     }
 }
 
-/// Returns the HTTP status for the evaluator, which takes a 429 as possibly meant for everybody.
+/// Returns the HTTP status for the evaluator, which takes a 429 as possibly meant for all clients.
 fn status(record: &v1::ProbeOutcome) -> u16 {
     let detail = record
         .detail
