@@ -7,6 +7,7 @@ mod fields;
 mod formats;
 mod login;
 mod pause;
+mod setup;
 mod statuses;
 
 use std::path::PathBuf;

@@ -4,6 +4,7 @@ mod content;
 mod contract;
 mod forms;
 mod sessions;
+mod setup;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -36,8 +37,18 @@ const RECORDS: [&str; 11] = [
     "/ui/slos/docs/report.csv",
 ];
 /// The actions of all forms that need a scope.
-const FORMS: [&str; 11] = [
+const FORMS: [&str; 21] = [
     "/ui/add",
+    "/ui/monitors/docs/edit",
+    "/ui/monitors/docs/yaml",
+    "/ui/monitors/docs/delete",
+    "/ui/alerts",
+    "/ui/channels/new",
+    "/ui/channels/hook/edit",
+    "/ui/channels/hook/delete",
+    "/ui/routes/new",
+    "/ui/routes/all/delete",
+    "/ui/agents/new",
     "/ui/monitors/docs/pause",
     "/ui/monitors/docs/resume",
     "/ui/monitors/docs/approve",

@@ -7,6 +7,7 @@ use serde_json::json;
 use support::browser;
 use support::mesh::{Agent, Coordinator, config};
 use testbed::free_address;
+use testbed::receivers::{Receiver, Service};
 use testbed::server::{Dialect, Options, Server};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 
@@ -69,4 +70,69 @@ async fn operator_adds_a_monitor_and_acknowledges_its_outage() {
     assert_eq!(incident["monitors"], json!(["docs"]));
     assert_eq!(incident["severity"], "critical");
     assert_eq!(incident["state"], "acknowledged");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_coordinator_gets_to_a_delivered_drill() {
+    let Some(mut script) = browser::script("setup.mjs") else {
+        return;
+    };
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let tool = |name, is_read_only, required: &[&str]| {
+        let schema = json!({ "type": "object", "required": required });
+        json!({ "name": name, "inputSchema": schema, "annotations": { "readOnlyHint": is_read_only } })
+    };
+    let tools = vec![
+        tool("status", true, &[]),
+        tool("search", true, &["query"]),
+        tool("erase", false, &[]),
+    ];
+    server.script(|script| script.tools = Some(tools));
+    let slack = Receiver::start(Service::Slack).await.unwrap();
+    let coordinator = Coordinator::start_with_rate_limit(100_000).await;
+
+    let mut browser = script.stdout(Stdio::piped()).spawn().unwrap();
+    let mut output = BufReader::new(browser.stdout.take().unwrap()).lines();
+    let setup = json!({
+        "base": format!("http://{}", coordinator.bound.http), "key": coordinator.key,
+        "target": server.url(), "token": "t0ken-5b1e77", "hook": slack.channel()["url"],
+    });
+    let mut input = browser.stdin.take().unwrap();
+    input
+        .write_all(format!("{setup}\n").as_bytes())
+        .await
+        .unwrap();
+    drop(input);
+    let command = output.next_line().await.unwrap().expect("a command");
+    let token = command
+        .strip_prefix("PARALLAX_TOKEN=")
+        .unwrap()
+        .split(' ')
+        .next()
+        .unwrap();
+    let token = Some(token.trim_matches('\'').parse().unwrap());
+    let _agent = Agent::start_by(agent::Config { token, ..config() });
+    assert!(
+        browser.wait().await.unwrap().success(),
+        "see the script's errors"
+    );
+
+    assert!(
+        slack
+            .messages()
+            .iter()
+            .any(|it| it.headline().contains("DRILL"))
+    );
+    let spec = json!({
+        "url": server.url(), "owner": "docs-team", "calls": [{ "name": "status", "idempotent": true }],
+        "headers": { "Authorization": "Bearer t0ken-5b1e77" },
+    });
+    let same = coordinator
+        .call(
+            "PUT",
+            "/api/v1/monitors/docs?dry_run=true",
+            &spec.to_string(),
+        )
+        .await;
+    assert_eq!(same.json()["dry_run"], "unchanged");
 }

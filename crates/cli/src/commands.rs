@@ -24,6 +24,7 @@ pub(crate) mod monitor;
 pub(crate) mod page;
 pub(crate) mod probe;
 pub(crate) mod resource;
+mod resource_add;
 pub(crate) mod route;
 pub(crate) mod slo;
 pub(crate) mod status;

@@ -5,8 +5,9 @@ mod variables;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::monitors::Monitor;
+use model::MonitorId;
 use model::file::Format;
-use model::{MonitorId, MonitorSpec};
+use model::internal::without_defaults;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -81,44 +82,6 @@ impl Definitions {
             unique = format!("{name}_{number}");
         }
         unique
-    }
-}
-
-/// Returns a spec's fields, without the nested ones that only repeat a default.
-fn without_defaults(spec: &MonitorSpec) -> Value {
-    let mut fields = spec.written();
-    let mut candidates = Vec::new();
-    find_candidates("", &fields, &mut candidates);
-    for (parent, name) in candidates {
-        let mut shorter = fields.clone();
-        let map = shorter.pointer_mut(&parent).and_then(Value::as_object_mut);
-        map.and_then(|map| map.remove(&name));
-        let read: Result<MonitorSpec, _> = serde::Deserialize::deserialize(&shorter);
-        if read.is_ok_and(|read| read == *spec) {
-            fields = shorter;
-        }
-    }
-    fields
-}
-
-/// Collects the parent pointer and name of each field that is null, empty or a boolean.
-fn find_candidates(pointer: &str, value: &Value, found: &mut Vec<(String, String)>) {
-    for (n, item) in value.as_array().into_iter().flatten().enumerate() {
-        find_candidates(&format!("{pointer}/{n}"), item, found);
-    }
-    for (name, field) in value.as_object().into_iter().flatten() {
-        let is_candidate = match field {
-            Value::Null | Value::Bool(_) => true,
-            Value::Array(list) => list.is_empty(),
-            Value::Object(map) => map.is_empty(),
-            Value::Number(_) | Value::String(_) => false,
-        };
-        if is_candidate {
-            found.push((pointer.to_owned(), name.clone()));
-        } else if !matches!(name.as_str(), "arguments" | "answers" | "schema") {
-            // Those three hold the user's own JSON, which has no defaults and can be large.
-            find_candidates(&format!("{pointer}/{name}"), field, found);
-        }
     }
 }
 

@@ -5,7 +5,6 @@
 //! permission checks and audit entry of its API operation. The few direct reads are for data that
 //! the API does not offer at an acceptable cost, and each applies the key's restriction itself.
 
-mod add;
 mod assets;
 mod cache;
 mod charts;
@@ -13,6 +12,7 @@ mod client;
 mod deploys;
 mod failure;
 mod fields;
+mod form;
 mod incidents;
 mod login;
 mod mesh;
@@ -20,7 +20,9 @@ mod monitor;
 mod overview;
 mod probes;
 mod responses;
+mod sealed;
 mod session;
+mod setup;
 mod slos;
 mod visit;
 
@@ -73,7 +75,7 @@ fn session_routes() -> Router<Arc<Web>> {
     Router::new()
         .route("/ui", get(overview::show))
         .route("/ui/logout", post(login::log_out))
-        .route("/ui/add", get(add::show).post(add::submit))
+        .merge(setup::routes())
         .route("/ui/monitors/{name}", get(monitor::show))
         .route("/ui/monitors/{name}/pause", post(monitor::pause))
         .route("/ui/monitors/{name}/resume", post(monitor::resume))

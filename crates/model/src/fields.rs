@@ -62,7 +62,7 @@ pub fn read_json_file<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
     read_node(json::read(text, Dialect::File)?)
 }
 
-fn read_node<T: DeserializeOwned>(mut node: Node) -> Result<T, Error> {
+pub(crate) fn read_node<T: DeserializeOwned>(mut node: Node) -> Result<T, Error> {
     if let Some(error) = node.find_duplicate() {
         return Err(error);
     }

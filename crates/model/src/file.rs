@@ -22,7 +22,7 @@ mod native;
 mod problem;
 mod sections;
 mod toml;
-mod tree;
+pub(crate) mod tree;
 mod variables;
 mod yaml;
 

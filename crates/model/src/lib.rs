@@ -49,6 +49,7 @@ pub mod regional;
 pub mod report;
 mod response;
 pub mod route;
+mod setup;
 pub mod step;
 pub mod target;
 pub mod text;
@@ -68,9 +69,11 @@ pub mod internal {
     pub use crate::client::marks::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
     pub use crate::lifetime::certificate_lifetime;
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
+    pub use crate::monitor::minimal::without_defaults;
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};
     pub use crate::refusal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
+    pub use crate::setup::{agent_command, name_read_only_tools, read_only_tools, read_yaml_spec};
     pub use crate::words::{
         change, changed_tools, changes, class_name, failure, hosted, next_step, phrase,
         phrase_of_code, region_name, verdict_name,

@@ -11,6 +11,7 @@ pub(crate) mod gate;
 mod id;
 mod load;
 mod maintenance;
+pub(crate) mod minimal;
 mod network;
 pub(crate) mod policy;
 mod secret;

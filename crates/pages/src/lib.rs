@@ -12,6 +12,7 @@ mod assets;
 mod charts;
 mod deploys;
 mod evidence;
+mod form;
 mod format;
 mod frame;
 mod gate;
@@ -30,8 +31,10 @@ mod tests;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::charts::RegionHistory;
+    pub use crate::form::{Field, FormContent, FormPage, Input, Item};
     pub use crate::incidents::IncidentDetailPage;
     pub use crate::monitor::{MonitorView, Period, Probes, STRIP_INTERVALS, StoredProbe};
+    pub use crate::overview::internal::FirstRunPage;
 }
 
 pub use askama::Template;

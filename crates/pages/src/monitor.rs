@@ -279,13 +279,22 @@ impl MonitorPage<'_> {
     }
 
     fn flags(&self) -> impl Iterator<Item = String> {
-        self.status.flags.iter().map(|flag| match flag.known() {
-            Some(Flag::WeakQuorum) => "Few independent witnesses".to_owned(),
-            Some(Flag::WeaklyAttested) => "Self-tests reach too few canaries".to_owned(),
-            Some(Flag::ContractDrift) => "Tool list changed".to_owned(),
-            Some(Flag::CredentialRefused) => "Credential rejected".to_owned(),
-            Some(Flag::Flapping) | None => flag.to_string().sentence(),
-        })
+        // These two qualify the evidence for a failure, and say nothing about a healthy target.
+        let is_moot = |flag| {
+            matches!(flag, Some(&(Flag::WeakQuorum | Flag::WeaklyAttested)))
+                && self.status.tone() > Tone::Warn
+        };
+        self.status
+            .flags
+            .iter()
+            .filter(move |it| !is_moot(it.known()))
+            .map(|flag| match flag.known() {
+                Some(Flag::WeakQuorum) => "Few independent witnesses".to_owned(),
+                Some(Flag::WeaklyAttested) => "Self-tests reach too few canaries".to_owned(),
+                Some(Flag::ContractDrift) => "Tool list changed".to_owned(),
+                Some(Flag::CredentialRefused) => "Credential rejected".to_owned(),
+                Some(Flag::Flapping) | None => flag.to_string().sentence(),
+            })
     }
 
     fn traces(&self) -> Option<Traces<'_>> {

@@ -1,5 +1,7 @@
 //! The list of monitors, and the selection of the ones on a page.
 
+pub(crate) mod internal;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::Time;
@@ -331,7 +333,8 @@ impl OverviewPage<'_> {
     /// those with the most problems are chosen.
     fn regions(&self) -> (BTreeSet<&str>, usize) {
         let mut problems = BTreeMap::<&str, usize>::new();
-        for region in self.rows.iter().flat_map(|row| &row.status.regions) {
+        let all = self.rows.iter().flat_map(|row| &row.status.regions);
+        for region in all.filter(|it| it.reason.as_deref() != Some("no_agent")) {
             *problems.entry(&region.region).or_default() +=
                 usize::from(region.state.tone() < Tone::Unknown);
         }

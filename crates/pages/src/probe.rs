@@ -29,7 +29,7 @@ pub struct MonitorForm {
     pub action: String,
 }
 
-/// `GET /ui/add`. Its form posts a [`MonitorForm`] to `/ui/add`, and needs the `write` scope. A
+/// A form for a monitor without a credential. It posts a [`MonitorForm`] to `/ui/add`, and needs the `write` scope. A
 /// trial probe or an error is answered with this page again. The page never refreshes.
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "add.html")]
@@ -86,7 +86,7 @@ impl ProbePage<'_> {
 /// Each agent's outcome and waterfall.
 #[derive(Template)]
 #[template(path = "parts/probe.html")]
-struct Results<'a>(&'a RegionalProbe);
+pub(crate) struct Results<'a>(pub(crate) &'a RegionalProbe);
 
 impl HtmlSafe for Results<'_> {}
 

@@ -148,6 +148,7 @@ impl Core {
         let (template, wall) = (parsed.template, telemetry::clock::wall());
         let mut job = template.job(template.plan.clone(), &self.config.contact, wall);
         job.is_renewed = parsed.is_renewed;
+        job.plan.keep_listing = true;
         let (dialer, cancel) = (template.dialer(&self.dialer), self.cancel.child_token());
         let run = Run {
             id,
@@ -155,7 +156,11 @@ impl Core {
             is_awaited: true,
         };
         let task = self.on_demand.probes.spawn(async move {
-            let report = survey_both_eras(&dialer, job, &cancel).await.report;
+            let survey = survey_both_eras(&dialer, job, &cancel).await;
+            let mut report = survey.report;
+            if let Some(mcp::Listing::Whole { tools, .. }) = &survey.listing {
+                model::internal::name_read_only_tools(&mut report, tools);
+            }
             FinishedProbe { requester, report }
         });
         self.metrics.started(ProbeCause::OnDemand);

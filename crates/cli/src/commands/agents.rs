@@ -35,6 +35,8 @@ enum AgentsCommand {
         #[command(flatten)]
         api: Options,
     },
+    /// Add an agent: print the command that starts it
+    Add(Box<super::token::CreateArgs>),
     /// Revoke an agent: disconnect it, reject its future connections, and list the monitors whose
     /// secrets it received
     Revoke {
@@ -108,6 +110,7 @@ pub(crate) async fn agents(args: AgentsArgs) -> Result<(), Error> {
     match args.command {
         None => list(args.output, &args.api).await,
         Some(AgentsCommand::List { output, api }) => list(output, &api).await,
+        Some(AgentsCommand::Add(args)) => super::token::create_token(*args, true).await,
         Some(AgentsCommand::Revoke { agent, output }) => revoke(&agent, output).await,
         Some(AgentsCommand::Quarantine(args)) => {
             args.post("quarantine").await?;

@@ -5,6 +5,7 @@
 mod directories;
 mod files;
 mod load;
+mod losses;
 pub(crate) mod report;
 mod resources;
 
@@ -146,6 +147,10 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
             if_generation: None,
         });
     }
+    if !args.dry_run && !losses::confirm(&args.api, &changes).await {
+        let hint = "nothing was applied; `parallax monitor export` writes a file that keeps them";
+        return Err(Error::Variable(hint.to_owned()));
+    }
     let mut options = ApplyRequest::default();
     options.source.clone_from(&args.source);
     (options.adopt, options.dry_run) = (args.adopt, args.dry_run);
@@ -229,6 +234,7 @@ impl Run<'_> {
             self.progress.clear();
             let sent = sent.map_err(|error| self.failure(rest[0].id.clone(), error))?;
             for (mut applied, change) in sent.applied.into_iter().zip(rest) {
+                crate::style::eprint(&losses::describe(&applied.monitor));
                 self.variables.hide_values(&mut applied.monitor.changes);
                 let is_json = self.args.output.is_json();
                 if (sets_routes || !is_json) && applied.monitor.warnings.iter().any(is_uncovered) {

@@ -1,4 +1,4 @@
-//! `parallax channel`: lists, tests and deletes channels, and inspects their deliveries.
+//! `parallax channel`: adds, lists, tests and deletes channels, and inspects their deliveries.
 
 use api_types::deliveries::{ChannelHealth, ChannelTest, Delivery, DeliveryList, DeliveryState};
 use api_types::resources::Resource;
@@ -26,6 +26,8 @@ pub(crate) struct ChannelArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Add a channel
+    Add(super::resource_add::AddChannelArgs),
     /// List the channels and their health
     #[command(visible_alias = "ls")]
     List(ListArgs),
@@ -85,6 +87,7 @@ struct RetryArgs {
 /// Runs the command and returns its exit status.
 pub(crate) async fn run(args: ChannelArgs) -> Result<u8, Error> {
     match args.command {
+        Command::Add(args) => return args.run().await,
         Command::List(args) => list(args).await?,
         Command::Show(args) => show(args).await?,
         Command::Delete(args) => return args.run(Kind::Channel).await,
@@ -137,7 +140,7 @@ async fn list(args: ListArgs) -> Result<(), Error> {
         ]);
     }
     args.output.print(&raw, &table(&rows))?;
-    let hint = "There are no channels. Add `channels` to a file and run `parallax apply`.";
+    let hint = "There are no channels. Add one with `parallax channel add` or `parallax apply`.";
     args.output.explain_empty(channels.is_empty(), hint);
     Ok(())
 }

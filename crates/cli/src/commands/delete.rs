@@ -28,7 +28,9 @@ pub(crate) async fn delete(args: DeleteArgs) -> Result<(), Error> {
         let (is_deleted, message) = match args.api.send(&request).await {
             Ok(_) => (true, format!("{shown}: deleted")),
             // Match the problem type, because a proxy can also respond with 404.
-            Err(Error::Refused { kind, detail, .. }) if kind == NO_SUCH_MONITOR => (false, detail),
+            Err(Error::Refused { kind, detail, .. }) if kind == NO_SUCH_MONITOR => {
+                (false, format!("{shown}: nothing to delete. {detail}"))
+            }
             Err(error) => return Err(error),
         };
         results.push(json!({ "id": monitor, "deleted": is_deleted }));

@@ -5,6 +5,7 @@ mod edit;
 mod export;
 mod list;
 mod probe;
+mod probe_options;
 pub(super) mod settings;
 
 use clap::{Args, Subcommand};

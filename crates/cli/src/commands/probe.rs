@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use args::Args;
 use args::UsageError;
+pub(crate) use args::parse_calls;
 pub(crate) use baseline::replace;
 pub(crate) use progress::Progress;
 use session::Session;

@@ -13,7 +13,7 @@ use crate::table::{optional, prose, table, text};
 use crate::{exit, style};
 
 /// The problem type for a resource that does not exist.
-const NO_SUCH_RESOURCE: &str = "urn:parallax:problem:no-such-resource";
+pub(super) const NO_SUCH_RESOURCE: &str = "urn:parallax:problem:no-such-resource";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -67,7 +67,7 @@ pub(crate) struct DeleteArgs {
     api: Options,
 }
 
-fn path(kind: Kind, name: &str) -> String {
+pub(super) fn path(kind: Kind, name: &str) -> String {
     format!("{}/{}", kind.path(), segment(name))
 }
 

@@ -1,4 +1,4 @@
-//! `parallax route`: lists, shows, tests and deletes notification routes.
+//! `parallax route`: adds, lists, shows, tests and deletes notification routes.
 
 use api_types::deliveries::ChannelState;
 use api_types::recipients::{NO_ROUTE_POINTER, Recipient, Recipients};
@@ -24,6 +24,8 @@ pub(crate) struct RouteArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Add a route. Once there is one, a channel receives only what routes send to it
+    Add(super::resource_add::AddRouteArgs),
     #[command(flatten)]
     Shared(super::resource::Command),
     /// Show which channels a monitor's outage and warnings would reach, without sending anything.
@@ -44,6 +46,7 @@ struct TestArgs {
 /// Runs the command and returns its exit status.
 pub(crate) async fn run(args: RouteArgs) -> Result<u8, Error> {
     match args.command {
+        Command::Add(args) => args.run().await,
         Command::Shared(command) => command.run(Kind::Route).await,
         Command::Test(args) => test(args).await,
     }

@@ -34,7 +34,7 @@ enum TokenCommand {
 
 /// Arguments of `parallax token create`.
 #[derive(Debug, Args)]
-struct CreateArgs {
+pub(super) struct CreateArgs {
     /// Region (metropolitan area) that the agent probes from
     #[arg(long)]
     region: String,
@@ -80,7 +80,7 @@ struct CreateArgs {
     api: Options,
 }
 
-fn label(text: &str) -> Result<(String, String), String> {
+pub(super) fn label(text: &str) -> Result<(String, String), String> {
     let (name, value) = text
         .split_once('=')
         .filter(|(name, _)| !name.is_empty())
@@ -91,6 +91,11 @@ fn label(text: &str) -> Result<(String, String), String> {
 /// Runs `parallax token create`.
 pub(crate) async fn token(args: TokenArgs) -> Result<(), Error> {
     let TokenCommand::Create(create) = args.command;
+    create_token(create, false).await
+}
+
+/// Creates a token, and prints it alone or as part of the command that starts its agent.
+pub(super) async fn create_token(create: CreateArgs, as_command: bool) -> Result<(), Error> {
     if let Some(folder) = &create.unless_enrolled {
         // An unreadable directory must not count as empty: a new token would replace the identity.
         let is_enrolled = folder.join(IDENTITY_FILE).try_exists();
@@ -116,6 +121,15 @@ pub(crate) async fn token(args: TokenArgs) -> Result<(), Error> {
     match &create.save {
         Some(path) => token_file::replace(path, format!("{}\n", token.token).as_bytes())
             .map_err(|error| file_error("--save", path, &error))?,
+        None if as_command && !create.output.is_json() => {
+            let command = model::internal::agent_command(&token.agent, &token.token);
+            style::print(&format!("{}\n", model::text::line(&command, 4096)))?;
+            style::eprint(&format!(
+                "run this on the agent's machine before {:.0}; `parallax agents` then lists it\n",
+                token.expires_at
+            ));
+            return Ok(());
+        }
         None => print_secret(create.output, &response, Some(&token.token), "token")?,
     }
     style::eprint(&format!(

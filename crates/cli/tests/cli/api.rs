@@ -113,7 +113,10 @@ fn commands_name_a_monitor_that_does_not_exist() {
         assert_eq!(output.status.code(), Some(1), "{args:?}");
     }
     let output = parallax(&["delete", "doc", "--api", &api]);
-    assert_eq!(text(&output.stdout), message);
+    assert_eq!(
+        text(&output.stdout),
+        format!("doc: nothing to delete. {message}")
+    );
     assert_eq!(output.status.code(), Some(0));
 }
 

@@ -73,6 +73,28 @@ impl MonitorDirectory {
         self.lock().problem.is_none()
     }
 
+    /// Returns the file that defines an entry of the section `plural`, or else the directory.
+    pub(crate) async fn file_of(&self, plural: &str, name: &str) -> String {
+        let contents = self.lock().applied.clone().unwrap_or_default();
+        let (plural, name) = (plural.to_owned(), name.to_owned());
+        let defines = move |(file, others): (MonitorFile, Vec<Definition>)| {
+            plural == "monitors" && file.monitors.iter().any(|(id, _)| id.as_str() == name)
+                || others
+                    .iter()
+                    .any(|it| it.spec.kind().plural() == plural && it.name == name)
+        };
+        let find = move || {
+            contents
+                .into_iter()
+                .find(|one| read::parse(&Contents::from([one.clone()])).is_ok_and(&defines))
+        };
+        let found = tokio::task::spawn_blocking(find).await.ok().flatten();
+        found
+            .map_or_else(|| self.path.clone(), |it| self.path.join(it.0))
+            .display()
+            .to_string()
+    }
+
     fn lock(&self) -> MutexGuard<'_, PollState> {
         self.state.lock()
     }

@@ -35,6 +35,18 @@ impl Failure {
         Self::new(StatusCode::BAD_REQUEST, detail)
     }
 
+    /// Rejects one field, given its JSON Pointer.
+    pub(super) fn field(pointer: &str, detail: impl Into<String>) -> Self {
+        let error = FieldError {
+            pointer: pointer.to_owned(),
+            detail: detail.into(),
+        };
+        Self {
+            errors: vec![error],
+            ..Self::new(StatusCode::UNPROCESSABLE_ENTITY, "")
+        }
+    }
+
     /// Logs an error that the user cannot fix.
     pub(super) fn internal(error: impl Display) -> Self {
         tracing::error!(%error, "a page of the web UI could not be built");

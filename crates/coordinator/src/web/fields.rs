@@ -34,6 +34,16 @@ impl Fields {
         Self(fields.collect())
     }
 
+    /// Returns every value of a field.
+    pub(super) fn all(&self, name: &str) -> Vec<String> {
+        let own = self.0.iter().filter(|(known, _)| known == name);
+        own.map(|(_, value)| value.clone()).collect()
+    }
+
+    pub(super) fn add(&mut self, name: &str, value: impl Into<String>) {
+        self.0.push((name.to_owned(), value.into()));
+    }
+
     /// Returns the first value of a field, or an empty string.
     pub(super) fn get(&self, name: &str) -> &str {
         let field = self.0.iter().find(|(known, _)| known == name);

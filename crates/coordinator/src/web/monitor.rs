@@ -24,7 +24,7 @@ use super::{charts, probes};
 use crate::base::clock::unix_ms;
 
 /// How long a page waits for the agents' reports. The request itself times out after 30 s.
-const PROBE_TIMEOUT: &str = "25s";
+pub(super) const PROBE_TIMEOUT: &str = "25s";
 /// The query parameters, which a refresh repeats.
 const PARAMETERS: [&str; 7] = [
     "range", "incident", "from", "to", "probes", "until", "probe",
@@ -198,7 +198,7 @@ pub(super) async fn run_probe(
             if !failure.errors.is_empty() && visit.state().agents.fleet.connected() == 0 =>
         {
             let detail = "No agent is connected, so the probe cannot run. Restart the coordinator \
-                          with --local-agent, or enrol an agent with `parallax token create`.";
+                          with --local-agent, or add an agent on the Mesh page.";
             Err(Failure::new(failure.status, detail))
         }
         Err(failure) => Err(failure),

@@ -64,14 +64,18 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
     let incidents: IncidentList = visit.api.get(incidents).await?;
     let url = visit.url("/ui", &["q", "verdict", "label", "page"]);
     let frame = visit.frame(&url).await?;
-    visit.render(&OverviewPage {
+    let page = OverviewPage {
         frame,
         query: &query,
         selection: &selection,
         rows: &rows,
         incidents: &incidents.incidents,
         agents: visit.state().agents.fleet.connected(),
-    })
+    };
+    match super::setup::checklist(&visit).await? {
+        Some(done) => visit.render(&pages::internal::FirstRunPage { page, done }),
+        None => visit.render(&page),
+    }
 }
 
 /// Selects from the monitors that the key may read, which are all unless `allowed` lists them.

@@ -18,7 +18,21 @@ use crate::state::AppState;
 pub(super) type Page = Result<Response, Failure>;
 
 /// The notice for each value of the `done` parameter. A link cannot put other text on a page.
-const NOTICES: [(&str, &str); 10] = [
+const NOTICES: [(&str, &str); 15] = [
+    ("saved", "The change was saved."),
+    ("deleted", "It was deleted."),
+    (
+        "tested",
+        "The channel was saved, and its test message was delivered.",
+    ),
+    (
+        "unrouted",
+        "The test message was delivered. Add a route, or the channel receives nothing else.",
+    ),
+    (
+        "drill",
+        "The drill has started. It resolves by itself after 2 minutes.",
+    ),
     ("added", "The monitor was added."),
     ("paused", "The monitor was paused."),
     ("resumed", "The monitor was resumed."),
@@ -66,6 +80,11 @@ impl Visit {
     pub(super) fn url(&self, path: &str, names: &[&str]) -> String {
         let parameters = names.iter().map(|name| (*name, self.query.get(name)));
         with_query(path, &parameters.collect::<Vec<_>>())
+    }
+
+    /// Returns whether the request is a form that was sent.
+    pub(super) const fn is_submission(&self) -> bool {
+        !self.form.0.is_empty()
     }
 
     /// Returns the frame of a page that refreshes itself from the URL `refresh`.

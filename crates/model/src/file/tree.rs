@@ -38,7 +38,7 @@ impl From<ParseError> for fields::Error {
 }
 
 /// Parses `text` in the given format.
-pub(super) fn read(text: &str, format: Format) -> Result<Node, ParseError> {
+pub(crate) fn read(text: &str, format: Format) -> Result<Node, ParseError> {
     let mut text = Cow::from(input::text::without_mark(text));
     if text.contains('\r') {
         // Multi-line strings and line numbers must not depend on the platform that saved the file.

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Error;
+use super::probe_options::ProbeOptions;
 use super::settings::{Settings, parse_fields};
 use crate::api::batch::{Change, Sender};
 use crate::api::{self, Options, Request, Response, monitor_path, monitors};
@@ -45,6 +46,8 @@ pub(super) struct AddArgs {
     name: Option<String>,
     #[command(flatten)]
     settings: Settings,
+    #[command(flatten)]
+    probe: ProbeOptions,
     /// Do not probe the server from this host
     #[arg(long)]
     no_probe: bool,
@@ -65,6 +68,7 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
     if let Some(name) = &args.name {
         fields["name"] = json!(name);
     }
+    args.probe.apply(&mut fields)?;
     args.settings.apply(&mut fields)?;
     let (id, spec) = parse_fields(&fields, &Variables::default())?;
     if monitors::find(&args.api, id.as_str()).await?.is_some() {
@@ -150,7 +154,11 @@ async fn first_verdict(args: &AddArgs, id: &MonitorId) -> Result<Response, api::
         progress.clear();
         let response = response?;
         let (status, waited): (Status, _) = (response.parse()?, started.elapsed());
-        let is_unwatched = status.witnesses.assigned == 0 && waited >= ASSIGNMENT_TIMEOUT;
+        let mut warnings = status.warnings.iter().map(|it| &it.detail);
+        let cause = warnings.find(|it| it.starts_with("no agent can watch this monitor"));
+        // An agent may be about to connect, but its address policy changes only with a restart.
+        let is_unwatched = cause.is_some_and(|it| it.contains("--allow"))
+            || (cause.is_some() || status.witnesses.assigned == 0) && waited >= ASSIGNMENT_TIMEOUT;
         if args.no_wait || !is_pending(&status) || is_unwatched || waited >= args.wait.duration() {
             return Ok(response);
         }

@@ -13,6 +13,7 @@ use model::{MonitorId, MonitorSpec};
 use serde_json::json;
 
 use super::Error;
+use super::probe_options::ProbeOptions;
 use super::settings::{self, Settings};
 use crate::api::batch::{Applied, Change, Sender};
 use crate::api::{self, Options, monitors};
@@ -41,6 +42,8 @@ pub(super) struct EditArgs {
     url: Option<String>,
     #[command(flatten)]
     settings: Settings,
+    #[command(flatten)]
+    probe: ProbeOptions,
     /// Reset a field to its default, such as `regions` or `labels.team`. Repeatable
     #[arg(long, value_name = "FIELD")]
     unset: Vec<String>,
@@ -73,8 +76,10 @@ pub(super) async fn edit(args: &EditArgs) -> Result<(), Error> {
         current: monitors::read(&args.api, &args.monitor).await?.monitor,
         variables: Variables::keeping_secrets(),
     };
-    let has_options =
-        args.url.is_some() || !args.unset.is_empty() || args.settings != Settings::default();
+    let has_options = args.url.is_some()
+        || !args.unset.is_empty()
+        || args.settings != Settings::default()
+        || args.probe != ProbeOptions::default();
     if has_options {
         return edit.with_options().await;
     }
@@ -101,6 +106,7 @@ impl Edit<'_> {
         if let Some(url) = &self.args.url {
             fields["url"] = json!(url);
         }
+        self.args.probe.apply(&mut fields)?;
         self.args.settings.apply(&mut fields)?;
         settings::parse_fields(&fields, &self.variables)
     }

@@ -110,7 +110,7 @@ fn same_header(fields: &Value, path: &[&str]) -> Option<String> {
 }
 
 /// Sets a field, and creates the maps and lists that lead to it.
-fn set(fields: &mut Value, path: &[&str], value: Value) -> Result<(), Error> {
+pub(super) fn set(fields: &mut Value, path: &[&str], value: Value) -> Result<(), Error> {
     if let Some(known) = same_header(fields, path) {
         fields["headers"][known] = value;
         return Ok(());

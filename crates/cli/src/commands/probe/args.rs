@@ -267,35 +267,7 @@ impl Args {
 
     /// Builds the tool calls from `--call` and `--arg`.
     pub(crate) fn calls(&self) -> Result<Vec<CallSpec>, UsageError> {
-        if self.call.len() > 1 && !self.arg.is_empty() {
-            return Err(UsageError::ArgOfSeveral);
-        }
-        self.call.iter().map(|text| self.call(text)).collect()
-    }
-
-    fn call(&self, text: &str) -> Result<CallSpec, UsageError> {
-        let (name, json) = match text.split_once("={") {
-            Some((name, _)) => (name, &text[name.len() + 1..]),
-            None => (text, "{}"),
-        };
-        if name.is_empty() {
-            return Err(UsageError::CallName);
-        }
-        let shown = model::text::line(name, 64);
-        let mut arguments: serde_json::Map<_, _> =
-            serde_json::from_str(json).map_err(|_| UsageError::CallArguments(shown))?;
-        for arg in &self.arg {
-            let shown = || model::text::line(arg, 64);
-            let (key, value) = arg
-                .split_once('=')
-                .ok_or_else(|| UsageError::Arg(shown()))?;
-            let value = serde_json::from_str(value).unwrap_or_else(|_| value.into());
-            arguments.insert(key.to_owned(), value);
-        }
-        Ok(CallSpec {
-            arguments,
-            ..CallSpec::new(name)
-        })
+        parse_calls(&self.call, &self.arg)
     }
 }
 
@@ -330,4 +302,37 @@ fn parse_severity(text: &str) -> Result<(CheckId, Severity), String> {
         ));
     }
     Ok((id, severity))
+}
+
+/// Parses the values of `--call` and `--arg`.
+pub(crate) fn parse_calls(calls: &[String], args: &[String]) -> Result<Vec<CallSpec>, UsageError> {
+    if calls.len() > 1 && !args.is_empty() {
+        return Err(UsageError::ArgOfSeveral);
+    }
+    calls.iter().map(|text| parse_call(text, args)).collect()
+}
+
+fn parse_call(text: &str, args: &[String]) -> Result<CallSpec, UsageError> {
+    let (name, json) = match text.split_once("={") {
+        Some((name, _)) => (name, &text[name.len() + 1..]),
+        None => (text, "{}"),
+    };
+    if name.is_empty() {
+        return Err(UsageError::CallName);
+    }
+    let shown = model::text::line(name, 64);
+    let mut arguments: serde_json::Map<_, _> =
+        serde_json::from_str(json).map_err(|_| UsageError::CallArguments(shown))?;
+    for arg in args {
+        let shown = || model::text::line(arg, 64);
+        let (key, value) = arg
+            .split_once('=')
+            .ok_or_else(|| UsageError::Arg(shown()))?;
+        let value = serde_json::from_str(value).unwrap_or_else(|_| value.into());
+        arguments.insert(key.to_owned(), value);
+    }
+    Ok(CallSpec {
+        arguments,
+        ..CallSpec::new(name)
+    })
 }

@@ -1,0 +1,67 @@
+//! Points out what a file would delete from a monitor although no file can bring it back.
+
+use std::io::IsTerminal as _;
+
+use api_types::apply::{AppliedMonitor, ApplyRequest};
+use model::monitor::FieldChange;
+
+use crate::api::Options;
+use crate::api::batch::{Change, Sender};
+use crate::style;
+use crate::table::text;
+
+/// Returns a warning for each stored secret or maintenance period that a change removes.
+pub(super) fn describe(monitor: &AppliedMonitor) -> String {
+    let warnings = monitor
+        .changes
+        .iter()
+        .filter(|it| !it.before.is_null())
+        .filter_map(|it| {
+            // Only the letter case of a header's name may have changed.
+            let is_set = |other: &FieldChange| {
+                other.pointer.eq_ignore_ascii_case(&it.pointer) && !other.after.is_null()
+            };
+            let is_removed = !monitor.changes.iter().any(is_set);
+            let what = if it.pointer.starts_with("/maintenance") {
+                // Windows are compared by position, so another start is another window.
+                (!it.before.is_string() || it.pointer.ends_with("/from"))
+                    .then_some("scheduled maintenance")?
+            } else {
+                (is_removed && it.before.to_string().contains("(hidden)"))
+                    .then_some("stored secret")?
+            };
+            Some(format!(
+                "warning: {}: applying deletes the {what} at {}, because the file lacks it\n",
+                monitor.id,
+                text(&it.pointer)
+            ))
+        });
+    warnings.collect()
+}
+
+/// Asks a person at a terminal before anything is lost. Returns whether to go on.
+pub(super) async fn confirm(api: &Options, mut changes: &[Change]) -> bool {
+    if !std::io::stdin().is_terminal()
+        || !std::io::stderr().is_terminal()
+        || std::env::var_os("CI").is_some()
+    {
+        return true;
+    }
+    let mut options = ApplyRequest::default();
+    options.dry_run = true;
+    let (mut sender, mut warnings) = (Sender::new(api, options), String::new());
+    // The real run stops at the same failure, and reports it.
+    while !changes.is_empty()
+        && let Ok(sent) = sender.send(changes).await
+        && !sent.applied.is_empty()
+    {
+        warnings.extend(sent.applied.iter().map(|it| describe(&it.monitor)));
+        changes = changes.get(sent.applied.len()..).unwrap_or_default();
+    }
+    if warnings.is_empty() {
+        return true;
+    }
+    style::eprint(&format!("{warnings}Apply anyway? [y/N] "));
+    let answer = std::io::stdin().lines().next();
+    matches!(answer, Some(Ok(answer)) if answer.trim().starts_with(['y', 'Y']))
+}

@@ -1,0 +1,158 @@
+//! The options of `parallax probe` that `add` and `edit` also take.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use model::Period;
+use serde_json::{Value, json};
+
+use super::Error;
+use super::settings::set;
+use crate::commands::probe::parse_calls;
+use crate::monitor_file;
+
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+pub(super) struct ProbeOptions {
+    /// Call this tool in every probe: `NAME` or `NAME={"json":"arguments"}`. Repeatable. Replaces the
+    /// monitor's calls
+    #[arg(long, value_name = "TOOL")]
+    call: Vec<String>,
+    /// Argument for a single --call. Repeatable
+    #[arg(long, value_name = "NAME=VALUE", requires = "call")]
+    arg: Vec<String>,
+    /// Require this tool in the list. Repeatable
+    #[arg(long, value_name = "NAME")]
+    expect_tool: Vec<String>,
+    /// Protocol era (generation of MCP) to use: auto, modern or legacy
+    #[arg(long, value_name = "ERA")]
+    era: Option<String>,
+    /// File containing a bearer token, which is stored as a secret
+    #[arg(long, value_name = "FILE", conflicts_with = "client_id")]
+    bearer_file: Option<PathBuf>,
+    /// ID of an OAuth client, for which the coordinator obtains tokens
+    #[arg(long, value_name = "ID")]
+    client_id: Option<String>,
+    /// File containing the client's secret
+    #[arg(long, value_name = "FILE")]
+    client_secret_file: Option<PathBuf>,
+    /// The authorization server that may receive the secret
+    #[arg(long, value_name = "URL")]
+    issuer: Option<String>,
+    /// Its token endpoint, instead of --issuer
+    #[arg(long, value_name = "URL")]
+    token_url: Option<String>,
+    /// Scope to request
+    #[arg(long, value_name = "SCOPE")]
+    scope: Option<String>,
+    /// Environment variable containing the client's secret
+    #[arg(long, value_name = "VAR", help_heading = "OAuth")]
+    #[arg(conflicts_with = "client_secret_file")]
+    client_secret_env: Option<String>,
+    /// PEM file with the client's private key, instead of a secret
+    #[arg(long, value_name = "FILE", help_heading = "OAuth")]
+    private_key_file: Option<PathBuf>,
+    /// Timeout for the whole probe
+    #[arg(long, value_name = "TIME", help_heading = "Timeouts")]
+    timeout: Option<Period>,
+    /// Timeout for each step
+    #[arg(long, value_name = "TIME", help_heading = "Timeouts")]
+    step_timeout: Option<Period>,
+    /// Timeout for each tool call
+    #[arg(long, value_name = "TIME", help_heading = "Timeouts")]
+    call_timeout: Option<Period>,
+    /// PEM file with CA certificates to trust for this server
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    ca_file: Option<PathBuf>,
+    /// PEM file with a client certificate for mutual TLS
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    client_cert: Option<PathBuf>,
+    /// PEM file with the private key for --client-cert
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    client_key: Option<PathBuf>,
+    /// Rejected, because a server could change what a monitor calls. Name each tool with --call
+    #[arg(long, hide = true)]
+    call_read_only: bool,
+}
+
+fn secret(option: &str, path: Option<&Path>) -> Result<Option<String>, Error> {
+    let read = |path: &Path| {
+        input::file::secret(path)
+            .map_err(|it| Error::Usage(format!("{option} {}: {it}", path.display())))
+    };
+    path.map(read).transpose()
+}
+
+fn pem(option: &str, path: Option<&Path>) -> Result<Value, Error> {
+    let read = |path: &Path| {
+        input::file::pem(path)
+            .map_err(|it| Error::Usage(format!("{option} {}: {it}", path.display())))
+    };
+    Ok(path
+        .map(read)
+        .transpose()?
+        .map_or(Value::Null, |it| String::from_utf8_lossy(&it).into()))
+}
+
+impl ProbeOptions {
+    /// Writes the values into a monitor's fields. As in a probe, they are used literally.
+    pub(super) fn apply(&self, fields: &mut Value) -> Result<(), Error> {
+        let calls =
+            parse_calls(&self.call, &self.arg).map_err(|it| Error::Usage(it.to_string()))?;
+        let calls = calls
+            .iter()
+            .map(|it| json!({ "name": it.name, "arguments": it.arguments }));
+        let bearer = secret("--bearer-file", self.bearer_file.as_deref())?;
+        let bearer = bearer.map(|it| format!("Bearer {}", it.trim_start_matches("Bearer ")));
+        let client_secret = secret("--client-secret-file", self.client_secret_file.as_deref())?;
+        let variable = |name: &String| {
+            std::env::var(name).map_err(|_| {
+                Error::Usage("--client-secret-env: the variable is not set".to_owned())
+            })
+        };
+        let client_secret =
+            client_secret.or(self.client_secret_env.as_ref().map(variable).transpose()?);
+        if self.call_read_only {
+            return Err(Error::Usage(
+                "--call-read-only: a monitor calls only tools that you name with --call".to_owned(),
+            ));
+        }
+        let values = [
+            ("total_timeout", json!(self.timeout)),
+            ("step_timeout", json!(self.step_timeout)),
+            ("call_timeout", json!(self.call_timeout)),
+            ("ca", pem("--ca-file", self.ca_file.as_deref())?),
+            (
+                "client_cert",
+                pem("--client-cert", self.client_cert.as_deref())?,
+            ),
+            (
+                "client_key",
+                pem("--client-key", self.client_key.as_deref())?,
+            ),
+            (
+                "authorization.private_key",
+                pem("--private-key-file", self.private_key_file.as_deref())?,
+            ),
+            ("calls", calls.collect()),
+            ("expect.tools", json!(self.expect_tool)),
+            ("era", json!(self.era)),
+            ("headers.Authorization", json!(bearer)),
+            (
+                "authorization.grant",
+                json!(self.client_id.as_ref().map(|_| "client_credentials")),
+            ),
+            ("authorization.client_id", json!(self.client_id)),
+            ("authorization.client_secret", json!(client_secret)),
+            ("authorization.issuer", json!(self.issuer)),
+            ("authorization.token_url", json!(self.token_url)),
+            ("authorization.scope", json!(self.scope)),
+        ];
+        for (path, mut value) in values {
+            if !value.is_null() && value != json!([]) {
+                monitor_file::escape(&mut value);
+                set(fields, &Vec::from_iter(path.split('.')), value)?;
+            }
+        }
+        Ok(())
+    }
+}

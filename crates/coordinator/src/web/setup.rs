@@ -1,0 +1,125 @@
+//! The forms that lead from an empty coordinator to a delivered alert. Each handler both shows its form
+//! and receives it.
+
+mod agent;
+mod alerts;
+mod channel;
+mod credential;
+mod delete;
+mod monitor;
+mod route;
+mod trial;
+mod yaml;
+
+use std::sync::Arc;
+
+use api_types::deliveries::DeliveryList;
+use api_types::incidents::{IncidentList, IncidentSeverity};
+use axum::Router;
+use axum::handler::Handler;
+use axum::routing::{MethodRouter, get};
+use http::{Request, header};
+use serde_json::Value;
+
+use super::Web;
+use super::client::{decode, encode};
+use super::failure::Failure;
+use super::visit::Visit;
+use crate::access::keys::Scope;
+
+/// The page above the forms for channels and routes.
+const ALERTS: (&str, &str) = ("/ui/alerts", "Channels and routes");
+/// A coordinator that has had this many incidents is no longer new.
+const MANY_INCIDENTS: usize = 10;
+
+pub(super) fn routes() -> Router<Arc<Web>> {
+    fn form<T: 'static>(handler: impl Handler<T, Arc<Web>>) -> MethodRouter<Arc<Web>> {
+        get(handler.clone()).post(handler)
+    }
+    Router::new()
+        .route("/ui/add", form(monitor::add))
+        .route("/ui/monitors/{name}/edit", form(monitor::edit))
+        .route("/ui/monitors/{name}/yaml", form(yaml::edit))
+        .route("/ui/monitors/{name}/delete", form(delete::monitor))
+        .route("/ui/alerts", form(alerts::show))
+        .route("/ui/channels/new", form(channel::add))
+        .route("/ui/channels/{name}/edit", form(channel::edit))
+        .route("/ui/channels/{name}/delete", form(delete::channel))
+        .route("/ui/routes/new", form(route::add))
+        .route("/ui/routes/{name}/delete", form(delete::route))
+        .route("/ui/agents/new", form(agent::add))
+        .route("/ui/agents/{name}/setup", get(agent::wait))
+}
+
+/// Returns which steps of the first run are done, unless all are or the key cannot do them.
+pub(super) async fn checklist(visit: &Visit) -> Result<Option<[bool; 4]>, Failure> {
+    if !visit.has_scope(Scope::Admin) || visit.key.monitors.is_some() {
+        return Ok(None);
+    }
+    let list: IncidentList = visit
+        .api
+        .get(&format!("/incidents?limit={MANY_INCIDENTS}"))
+        .await?;
+    if list.incidents.len() >= MANY_INCIDENTS {
+        return Ok(None);
+    }
+    let DeliveryList { channels, .. } = visit.api.get("/deliveries?limit=1").await?;
+    let delivered_at = channels.iter().filter_map(|it| it.last_success_at).max();
+    let done = [
+        visit.state().agents.fleet.connected() > 0,
+        visit
+            .state()
+            .monitors
+            .status
+            .summaries()
+            .counts()
+            .iter()
+            .any(|(_, count)| *count > 0),
+        !channels.is_empty(),
+        list.incidents.iter().any(|it| {
+            (it.drill || it.severity == IncidentSeverity::Critical)
+                && delivered_at >= Some(it.opened_at)
+        }),
+    ];
+    Ok(done[1..].contains(&false).then_some(done))
+}
+
+/// Stores a channel or a route if it has `generation`, or does not exist if that is `None`.
+async fn put(
+    visit: &Visit,
+    plural: &str,
+    name: &str,
+    spec: Value,
+    generation: Option<u64>,
+) -> Result<Value, Failure> {
+    let name: model::MonitorId = name.parse().map_err(|_| {
+        Failure::field(
+            "/name",
+            "Use lower-case letters, digits and hyphens, such as on-call.",
+        )
+    })?;
+    let request = Request::put(format!("/api/v1/{plural}/{}", encode(name.as_str())));
+    let request = match generation {
+        Some(generation) => request.header(header::IF_MATCH, format!("\"{generation}\"")),
+        None => request.header(header::IF_NONE_MATCH, "*"),
+    };
+    decode(visit.api.send(request, Some(&spec)).await?).await
+}
+
+/// Returns the items of a JSON array, or none.
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Formats a JSON value as it is typed into a field.
+fn typed(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Array(list) => Vec::from_iter(list.iter().map(typed)).join(", "),
+        Value::Object(map) => {
+            Vec::from_iter(map.iter().map(|(name, it)| format!("{name}={}", typed(it)))).join(", ")
+        }
+        Value::Bool(_) | Value::Number(_) => value.to_string(),
+    }
+}

@@ -1,0 +1,97 @@
+//! The form that enrols an agent, and the page that waits for it.
+
+use api_types::agents::{AgentList, Token};
+use axum::Extension;
+use axum::extract::Path;
+use pages::internal::{FormContent, FormPage, Input};
+use serde_json::Map;
+
+use crate::access::keys::Scope;
+use crate::web::client::{decode, encode};
+use crate::web::form::{Form, field};
+use crate::web::visit::{Page, Visit};
+
+const MESH: (&str, &str) = ("/ui/mesh", "Mesh");
+
+pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
+    let mut form = Form::new(&visit, Scope::Admin, "/ui/agents/new", "Add an agent", MESH)?;
+    form.content.intro =
+        "Agents that differ in both region and provider are independent witnesses.";
+    form.row([
+        field(
+            "region",
+            "Region",
+            Input::Text,
+            "Where it runs, such as frankfurt.",
+        ),
+        field(
+            "provider",
+            "Provider",
+            Input::Text,
+            "Whose network it is in, such as hetzner.",
+        ),
+        field("agent", "Name", Input::Text, "Optional."),
+    ]);
+    form.row([field(
+        "endpoint",
+        "Coordinator's address",
+        Input::Text,
+        "The host and gRPC port at which the agent's machine reaches this coordinator.",
+    )]);
+    form.content.buttons = vec![("save", "Get the command")];
+    if !visit.is_submission() {
+        form.values.add(
+            "endpoint",
+            visit.state().options.endpoint.clone().unwrap_or_default(),
+        );
+        return form.show(None).await;
+    }
+    let given = [
+        ("region", form.get("region")),
+        ("provider", form.get("provider")),
+        ("ttl", "1h"),
+    ];
+    let mut request = Map::from_iter(given.map(|(name, value)| (name.to_owned(), value.into())));
+    form.copy(&["agent", "endpoint"], &mut request);
+    let token: Token = match visit.api.post("/tokens", &request.into()).await {
+        Ok(response) => decode(response).await?,
+        Err(failure) => return form.show(Some(failure)).await,
+    };
+    page(
+        &visit,
+        &token.agent,
+        Some(model::internal::agent_command(&token.agent, &token.token)),
+    )
+    .await
+}
+
+pub(super) async fn wait(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    page(&visit, &name, None).await
+}
+
+async fn page(visit: &Visit, name: &str, command: Option<String>) -> Page {
+    let AgentList { agents, .. } = visit.api.get("/agents").await?;
+    let progress = match agents.iter().find(|it| it.id == name && it.connected) {
+        Some(it) => (
+            true,
+            format!(
+                "{name} is connected, from {} at {}.",
+                it.region, it.provider
+            ),
+        ),
+        None => (false, "Waiting for the agent to connect.".to_owned()),
+    };
+    let form = FormContent {
+        title: "Start the agent".to_owned(),
+        intro: "Run this on the agent's machine within an hour. The token works once, and is not shown again. For a private server, add --allow and its IP address.",
+        parent: (MESH.0.to_owned(), MESH.1.to_owned()),
+        progress: Some(progress),
+        command,
+        ..FormContent::default()
+    };
+    let url = format!("/ui/agents/{}/setup", encode(name));
+    visit.render(&FormPage {
+        frame: visit.frame(&url).await?,
+        form: &form,
+    })
+}

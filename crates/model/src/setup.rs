@@ -1,0 +1,71 @@
+//! What the web UI and the command line need to set up monitors and agents.
+
+use serde_json::Value;
+
+use crate::{CheckId, MonitorSpec, Report, fields, file};
+
+/// A report cannot gain a field, so the tools are the detail of a check that passed.
+const TOOLS_MARK: &str = "read-only tools: ";
+const ARGUMENTS_MARK: &str = "(…)";
+const MAX_TOOLS: usize = 24;
+
+/// Names the read-only tools of a server's list in its report.
+pub fn name_read_only_tools(report: &mut Report, tools: &[Value]) {
+    let names = tools.iter().filter_map(|tool| {
+        let name = tool["name"].as_str()?;
+        let is_plain = name.len() <= 128 && name.bytes().all(|it| it.is_ascii_graphic());
+        let is_callable = tool["annotations"]["readOnlyHint"] == true
+            && tool["execution"]["taskSupport"] != "required";
+        let mark = tool["inputSchema"]["required"]
+            .get(0)
+            .map_or("", |_| ARGUMENTS_MARK);
+        (is_plain && is_callable).then(|| (mark, format!("{name}{mark}")))
+    });
+    let names = std::collections::BTreeSet::from_iter(names).into_iter();
+    let names = Vec::from_iter(names.take(MAX_TOOLS).map(|it| it.1));
+    let check = report
+        .checks
+        .iter_mut()
+        .find(|it| it.id == CheckId::ListToolsArray && it.passed);
+    if let Some(check) = check.filter(|_| !names.is_empty()) {
+        check.detail = Some(format!("{TOOLS_MARK}{}", names.join(" ")));
+    }
+}
+
+/// Returns those tools, each with whether it needs arguments.
+#[must_use]
+pub fn read_only_tools(report: &Report) -> Option<Vec<(&str, bool)>> {
+    let check = report
+        .checks
+        .iter()
+        .find(|it| it.id == CheckId::ListToolsArray)?;
+    let names = check
+        .detail
+        .as_deref()?
+        .strip_prefix(TOOLS_MARK)?
+        .split(' ');
+    Some(
+        names
+            .map(|it| {
+                it.strip_suffix(ARGUMENTS_MARK)
+                    .map_or((it, false), |it| (it, true))
+            })
+            .collect(),
+    )
+}
+
+/// Returns the shell command that starts a new agent.
+#[must_use]
+pub fn agent_command(name: &str, token: &str) -> String {
+    let folder = format!("parallax-{name}");
+    let [token, folder] = [token, &folder].map(|it| shlex::try_quote(it).unwrap_or_default());
+    format!("PARALLAX_TOKEN={token} parallax-agent --state-dir {folder}")
+}
+
+/// Reads one monitor's fields as a monitor file would, but without variables.
+///
+/// # Errors
+/// Returns the syntax error or the first invalid field.
+pub fn read_yaml_spec(text: &str) -> Result<MonitorSpec, fields::Error> {
+    fields::read_node(file::tree::read(text, file::Format::Yaml)?)
+}

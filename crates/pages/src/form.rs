@@ -1,0 +1,115 @@
+//! The page that every form for a monitor, channel, route or agent shares.
+
+use api_types::probes::RegionalProbe;
+use askama::Template;
+use model::monitor::FieldChange;
+use serde_json::Value;
+
+use crate::format::{Moment as _, Number as _, Text as _};
+use crate::probe::Results;
+use crate::state::Tone;
+use crate::{Frame, Notice};
+
+/// The control of a field. Options are pairs of a value and its label.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Input {
+    /// One line.
+    #[default]
+    Text,
+    /// One line whose value is never sent to the browser.
+    Secret,
+    /// Several lines of code.
+    Code,
+    /// One option.
+    Select(Vec<(String, String)>),
+    /// One option, which decides on the [`Field::cases`] of others. A form has at most one.
+    Switch(Vec<(String, String)>),
+    /// Any number of options.
+    Checks(Vec<(String, String)>),
+}
+
+/// A labelled control.
+#[derive(Debug, Clone, Default)]
+pub struct Field {
+    /// The name under which it is sent.
+    pub name: &'static str,
+    /// Its label.
+    pub label: &'static str,
+    /// Text below it, unless it has an error.
+    pub hint: String,
+    /// The control.
+    pub input: Input,
+    /// Its value, or the selected options.
+    pub values: Vec<String>,
+    /// What is wrong with the value.
+    pub errors: Vec<String>,
+    /// The positions, from 1 to 9, of the switch's options for which it is shown. Empty means all.
+    pub cases: Vec<usize>,
+}
+
+/// A row of a list: a name, its description, and links as pairs of a URL and a label.
+pub type Item = (String, String, Vec<(String, &'static str)>);
+
+/// What a form's page shows.
+#[derive(Debug, Clone, Default)]
+pub struct FormContent {
+    /// The heading.
+    pub title: String,
+    /// A sentence below it.
+    pub intro: &'static str,
+    /// The URL to which the form is sent.
+    pub action: String,
+    /// The URL and the label of the page above.
+    pub parent: (String, String),
+    /// Related pages.
+    pub links: Vec<(String, &'static str)>,
+    /// Lists above the form, each with its heading and the text for when it is empty.
+    pub lists: Vec<(&'static str, &'static str, Vec<Item>)>,
+    /// The fields, by row.
+    pub rows: Vec<Vec<Field>>,
+    /// Values that are sent back unchanged.
+    pub hidden: Vec<(String, String)>,
+    /// The value of `action` and the label of each button. Without any, there is no form.
+    pub buttons: Vec<(&'static str, &'static str)>,
+    /// The errors that belong to no field.
+    pub errors: Vec<String>,
+    /// Facts that need attention.
+    pub warnings: Vec<String>,
+    /// What saving would change.
+    pub changes: Option<Vec<FieldChange>>,
+    /// The result of a trial probe.
+    pub trial: Option<RegionalProbe>,
+    /// A command to copy. It stays while the page refreshes.
+    pub command: Option<String>,
+    /// Whether something that the page waits for has happened, in words too.
+    pub progress: Option<(bool, String)>,
+}
+
+/// A form, or a step that follows one.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "form.html")]
+pub struct FormPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The form.
+    pub form: &'a FormContent,
+}
+
+impl FormPage<'_> {
+    fn results(&self) -> Option<Results<'_>> {
+        self.form.trial.as_ref().map(Results)
+    }
+
+    fn section(&self) -> &'static str {
+        let is_mesh = matches!(&*self.form.parent.0, "/ui/mesh" | "/ui/alerts");
+        if is_mesh { "mesh" } else { "overview" }
+    }
+}
+
+fn shown(value: &Value) -> String {
+    if value.is_null() {
+        "(not set)".to_owned()
+    } else {
+        value.to_string()
+    }
+}

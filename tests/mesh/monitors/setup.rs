@@ -1,0 +1,80 @@
+//! Setting up monitors, channels, routes and agents without a file.
+
+use serde_json::json;
+use support::mesh::Coordinator;
+
+use super::{URL, User, get};
+
+const HOOK: &str = "http://127.0.0.1:9/hook";
+
+#[tokio::test]
+async fn add_takes_the_options_of_probe_and_apply_warns_about_the_lost_token() {
+    let coordinator = Coordinator::start().await;
+    let user = User::logged_in(&coordinator).await;
+    user.write("token", "a${B}c\n");
+    let options =
+        "--call echo --arg text=hi --bearer-file token --timeout 20s --no-probe --no-wait";
+    user.run(&format!("monitor add {URL} --name docs {options}"))
+        .await
+        .ok();
+    let spec = json!({
+        "url": URL, "total_timeout": "20s", "headers": { "Authorization": "Bearer a${B}c" },
+        "calls": [{ "name": "echo", "arguments": { "text": "hi" } }],
+    });
+    let same = coordinator
+        .call(
+            "PUT",
+            "/api/v1/monitors/docs?dry_run=true",
+            &spec.to_string(),
+        )
+        .await;
+    assert_eq!(same.json()["dry_run"], "unchanged");
+
+    user.write("m.yaml", &format!("monitors: {{docs: {{url: '{URL}'}}}}"));
+    for is_lost in [true, false] {
+        let stderr = user.run("apply m.yaml").await.ok().stderr;
+        assert_eq!(
+            stderr.contains("deletes the stored secret"),
+            is_lost,
+            "{stderr}"
+        );
+    }
+    coordinator.stop().await;
+}
+
+#[tokio::test]
+async fn channels_routes_and_agents_are_added_but_not_replaced() {
+    let coordinator = Coordinator::start().await;
+    let user = User::logged_in(&coordinator).await;
+    user.run(&format!("channel add chat --type slack --url {HOOK}"))
+        .await
+        .ok();
+    let again = user
+        .run(&format!("channel add chat --type webhook --url {HOOK}"))
+        .await;
+    assert!(again.stderr.contains("already exists"), "{}", again.stderr);
+    assert_eq!(
+        get(&coordinator, "channels/chat").await["spec"]["type"],
+        "slack"
+    );
+
+    user.run("route add docs --channel chat --label team=docs")
+        .await
+        .ok();
+    let route = &get(&coordinator, "routes/docs").await["spec"];
+    assert_eq!(
+        (&route["channels"], &route["match"]["labels"]),
+        (&json!(["chat"]), &json!({ "team": "docs" }))
+    );
+
+    let command = user
+        .run("agents add --region eu --provider alpha")
+        .await
+        .ok()
+        .stdout;
+    assert!(
+        command.starts_with("PARALLAX_TOKEN=") && command.contains(" parallax-agent "),
+        "{command}"
+    );
+    coordinator.stop().await;
+}
