@@ -43,9 +43,15 @@ struct Cli {
         value_name = "URL",
         hide_env_values = true
     )]
+    #[arg(help_heading = "Network")]
     link_proxy: Option<String>,
     /// File containing the proxy URL. Use this instead of --link-proxy if the URL has a password
-    #[arg(long, env = "PARALLAX_LINK_PROXY_FILE", value_name = "FILE")]
+    #[arg(
+        long,
+        env = "PARALLAX_LINK_PROXY_FILE",
+        value_name = "FILE",
+        help_heading = "Network"
+    )]
     link_proxy_file: Option<OsString>,
     /// DNS server to use instead of the system's. Can be repeated
     #[arg(
@@ -54,6 +60,7 @@ struct Cli {
         value_name = "IP:PORT",
         value_delimiter = ','
     )]
+    #[arg(help_heading = "Network")]
     resolver: Vec<String>,
     /// Private network that the agent may probe in addition to public addresses, such as
     /// 10.1.0.0/16, or 10.1.0.0/16#8443 for one port. Can be repeated
@@ -71,6 +78,7 @@ struct Cli {
         value_name = "FILE",
         value_delimiter = ','
     )]
+    #[arg(help_heading = "Network")]
     extra_roots: Vec<String>,
     /// Maximum number of concurrent scheduled probes. A probe that is due at the limit is skipped
     /// and counted as missed with reason `busy`
@@ -80,6 +88,7 @@ struct Cli {
         value_name = "N",
         default_value_t = 256
     )]
+    #[arg(help_heading = "Limits")]
     max_probes: usize,
     /// Directory for the agent's identity, schedule and buffered results, created if missing. Under
     /// systemd, defaults to the unit's state directory
@@ -87,11 +96,12 @@ struct Cli {
     state_dir: Option<OsString>,
     /// Store nothing on disk. Unsent results and the agent's identity are lost at exit, so every
     /// start needs a new token
-    #[arg(long)]
+    #[arg(long, help_heading = "Limits")]
     in_memory: bool,
     /// Maximum size of the results buffered while the coordinator is unreachable (at most 32 MiB
     /// without a disk). When the buffer is full, the oldest results are dropped
     #[arg(long, env = "PARALLAX_SPOOL_BYTES", value_name = "BYTES", default_value_t = Config::SPOOL_BYTES)]
+    #[arg(help_heading = "Limits")]
     spool_bytes: u64,
     /// Maximum age of buffered results, such as 36h or 7d. Older results are dropped
     #[arg(
@@ -100,6 +110,7 @@ struct Cli {
         value_name = "TIME",
         default_value = "7d"
     )]
+    #[arg(help_heading = "Limits")]
     spool_age: String,
     /// Host that the agent connects to in order to test its own network. The agent only completes a
     /// TLS handshake and sends no request. Can be repeated. An empty value disables the self-test
@@ -108,40 +119,59 @@ struct Cli {
     canaries: Vec<String>,
     /// UDP address on which to answer pings from other agents, which measure their network path to
     /// this one. Off by default
-    #[arg(long, env = "PARALLAX_PEER_LISTEN", value_name = "ADDR")]
+    #[arg(
+        long,
+        env = "PARALLAX_PEER_LISTEN",
+        value_name = "ADDR",
+        help_heading = "Peers"
+    )]
     peer_listen: Option<String>,
     /// Do not measure the network paths to other agents
-    #[arg(long, env = "PARALLAX_NO_PEERS")]
+    #[arg(long, env = "PARALLAX_NO_PEERS", help_heading = "Peers")]
     no_peers: bool,
     /// Contact for the owners of probed servers, sent in the `User-Agent` of every request: a web
     /// page or a `mailto:` address
     #[arg(long, env = "PARALLAX_CONTACT", value_name = "URL", default_value = probe::Contact::DEFAULT)]
+    #[arg(help_heading = "Network")]
     contact: String,
     /// Address on which to serve /probe (runs a probe and returns its metrics, like
     /// blackbox_exporter) and /metrics (the agent's own metrics). Off by default
-    #[arg(long, env = "PARALLAX_AGENT_HTTP_LISTEN", value_name = "ADDR")]
+    #[arg(
+        long,
+        env = "PARALLAX_AGENT_HTTP_LISTEN",
+        value_name = "ADDR",
+        help_heading = "Exporter"
+    )]
     http_listen: Option<String>,
     /// Run as a standalone exporter on --http-listen. Needs no coordinator or enrolment token and
     /// stores nothing
-    #[arg(long, env = "PARALLAX_EXPORTER_ONLY")]
+    #[arg(long, env = "PARALLAX_EXPORTER_ONLY", help_heading = "Exporter")]
     exporter_only: bool,
     /// PEM file with the TLS certificate chain for --http-listen
     #[arg(long, env = "PARALLAX_AGENT_HTTP_TLS_CERT", value_name = "FILE")]
+    #[arg(help_heading = "Exporter")]
     http_tls_cert: Option<OsString>,
     /// PEM file with the private key for --http-tls-cert
     #[arg(long, env = "PARALLAX_AGENT_HTTP_TLS_KEY", value_name = "FILE")]
+    #[arg(help_heading = "Exporter")]
     http_tls_key: Option<OsString>,
     /// Allow a non-loopback --http-listen without TLS or a token. Use this only behind a proxy or
     /// firewall that restricts access
-    #[arg(long, env = "PARALLAX_AGENT_INSECURE_BIND")]
+    #[arg(long, env = "PARALLAX_AGENT_INSECURE_BIND", help_heading = "Exporter")]
     insecure_bind: bool,
     /// File containing the bearer token that clients of /probe and /metrics must send
-    #[arg(long, env = "PARALLAX_PROBE_TOKEN_FILE", value_name = "FILE")]
+    #[arg(
+        long,
+        env = "PARALLAX_PROBE_TOKEN_FILE",
+        value_name = "FILE",
+        help_heading = "Exporter"
+    )]
     probe_token_file: Option<OsString>,
     /// Maximum requests per minute to one origin (scheme, host and port), enforced on /probe.
     /// Requests from scheduled probes count towards the limit
     #[arg(long, env = "PARALLAX_AGENT_HTTP_MAX_REQUESTS_PER_MINUTE", value_name = "N",
         default_value_t = Http::MAX_REQUESTS_PER_MINUTE)]
+    #[arg(help_heading = "Exporter")]
     http_max_requests_per_minute: u32,
     /// Log format: `text`, or `json` for one object per line
     #[arg(

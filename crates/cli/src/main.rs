@@ -51,45 +51,46 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Probe an MCP endpoint once, or until it is healthy, using the same code as the agents
+    /// Show the current verdict of all monitors, or details of one
+    Status(status::StatusArgs),
+    /// Add, list, show, edit, pause, resume, delete or export monitors
+    #[command(visible_alias = "monitors")]
+    Monitor(Box<monitor::MonitorArgs>),
+    /// List, show, acknowledge or resolve incidents, or run a drill
+    #[command(visible_alias = "incidents")]
+    Incident(Box<commands::incident::IncidentArgs>),
+    /// Add, list, test or delete the places where alerts arrive
+    #[command(visible_alias = "channels")]
+    Channel(Box<commands::channel::ChannelArgs>),
+    /// Add, list, test or delete the rules that choose channels
+    #[command(visible_alias = "routes")]
+    Route(Box<commands::route::RouteArgs>),
+    /// Add, list, revoke or quarantine agents, plan upgrades, or rotate the CA
+    Agents(agents::AgentsArgs),
+    /// Start or end a maintenance window, during which a monitor does not alert
+    Maintenance(maintenance::MaintenanceArgs),
+    /// Probe an MCP server from this host, once or until it is healthy
     Probe(Box<probe::Args>),
-    /// Check a deploy in a pipeline: probe until healthy, register the monitor, mark the deploy and
-    /// optionally gate it
+    /// Check a deploy in a pipeline: probe it, record it and optionally gate it
     Verify(Box<verify::VerifyArgs>),
+    /// Create or update monitors and alerts from files, or import a client's file
+    Apply(apply::ApplyArgs),
+    /// Print a single-use link that logs in to the web UI
+    Ui(Box<commands::ui::UiArgs>),
     /// Store the coordinator's address and an API key for later commands
     Login(commands::login::LoginArgs),
     /// Delete the stored address and API key
     Logout,
-    /// Add, list, show, edit, pause, resume, delete or export monitors
-    #[command(visible_alias = "monitors")]
-    Monitor(Box<monitor::MonitorArgs>),
-    /// Log in with OAuth as a user, for servers that do not support machine-to-machine
-    /// authentication
+    /// Log in to an MCP server with OAuth, as a user
     Auth(auth::AuthArgs),
-    /// Create or update monitors from TOML, JSON or YAML files, or from an MCP client's
-    /// `mcpServers` file
-    Apply(apply::ApplyArgs),
     /// Delete monitors, like `monitor delete`
     Delete(delete::DeleteArgs),
-    /// Show the current verdict of all monitors, or details of one
-    Status(status::StatusArgs),
     /// Show a monitor's uptime, results and latencies over time
     History(history::HistoryArgs),
     /// Export a monitor's stored history by minute, hour or day, or as individual results
     Export(export::ExportArgs),
-    /// Start or end a maintenance window, during which a monitor does not alert
-    Maintenance(maintenance::MaintenanceArgs),
     /// Show, compare, approve or export the tool list that agents see on a monitored server
     Contract(contract::ContractArgs),
-    /// List, show, acknowledge or resolve incidents, or run a drill
-    #[command(visible_alias = "incidents")]
-    Incident(Box<commands::incident::IncidentArgs>),
-    /// List, test or delete notification channels, and inspect their deliveries
-    #[command(visible_alias = "channels")]
-    Channel(Box<commands::channel::ChannelArgs>),
-    /// List, show, test or delete the routes that choose channels for an incident
-    #[command(visible_alias = "routes")]
-    Route(Box<commands::route::RouteArgs>),
     /// Show error budgets and monthly reports, or check that budget remains
     #[command(visible_alias = "slos")]
     Slo(Box<commands::slo::SloArgs>),
@@ -102,12 +103,8 @@ enum Command {
     /// Run, show or override a deploy gate
     #[command(visible_alias = "gates")]
     Gate(Box<commands::gate::GateArgs>),
-    /// Print a single-use link that logs in to the web UI
-    Ui(Box<commands::ui::UiArgs>),
     /// Create enrolment tokens, which new agents use to join the mesh
     Token(token::TokenArgs),
-    /// List, revoke or quarantine agents, plan their upgrades, or rotate the mesh's CA
-    Agents(agents::AgentsArgs),
     /// Manage keys for the coordinator's API
     #[command(visible_alias = "keys")]
     Key(key::KeyArgs),
@@ -115,10 +112,9 @@ enum Command {
     Audit(audit::AuditArgs),
     /// Back up all data of a running coordinator to a directory or an S3 bucket
     Backup(backup::BackupArgs),
-    /// List the checks that a probe performs, with their severity, profile, requirement and source
+    /// List what a probe checks, with the names that --severity takes
     Checks(checks::ChecksArgs),
-    /// Check that this host is ready to probe: clock, DNS, IPv6, egress, TLS roots, disk and
-    /// coordinator
+    /// Check this host's clock, DNS, network, TLS roots and disk
     Doctor(doctor::DoctorArgs),
     /// Exit with 0 if a coordinator is ready, for use as a container health check
     Healthcheck(healthcheck::HealthcheckArgs),

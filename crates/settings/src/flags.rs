@@ -27,7 +27,7 @@ pub fn parse<C: Parser>(args: impl IntoIterator<Item = OsString>) -> Result<C, c
 /// Applies the rules to a command and its subcommands.
 pub(crate) fn adapt(command: Command) -> Command {
     let command = command.mut_args(|arg| with_clean_variable(with_parser(arg)));
-    command.mut_subcommands(adapt)
+    crate::help::arrange(command).mut_subcommands(adapt)
 }
 
 fn with_parser(arg: Arg) -> Arg {

@@ -10,6 +10,7 @@ mod file;
 pub mod flags;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
+mod help;
 mod pages;
 pub mod reference;
 
@@ -137,14 +138,15 @@ fn command<C: Parser>() -> Command {
         .value_name("FILE")
         .value_parser(clap::value_parser!(OsString))
         .help("TOML settings file whose keys are the names of these flags");
-    let command = flags::adapt(C::command().arg(file));
+    let command = C::command().arg(file);
     let name = command.get_name().to_owned();
-    let mut command = command.after_help(format!(
+    let command = command.after_help(format!(
         "`{name} check-config …` validates the settings and prints each with its origin.\n\
          `{name} healthcheck …` checks the running daemon that uses the same settings, and exits \
          with 0 if it is healthy or 1 if not.\n\
          `{name} man` and `{name} completion SHELL` print the man page and shell completions."
     ));
+    let mut command = flags::adapt(command);
     command.build();
     command
 }

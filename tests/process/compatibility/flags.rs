@@ -96,3 +96,27 @@ fn compare_with(release: &str) {
     released.remove("parallax probe --certificate-days has default or a third of its life");
     assert_still_true(release, &released, &current);
 }
+
+#[test]
+fn short_help_fits_one_screen() {
+    let mut commands = ["parallax", "parallax-agent", "parallax-coordinator"]
+        .map(String::from)
+        .to_vec();
+    let mut long = Vec::new();
+    while let Some(command) = commands.pop() {
+        let mut words = command.split(' ');
+        let mut program = Command::new(binary(words.next().unwrap()));
+        let output = program.args(words).arg("-h").env_clear().output().unwrap();
+        assert!(output.status.success(), "{command}: {output:?}");
+        let help = String::from_utf8(output.stdout).unwrap();
+        let listed = help.lines().skip_while(|it| *it != "Commands:").skip(1);
+        let names = listed.map_while(|it| it.strip_prefix("  ")?.split(' ').next());
+        commands.extend(
+            names
+                .filter(|it| !it.is_empty())
+                .map(|it| format!("{command} {it}")),
+        );
+        long.extend(Some((command, help.lines().count())).filter(|it| it.1 > 45));
+    }
+    assert_eq!(long, []);
+}

@@ -48,7 +48,7 @@ enum AgentsCommand {
     /// Quarantine an agent. It keeps probing and its results are stored, but they no longer count
     /// towards verdicts
     Quarantine(AgentArgs),
-    /// Trust an agent again after it was quarantined, or locked because its state was copied
+    /// Count an agent's results again after `parallax agents` has shown it as quarantined or locked
     Confirm(AgentArgs),
     /// List the agents that are safe to upgrade now, one per line. These run a different build than
     /// the coordinator, and few enough are listed that every monitor keeps the witnesses it needs

@@ -53,23 +53,33 @@ struct LoginArgs {
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
     /// File containing the client's secret, if it has one
-    #[arg(long, value_name = "FILE", requires = "client_id")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "client_id",
+        help_heading = "OAuth"
+    )]
     client_secret_file: Option<PathBuf>,
     /// URL of a client ID metadata document, for authorization servers that support them
-    #[arg(long, value_name = "URL", conflicts_with = "client_id")]
+    #[arg(
+        long,
+        value_name = "URL",
+        conflicts_with = "client_id",
+        help_heading = "OAuth"
+    )]
     client_metadata_url: Option<String>,
     /// Log in only at this issuer, instead of the one that the server advertises
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", help_heading = "OAuth")]
     issuer: Option<String>,
     /// Request this scope instead of the one that the server advertises
     #[arg(long, value_name = "SCOPE")]
     scope: Option<String>,
     /// Use this OAuth `resource` parameter instead of the one that the server advertises. `none`
     /// omits it, for authorization servers that infer the resource from the scope
-    #[arg(long, value_name = "URI|none")]
+    #[arg(long, value_name = "URI|none", help_heading = "OAuth")]
     resource: Option<String>,
     /// Force the consent prompt. Some authorization servers only issue refresh tokens after it
-    #[arg(long)]
+    #[arg(long, help_heading = "OAuth")]
     consent: bool,
     /// Local port for the OAuth redirect [default: any free port]. Set it if the client's redirect
     /// URI is registered with a fixed port: `http://127.0.0.1:PORT/callback`

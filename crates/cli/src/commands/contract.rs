@@ -34,7 +34,7 @@ enum Command {
     Diff(MonitorArgs),
     /// Approve an observed tool list, making it the pinned one
     Approve(Approve),
-    /// Export a tool list as a lock file for `probe --baseline`
+    /// Save a monitor's approved tools to a file, against which `probe --baseline` checks a server
     Export(Export),
 }
 

@@ -39,8 +39,10 @@ enum Command {
     Show(Target),
     /// Open an incident for a problem that no monitor detects. It stays open until it is resolved
     Create(Create),
-    /// Send a test incident through the routes, and report which channels received it. Exits with
-    /// 1 unless every matching channel did
+    /// Send a harmless alert, marked DRILL, to check that a real one would arrive
+    ///
+    /// It follows the routes, so it can wake the person on call. Exits with 1 if a channel that
+    /// should receive it does not.
     Drill(drill::Drill),
     /// Acknowledge an incident, which stops reminders and escalation until a failure is new or worse
     #[command(visible_alias = "acknowledge")]

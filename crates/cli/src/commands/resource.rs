@@ -20,7 +20,7 @@ pub(crate) enum Command {
     /// List the definitions
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Show one definition, with secrets hidden
+    /// Print its settings as they are stored, with secrets hidden
     Show(ShowArgs),
     /// Delete by name
     #[command(visible_alias = "rm")]
@@ -48,7 +48,7 @@ pub(crate) struct ListArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ShowArgs {
-    /// Name of the resource
+    /// Its name, as `list` shows it
     pub(crate) name: String,
     #[command(flatten)]
     pub(crate) output: DataFormat,

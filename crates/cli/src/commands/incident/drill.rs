@@ -25,10 +25,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct Drill {
     /// Names of the monitors whose routes to test. Without any, only routes for all monitors match
     monitors: Vec<String>,
-    /// Severity by which the drill is routed: warning or critical
+    /// Test the routes for this severity: warning or critical
     #[arg(long, default_value = "critical")]
     severity: IncidentSeverity,
-    /// Kind by which the drill is routed: availability, contract, expiry, slo, mesh or manual
+    /// Test the routes for this kind: availability, contract, expiry, slo, mesh or manual
     #[arg(long, default_value = "availability")]
     kind: IncidentKind,
     #[command(flatten)]

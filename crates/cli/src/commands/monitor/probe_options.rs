@@ -21,28 +21,28 @@ pub(super) struct ProbeOptions {
     #[arg(long, value_name = "NAME=VALUE", requires = "call")]
     arg: Vec<String>,
     /// Require this tool in the list. Repeatable
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = "Expectations")]
     expect_tool: Vec<String>,
     /// Protocol era (generation of MCP) to use: auto, modern or legacy
-    #[arg(long, value_name = "ERA")]
+    #[arg(long, value_name = "ERA", help_heading = "Expectations")]
     era: Option<String>,
     /// File containing a bearer token, which is stored as a secret
     #[arg(long, value_name = "FILE", conflicts_with = "client_id")]
     bearer_file: Option<PathBuf>,
     /// ID of an OAuth client, for which the coordinator obtains tokens
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", help_heading = "OAuth")]
     client_id: Option<String>,
     /// File containing the client's secret
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "OAuth")]
     client_secret_file: Option<PathBuf>,
     /// The authorization server that may receive the secret
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", help_heading = "OAuth")]
     issuer: Option<String>,
     /// Its token endpoint, instead of --issuer
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", help_heading = "OAuth")]
     token_url: Option<String>,
     /// Scope to request
-    #[arg(long, value_name = "SCOPE")]
+    #[arg(long, value_name = "SCOPE", help_heading = "OAuth")]
     scope: Option<String>,
     /// Environment variable containing the client's secret
     #[arg(long, value_name = "VAR", help_heading = "OAuth")]

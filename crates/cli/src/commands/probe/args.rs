@@ -49,12 +49,13 @@ pub(crate) struct Args {
     pub(crate) url: String,
     /// Protocol era (generation of MCP) to use: auto, modern or legacy
     #[arg(long, value_name = "ERA", default_value = "auto", value_parser = parse_era)]
+    #[arg(help_heading = "Expectations")]
     pub(crate) era: EraPolicy,
     /// Call this tool after listing the tools: `NAME` or `NAME={"json":"arguments"}`. Repeatable
     #[arg(long, value_name = "TOOL")]
     call: Vec<String>,
     /// Also call up to 8 tools that are marked read-only and need no arguments
-    #[arg(long)]
+    #[arg(long, help_heading = "Expectations")]
     pub(crate) call_read_only: bool,
     /// Argument for the called tool. VALUE is parsed as JSON if possible, and is otherwise a
     /// string. Repeatable
@@ -71,16 +72,27 @@ pub(crate) struct Args {
     #[command(flatten)]
     pub(crate) credential: super::credential::Options,
     /// Timeout for the whole probe
-    #[arg(long, value_name = "TIME", default_value = "30s")]
+    #[arg(
+        long,
+        value_name = "TIME",
+        default_value = "30s",
+        help_heading = "Timeouts"
+    )]
     pub(crate) timeout: Period,
     /// Timeout for each step
-    #[arg(long, value_name = "TIME", default_value = "10s")]
+    #[arg(
+        long,
+        value_name = "TIME",
+        default_value = "10s",
+        help_heading = "Timeouts"
+    )]
     pub(crate) step_timeout: Period,
     /// Timeout for each tool call, at most 120s [default: the step timeout]
-    #[arg(long, value_name = "TIME", value_parser = parse_call_timeout)]
+    #[arg(long, value_name = "TIME", value_parser = parse_call_timeout, help_heading = "Timeouts")]
     pub(crate) call_timeout: Option<Period>,
     /// Override the severity of a check, for example `http.notif_202=degrade`. Repeatable
     #[arg(long, value_name = "CHECK=SEVERITY", value_parser = parse_severity)]
+    #[arg(help_heading = "Expectations")]
     pub(crate) severity: Vec<(CheckId, Severity)>,
     #[command(flatten)]
     pub(crate) expectations: Expectations,
@@ -97,15 +109,20 @@ pub(crate) struct Args {
     #[arg(long, value_name = "STATE")]
     pub(crate) fail_on: Option<FailOn>,
     /// PEM file with CA certificates to trust in addition to the system's. Repeatable
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "Network")]
     pub(crate) ca_file: Vec<PathBuf>,
     /// Use this DNS server instead of the system's. Repeatable
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, value_name = "IP:PORT", help_heading = "Network")]
     pub(crate) resolver: Vec<SocketAddr>,
     /// HTTP proxy: `none`, `env`, or a URL such as `http://user:password@host:port`. `env` reads
     /// HTTPS_PROXY (http_proxy for http:// targets), ALL_PROXY and NO_PROXY. A password given here
     /// is visible to other users of this machine. Timings include the proxy
-    #[arg(long, value_name = "PROXY", default_value = "none")]
+    #[arg(
+        long,
+        value_name = "PROXY",
+        default_value = "none",
+        help_heading = "Network"
+    )]
     pub(crate) proxy: String,
     #[command(flatten)]
     pub(crate) network: NetworkArgs,
@@ -126,13 +143,18 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "http1")]
     pub(crate) http3: bool,
     /// Output format
-    #[arg(long, short, value_name = "FORMAT", default_value = "human")]
+    #[arg(long, short, value_name = "FORMAT", default_value = "human", help_heading = None)]
     pub(crate) output: Format,
     /// When to use colour
-    #[arg(long, value_name = "WHEN", default_value = "auto")]
+    #[arg(
+        long,
+        value_name = "WHEN",
+        default_value = "auto",
+        help_heading = "Output"
+    )]
     pub(crate) color: When,
     /// Print nothing. Only the exit status reports the result
-    #[arg(long, short)]
+    #[arg(long, short, help_heading = "Output")]
     pub(crate) quiet: bool,
     #[command(flatten)]
     pub(crate) output_options: OutputArgs,

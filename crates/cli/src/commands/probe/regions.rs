@@ -36,6 +36,7 @@ pub(crate) struct RegionsArgs {
     /// API key needs the probe or admin scope
     #[arg(long, value_name = "REGION,…", value_delimiter = ',', value_parser = region,
         conflicts_with_all = ["repeat", "length"])]
+    #[arg(help_heading = None)]
     pub(crate) regions: Vec<String>,
     /// Number of agents that probe in each region, at most 8
     #[arg(long, value_name = "N", default_value = "1", requires = "regions",

@@ -19,7 +19,7 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct WaitArgs {
     /// Probe until the server is healthy, for at most this long. Stops early on a failure that
     /// waiting cannot fix: a rejected credential, a permanent redirect or a blocked address
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", help_heading = None)]
     pub(crate) wait: Option<Period>,
     /// Pause between probes [default: 2s with --wait, none with --repeat]
     #[arg(long, value_name = "TIME")]

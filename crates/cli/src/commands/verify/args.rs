@@ -42,7 +42,7 @@ pub(crate) struct VerifyArgs {
     #[command(flatten)]
     pub(super) probe: probe::Args,
     /// Register this monitor after the probe passes. Without this option, the command only probes
-    #[arg(long, value_name = "NAME", help_heading = Settings::HEADING)]
+    #[arg(long, value_name = "NAME", help_heading = None)]
     pub(super) monitor: Option<MonitorId>,
     /// URL that the agents probe [default: URL]
     #[arg(long, value_name = "URL", requires = "monitor", help_heading = Settings::HEADING)]
@@ -61,7 +61,7 @@ pub(crate) struct VerifyArgs {
     #[command(flatten)]
     pub(super) deploy: MarkerArgs,
     /// Run a gate after the deploy is marked, and wait for its decision
-    #[arg(long, requires = "monitor", help_heading = RuleArgs::HEADING)]
+    #[arg(long, requires = "monitor", help_heading = None)]
     pub(super) gate: bool,
     /// How long to keep polling the gate while the coordinator is unavailable. The other steps are
     /// repeated for at most 10s
@@ -90,7 +90,7 @@ impl Prefix for RuleArgs {
 #[command(group = ArgGroup::new("release").args(["version", "revision"]).multiple(true))]
 pub(super) struct MarkerArgs {
     /// Mark a deploy of this version. Repeating the monitor's latest version adds no marker
-    #[arg(long, requires = "monitor")]
+    #[arg(long, requires = "monitor", help_heading = None)]
     version: Option<String>,
     /// The source revision, such as a Git commit. It is also the default of --version
     #[arg(long, requires = "monitor")]

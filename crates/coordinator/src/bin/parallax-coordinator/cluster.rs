@@ -19,10 +19,16 @@ pub(super) struct DatabaseArgs {
         value_name = "URL",
         hide_env_values = true
     )]
+    #[arg(help_heading = "Cluster")]
     database_url: Option<String>,
     /// File containing the value of --database-url, so that its password does not appear in the
     /// process list
-    #[arg(long, env = "PARALLAX_DATABASE_URL_FILE", value_name = "FILE")]
+    #[arg(
+        long,
+        env = "PARALLAX_DATABASE_URL_FILE",
+        value_name = "FILE",
+        help_heading = "Cluster"
+    )]
     database_url_file: Option<OsString>,
 }
 
@@ -96,11 +102,12 @@ pub(super) struct ClusterArgs {
     pub(super) database: DatabaseArgs,
     /// Do not create or upgrade the database schema at start-up. Run `parallax-coordinator migrate`
     /// instead
-    #[arg(long, env = "PARALLAX_NO_MIGRATE")]
+    #[arg(long, env = "PARALLAX_NO_MIGRATE", help_heading = "Cluster")]
     no_migrate: bool,
     /// File containing a second key, to which `parallax-coordinator rotate-key` can then switch the
     /// database while this replica is running. Only used with a database
     #[arg(long, env = "PARALLAX_NEXT_SECRETS_KEY_FILE", value_name = "FILE")]
+    #[arg(help_heading = "Cluster")]
     next_secrets_key_file: Option<OsString>,
     /// Address on which to accept connections from the other replicas, which use mutual TLS. Only
     /// used with a database
@@ -110,9 +117,11 @@ pub(super) struct ClusterArgs {
         value_name = "ADDR",
         default_value = "127.0.0.1:7445"
     )]
+    #[arg(help_heading = "Cluster")]
     cluster_listen: SocketAddr,
     /// Address at which the other replicas reach this one. Defaults to the --cluster-listen address
     #[arg(long, env = "PARALLAX_CLUSTER_ADVERTISE", value_name = "HOST:PORT")]
+    #[arg(help_heading = "Cluster")]
     cluster_advertise: Option<String>,
 }
 

@@ -18,18 +18,34 @@ pub(super) struct UrlArgs {
     #[arg(long, env = "PARALLAX_EXTERNAL_URL", value_name = "URL")]
     external_url: Option<String>,
     /// Additional address that serves only status pages, without requiring an API key
-    #[arg(long, env = "PARALLAX_PUBLIC_LISTEN", value_name = "ADDR")]
+    #[arg(
+        long,
+        env = "PARALLAX_PUBLIC_LISTEN",
+        value_name = "ADDR",
+        help_heading = "Status pages"
+    )]
     public_listen: Option<SocketAddr>,
     /// URL at which visitors reach --public-listen, such as `https://status.example.com`. Links to
     /// status pages start with it
-    #[arg(long, env = "PARALLAX_PUBLIC_URL", value_name = "URL")]
+    #[arg(
+        long,
+        env = "PARALLAX_PUBLIC_URL",
+        value_name = "URL",
+        help_heading = "Status pages"
+    )]
     public_url: Option<String>,
     /// Base URL of the Prometheus server that evaluates the PromQL conditions of gates. A private
     /// address also requires --allow
-    #[arg(long, env = "PARALLAX_PROMETHEUS_URL", value_name = "URL")]
+    #[arg(
+        long,
+        env = "PARALLAX_PROMETHEUS_URL",
+        value_name = "URL",
+        help_heading = "Gates"
+    )]
     prometheus_url: Option<String>,
     /// File containing a bearer token for --prometheus-url
     #[arg(long, env = "PARALLAX_PROMETHEUS_TOKEN_FILE", value_name = "FILE")]
+    #[arg(help_heading = "Gates")]
     prometheus_token_file: Option<OsString>,
 }
 

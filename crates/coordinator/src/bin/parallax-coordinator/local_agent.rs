@@ -15,15 +15,18 @@ pub(super) struct LocalAgentArgs {
     /// count as one witness
     #[arg(long, env = "PARALLAX_LOCAL_AGENT_REGION", value_name = "NAME",
         default_value = LocalAgent::LOCATION)]
+    #[arg(help_heading = "Local agent")]
     local_agent_region: String,
     /// Hosting or network provider of the local agent. Agents at one provider count as one witness
     #[arg(long, env = "PARALLAX_LOCAL_AGENT_PROVIDER", value_name = "NAME",
         default_value = LocalAgent::LOCATION)]
+    #[arg(help_heading = "Local agent")]
     local_agent_provider: String,
     /// Host that the local agent connects to in order to test its own network. It only completes a
     /// TLS handshake and sends no request. Can be repeated. An empty value disables the self-test
     #[arg(long, env = "PARALLAX_CANARIES", value_name = "HOST:PORT", value_delimiter = ',',
         default_values = LocalAgent::CANARIES)]
+    #[arg(help_heading = "Local agent")]
     canaries: Vec<String>,
 }
 

@@ -1,5 +1,6 @@
 //! The `parallax-coordinator` binary: parses the settings and runs the coordinator.
 
+mod cli;
 mod cluster;
 mod config_file;
 #[cfg(feature = "rocksdb")]
@@ -14,17 +15,14 @@ mod prometheus;
 mod rotate_key;
 mod storage;
 
-use std::ffi::OsString;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Parser, ValueEnum};
-use local_agent::LocalAgentArgs;
-use parallax_coordinator::{Config, Coordinator, Heartbeat, MetricsDetail, Pushing, Retention};
+use clap::ValueEnum;
+use cli::Cli;
+use parallax_coordinator::{Config, Coordinator, Retention};
 use settings::{Asked, Settings};
 use telemetry::daemon;
-use telemetry::logs::Format;
 
 const NAME: &str = "parallax-coordinator";
 
@@ -32,208 +30,6 @@ const NAME: &str = "parallax-coordinator";
 #[cfg(not(target_env = "musl"))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-/// Assign monitors to the agents of a Parallax mesh, evaluate their results and serve the API
-///
-/// Three more commands work on a data directory while the coordinator is stopped:
-/// `parallax-coordinator rotate-key` replaces its encryption key, `parallax-coordinator restore
-/// FROM` creates it from a backup, and `parallax-coordinator import` copies it into PostgreSQL.
-/// `parallax-coordinator migrate` creates or upgrades the schema of a PostgreSQL database, and
-/// `rotate-key` also replaces the key of a database.
-#[derive(Debug, Clone, Parser)]
-#[command(name = "parallax-coordinator", version = telemetry::build::version(env!("CARGO_PKG_VERSION"), option_env!("PARALLAX_REVISION")))]
-struct Cli {
-    #[command(flatten)]
-    local: LocalAgentArgs,
-    /// Address on which to accept agent connections, which use TLS with the mesh's own CA. Use
-    /// 0.0.0.0:7443 to accept agents on other hosts
-    #[arg(
-        long,
-        env = "PARALLAX_GRPC_LISTEN",
-        value_name = "ADDR",
-        default_value = "127.0.0.1:7443"
-    )]
-    grpc_listen: SocketAddr,
-    /// Address on which to serve the API and /metrics. A non-loopback address requires
-    /// --http-tls-cert or --insecure-bind
-    #[arg(
-        long,
-        env = "PARALLAX_HTTP_LISTEN",
-        value_name = "ADDR",
-        default_value = "127.0.0.1:7080"
-    )]
-    http_listen: SocketAddr,
-    /// Additional address that serves only /metrics, for a network that should not reach the API.
-    /// If set, --open-metrics applies only to this address
-    #[arg(long, env = "PARALLAX_METRICS_LISTEN", value_name = "ADDR")]
-    metrics_listen: Option<SocketAddr>,
-    #[command(flatten)]
-    urls: flags::UrlArgs,
-    #[command(flatten)]
-    prometheus: prometheus::AccessArgs,
-    /// PEM file with the TLS certificate chain for the API and /metrics
-    #[arg(long, env = "PARALLAX_HTTP_TLS_CERT", value_name = "FILE")]
-    http_tls_cert: Option<OsString>,
-    /// PEM file with the private key for --http-tls-cert
-    #[arg(long, env = "PARALLAX_HTTP_TLS_KEY", value_name = "FILE")]
-    http_tls_key: Option<OsString>,
-    /// Allow serving the API without TLS on a non-loopback address. Use this only behind a proxy
-    /// that terminates TLS
-    #[arg(long, env = "PARALLAX_INSECURE_BIND")]
-    insecure_bind: bool,
-    /// Address at which agents reach this coordinator, included in enrolment tokens. Defaults to
-    /// the --grpc-listen address
-    #[arg(long, env = "PARALLAX_ENDPOINT", value_name = "HOST:PORT")]
-    endpoint: Option<String>,
-    /// File containing the admin API key, generated if missing. Defaults to admin.key in the data
-    /// directory
-    #[arg(long, env = "PARALLAX_ADMIN_KEY_FILE", value_name = "FILE")]
-    admin_key_file: Option<OsString>,
-    /// Serve /metrics without requiring an API key
-    #[arg(long, env = "PARALLAX_OPEN_METRICS")]
-    open_metrics: bool,
-    /// Serve /api/v1/summary without requiring an API key. It shows monitor names and verdicts, but
-    /// no URLs
-    #[arg(long, env = "PARALLAX_PUBLIC_SUMMARY")]
-    public_summary: bool,
-    /// Directory of monitor files (.toml, .json, .yaml) to watch. Monitors, channels, routes, SLOs
-    /// and status pages are created, updated and deleted as the files change
-    #[arg(long, env = "PARALLAX_MONITORS_DIR", value_name = "DIR")]
-    monitors_dir: Option<OsString>,
-    /// Directory for all of the coordinator's data, created if missing. Under systemd, defaults to
-    /// the unit's state directory, and otherwise with --local-agent to ~/.local/state/parallax
-    #[arg(long, env = "PARALLAX_DATA_DIR", value_name = "DIR")]
-    data_dir: Option<OsString>,
-    /// File containing the key that encrypts stored secrets: 32 random bytes, raw or as 64
-    /// hexadecimal digits. Defaults to secrets.key in the data directory, which is generated if
-    /// missing
-    #[arg(long, env = "PARALLAX_SECRETS_KEY_FILE", value_name = "FILE")]
-    secrets_key_file: Option<OsString>,
-    #[command(flatten)]
-    cluster: cluster::ClusterArgs,
-    /// Store nothing on disk. All data is lost at exit
-    #[arg(long)]
-    in_memory: bool,
-    /// Kind of failure that results must survive once the coordinator has acknowledged them
-    #[arg(long, env = "PARALLAX_DURABILITY", default_value = "process")]
-    durability: DurabilityArg,
-    /// Number of hours to retain raw probe results
-    #[arg(long, env = "PARALLAX_RETENTION_HOURS", value_name = "HOURS",
-        default_value_t = Retention::DEFAULT.evidence_hours)]
-    retention_hours: u32,
-    /// Lifetime of agent certificates, in hours. Agents renew them halfway through
-    #[arg(long, env = "PARALLAX_CERTIFICATE_HOURS", value_name = "HOURS",
-        default_value_t = Config::CERTIFICATE_HOURS)]
-    certificate_hours: u32,
-    /// Number of days to retain per-minute aggregates of results and latencies
-    #[arg(long, env = "PARALLAX_MINUTE_RETENTION_DAYS", value_name = "DAYS",
-        default_value_t = Retention::DEFAULT.minute_days)]
-    minute_retention_days: u32,
-    /// Number of days to retain hourly aggregates. Must be at least --minute-retention-days
-    #[arg(long, env = "PARALLAX_HOUR_RETENTION_DAYS", value_name = "DAYS",
-        default_value_t = Retention::DEFAULT.hour_days)]
-    hour_retention_days: u32,
-    /// Number of days to retain daily aggregates. Must be at least --hour-retention-days
-    #[arg(long, env = "PARALLAX_DAY_RETENTION_DAYS", value_name = "DAYS",
-        default_value_t = Retention::DEFAULT.day_days)]
-    day_retention_days: u32,
-    /// Maximum disk space for raw probe results. At the limit, the oldest hours are deleted
-    #[arg(long, env = "PARALLAX_MAX_DISK_BYTES", value_name = "BYTES")]
-    max_disk_bytes: Option<u64>,
-    /// Maximum scheduled requests per minute to one origin (scheme, host and port), across all of
-    /// its monitors. Monitors that would exceed it are probed less often
-    #[arg(long, env = "PARALLAX_MAX_REQUESTS_PER_MINUTE", value_name = "N",
-        default_value_t = Config::MAX_REQUESTS_PER_MINUTE)]
-    max_requests_per_minute: u32,
-    /// Maximum API requests per minute for each API key
-    #[arg(long, env = "PARALLAX_KEY_REQUESTS_PER_MINUTE", value_name = "N",
-        default_value_t = Config::KEY_REQUESTS_PER_MINUTE)]
-    key_requests_per_minute: u32,
-    /// Network of reverse proxies in front of the API, such as 10.1.0.0/16. Their X-Forwarded-For
-    /// header is trusted to give the client's address. Can be repeated
-    #[arg(
-        long,
-        env = "PARALLAX_TRUSTED_PROXIES",
-        value_delimiter = ',',
-        value_name = "NETWORK"
-    )]
-    trusted_proxies: Vec<String>,
-    /// Where to also write the audit log, as JSON lines. It is always available through `parallax
-    /// audit`
-    #[arg(long, env = "PARALLAX_AUDIT_OUTPUT", default_value = "none")]
-    audit_output: AuditOutputArg,
-    /// File to append the audit log to. It can be rotated at any time
-    #[arg(long, env = "PARALLAX_AUDIT_FILE", value_name = "FILE")]
-    audit_file: Option<OsString>,
-    /// Maximum number of per-monitor series in /metrics. Monitors are exported in name order, and
-    /// those beyond the limit are omitted. At the standard detail level they keep the series of the
-    /// paging alerts, and the minimal level has no limit
-    #[arg(long, env = "PARALLAX_MAX_EXPORTED_SERIES", value_name = "N",
-        default_value_t = Config::MAX_EXPORTED_SERIES)]
-    max_exported_series: u64,
-    /// Private network in which the coordinator may contact OAuth authorization servers,
-    /// notification channels and --prometheus-url, in addition to public
-    /// addresses, such as 10.1.0.0/16, or 10.1.0.0/16#8443 for one port. The
-    /// local agent may also probe targets there. Other agents have their own --allow. Can be repeated
-    #[arg(
-        long,
-        env = "PARALLAX_ALLOW",
-        value_name = "NETWORK",
-        value_delimiter = ','
-    )]
-    allow: Vec<String>,
-    /// PEM file with CA certificates to trust in addition to the system's, for authorization
-    /// servers, OIDC issuers, notification channels, --prometheus-url, --heartbeat-url and the local
-    /// agent. Can be repeated
-    #[arg(
-        long,
-        env = "PARALLAX_EXTRA_ROOTS",
-        value_name = "FILE",
-        value_delimiter = ','
-    )]
-    extra_roots: Vec<String>,
-    #[command(flatten)]
-    proxy: notification_proxy::ProxyArgs,
-    /// URL to request periodically while the coordinator is healthy, so that an external service
-    /// can alert when the requests stop
-    #[arg(
-        long,
-        env = "PARALLAX_HEARTBEAT_URL",
-        value_name = "URL",
-        hide_env_values = true
-    )]
-    heartbeat_url: Option<String>,
-    /// Interval between requests to --heartbeat-url, in seconds
-    #[arg(long, env = "PARALLAX_HEARTBEAT_INTERVAL", value_name = "SECONDS",
-        default_value_t = Heartbeat::SECONDS)]
-    heartbeat_interval: u64,
-    /// Interval between metric pushes to the `[push.NAME]` destinations in the settings file, in
-    /// seconds
-    #[arg(long, env = "PARALLAX_PUSH_INTERVAL", value_name = "SECONDS",
-        default_value_t = Pushing::SECONDS)]
-    push_interval: u64,
-    /// Maximum size of the unsent metrics buffered on disk for each push destination. When the
-    /// buffer is full, the oldest metrics are dropped
-    #[arg(long, env = "PARALLAX_PUSH_MAX_DISK_BYTES", value_name = "BYTES",
-        default_value_t = Pushing::BYTES)]
-    push_max_disk_bytes: u64,
-    /// Maximum age of unsent metrics, in hours. Older metrics are dropped
-    #[arg(long, env = "PARALLAX_PUSH_MAX_HOURS", value_name = "HOURS",
-        default_value_t = Pushing::HOURS)]
-    push_max_hours: u64,
-    /// Series to push: `minimal` for the paging alerts, `standard` for all alerts and most dashboard
-    /// panels, or `full`
-    #[arg(long, env = "PARALLAX_PUSH_DETAIL", value_name = "LEVEL", default_value_t = MetricsDetail::Full)]
-    push_detail: MetricsDetail,
-    /// Log format: `text`, or `json` for one object per line
-    #[arg(
-        long,
-        env = "PARALLAX_LOG_FORMAT",
-        value_name = "FORMAT",
-        default_value = "text"
-    )]
-    log_format: Format,
-}
 
 /// The values of `--durability`.
 #[derive(Debug, Clone, Copy, ValueEnum)]

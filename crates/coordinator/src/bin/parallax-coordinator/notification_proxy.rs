@@ -14,6 +14,7 @@ pub(super) struct ProxyArgs {
         value_name = "URL",
         hide_env_values = true
     )]
+    #[arg(help_heading = "Notifications")]
     notification_proxy: Option<String>,
     /// IP address, or domain with its subdomains, that notifications reach without
     /// --notification-proxy. Can be repeated
@@ -23,6 +24,7 @@ pub(super) struct ProxyArgs {
         value_name = "HOST",
         value_delimiter = ','
     )]
+    #[arg(help_heading = "Notifications")]
     notification_no_proxy: Vec<String>,
 }
 

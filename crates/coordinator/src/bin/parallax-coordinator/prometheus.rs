@@ -14,6 +14,7 @@ pub(super) struct AccessArgs {
         env = "PARALLAX_PROMETHEUS_USERNAME",
         value_name = "NAME"
     )]
+    #[arg(help_heading = "Gates")]
     username: Option<String>,
     /// File containing the password for --prometheus-username
     #[arg(
@@ -22,6 +23,7 @@ pub(super) struct AccessArgs {
         env = "PARALLAX_PROMETHEUS_PASSWORD_FILE",
         value_name = "FILE"
     )]
+    #[arg(help_heading = "Gates")]
     password_file: Option<String>,
     /// Header for --prometheus-url that is not secret, such as `X-Scope-OrgID:docs`. Can be repeated
     #[arg(
@@ -31,6 +33,7 @@ pub(super) struct AccessArgs {
         value_name = "NAME:VALUE",
         value_delimiter = ','
     )]
+    #[arg(help_heading = "Gates")]
     headers: Vec<String>,
     /// Header for --prometheus-url whose secret value is in a file. Can be repeated
     #[arg(
@@ -40,6 +43,7 @@ pub(super) struct AccessArgs {
         value_name = "NAME:FILE",
         value_delimiter = ','
     )]
+    #[arg(help_heading = "Gates")]
     header_files: Vec<String>,
 }
 
