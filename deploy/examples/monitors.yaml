@@ -1,5 +1,5 @@
 # Example monitors. Put this file in the coordinator's monitors-dir, such as /etc/parallax/monitors,
-# or load it with `parallax apply -f FILE`. See docs/guides/monitors.md for the other file formats.
+# or load it with `parallax apply -f FILE`. See docs/reference/monitor-files.md for the other file formats.
 monitors:
   - name: docs
     url: https://mcp.example.com/mcp

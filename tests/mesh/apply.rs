@@ -139,7 +139,7 @@ fn example_monitor_files_are_valid() {
         monitors(&read("deploy/examples/monitors.yaml"), Format::Yaml),
         2
     );
-    let document = read("docs/guides/monitors.md");
+    let document = read("docs/reference/monitor-files.md");
     let mut seen = Vec::new();
     for block in document.split("```").skip(1).step_by(2) {
         let (word, text) = block.split_once('\n').unwrap();

@@ -473,7 +473,7 @@ async fn visitors_share_one_build_until_it_expires() {
     site.coordinator.stop().await;
 }
 
-/// The limit is 256, as documented in docs/guides/status-pages.md.
+/// The limit is 256, as documented in docs/reference/status-pages.md.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn public_connections_have_a_limit_of_their_own() {
     let site = Site::start(&idle_monitor()).await;

@@ -1,7 +1,7 @@
 //! Checks the Prometheus rules, alerts and Grafana dashboards, including that every query returns
 //! data from a real Prometheus that scrapes a real mesh.
 //!
-//! The dashboards are generated from `deploy/grafana/source`, and `docs/guides/dashboards.md` lists
+//! The dashboards are generated from `deploy/grafana/source`, and `docs/reference/dashboards.md` lists
 //! the result of each query. After a change, run these tests with `PARALLAX_ACCEPT_DASHBOARDS=1`
 //! and commit the updated files.
 

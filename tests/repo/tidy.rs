@@ -330,7 +330,7 @@ fn no_file_has_unfinished_work_or_machine_paths() {
 /// underscores is taken to be a test name.
 #[test]
 fn tests_cited_by_the_security_page_exist() {
-    let page = std::fs::read_to_string(root().join("docs/operations/security.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/design/threat-model.md")).unwrap();
     let code = page.split('`').skip(1).step_by(2);
     let is_test = |word: &&str| {
         let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';

@@ -25,7 +25,7 @@ use stop::Stop;
 /// and a few redirects. A client that needs more is not judged.
 const MAX_REQUESTS: usize = 12;
 
-/// An implementation of OAuth in an official SDK. `docs/guides/clients.md` lists the versions.
+/// An implementation of OAuth in an official SDK. `docs/reference/clients.md` lists the versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Sdk {
     TypeScript1,

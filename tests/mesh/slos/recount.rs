@@ -1,5 +1,5 @@
 //! An independent calculation of SLO figures from exported evidence and transitions. It follows
-//! `docs/guides/slos.md` and shares no code with the coordinator.
+//! `docs/reference/slos.md` and shares no code with the coordinator.
 
 use std::collections::BTreeMap;
 

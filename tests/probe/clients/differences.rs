@@ -3,7 +3,7 @@
 
 use testbed::hostile::Behaviour;
 
-/// Each deliberate difference as `docs/guides/clients.md` names it, with the servers that show it.
+/// Each deliberate difference as `docs/reference/clients.md` names it, with the servers that show it.
 /// The test fails if any other server differs, or if one of these agrees.
 const DELIBERATE: [(&str, &[&str]); 4] = [
     (
@@ -62,7 +62,7 @@ pub(super) fn is_attack(behaviour: &Behaviour) -> bool {
 
 #[test]
 fn guide_lists_each_deliberate_difference() {
-    let guide = include_str!("../../../docs/guides/clients.md");
+    let guide = include_str!("../../../docs/reference/clients.md");
     for (difference, _) in DELIBERATE {
         assert!(guide.contains(&format!("| {difference} |")), "{difference}");
     }

@@ -1,4 +1,4 @@
-//! The table of query results in `docs/guides/dashboards.md`.
+//! The table of query results in `docs/reference/dashboards.md`.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ pub(crate) struct QueryResult {
     pub(crate) value: String,
 }
 
-const PAGE: &str = "docs/guides/dashboards.md";
+const PAGE: &str = "docs/reference/dashboards.md";
 const BEGIN: &str = "<!-- written by a test: queries -->\n";
 const END: &str = "<!-- end -->\n";
 

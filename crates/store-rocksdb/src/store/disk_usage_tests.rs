@@ -13,7 +13,7 @@ use window::{Level, Rollup};
 use super::*;
 
 /// The page whose table gives the bytes per stored item for each retention setting.
-const DOCS: &str = include_str!("../../../../docs/guides/history.md");
+const DOCS: &str = include_str!("../../../../docs/reference/history.md");
 /// The factor by which actual usage may differ from the formula, in either direction.
 const TOLERANCE_FACTOR: f64 = 2.0;
 

@@ -34,7 +34,7 @@ fn cleanup_runs_after_an_assertion_fails() {
 }
 
 /// Cleanup may run up to 10 s past the total timeout, even if nothing failed
-/// (`docs/guides/tool-calls.md`).
+/// (`docs/reference/probe-sequence.md`).
 #[test]
 fn cleanup_may_exceed_the_total_timeout() {
     let calls = json!([
