@@ -61,7 +61,8 @@ pub(crate) fn next_step(reason: Reason, report: &Report) -> String {
                 .to_owned()
         }
         Reason::ToolMissing => {
-            "check which tools the server lists: use --output json without --call".to_owned()
+            "check which tools the server lists: replace --call with --write-baseline tools.json"
+                .to_owned()
         }
         Reason::HttpTimeoutHeaders | Reason::HttpTimeoutBody | Reason::McpSseStalled => {
             "increase the timeouts: --step-timeout 30s --timeout 60s".to_owned()
