@@ -130,7 +130,11 @@ async fn argo_rollouts_metric_polls_one_gate_for_each_key() {
         "rollback"
     );
     let repeat = scene.post_as(&scene.key, "gates", &good).await;
-    assert_eq!(repeat.json()["decision"], "promote");
+    // The old promotion does not describe the broken server.
+    assert_eq!(
+        (repeat.status, &repeat.json()["decision"]),
+        (201, &json!("pending"))
+    );
 
     // A misspelled rule must not start a gate that lacks it.
     for (key, body, status) in [

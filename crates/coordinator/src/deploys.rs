@@ -14,6 +14,7 @@ mod observation;
 mod promql;
 mod records;
 mod refusals;
+mod repeats;
 mod request;
 mod runner;
 mod start;
@@ -67,6 +68,8 @@ pub(crate) struct Deploys {
     marker_writes: WriteLock,
     /// Serialises the start, override and end of gates. Take it before a gate's own lock.
     gate_writes: WriteLock,
+    /// When each rollback was last sent to the client that started its gate.
+    reported: Mutex<BTreeMap<u64, u64>>,
     /// The gates that are pending or armed, by ID.
     running: Mutex<BTreeMap<u64, Arc<RunningGate>>>,
     /// Wakes the runner when a gate starts.
@@ -98,6 +101,7 @@ impl Deploys {
             hook_writes: WriteLock::default(),
             marker_writes: WriteLock::default(),
             gate_writes: WriteLock::default(),
+            reported: Mutex::default(),
             running: Mutex::default(),
             gate_started: Notify::new(),
             stats: Mutex::default(),

@@ -9,12 +9,14 @@ mod queue;
 mod refusals;
 mod requests;
 mod restore;
+mod staleness;
 mod watch;
 
 pub use history::History;
 pub use observation::{AgentState, Interruption, Observation};
 pub use refusals::UsualRefusals;
 pub use requests::{NotRunning, gate_key, marker_key, update_marker};
+pub use staleness::{Present, Repeat};
 pub use watch::Watch;
 
 use crate::agent::has_independent_pair;

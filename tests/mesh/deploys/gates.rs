@@ -360,3 +360,37 @@ async fn running_gates_are_bounded_and_an_override_ends_one() {
     );
     assert_eq!(get(&coordinator, "gates/8").await["decision"], "rollback");
 }
+
+#[tokio::test]
+async fn a_new_attempt_with_an_old_key_gets_a_new_gate() {
+    let scene = Scene::start().await;
+    let coordinator = &scene.coordinator;
+    let mut spec = get(coordinator, "monitors/docs").await["spec"].take();
+    (spec["interval"], spec["accept_weak"]) = (json!("10s"), json!(true));
+    assert_eq!(coordinator.put("docs", &spec).await.status, 200);
+    let attempt = async |hash: &str, decision: &str| {
+        let request = json!({ "monitor": "docs", "version": hash, "key": format!("{hash}-1") });
+        let gate = decided(
+            coordinator,
+            &start(coordinator, request.clone()).await,
+            decision,
+        )
+        .await;
+        assert_eq!(
+            post(coordinator, "gates", request).await.json()["id"],
+            gate["id"]
+        );
+    };
+    for hash in ["c", "d", "c"] {
+        attempt(hash, "promote").await;
+    }
+    for (status, verdict, decision) in [(Some(500), "outage", "rollback"), (None, "up", "promote")]
+    {
+        scene.server.script(|script| script.status = status);
+        until(coordinator, "monitors/docs/status", |it| {
+            it["verdict"] == verdict
+        })
+        .await;
+        attempt("c", decision).await;
+    }
+}

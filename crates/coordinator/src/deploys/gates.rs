@@ -88,7 +88,9 @@ impl Deploys {
             let decided = view.wait_for(|gate| gate.decision != Decision::Pending);
             drop(tokio::time::timeout(limit, decided).await);
         }
-        self.gate(requester, id).await
+        let gate = self.gate(requester, id).await?;
+        self.note_reported(requester, &gate);
+        Ok(gate)
     }
 
     /// Returns a page of gates, newest first.

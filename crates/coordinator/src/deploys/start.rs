@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use api_types::gates::{Gate, GateRequest};
-use deploy_gate::internal::{History, NotRunning, Watch, gate_key};
+use deploy_gate::internal::{History, NotRunning, Watch};
 use model::monitor::GateSpec;
 use model::{MonitorId, Period};
 use store::Store as _;
 
-use super::gates::{LONG_HISTORY, SHORT_HISTORY, other_monitors};
+use super::gates::{LONG_HISTORY, other_monitors};
 use super::request::check_texts;
 use super::runner::{Progress, RunningGate};
 use super::{DeployError, Deploys, Requester, Written, now_ms};
@@ -32,14 +32,10 @@ impl Deploys {
             ("version", request.version.as_ref()),
             ("expect_version", request.expect_version.as_ref()),
         ]))?;
-        let (name, key) = (monitor.as_str(), gate_key(&request));
+        let name = monitor.as_str();
         let _writing = self.gate_writes.lock().await;
-        if let Some(gate) = self.gate_by_key(requester, name, &key).await? {
-            let named = [request.deploy, gate.deploy];
-            let history = self.history(name, SHORT_HISTORY, &named).await?;
-            if history.repeats_gate(&gate, &request, now_ms()) {
-                return Ok((gate, Written::Unchanged));
-            }
+        if let Some(gate) = self.repeated_gate(requester, &request).await? {
+            return Ok((gate, Written::Unchanged));
         }
         let rules = self.rules_for(requester, &request).await?;
         let history = self.history(name, LONG_HISTORY, &[request.deploy]).await?;

@@ -78,7 +78,7 @@ impl History {
                     // Another marker came between two requests for the same deploy.
                     let is_update = later.key == own.key
                         && later.version == own.version
-                        && !differ(later.revision.as_ref(), own.revision.as_ref());
+                        && (later.revision.is_none() || later.revision == own.revision);
                     !is_update || self.is_rolled_back(own)
                 }
                 (None, Some(_)) => !shares_name,

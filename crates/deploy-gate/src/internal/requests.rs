@@ -95,13 +95,13 @@ impl History {
             Some(DeployResult::Running) => false,
             None => request.sync.is_some() || request.health.is_some(),
         };
-        // A revision that arrives after a decision may be that of another build with the same tag.
+        // A revision that arrives after a gate may be that of another build with the same tag.
         let adds_revision = request.revision.is_some() && marker.revision.is_none();
         let mut gates = self
             .gates
             .iter()
             .filter(|gate| gate.deploy == Some(marker.id));
-        let is_over = (adds_revision && gates.any(|gate| gate.decided_at.is_some()))
+        let is_over = (adds_revision && gates.next().is_some())
             || self.is_rolled_back(marker)
             || self.unmarked_successor(marker).is_some();
         let is_other = differ(request.version.as_ref(), version_of(marker));

@@ -19,6 +19,8 @@ use crate::{Agent, Gate, Ms, Probe, ms};
 
 /// A longer time between two ticks means that the coordinator stood still.
 const MAX_TICK_GAP: Ms = 15_000;
+/// How long the verdict can still be `maintenance` after a pipeline has ended it to start a gate.
+const MAINTENANCE_LAG: Ms = 15_000;
 
 /// A running gate. Serialise it, and call [`Self::resume`] after reading it back.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -311,7 +313,11 @@ impl Watch {
         let interruption = match seen.interruption {
             Some(Interruption::Deleted) => Some("The monitor was deleted."),
             Some(Interruption::Paused) => Some("The monitor is paused."),
-            Some(Interruption::Maintenance) => Some("The monitor is in maintenance."),
+            Some(Interruption::Maintenance) => {
+                let settled_at = unix_ms(self.gate.started_at) + MAINTENANCE_LAG;
+                (now >= settled_at.min(self.core.warmup_until))
+                    .then_some("The monitor is in maintenance.")
+            }
             None => seen
                 .agents
                 .is_empty()

@@ -76,6 +76,7 @@ impl Deploys {
         // Flagger can repeat this hook while it waits for a promotion, long after the decision.
         let rollout = Rollout::of(hook)?;
         if let (Some(gate), _) = self.enter_rollout(requester, &rollout).await? {
+            let gate = self.reconsidered(requester, rollout.monitor, gate).await?;
             let deploy = self.deploy_of(requester, &gate).await?;
             return Ok(with_gate(response(Written::Unchanged, deploy), gate));
         }
@@ -112,6 +113,7 @@ impl Deploys {
         let Some(gate) = gate else {
             return Ok(response(written, None));
         };
+        let gate = self.reconsidered(requester, rollout.monitor, gate).await?;
         // Flagger sends `post-rollout` only once, so the result must not depend on it.
         if wanted == Decision::Rollback && gate.decision == wanted {
             written = self.fail_deploy(requester, &rollout, &gate).await?;
