@@ -93,10 +93,7 @@ async fn failing_server_and_failing_tool_are_outages_until_they_recover() {
     let outage_status = coordinator.until_verdict("docs", "outage").await;
     assert_eq!(outage_status["scope"], "protocol", "{outage_status:#}");
     assert!(
-        outage_status["why"]
-            .as_str()
-            .unwrap()
-            .contains("HTTP 5xx from the gateway"),
+        outage_status["why"].as_str().unwrap().contains("HTTP 50"),
         "{outage_status:#}"
     );
     assert!(outage_status["witnesses"]["independent_failing"].as_u64() >= Some(2));

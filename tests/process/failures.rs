@@ -21,13 +21,15 @@ use crate::rig::{Canaries, Rig};
 const DEEP: &str = "at pool.acquire";
 
 async fn mesh() -> (Rig, Canaries, Vec<Daemon>) {
-    let limits = [
+    let flags = [
+        "--allow",
+        "127.0.0.1",
         "--max-requests-per-minute",
         "1000000",
         "--key-requests-per-minute",
         "1000000",
     ];
-    let rig = Rig::start(&limits).await;
+    let rig = Rig::start(&flags).await;
     let (canaries, mut agents) = (Canaries::start(&rig).await, Vec::new());
     for name in ["ap", "eu", "us"] {
         agents.push(
@@ -127,6 +129,7 @@ async fn each_key_reads_the_failures_of_its_own_monitors() {
         assert_eq!(*found, expected, "{pointer} of {:#}", seen[name]);
     }
     let text = |name: &str, field: &str| seen[name][field].as_str().unwrap().to_owned();
+    assert!(!seen["binary"].to_string().contains("PNG"));
     assert_eq!(text("huge", "body").len(), 4096);
     assert_eq!(text("huge", "excerpt").chars().count(), 200);
     assert!(!seen["private"].to_string().contains("slots"));
@@ -191,4 +194,64 @@ async fn outage_adds_at_most_20_kb_for_each_monitor() {
     let total: usize = bytes.values().sum();
     println!("{total} bytes for each of {count} monitors: {bytes:#?}");
     assert!(bytes["incident-failures"] > 4096 && total <= 20_000);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn incident_and_messages_follow_the_current_failure() {
+    use testbed::receivers::{self, Service};
+    let (rig, _canaries, _agents) = mesh().await;
+    let (answer, current) = tokio::sync::watch::channel((500, "no slots"));
+    let target = Receiver::with_responder(move |_| {
+        let (status, body) = *current.borrow();
+        (status, "", body.into())
+    })
+    .await;
+    let slack = receivers::Receiver::start(Service::Slack).await.unwrap();
+    rig.put_at("channels/chat", slack.channel()).await;
+    rig.put_at(
+        "monitors/docs",
+        json!({ "url": format!("http://{}/", target.address), "interval": "10s" }),
+    )
+    .await;
+    let key = restricted_key(&rig, "docs").await;
+    for (count, status, body) in [
+        (1, 500, "no slots"),
+        (2, 500, "disk full"),
+        (3, 503, "draining"),
+    ] {
+        answer.send_replace((status, body));
+        tokio::time::timeout(std::time::Duration::from_secs(120), async {
+            while failures(&rig, "docs", &key, count).await[0]["excerpt"] != body {
+                tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+            }
+        })
+        .await
+        .expect(body);
+        let why = rig.get("monitors/docs/status").await["why"].to_string();
+        assert!(
+            why.contains(&format!("HTTP {status}")) && !why.contains("gateway"),
+            "{why}"
+        );
+    }
+    let id = &rig.get("incidents?monitor=docs").await["incidents"][0]["id"];
+    rig.call("POST", &format!("incidents/{id}/ack"), &json!({}))
+        .await;
+    for _ in 0..300 {
+        if let Some(message) = slack
+            .messages()
+            .iter()
+            .find(|it| it.headline().contains("ACKNOWLEDGED"))
+        {
+            let blocks = &message.json["blocks"];
+            assert!(
+                message.headline().contains("HTTP 503")
+                    && blocks[1].to_string().contains("draining"),
+                "{blocks:#}"
+            );
+            assert!(blocks.as_array().unwrap().len() <= 5, "{blocks:#}");
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    }
+    panic!("the acknowledgement was not sent");
 }

@@ -141,7 +141,13 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
         Some(("has", rest)) if monitors.len() > 1 => format!("have {rest}"),
         Some(_) | None => headline.clone(),
     };
-    let mut title = format!("{} {predicate}", names(&monitors, "monitors"));
+    let subject = names(&monitors, "monitors");
+    // The headline is stored, and identifies this state.
+    let mut title = if headline == crate::internal::access::Lockout::IssuerDown.headline() {
+        format!("Users cannot log in to {subject}")
+    } else {
+        format!("{subject} {predicate}")
+    };
     if let Some(hosting) = &header.common_hosting
         && header.is_hosting_outage
         && servers.len() > 1

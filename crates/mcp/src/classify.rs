@@ -219,10 +219,13 @@ pub(crate) fn describe_error(error: &RpcError) -> String {
     let code = error
         .code
         .map_or_else(|| "without a code".to_owned(), |code| code.to_string());
-    format!(
-        "JSON-RPC error {code}: {}",
-        model::text::line(&error.message, 120)
-    )
+    let cause = model::internal::response::cause_in(&error.data);
+    let cause = cause.filter(|it| !error.message.contains(it));
+    let text = cause.map_or_else(
+        || error.message.clone(),
+        |it| format!("{}: {it}", error.message),
+    );
+    format!("JSON-RPC error {code}: {}", model::text::line(&text, 120))
 }
 
 fn describe(reply: &Reply, error: Option<&RpcError>) -> String {

@@ -329,7 +329,7 @@ impl Reader {
         };
         let is_html = looks_like_html(&head, &self.body);
         let mut reply = Reply {
-            excerpt: model::text::line_of_bytes(self.body.trim_ascii(), 160),
+            excerpt: model::internal::response::quote(&self.body, 160),
             is_html,
             response: None,
             diagnosis: None,

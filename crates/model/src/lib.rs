@@ -76,7 +76,7 @@ pub mod internal {
     pub use crate::setup::{agent_command, name_read_only_tools, read_only_tools, read_yaml_spec};
     pub use crate::words::{
         change, changed_tools, changes, class_name, failure, hosted, next_step, phrase,
-        phrase_of_code, region_name, verdict_name,
+        phrase_of_code, plain_summary, read_summary, region_name, verdict_name, with_status,
     };
 }
 

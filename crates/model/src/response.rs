@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use command::{probe_command, url_secrets};
-pub use excerpt::{excerpt, words};
+pub use excerpt::{cause_in, excerpt, is_binary, quote, words};
 
 use crate::text;
 

@@ -12,13 +12,15 @@ use crate::{Reason, RegionState, Step};
 
 pub use changes::{change, changed_tools, changes, class_name};
 
-/// Returns the phrase for a failure, such as `connection refused` or `HTTP 503 from the gateway`.
+/// Returns the phrase for a failure, such as `connection refused` or `HTTP 502 from the gateway`.
 /// `http_status` is the status of the failing response, if it is known.
 #[must_use]
 pub fn phrase(reason: Reason, http_status: Option<u16>) -> String {
     let (phrase, _) = table::row(reason);
     match (reason, http_status.filter(|status| *status >= 300)) {
         (_, None) => phrase.to_owned(),
+        // Applications send this one too.
+        (Reason::Upstream5xx, Some(503)) => "HTTP 503".to_owned(),
         (Reason::Upstream5xx, Some(status)) => format!("HTTP {status} from the gateway"),
         (Reason::Server5xx | Reason::Client4xx, Some(status)) => {
             format!("HTTP {status} from the server")
@@ -49,6 +51,48 @@ pub fn failure(reason: Reason, http_status: Option<u16>, step: Option<Step>) -> 
         },
     };
     format!("{phrase} on {request}")
+}
+
+/// Replaces the class of a status in a text, such as `HTTP 5xx`, with the status itself.
+#[must_use]
+pub fn with_status(text: &str, http_status: Option<u16>) -> String {
+    let status = http_status.unwrap_or_default();
+    text.replace(
+        &format!("HTTP {}xx", status / 100),
+        &format!("HTTP {status}"),
+    )
+}
+
+/// Reads the summary of a failed probe, whose form agents of every release upload. Returns the step,
+/// the reason, the HTTP status and what the probe found.
+#[must_use]
+pub fn read_summary(summary: &str) -> Option<(Step, Reason, Option<u16>, &str)> {
+    let mut parts = summary.splitn(3, ": ");
+    let step = parts.next()?.split_once(" failed in ")?.0.parse().ok()?;
+    let (reason, finding) = (
+        parts.next()?.parse().ok()?,
+        parts.next().unwrap_or_default(),
+    );
+    let start = finding.split(": ").find(|it| !it.starts_with("call "));
+    let status = start.and_then(|it| it.split([' ', ',']).next()?.parse().ok());
+    Some((
+        step,
+        reason,
+        status.filter(|it| (300..600).contains(it)),
+        finding,
+    ))
+}
+
+/// Returns a probe's summary with the plain phrase in place of the codes.
+#[must_use]
+pub fn plain_summary(summary: &str) -> String {
+    match read_summary(summary) {
+        Some((step, reason, status, "")) => failure(reason, status, Some(step)),
+        Some((step, reason, status, finding)) => {
+            format!("{}: {finding}", failure(reason, status, Some(step)))
+        }
+        None => summary.to_owned(),
+    }
 }
 
 /// Returns the phrase for the `reason` of a verdict or an incident. An unknown code, such as one
@@ -141,7 +185,7 @@ mod tests {
                 at(Reason::AuthCredentialRefused, Some(400), Step::Authorize),
             ],
             [
-                "HTTP 503 from the gateway on initialize",
+                "HTTP 503 on initialize",
                 "HTTP 5xx from the server on tools/list",
                 "connection refused",
                 "JSON-RPC error on ping",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use api_types::failures::IncidentFailure;
 use api_types::incidents::IncidentWitness;
 use api_types::status::TraceComparison;
 use askama::Template;
@@ -14,11 +15,19 @@ use crate::state::{Stateful as _, Tone};
 /// The agents' votes, with a row for each region and a column for each provider.
 #[derive(Template)]
 #[template(path = "parts/votes.html")]
-pub(crate) struct Votes<'a>(pub(crate) &'a [IncidentWitness]);
+pub(crate) struct Votes<'a>(
+    pub(crate) &'a [IncidentWitness],
+    pub(crate) &'a [IncidentFailure],
+);
 
 impl HtmlSafe for Votes<'_> {}
 
 impl Votes<'_> {
+    /// Returns whether the witness has the only failure, which the page already shows.
+    fn is_stated(&self, witness: &IncidentWitness) -> bool {
+        matches!(self.1, [only] if witness.reason.as_ref() == Some(&only.reason))
+    }
+
     fn regions(&self) -> BTreeSet<&str> {
         self.0.iter().map(|witness| &*witness.region).collect()
     }

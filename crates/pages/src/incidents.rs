@@ -120,6 +120,35 @@ impl IncidentDetailPage<'_> {
     }
 }
 
+/// Returns the summary without its error, if the page already shows that as a failure.
+fn after_error<'a>(incident: &'a Incident, failures: &[IncidentFailure]) -> Option<&'a str> {
+    let is_shown = Some(failures.first()?.reason.to_string()) == incident.reason;
+    is_shown.then_some(incident.summary.split_once(", seen by ")?.1)
+}
+
+fn summary(incident: &Incident, failures: &[IncidentFailure]) -> String {
+    after_error(incident, failures)
+        .map_or_else(|| incident.summary.clone(), |it| format!("Seen by {it}"))
+}
+
+/// Returns what the verdict's explanation adds to the summary and the failures.
+fn remarks<'a>(incident: &'a Incident, failures: &[IncidentFailure]) -> Option<&'a str> {
+    let why = &incident.evidence.as_ref()?.why;
+    after_error(incident, failures).map_or(Some(why), |_| Some(why.split_once(". ")?.1))
+}
+
+fn repeats_failure(
+    entry: &TimelineEntry,
+    incident: &Incident,
+    failures: &[IncidentFailure],
+) -> bool {
+    let is_evidence = incident
+        .evidence
+        .as_ref()
+        .is_some_and(|it| it.why == entry.text);
+    is_evidence && failures.len() == 1 && after_error(incident, failures).is_some()
+}
+
 impl IncidentPage<'_> {
     #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
     const fn gitops_states(&self) -> &[GitOpsState] {
@@ -159,8 +188,8 @@ impl IncidentPage<'_> {
         (self.incident.is_resolved() && self.is_ongoing()).then_some(&entry.text)
     }
 
-    fn votes(&self) -> Option<Votes<'_>> {
-        Some(Votes(&self.incident.evidence.as_ref()?.witnesses))
+    fn votes<'a>(&'a self, failures: &'a [IncidentFailure]) -> Option<Votes<'a>> {
+        Some(Votes(&self.incident.evidence.as_ref()?.witnesses, failures))
     }
 
     fn traces(&self) -> Option<Traces<'_>> {

@@ -269,9 +269,12 @@ impl MonitorPage<'_> {
     }
 
     /// Returns the distinct descriptions of the problems that agents currently see, at most three.
-    fn details(&self) -> Vec<&str> {
+    fn details(&self) -> Vec<String> {
         let probes = self.status.regions.iter().flat_map(|region| &region.agents);
-        let mut details: Vec<_> = probes.filter_map(|probe| probe.detail.as_deref()).collect();
+        let mut details: Vec<_> = probes
+            .filter_map(|probe| probe.detail.as_deref())
+            .map(model::internal::plain_summary)
+            .collect();
         details.sort_unstable();
         details.dedup();
         details.truncate(3);

@@ -203,8 +203,8 @@ fn finish(
         redact(report, |text| scrubber.scrub(text));
         if !matches!(report.outcome, Outcome::Degraded { .. }) {
             let sent = sent();
-            secrets.extend(sent.keys);
-            let scrubber = Scrubber::new(&secrets).with_values(&sent.values);
+            secrets.extend_from_slice(&sent.keys);
+            let scrubber = Scrubber::new(&secrets).with_values(&sent);
             errors(report).for_each(|text| scrubber.scrub(text));
             captured = raw.map(|raw| response::capture(raw, &scrubber));
         }

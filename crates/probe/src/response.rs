@@ -9,8 +9,6 @@ use crate::redact::Scrubber;
 const MARGIN: usize = 1 << 10;
 /// The part of a cut text in which the start of a secret may be too short to be recognised.
 const UNSAFE_END: usize = 128;
-/// A body is binary if more than one in this many characters is not text.
-const BINARY_RATIO: usize = 10;
 
 /// Returns the parts of a response that may be kept.
 pub(crate) fn capture(raw: &RawResponse, scrubber: &Scrubber<'_>) -> Captured {
@@ -30,8 +28,7 @@ pub(crate) fn capture(raw: &RawResponse, scrubber: &Scrubber<'_>) -> Captured {
         return captured.bounded();
     };
     let text = String::from_utf8_lossy(bytes);
-    let is_odd = |c: &char| *c == '\u{fffd}' || (c.is_control() && !"\t\r\n\x1b".contains(*c));
-    if text.contains('\0') || text.chars().filter(is_odd).count() * BINARY_RATIO > bytes.len() {
+    if response::is_binary(bytes) {
         captured.body_note = Some("binary data is not kept".to_owned());
         return captured.bounded();
     }

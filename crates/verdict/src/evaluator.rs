@@ -40,6 +40,7 @@ mod paging;
 mod quorum;
 mod recovery;
 mod region;
+mod restate;
 mod rollout;
 mod rules;
 mod samples;
@@ -179,6 +180,8 @@ pub struct Evaluator {
     healthy_until: Ms,
     /// Whether stored results are being replayed. The verdict does not change during a replay.
     is_replaying: bool,
+    /// Until when the allowance for transitions that change only the error is used up.
+    restated_until: Ms,
     /// The start of a replay that omitted earlier results. See [`Self::limit_history`].
     history_since: Option<Ms>,
     /// Number of evaluations so far.
@@ -239,6 +242,7 @@ impl Evaluator {
             next_evaluation: now,
             healthy_until: 0,
             is_replaying: false,
+            restated_until: 0,
             history_since: None,
             evaluations: 0,
         }

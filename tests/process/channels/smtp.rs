@@ -220,3 +220,28 @@ async fn oauth_failures_are_classified_and_reveal_no_secret() {
     }
     assert!(server.mails().is_empty());
 }
+
+#[tokio::test]
+async fn a_refused_token_points_to_the_permissions_of_the_mailbox() {
+    let (server, tokens, mut channel) = microsoft_365("").await;
+    let refusal = "535 5.7.139 Authentication unsuccessful";
+    // Gmail first sends the error as a challenge.
+    for first in [refusal, "334 eyJzdGF0dXMiOiI0MDEifQ=="] {
+        let replies = vec![
+            ("EHLO", "250-mail\r\n250 AUTH XOAUTH2"),
+            ("AUTH", first),
+            ("", refusal),
+        ];
+        server.set(Rules {
+            replies,
+            ..Rules::default()
+        });
+        tokens.fail_next(token());
+        let outcome = channel.send(&opened()).await;
+        let has = |part| outcome.detail().contains(part);
+        assert!(
+            has("5.7.139") && has("permission") && !has("password"),
+            "{outcome:?}"
+        );
+    }
+}

@@ -77,12 +77,14 @@ fn kinds(
 ) {
     let (from, to) = (describe_kinds(old), describe_kinds(new));
     let description = format!("the type changed from {from} to {to}");
-    if !old.is_subset(new) {
-        recorder.add_schema_change(pair.direction, Effect::Narrower, &description);
-    }
-    if !new.is_subset(old) {
-        recorder.add_schema_change(pair.direction, Effect::Wider, &description);
-    }
+    let effect = match (old.is_subset(new), new.is_subset(old)) {
+        (true, true) => return,
+        (true, false) => Effect::Wider,
+        // A change in both directions is listed once, by the half that breaks clients.
+        (false, false) if pair.direction == super::recorder::Direction::Output => Effect::Wider,
+        (false, _) => Effect::Narrower,
+    };
+    recorder.add_schema_change(pair.direction, effect, &description);
 }
 
 fn values(

@@ -54,16 +54,21 @@ pub(super) fn delete(transaction: Transaction, id: u64, monitor: &str) -> Transa
 
 fn summarise(affected: &Affected, found: &[Kept]) -> u64 {
     let mut hasher = DefaultHasher::new();
-    let kinds = found
-        .iter()
-        .map(|it| (it.key, &it.failure.regions, it.failure.headers.len()));
+    let kinds = found.iter().map(|it| {
+        (
+            it.key,
+            it.is_past,
+            &it.failure.regions,
+            it.failure.headers.len(),
+        )
+    });
     (&affected.reason, kinds.collect::<BTreeSet<_>>()).hash(&mut hasher);
     hasher.finish()
 }
 
 impl Incidents {
     /// Adds up to three distinct failures of the incident's monitors, which are those that its
-    /// reader may see. Those with its reason come first, and then the widest and the latest.
+    /// reader may see. Those with its reason come first, and then the present and the widest.
     pub(crate) async fn with_failures(
         &self,
         incident: Incident,
@@ -100,7 +105,12 @@ impl Incidents {
             let key = row_key(incident.id, &member.monitor);
             let row = FAILURES.get(&self.sources.store, &key).await?;
             let mut row = row.unwrap_or_default();
-            row.sort_by_key(|it| Reverse((it.failure.regions.len(), it.failure.at)));
+            row.sort_by_key(|it| {
+                (
+                    it.is_past,
+                    Reverse((it.failure.regions.len(), it.failure.at)),
+                )
+            });
             all.extend(row);
         }
         Ok(all)
@@ -221,6 +231,7 @@ impl Incidents {
         let before = stored.as_ref().map(|row| FAILURES.decode(&key, row));
         let before = before.transpose()?.flatten().unwrap_or_default();
         let mut row = before.clone();
+        row.iter_mut().for_each(|it| it.is_past = true);
         for new in found {
             kept::merge(&mut row, new, affected.reason.as_deref());
         }

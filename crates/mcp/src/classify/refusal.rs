@@ -95,7 +95,7 @@ pub(crate) fn in_body(status: u16, body: &[u8], context: RequestContext) -> Opti
     };
     let may_be_relayed = context.step == Step::ToolsCall || status >= 500;
     let reason = stated_reason(&error, may_be_relayed, context)?;
-    let quote = model::text::line_of_bytes(body.trim_ascii(), 120);
+    let quote = model::internal::response::quote(body, 120);
     Some(fault(reason, quote, context))
 }
 

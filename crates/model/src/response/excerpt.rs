@@ -34,12 +34,72 @@ pub fn words(body: &str) -> String {
     let body = body.trim_start_matches('\u{feff}').trim();
     let json = crate::json::parse(body.as_bytes()).ok();
     let text = json.as_ref().and_then(message).unwrap_or(body).trim();
-    let text = if is_markup(text) {
+    let mut text = if is_markup(text) {
         page_words(text)
     } else {
-        text.to_owned()
+        without_stack(text).to_owned()
     };
+    // A JSON-RPC error's message is often only "Internal error".
+    let data = json.as_ref().and_then(|it| it.pointer("/error/data"));
+    if let Some(data) = data.filter(|it| !it.is_null() && it.to_string().len() > 2) {
+        let cause = cause_in(data).map_or_else(|| data.to_string(), str::to_owned);
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
     text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the line that follows the frames of a stack trace, where Python and Java put the cause.
+/// Any other text is returned whole.
+fn without_stack(text: &str) -> &str {
+    let is_frame = |line: &str| {
+        ["File \"", "at "]
+            .iter()
+            .any(|it| line.trim_start().starts_with(it))
+    };
+    let is_cause = |line: &&str| {
+        line.starts_with(char::is_alphabetic)
+            && !is_frame(line)
+            && (line.contains(": ") || line.ends_with("Error"))
+    };
+    let after_frames = text.lines().skip_while(|it| !is_frame(it));
+    let lines = after_frames.clone().zip(after_frames.skip(1));
+    let starts = lines.filter(|(before, _)| before.starts_with([' ', '\t']) || is_frame(before));
+    starts
+        .map(|it| it.1)
+        .filter(is_cause)
+        .last()
+        .unwrap_or(text)
+}
+
+/// Returns whether a body has a zero byte, or more than a tenth of it is not text.
+#[must_use]
+pub fn is_binary(body: &[u8]) -> bool {
+    let is_odd = |c: &char| *c == '\u{fffd}' || (c.is_control() && !"\t\r\n\x1b".contains(*c));
+    body.contains(&0)
+        || String::from_utf8_lossy(body).chars().filter(is_odd).count() * 10 > body.len()
+}
+
+/// Returns the start of a body, or the cause in its stack trace, as a line of `max` characters. A body
+/// that is not text gets a label.
+#[must_use]
+pub fn quote(body: &[u8], max: usize) -> String {
+    let body = body.trim_ascii();
+    if is_binary(&body[..body.len().min(max)]) {
+        return "(binary data)".to_owned();
+    }
+    let text = body
+        .first()
+        .filter(|it| it.is_ascii_alphabetic())
+        .and_then(|_| str::from_utf8(body).ok());
+    crate::text::line_of_bytes(text.map_or(body, |it| without_stack(it).as_bytes()), max)
+}
+
+/// Returns the text in the `data` of a JSON-RPC error, if it has any.
+#[must_use]
+pub fn cause_in(data: &Value) -> Option<&str> {
+    message(data).map(without_stack)
 }
 
 fn message(value: &Value) -> Option<&str> {
@@ -131,6 +191,26 @@ mod tests {
             (
                 r#"{"error":"invalid_token","error_description":"expired"}"#,
                 "expired",
+            ),
+            (
+                r#"{"error":{"code":-32603,"message":"Internal error","data":"no slots"}}"#,
+                "Internal error: no slots",
+            ),
+            (
+                r#"{"error":{"message":"Failed","data":{"cause":"db"}}}"#,
+                r#"Failed: {"cause":"db"}"#,
+            ),
+            (
+                "Traceback (most recent call last):\n  File \"a.py\", line 1\n    f()\nOSError: full\nHINT: x",
+                "OSError: full",
+            ),
+            (
+                "a.Wrapped: x\n\tat a.B.c(B.java:1)\nCaused by: a.Sql: down\n\t... 3 more",
+                "Caused by: a.Sql: down",
+            ),
+            (
+                "Error: boom\n    at f (a.js:1)",
+                "Error: boom at f (a.js:1)",
             ),
             (r#"{"ok":false}"#, r#"{"ok":false}"#),
             ("<nil> pointer", "<nil> pointer"),

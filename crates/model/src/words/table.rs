@@ -49,7 +49,7 @@ pub(super) const fn row(reason: Reason) -> Row {
         R::HttpBodyTooLarge => ("response too large", "Check why the response has grown, or raise the monitor's size limit."),
         R::NotFound => ("no MCP endpoint at the URL", URL),
         R::NotMcp => ("non-MCP response", URL),
-        R::Upstream5xx => ("HTTP 5xx from the gateway", "The proxy or load balancer answers, but the server behind it does not. Check that the server is running and healthy."),
+        R::Upstream5xx => ("HTTP 5xx", "The server, or a proxy in front of it, cannot serve requests. Check that the server is running and healthy."),
         R::Server5xx => ("HTTP 5xx from the server", LOG),
         R::Client4xx => ("HTTP 4xx from the server", PROXY),
         R::RateLimited => ("rate limit reached", "Raise the server's rate limit for the agents, or lengthen the monitor's interval."),

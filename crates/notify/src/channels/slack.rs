@@ -16,6 +16,19 @@ const MAX_HEADER: usize = 150;
 const MAX_SECTION: usize = 3_000;
 /// Slack rejects messages whose blocks are very long in total, without documenting the limit.
 const MAX_FACTS: usize = 8_000;
+/// Slack's limit for the fields of a section, and the longest text that suits half a line.
+const MAX_FIELDS: usize = 10;
+const MAX_FIELD: usize = 64;
+/// The facts that say what happened. They come first, however short they are.
+const LEADING: [&str; 7] = [
+    "Drill",
+    "Note",
+    "Changes",
+    "Problem",
+    "Problem was",
+    "Server said",
+    "Probe saw",
+];
 
 /// Web API errors that may not recur.
 const TRANSIENT: &str = "ratelimited rate_limited internal_error fatal_error service_unavailable \
@@ -143,10 +156,52 @@ fn escape(c: char, out: &mut String) {
     }
 }
 
+fn plain(text: &str) -> Value {
+    json!({ "type": "plain_text", "text": text, "emoji": false })
+}
+
+fn block(kind: &str, text: &str) -> Value {
+    json!({ "type": kind, "text": plain(text) })
+}
+
+/// Lays out the facts for a phone: the problem, then the short facts as fields, then the rest.
+fn sections(message: &Message) -> Vec<Value> {
+    let lines = message.lines(MAX_FACTS, |label, value, max| {
+        escape_and_fit(&format!("{label}: {value}"), max, escape)
+    });
+    let (mut before, mut fields, mut after) = (Vec::<String>::new(), Vec::new(), Vec::new());
+    for ((label, _), line) in message.facts.iter().zip(lines) {
+        let is_lead = LEADING.contains(&label.as_str());
+        if !is_lead && line.len() <= MAX_FIELD && fields.len() < MAX_FIELDS {
+            fields.push(plain(&line));
+            continue;
+        }
+        let texts = if is_lead || fields.is_empty() {
+            &mut before
+        } else {
+            &mut after
+        };
+        match texts
+            .last_mut()
+            .filter(|it| it.len() + line.len() < MAX_SECTION)
+        {
+            Some(text) => text.extend(["\n", &line]),
+            None => texts.push(line),
+        }
+    }
+    let fields = (!fields.is_empty()).then(|| json!({ "type": "section", "fields": fields }));
+    let section = |text: &String| block("section", text);
+    before
+        .iter()
+        .map(section)
+        .chain(fields)
+        .chain(after.iter().map(section))
+        .collect()
+}
+
 /// Renders the message as blocks. Only the links are `mrkdwn`, because it has no escapes for `*`,
 /// `_` or `~`.
 fn payload(message: &Message) -> Value {
-    let block = |kind, text: &str| json!({ "type": kind, "text": { "type": "plain_text", "text": text, "emoji": false } });
     let symbol = match message.tone {
         Tone::Critical => '🔴',
         Tone::Warning => '🟠',
@@ -160,10 +215,7 @@ fn payload(message: &Message) -> Value {
     if !header.ends_with(&headline) {
         blocks.push(block("section", &headline));
     }
-    let facts = message.lines(MAX_FACTS, |label, value, max| {
-        escape_and_fit(&format!("{label}: {value}"), max, escape)
-    });
-    blocks.extend(facts.iter().map(|line| block("section", line)));
+    blocks.extend(sections(message));
     let link = |(label, url): &(&str, url::Url)| {
         let text = format!("<{}|{label}>", url.as_str().replace('&', "&amp;"));
         let element = json!({ "type": "mrkdwn", "text": text, "verbatim": true });

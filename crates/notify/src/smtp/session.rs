@@ -7,6 +7,7 @@ use lettre::Address;
 use lettre::transport::smtp::Error;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream};
+use lettre::transport::smtp::commands::Auth;
 use lettre::transport::smtp::extension::{ClientId, Extension};
 use tokio::time::{Instant, timeout};
 
@@ -46,6 +47,7 @@ pub(super) enum Step {
     Greeting,
     Tls,
     Login,
+    TokenLogin,
     Sender,
     Recipient,
     Data,
@@ -58,7 +60,7 @@ impl Step {
         match self {
             Self::Greeting => "greeting",
             Self::Tls => "TLS handshake",
-            Self::Login => "reply to the login",
+            Self::Login | Self::TokenLogin => "reply to the login",
             Self::Sender => "reply to the sender",
             Self::Recipient => "reply to a recipient",
             Self::Data => "reply to a command",
@@ -102,6 +104,10 @@ impl From<Failure> for Outcome {
             Step::Login if lower.contains("5.7.139") || lower.contains("5.7.30") => {
                 "Microsoft 365 needs SMTP AUTH enabled for the mailbox, and OAuth: replace the \
                  password in `url` with ?tenant_id=…&client_id=…&client_secret=…"
+            }
+            Step::TokenLogin => {
+                "the token was issued, so check that the application has permission to send from this \
+                 mailbox, and that SMTP AUTH is enabled for it"
             }
             Step::Login => "check the credentials in `url`",
             Step::Data | Step::Message if !SENDER_REFUSED.iter().any(|it| lower.contains(it)) => {
@@ -204,6 +210,20 @@ impl Session<'_> {
         mechanism: Mechanism,
         credentials: &Credentials,
     ) -> Result<(), Failure> {
+        if mechanism == Mechanism::Xoauth2 {
+            let exchange = async {
+                let reply = self
+                    .connection
+                    .command(Auth::new(mechanism, credentials.clone(), None)?)
+                    .await?;
+                // A challenge reports a failure, and the server gives its reason after an empty line.
+                if reply.has_code(334) {
+                    self.connection.command("\r\n").await?;
+                }
+                Ok(())
+            };
+            return self.client.run(Step::TokenLogin, exchange).await;
+        }
         let mechanisms = [mechanism];
         let reply = self.connection.auth(&mechanisms, credentials);
         self.client.run(Step::Login, reply).await.map(drop)

@@ -1,6 +1,6 @@
 //! Finds secrets that a server has encoded, escaped or cut before it echoed them.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 
 use base64::Engine as _;
@@ -18,6 +18,8 @@ pub(crate) struct Scrubber<'a> {
     secrets: &'a [String],
     /// Texts that are redacted only as a whole, or if they are cut off.
     values: &'a [String],
+    /// What to call a value.
+    names: Option<&'a BTreeMap<String, String>>,
     /// The secrets in each encoding, in lower case.
     forms: BTreeSet<String>,
     /// The runs of each form.
@@ -38,14 +40,27 @@ impl<'a> Scrubber<'a> {
         Self {
             secrets,
             values: &[],
+            names: None,
             runs: runs.map(<[u8]>::to_vec).collect(),
             forms,
         }
     }
 
-    /// Also redacts `values`, but not their parts. None of them may be empty.
-    pub(crate) fn with_values(self, values: &'a [String]) -> Self {
-        Self { values, ..self }
+    /// Also redacts the values that were sent, but not their parts.
+    pub(crate) fn with_values(self, sent: &'a super::Sent) -> Self {
+        Self {
+            values: &sent.values,
+            names: Some(&sent.names),
+            ..self
+        }
+    }
+
+    fn label(&self, hidden: Option<&str>) -> String {
+        let name = self.names.zip(hidden).and_then(|(names, it)| names.get(it));
+        name.map_or_else(
+            || "[redacted]".to_owned(),
+            |it| format!("[redacted {}]", model::text::line(it, 32)),
+        )
     }
 
     pub(crate) fn scrub(&self, text: &mut String) {
@@ -68,7 +83,10 @@ impl<'a> Scrubber<'a> {
         for (at, c) in text.char_indices() {
             match (is_secret[at], was_secret) {
                 (false, _) => shown.push(c),
-                (true, false) => shown.push_str("[redacted]"),
+                (true, false) => {
+                    let length = is_secret[at..].iter().take_while(|it| **it).count();
+                    shown += &self.label(text.get(at..at + length));
+                }
                 (true, true) => {}
             }
             was_secret = is_secret[at];

@@ -1,6 +1,6 @@
 //! The values that a probe sent besides its credentials, which an error must not repeat.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE};
@@ -11,11 +11,15 @@ use super::{MIN_SECRET_LEN, is_sensitive_header, looks_random};
 /// Maximum number and size of the keys. The search for their parts is costly.
 const MAX_KEYS: usize = 16;
 const MAX_KEY_BYTES: usize = 4 << 10;
+/// Maximum number of lines of one value that are also redacted alone.
+const MAX_LINES: usize = 32;
 
 /// Header values and the strings in tool arguments.
 pub(crate) struct Sent {
     /// Redacted only as a whole, because an error may use some of their words independently.
     pub(crate) values: Vec<String>,
+    /// The name of the argument that has each value.
+    pub(crate) names: BTreeMap<String, String>,
     /// The parts that look random, which are redacted like credentials.
     pub(crate) keys: Vec<String>,
 }
@@ -23,22 +27,38 @@ pub(crate) struct Sent {
 impl Sent {
     pub(crate) fn new(header_values: Vec<String>, arguments: &[Value]) -> Self {
         let mut values = BTreeSet::from_iter(header_values);
-        let mut rest: Vec<&Value> = arguments.iter().collect();
-        while let Some(value) = rest.pop() {
+        let mut names = BTreeMap::new();
+        let mut rest = Vec::from_iter(arguments.iter().map(|it| (None::<&String>, it)));
+        while let Some((name, value)) = rest.pop() {
             match value {
                 Value::Null | Value::Bool(_) | Value::Number(_) => {}
-                Value::String(text) => values.extend([text.clone()]),
-                Value::Array(items) => rest.extend(items),
-                Value::Object(members) => rest.extend(members.values()),
+                Value::String(text) => {
+                    // A quote has single spaces, and may keep only one line.
+                    let spaced = |it: &str| Vec::from_iter(it.split_whitespace()).join(" ");
+                    values.extend(
+                        text.lines()
+                            .take(MAX_LINES)
+                            .map(spaced)
+                            .chain([spaced(text), text.clone()]),
+                    );
+                    names.extend(name.cloned().map(|name| (text.clone(), name)));
+                }
+                Value::Array(items) => rest.extend(items.iter().map(|it| (name, it))),
+                // Nested keys can be data, so only the argument itself is named.
+                Value::Object(members) => {
+                    rest.extend(members.iter().map(|(key, it)| (name.or(Some(key)), it)))
+                }
             }
         }
         values.retain(|value| value.len() >= MIN_SECRET_LEN);
+        names.retain(|_, name: &mut String| !values.iter().any(|it| name.contains(it)));
         let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-_+".contains(c);
         let parts = values.iter().flat_map(|value| value.split(is_separator));
         let keys = parts.filter(|part| looks_random(part) && part.len() <= MAX_KEY_BYTES);
         let keys = keys.collect::<BTreeSet<_>>().into_iter().take(MAX_KEYS);
         Self {
             keys: keys.map(str::to_owned).collect(),
+            names,
             values: values.into_iter().collect(),
         }
     }
@@ -67,10 +87,13 @@ mod tests {
         headers.insert("x-tenant", "acme-corp".parse().unwrap());
         headers.insert(ACCEPT, "application/json".parse().unwrap());
         let arguments = json!({ "to": [{ "mail": "a&b@example.com" }], "mode": "fast",
+            "sql": "select *\n  from payroll",
             "query": "open database connections", "login": "as Zq7Xw9pL2vB8Kd4Rn6Ty" });
         let sent = Sent::new(header_values(&headers), &[arguments]);
-        let scrubber = Scrubber::new(&sent.keys).with_values(&sent.values);
+        let scrubber = Scrubber::new(&sent.keys).with_values(&sent);
         for (echo, expected) in [
+            ("no a&b@example.com!", "no [redacted to]!"),
+            ("near select * from payroll!", "near [redacted]!"),
             ("no tenant acme-corp.", "no tenant [redacted]."),
             ("bad a%26b%40example.com!", "bad [redacted]!"),
             (r"bad a\u0026b@example.com!", "bad [redacted]!"),

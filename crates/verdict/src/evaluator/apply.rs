@@ -36,7 +36,8 @@ impl Evaluator {
         let is_same_verdict = finding.verdict == self.standing.verdict
             && finding.scope == self.standing.scope
             && (finding.rule == RULE_UNNOTICED) == (self.standing.evidence.rule == RULE_UNNOTICED)
-            && self.has_same_meaning(&finding, tally);
+            && self.has_same_meaning(&finding, tally)
+            && !self.has_new_error(&finding, tally, now);
         let is_outage = finding.verdict == Verdict::Outage;
         let may_page = is_outage && self.may_page(&finding, now);
         let is_page_due = self.is_page_deferred && may_page;
@@ -55,6 +56,7 @@ impl Evaluator {
         let since = if finding.verdict == previous {
             self.standing.since
         } else {
+            self.restated_until = 0;
             now
         };
         let was_global = self.standing.is_global();
@@ -80,7 +82,7 @@ impl Evaluator {
             scope: standing.scope,
             reason: standing.reason,
             flags: standing.flags,
-            why,
+            why: self.with_status(&why),
             page,
             evidence: standing.evidence,
         };

@@ -55,7 +55,14 @@ impl Evaluator {
         let flapping = self.flapping(now);
         let is_own = |it: &Finding| flapping.is_none() || self.fails_at_random(it.level);
         let is_lasting = |it: &Finding| flapping.is_none() || self.outlasts_flaps(it, now);
-        let finding = (self.intermittent(tally).filter(is_own))
+        // Earlier failures and successes say nothing about a target that now limits every probe.
+        let is_shut_out = |index: usize| {
+            let since = self.ballots.votes(index)[0].limited_since();
+            since.is_some_and(|at| at + self.policy.interval < now)
+        };
+        let is_total = |_: &Finding| tally.eligible & !self.set_of(is_shut_out) == 0;
+        let finding = (self.limited(tally).filter(is_total))
+            .or_else(|| self.intermittent(tally).filter(is_own))
             .or_else(|| self.persistent(tally).filter(is_lasting))
             .or_else(|| self.limited(tally))
             .or_else(|| self.still_limited(tally, now))

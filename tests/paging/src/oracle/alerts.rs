@@ -147,7 +147,11 @@ impl Oracle {
                 (Promise::DownMeansPaged, rule)
             });
         }
-        self.report.alerts_due += u32::from(duty.held_at.replace(now).is_none());
+        // An authorization server can recover before a probe has seen the server's next failure.
+        let server = &truth.monitors[monitor];
+        if server.login != crate::Login::Tokens || now >= server.succeeded_at + detection(truth) {
+            self.report.alerts_due += u32::from(duty.held_at.replace(now).is_none());
+        }
         if scope < watch.scope {
             return None;
         }

@@ -130,6 +130,8 @@ impl Oracle {
             let rule = "the page reports a matter that no user has noticed";
             return require(incident.is_none() && shown == Impact::None, promise, rule);
         }
+        // As for alerts, the end of scattered failures takes 30 probes to show.
+        let proof = 30 * truth.interval() * Ms::from(watch.unsteady_at >= watch.harmed_at);
         let is_served_for = |duration| monitor.target.serves() && is_seen_for(duration);
         require(
             !is_served_for(RECOVERY) || component.impact < Impact::Major,
@@ -137,7 +139,7 @@ impl Oracle {
             "a component shows an outage that has ended",
         )?;
         require(
-            !is_served_for(SETTLING)
+            !is_served_for(SETTLING.max(proof))
                 || component.is_operational == monitor.can_succeed() && incident.is_none(),
             promise,
             "the page reports a problem that has ended",

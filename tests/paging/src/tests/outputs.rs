@@ -4,10 +4,12 @@ use super::{fleets, play};
 use crate::Channel::PagerA;
 use crate::Pipeline::{Anonymous, Backdated, Latest, Numbered, Retrying, Unmarked};
 use crate::Step::{
-    Announce, Create, Delete, Pause, Release, Resolve, Restart, Set, SetAll, StopAgent, StopAgents,
-    Withdraw,
+    Announce, Create, Delete, Maintenance, Pause, Release, Resolve, Restart, Set, SetAll, Snooze,
+    StopAgent, StopAgents, Withdraw,
 };
-use crate::Target::{Erroring, Forbidding, Hanging, Healthy, Refusing, Reworded, Stopped};
+use crate::Target::{
+    Erroring, Failing, Forbidding, Hanging, Healthy, RateLimiting, Refusing, Reworded, Stopped,
+};
 use crate::{Setup, Slo, Step};
 
 /// Plays the steps with every fleet, and compares the promotions and rollbacks.
@@ -114,4 +116,52 @@ fn an_slo_counts_skipped_slots_and_stops_passing_without_probes() {
         (600, SetAll(Forbidding)),
     ];
     assert!(play(setup, &steps).alerts_due > 0);
+}
+
+#[test]
+fn a_rebuilt_tag_ends_the_gate_of_a_retry() {
+    let steps = [
+        (120, Release(0, Latest, Erroring)),
+        (540, Release(0, Retrying, Healthy)),
+        (1, Release(0, Latest, Healthy)),
+    ];
+    assert_eq!(play(Setup::PLAIN, &steps).promotions, 1);
+}
+
+#[test]
+fn a_gate_can_start_as_soon_as_maintenance_has_ended() {
+    let steps = [
+        (102, Set(0, Stopped)),
+        (22, Maintenance(0, true)),
+        (513, Maintenance(0, false)),
+        (2, Release(0, Retrying, Healthy)),
+    ];
+    assert_eq!(play(Setup::PLAIN, &steps).promotions, 1);
+}
+
+#[test]
+fn a_rate_limit_after_scattered_failures_is_not_uptime() {
+    let steps = [
+        (600, Set(0, Failing(33))),
+        (420, Set(0, RateLimiting)),
+        (180, Set(0, Stopped)),
+    ];
+    assert_eq!(play(Setup::PLAIN, &steps).public_incidents, 1);
+}
+
+#[test]
+fn one_recovery_does_not_resolve_an_outage_that_was_closed_by_hand() {
+    let setup = Setup {
+        monitors: 4,
+        has_routes: false,
+        ..Setup::PLAIN
+    };
+    let steps = [
+        (480, SetAll(Forbidding)),
+        (240, Set(3, Stopped)),
+        (46, Set(3, RateLimiting)),
+        (271, Set(0, Stopped)),
+        (8, Snooze(PagerA, 1200)),
+    ];
+    assert!(play(setup, &steps).public_incidents > 0);
 }

@@ -94,10 +94,7 @@ fn row(result: &RegionalResult) -> [String; 5] {
     let shown =
         |text: Option<&String>| text.map_or("-".to_owned(), |text| model::text::line(text, 40));
     let (word, time) = match (&result.report, &result.no_report) {
-        (Some(report), _) => (
-            crate::results::outcome_label(report),
-            millis(report.total_us),
-        ),
+        (Some(report), _) => (plain_result(report), millis(report.total_us)),
         (None, Some(no_report)) => (no_report.reason.to_string(), "-".to_owned()),
         (None, None) => ("-".to_owned(), "-".to_owned()),
     };
@@ -108,6 +105,14 @@ fn row(result: &RegionalResult) -> [String; 5] {
         word,
         time,
     ]
+}
+
+fn plain_result(report: &model::Report) -> String {
+    let model::Outcome::Failed(failure) = &report.outcome else {
+        return crate::results::outcome_label(report);
+    };
+    let status = report.failed_step().and_then(|it| it.http_status);
+    model::internal::failure(failure.reason, status, Some(failure.step))
 }
 
 fn millis(us: u64) -> String {

@@ -248,15 +248,15 @@ fn every_format_names_region_and_agent_and_escapes_their_text() {
     let rows: Vec<&str> = human.lines().collect();
     assert_eq!(
         rows[2],
-        " REGION  AGENT  PROVIDER  RESULT                       TIME"
+        " REGION  AGENT  PROVIDER  RESULT                        TIME"
     );
     assert_eq!(
         rows[3],
-        " eu      a      p         ok                           100 ms"
+        " eu      a      p         ok                            100 ms"
     );
     assert_eq!(
         rows[4],
-        " us      u      p         mcp_rpc_error at tools_list  100 ms"
+        " us      u      p         JSON-RPC error on tools/list  100 ms"
     );
     assert!(
         human.contains("\n from us/u\n") && !human.contains("from eu/a"),

@@ -15,30 +15,48 @@ const MAX_ROW_BYTES: usize = 12_000;
 pub(super) struct Kept {
     pub(super) key: u64,
     has_response: bool,
+    /// Whether the monitor has since failed in another way.
+    #[serde(default)]
+    pub(super) is_past: bool,
     pub(super) failure: IncidentFailure,
 }
 
 /// Returns the examples from the time of a monitor's problem, oldest first.
 pub(super) fn during(affected: &Affected, mut examples: Vec<Example>) -> Vec<Kept> {
     examples.sort_by_key(|example| example.began);
-    let kept = examples.into_iter().filter_map(|mut example| {
-        example.seen.retain(|_, at| *at >= affected.since);
-        let is_later = affected.until.is_some_and(|until| example.began > until);
-        example.failure.regions = example.seen.into_keys().collect();
-        (!is_later && !example.failure.regions.is_empty()).then_some(Kept {
-            key: example.key,
-            has_response: example.has_response,
-            failure: example.failure,
-        })
-    });
+    examples.retain(|it| affected.until.is_none_or(|until| it.began <= until));
+    let follows = |new: &Example, old: &Example| {
+        let last = old.seen.values().max();
+        let mut shared = new.seen.iter().filter(|it| old.seen.contains_key(it.0));
+        shared.any(|(_, at)| Some(at) > last)
+    };
+    let past = Vec::from_iter(
+        examples
+            .iter()
+            .map(|old| examples.iter().any(|new| follows(new, old))),
+    );
+    let kept = examples
+        .into_iter()
+        .zip(past)
+        .filter_map(|(mut example, is_past)| {
+            example.seen.retain(|_, at| *at >= affected.since);
+            example.failure.regions = example.seen.into_keys().collect();
+            (!example.failure.regions.is_empty()).then_some(Kept {
+                is_past,
+                key: example.key,
+                has_response: example.has_response,
+                failure: example.failure,
+            })
+        });
     kept.collect()
 }
 
 /// Adds a failure to a row. The first example of each kind stays, because messages have quoted it.
-/// A full row gives its last place to a failure with the present `reason` if it has no other.
+/// A full row makes room for a present failure, and for the only one with `reason`.
 pub(super) fn merge(row: &mut Vec<Kept>, mut new: Kept, reason: Option<&str>) {
     let explains = |it: &Kept| Some(it.failure.reason.to_string().as_str()) == reason;
     if let Some(known) = row.iter_mut().find(|known| known.key == new.key) {
+        known.is_past = new.is_past;
         if new.has_response && !known.has_response {
             std::mem::swap(known, &mut new);
         }
@@ -51,6 +69,10 @@ pub(super) fn merge(row: &mut Vec<Kept>, mut new: Kept, reason: Option<&str>) {
         row.push(new);
     } else if explains(&new) && !row.iter().any(explains) {
         row[MAX_FAILURES - 1] = new;
+    } else if !new.is_past
+        && let Some(past) = row.iter_mut().rfind(|it| it.is_past)
+    {
+        *past = new;
     }
 }
 
@@ -107,7 +129,7 @@ mod tests {
         assert!(
             row.iter()
                 .map(|it| &it.failure.body)
-                .eq(["first", "second", "third"])
+                .eq(["first", "second", "fourth"])
         );
         assert_eq!(row[0].failure.regions, ["ap", "eu", "us"]);
         merge(&mut row, kept(vec![refused]).remove(0), Some("tcp_refused"));

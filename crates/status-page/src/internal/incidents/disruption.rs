@@ -1,6 +1,6 @@
 //! Describes related episodes as one public incident.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use verdict::Ms;
 
@@ -50,14 +50,14 @@ impl<'a> Disruption<'a> {
         // The last measured state of each open episode, and whether that is also its present one.
         let mut open = BTreeMap::<usize, (State, bool)>::new();
         let (mut updates, mut shown) = (Vec::new(), None);
-        let (mut worst, mut is_recovery) = (State::PartialOutage, true);
+        let (mut worst, mut unrecovered) = (State::PartialOutage, BTreeSet::new());
         for (at, index, service) in changes {
             if service.is_failing() {
-                is_recovery |= open.is_empty();
+                unrecovered.remove(self.0[index].monitor);
                 open.insert(index, (service.state(), true));
                 worst = worst.max(service.state());
             } else if service.is_serving() || service == Service::Unmonitored {
-                is_recovery &= service.is_serving();
+                unrecovered.extend((!service.is_serving()).then_some(self.0[index].monitor));
                 open.remove(&index);
             } else if let Some((_, is_seen)) = open.get_mut(&index) {
                 *is_seen = false;
@@ -68,7 +68,7 @@ impl<'a> Disruption<'a> {
                 _ if std::mem::replace(&mut shown, present) == present => continue,
                 Some((state, true)) => UpdateKind::Detected(state),
                 Some((_, false)) => UpdateKind::Note(Text::new(wording::UNCONFIRMED)),
-                None if is_recovery => UpdateKind::Resolved,
+                None if unrecovered.is_empty() => UpdateKind::Resolved,
                 None => closed(),
             };
             updates.push(Update { at: time(at), kind });
