@@ -65,6 +65,10 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
             .iter()
             .any(|it| is_same(it) && it.previous == Verdict::AuthWalled);
     match (is_challenge(current), is_failure(current)) {
+        // Its reason can be that of the failures too.
+        (_, true) if current.evidence.rule == RULE_UNSTEADY_CHALLENGE && was_challenged => {
+            Answer::Unsteady
+        }
         (true, true) => Answer::Unsteady,
         (true, false) => Answer::UsualChallenge,
         (false, true) if was_challenged => Answer::Unreachable,

@@ -3,9 +3,10 @@
 use super::{fleets, play};
 use crate::Channel::PagerA;
 use crate::Destination::PagerDuty;
-use crate::Step::{Acknowledge, Restart, Set};
+use crate::Step::{Acknowledge, Restart, Set, SetAll};
 use crate::Target::{
-    Erroring, Flapping, Forbidding, Hanging, Healthy, LockedOut, RateLimiting, Slow, Stopped,
+    Erroring, Failing, Flapping, Forbidding, Hanging, Healthy, LockedOut, RateLimiting, Slow,
+    Stopped,
 };
 use crate::{Login, Setup, Slo};
 
@@ -140,4 +141,16 @@ fn a_late_success_does_not_delay_the_page_for_a_total_limit() {
         &[(76, Set(0, Slow)), (4, Set(0, LockedOut(429)))],
     );
     assert_eq!(report.pages(PagerDuty(0)), 1);
+}
+
+#[test]
+fn scattered_failures_between_challenges_are_not_a_lockout() {
+    let report = play(
+        Setup {
+            agents: 1,
+            ..CHALLENGED
+        },
+        &[(146, SetAll(Failing(33)))],
+    );
+    assert_eq!(report.pages(PagerDuty(0)), 0);
 }
