@@ -61,6 +61,16 @@ fn alerts_for(service: &Service, monitor: usize) -> impl Iterator<Item = &Alert>
     alerts.filter(move |it| it.content.monitors >> monitor & 1 == 1 && !it.content.is_about_slo())
 }
 
+fn missing_alert(was_snoozed: bool) -> Breach {
+    if was_snoozed {
+        let rule = "the outage outlasted its snooze without a new alert";
+        (Promise::SilenceHasOwnerAndEnd, rule)
+    } else {
+        let rule = "the monitor is down, but there is no critical alert";
+        (Promise::DownMeansPaged, rule)
+    }
+}
+
 impl Oracle {
     /// Checks what a channel's destination holds about one monitor.
     pub(super) fn check_alert(
@@ -139,13 +149,7 @@ impl Oracle {
             return None;
         }
         if alerts.clone().next().is_none() {
-            return Some(if watch.snoozed_until > 0 {
-                let rule = "the outage outlasted its snooze without a new alert";
-                (Promise::SilenceHasOwnerAndEnd, rule)
-            } else {
-                let rule = "the monitor is down, but there is no critical alert";
-                (Promise::DownMeansPaged, rule)
-            });
+            return Some(missing_alert(watch.snoozed_until > 0));
         }
         // An authorization server can recover before a probe has seen the server's next failure.
         let server = &truth.monitors[monitor];
