@@ -129,7 +129,7 @@ async fn failing_authorization_server_pages_until_it_issues_a_token() {
     put(&coordinator, "docs", oauth_spec(&oauth)).await;
     coordinator.until_verdict("docs", "up").await;
     oauth.spoil(Flaw::TokenServerError);
-    until_incident(&coordinator, "docs", "critical", "authorization server").await;
+    until_incident(&coordinator, "docs", "critical", "cannot log in to docs").await;
 
     let requests = oauth.token_requests().len();
     let coordinator = coordinator.stop().await.start().await;

@@ -62,7 +62,9 @@ async fn old_probes_do_not_pass_the_check() {
 async fn a_hang_costs_as_much_as_an_error_and_neither_is_extrapolated() {
     let mesh = Mesh::start().await;
     let (hanging, failing) = tokio::join!(mesh.measured("hanging"), mesh.measured("failing"));
-    let spec = json!({ "url": hanging.server.url(), "interval": "10s", "step_timeout": "25s" });
+    // With era detection, the last hanging probe would succeed in its second attempt.
+    let url = hanging.server.url();
+    let spec = json!({ "url": url, "era": "modern", "interval": "10s", "step_timeout": "25s" });
     mesh.call("PUT", "monitors/hanging", spec).await;
     sleep(Duration::from_secs(15)).await;
     hanging.server.script(|script| script.delay_ms = 600_000);
