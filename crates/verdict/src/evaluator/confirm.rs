@@ -5,7 +5,7 @@ use model::verdict::Verdict;
 
 use super::ballot::Vote;
 use super::budget::BUDGET_WINDOW;
-use super::{Ask, Evaluator};
+use super::{Ask, Evaluator, Incident};
 use crate::Ms;
 use crate::mesh::Mesh;
 use crate::witness::Set;
@@ -76,6 +76,16 @@ impl Evaluator {
 
     /// Handles a success during an incident. Schedules the probes that show whether it is over.
     pub(super) fn confirm_recovery(&mut self, index: usize, now: Ms) {
+        if !self.is_replaying && self.ballots.votes(index).iter().any(Vote::is_persistent) {
+            // A restart restores the failures, but not their incident.
+            self.incident.get_or_insert(Incident {
+                began: self.standing.since,
+                wave: now,
+                rounds: 1,
+                last_round: 0,
+                is_shared: true,
+            });
+        }
         let Some(incident) = self.incident.clone().filter(|_| !self.is_replaying) else {
             return;
         };

@@ -4,6 +4,7 @@
 //! result is called an *attestation* in the protocol. A *refusal* is a response in which the server
 //! denies access or rate-limits the agent.
 
+use model::verdict::Verdict;
 use model::{Outcome, Reason};
 
 use super::ballot::{Observations, Pending, ProbeTime, Vote};
@@ -197,6 +198,10 @@ impl Evaluator {
 
     fn handle_success(&mut self, index: usize, observations: &Observations, seen: &Seen, now: Ms) {
         let ttl = self.policy.ttl();
+        let last_ok = self.ballots.votes(index)[0].last_ok();
+        if self.standing.verdict == Verdict::Outage && last_ok.is_some_and(|at| at + ttl < now) {
+            self.ballots[index].latency.expire_slowness();
+        }
         self.ballots.record(
             index,
             observations,

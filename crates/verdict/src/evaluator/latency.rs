@@ -147,6 +147,13 @@ impl Latency {
         }
     }
 
+    /// Discards the evidence of slowness, which has become too old, and keeps the baselines.
+    pub(super) fn expire_slowness(&mut self) {
+        if let Self::Tracking(tracker) = self {
+            (tracker.sum, tracker.high, tracker.is_slow) = (Fixed::default(), 0, false);
+        }
+    }
+
     pub(super) const fn is_slow(&self) -> bool {
         matches!(self, Self::Tracking(Tracker { is_slow: true, .. }))
     }

@@ -7,6 +7,7 @@ use model::verdict::Verdict;
 
 use super::Evaluator;
 use super::budget::BUDGET_WINDOW;
+use super::share::RULE_UNSTEADY_CHALLENGE;
 use crate::Ms;
 
 /// Confirmations for each scheduled probe. The promise is three, which leaves one for the burst
@@ -114,11 +115,21 @@ impl Evaluator {
                         .all()
                         .iter()
                         .any(|it| it.observation.is_ok() && it.is_persistent());
-            return is_hanging || is_recovering || (0..=self.policy.calls.len()).any(has_failed);
+            // One agent's earlier failures hide the start of the others' from the tests.
+            let has_stopped_refusing = self.standing.verdict == Verdict::AuthWalled
+                && self.standing.evidence.rule != RULE_UNSTEADY_CHALLENGE
+                && self.samples.level(0).overall.run.0 > 0
+                && self.incident.as_ref().is_some_and(|it| is_recent(it.wave));
+            return is_hanging
+                || is_recovering
+                || has_stopped_refusing
+                || (0..=self.policy.calls.len()).any(has_failed);
         }
         let down = self.standing.evidence.level;
         let latest = self.samples.level(down).of(!self.faulty.get().1).rev();
-        let first_success = latest.take_while(|it| it.observation.is_ok()).last();
+        let first_success = latest
+            .take_while(|it| it.observation.is_ok() || it.observation.is_challenge())
+            .last();
         first_success.is_some_and(|it| is_recent(it.began)) || (0..down).any(has_failed)
     }
 }

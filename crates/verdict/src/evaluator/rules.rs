@@ -155,7 +155,13 @@ impl Evaluator {
             self.failure_finding(Verdict::Degraded, "3", level_index, level.intermittent);
         let reason = self.share_since(level_index, 0).map(|share| share.reason);
         finding.reason = Some(reason.map_or("errors", model::Reason::as_str).to_owned());
-        if let Some(instances) = self.edges.broken_instances() {
+        // `degraded` would claim a success, and make the next challenge look like a lockout.
+        let samples = || self.samples.level(level_index).of(Set::MAX);
+        if samples().any(|it| it.observation.is_challenge())
+            && !samples().any(|it| it.observation.is_ok())
+        {
+            (finding.verdict, finding.rule) = (Verdict::AuthWalled, RULE_UNSTEADY_CHALLENGE);
+        } else if let Some(instances) = self.edges.broken_instances() {
             (finding.verdict, finding.scope) = (Verdict::Partial, Some(instances));
         }
         Some(finding)

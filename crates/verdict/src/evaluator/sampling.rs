@@ -38,7 +38,11 @@ impl Evaluator {
         let candidates = self.panel.members(tally.eligible & !self.excused());
         let ready = candidates.map(|(index, _)| index).filter(|index| {
             let (ballot, vote) = (&self.ballots[*index], &self.ballots.votes(*index)[level]);
-            let is_refused = vote.observation.is_limited() || vote.observation.is_denied();
+            // A challenge can be the only sign of a recovery.
+            let may_recover =
+                self.standing.verdict == Verdict::Outage && vote.observation.is_challenge();
+            let is_refused =
+                vote.observation.is_limited() || vote.observation.is_denied() && !may_recover;
             // A new result would replace the failure that is waiting for its self-test.
             !is_refused && !ballot.is_waiting() && ballot.unanswered() < MAX_UNANSWERED
         });

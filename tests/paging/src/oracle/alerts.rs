@@ -148,12 +148,15 @@ impl Oracle {
         if is_chat_told && alerts_for(service, monitor).next().is_some() {
             return None;
         }
-        if alerts.clone().next().is_none() {
-            return Some(missing_alert(watch.snoozed_until > 0));
-        }
         // An authorization server can recover before a probe has seen the server's next failure.
         let server = &truth.monitors[monitor];
-        if server.login != crate::Login::Tokens || now >= server.succeeded_at + detection(truth) {
+        let is_unprobed =
+            server.login == crate::Login::Tokens && now < server.succeeded_at + detection(truth);
+        if alerts.clone().next().is_none() {
+            let is_due = !is_unprobed || matches!(target, Target::LockedOut(_));
+            return is_due.then(|| missing_alert(watch.snoozed_until > 0));
+        }
+        if !is_unprobed {
             self.report.alerts_due += u32::from(duty.held_at.replace(now).is_none());
         }
         if scope < watch.scope {

@@ -3,10 +3,10 @@
 use super::{fleets, play};
 use crate::Channel::PagerA;
 use crate::Destination::PagerDuty;
-use crate::Step::{Acknowledge, Restart, Set, SetAll};
+use crate::Step::{Acknowledge, ReplaceAgents, Restart, Set, SetAll};
 use crate::Target::{
-    Erroring, Failing, Flapping, Forbidding, Hanging, Healthy, LockedOut, RateLimiting, Slow,
-    Stopped,
+    Erroring, Failing, Flapping, Forbidding, Hanging, Healthy, LockedOut, RateLimiting, Regional,
+    Slow, Stopped,
 };
 use crate::{Login, Setup, Slo};
 
@@ -153,4 +153,52 @@ fn scattered_failures_between_challenges_are_not_a_lockout() {
         &[(146, SetAll(Failing(33)))],
     );
     assert_eq!(report.pages(PagerDuty(0)), 0);
+}
+
+#[test]
+fn a_regional_fault_does_not_delay_the_outage_of_a_challenged_monitor() {
+    let setup = Setup {
+        agents: 2,
+        interval: 300,
+        ..CHALLENGED
+    };
+    let steps = [
+        (140, Set(1, Stopped)),
+        (109, Set(0, Regional)),
+        (219, Set(0, Stopped)),
+    ];
+    assert_eq!(play(setup, &steps).pages(PagerDuty(0)), 1);
+}
+
+#[test]
+fn challenges_end_an_unsteady_outage_promptly() {
+    let setup = Setup {
+        agents: 2,
+        interval: 60,
+        ..CHALLENGED
+    };
+    let steps = [
+        (220, Set(0, Stopped)),
+        (143, Set(0, Healthy)),
+        (109, Set(0, Stopped)),
+        (12, Set(0, Healthy)),
+        (180, Set(0, Stopped)),
+    ];
+    assert_eq!(play(setup, &steps).pages(PagerDuty(0)), 2);
+}
+
+#[test]
+fn failures_between_challenges_do_not_count_as_a_success_after_a_restart() {
+    let setup = Setup {
+        agents: 2,
+        ..CHALLENGED
+    };
+    let steps = [
+        (660, ReplaceAgents),
+        (1, Set(0, RateLimiting)),
+        (304, Set(0, Failing(95))),
+        (5, Restart(70)),
+        (300, Set(0, Healthy)),
+    ];
+    assert!(play(setup, &steps).pages(PagerDuty(0)) <= 1);
 }

@@ -2,13 +2,15 @@
 
 use super::{fleets, play};
 use crate::Channel::PagerA;
+use crate::Destination::PagerDuty;
 use crate::Pipeline::{Anonymous, Backdated, Latest, Numbered, Retrying, Unmarked};
 use crate::Step::{
     Announce, Create, Delete, Maintenance, Pause, Release, Resolve, Restart, Set, SetAll, Snooze,
     StopAgent, StopAgents, Withdraw,
 };
 use crate::Target::{
-    Erroring, Failing, Forbidding, Hanging, Healthy, RateLimiting, Refusing, Reworded, Stopped,
+    Erroring, Failing, Forbidding, Hanging, Healthy, RateLimiting, Refusing, Reworded, Slow,
+    Stopped,
 };
 use crate::{Setup, Slo, Step};
 
@@ -164,4 +166,37 @@ fn one_recovery_does_not_resolve_an_outage_that_was_closed_by_hand() {
         (8, Snooze(PagerA, 1200)),
     ];
     assert!(play(setup, &steps).public_incidents > 0);
+}
+
+#[test]
+fn a_recovery_during_a_restart_is_confirmed() {
+    let setup = Setup {
+        interval: 300,
+        has_routes: false,
+        ..Setup::PLAIN
+    };
+    let steps = [
+        (206, Restart(400)),
+        (199, Set(0, Stopped)),
+        (720, Set(0, Healthy)),
+        (1, Restart(70)),
+        (480, Resolve(PagerA)),
+    ];
+    assert_eq!(play(setup, &steps).pages(PagerDuty(0)), 1);
+}
+
+#[test]
+fn slowness_from_before_a_long_outage_does_not_outlast_it() {
+    let setup = Setup {
+        monitors: 3,
+        interval: 300,
+        pages_warnings: true,
+        ..Setup::PLAIN
+    };
+    let steps = [
+        (2, Release(2, Unmarked, Healthy)),
+        (44, Set(2, Slow)),
+        (120, SetAll(Stopped)),
+    ];
+    assert_ne!(play(setup, &steps).pages(PagerDuty(0)), 0);
 }
