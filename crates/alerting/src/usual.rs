@@ -38,6 +38,7 @@ pub fn access(
         has_worked,
         credential,
         is_near_deploy: false,
+        pages_on_refusal: false,
         is_total_limit: current.evidence.rule == RULE_TOTAL_LIMIT,
         answer,
     }

@@ -4,7 +4,7 @@
 //! secrets, so a client that sends secrets must add them to the JSON itself.
 
 use model::monitor::Grant;
-use model::{MonitorId, MonitorSpec, Period};
+use model::{MonitorDefinition, MonitorId, MonitorSpec, Period};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -50,6 +50,16 @@ pub struct Monitor {
 }
 
 impl Monitor {
+    /// Returns the spec with its options, unless it has fields that this version does not know. A
+    /// spec that has options is [`Lenient::Unknown`], because [`MonitorSpec`] cannot hold them.
+    #[must_use]
+    pub fn definition(&self) -> Option<MonitorDefinition> {
+        match &self.spec {
+            Lenient::Known(spec) => Some(spec.clone().into()),
+            Lenient::Unknown(spec) => MonitorDefinition::deserialize(spec).ok(),
+        }
+    }
+
     /// Returns the target's URL, even if the spec has fields that this version does not know.
     #[must_use]
     pub fn url(&self) -> Option<String> {

@@ -34,10 +34,10 @@ impl Definitions {
     /// Adds a monitor. Returns its fields as they are written.
     pub(crate) fn add(&mut self, monitor: &Monitor) -> Result<Value, String> {
         let id = &monitor.id;
-        let spec = monitor.spec.known().ok_or_else(|| {
+        let spec = monitor.definition().ok_or_else(|| {
             format!("monitor {id} has settings that this version does not know; upgrade parallax")
         })?;
-        let mut fields = without_defaults(spec);
+        let mut fields = without_defaults(&spec);
         escape(&mut fields);
         for pointer in spec.secrets().into_keys() {
             let variable = self.variable(id, &pointer);

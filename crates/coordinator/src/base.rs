@@ -5,6 +5,7 @@ pub(crate) mod clock;
 pub(crate) mod gate_slots;
 pub(crate) mod latencies;
 pub(crate) mod log_cap;
+pub(crate) mod monitor_options;
 pub(crate) mod retry;
 pub(crate) mod sync;
 pub(crate) mod table;

@@ -31,7 +31,7 @@ use std::str::FromStr;
 
 use crate::fields::Map;
 use crate::monitor::FieldError;
-use crate::{MonitorId, MonitorSpec};
+use crate::{MonitorDefinition, MonitorId, MonitorSpec};
 
 use client_config::{Import, Skip};
 pub use problem::{MAX_PROBLEMS, Position, Problem, Problems};
@@ -110,7 +110,8 @@ impl Skipped {
     }
 }
 
-/// The result of parsing one or more monitor files.
+/// The result of parsing one or more monitor files. It lacks the monitors' options, which
+/// [`parse_definitions`] returns.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct MonitorFile {
     /// The monitors in file order, with those of clients' files last. Names are unique.
@@ -125,6 +126,30 @@ impl MonitorFile {
     #[must_use]
     pub fn has_problems(&self) -> bool {
         self.skipped.iter().any(Skipped::is_problem)
+    }
+}
+
+/// Like [`MonitorFile`], with the complete definitions.
+#[derive(Debug, Clone, PartialEq, Default)]
+#[non_exhaustive]
+pub struct DefinitionFile {
+    /// The monitors in file order, with those of clients' files last. Names are unique.
+    pub monitors: Vec<(MonitorId, MonitorDefinition)>,
+    /// The entries that cannot be monitored.
+    pub skipped: Vec<Skipped>,
+}
+
+/// Leaves out the options.
+impl From<DefinitionFile> for MonitorFile {
+    fn from(file: DefinitionFile) -> Self {
+        let monitors = file
+            .monitors
+            .into_iter()
+            .map(|(id, it)| (id, it.into_parts().0));
+        Self {
+            monitors: monitors.collect(),
+            skipped: file.skipped,
+        }
     }
 }
 
@@ -175,9 +200,22 @@ pub fn parse_with_sections(
     sections: &[&str],
     read: &mut ReadEntry<'_>,
 ) -> Result<MonitorFile, Problems> {
+    parse_definitions(sources, variable, sections, read).map(MonitorFile::from)
+}
+
+/// Works like [`parse_with_sections`], and keeps each monitor's [`crate::MonitorOptions`].
+///
+/// # Errors
+/// Returns all problems found in any of the files, including those that `read` returns.
+pub fn parse_definitions(
+    sources: &[Source<'_>],
+    variable: &dyn Fn(&str) -> Option<String>,
+    sections: &[&str],
+    read: &mut ReadEntry<'_>,
+) -> Result<DefinitionFile, Problems> {
     let mut collector = Collector {
         variables: Variables::new(variable),
-        parsed: MonitorFile::default(),
+        parsed: DefinitionFile::default(),
         problems: Problems::default(),
         import_problems: Problems::default(),
         defined_in: BTreeMap::new(),
@@ -222,7 +260,7 @@ pub fn parse_with_sections(
 /// Accumulates the monitors and problems of a set of files.
 struct Collector<'a> {
     variables: Variables<'a>,
-    parsed: MonitorFile,
+    parsed: DefinitionFile,
     problems: Problems,
     /// The problems of the skipped entries. They become errors if no monitor remains.
     import_problems: Problems,
@@ -264,7 +302,7 @@ impl Collector<'_> {
     fn define(
         &mut self,
         file: &str,
-        (id, spec): (MonitorId, MonitorSpec),
+        (id, spec): (MonitorId, MonitorDefinition),
     ) -> Result<(), Vec<FieldError>> {
         let file = crate::text::line(file, 200);
         if let Some((other, _)) = self.defined_in.get(&id) {

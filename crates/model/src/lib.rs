@@ -83,7 +83,9 @@ pub mod internal {
 pub use check::{CheckId, Profile, Severity};
 pub use client::Client;
 pub use era::{Era, EraPolicy, Revision, Transport};
-pub use monitor::{Monitor, MonitorDefinition, MonitorId, MonitorSpec, RegionState};
+pub use monitor::{
+    Monitor, MonitorDefinition, MonitorId, MonitorOptions, MonitorSpec, RegionState,
+};
 pub use outcome::{Failure, Outcome};
 pub use period::Period;
 pub use reason::{Class, Reason};

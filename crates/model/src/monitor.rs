@@ -13,6 +13,7 @@ mod load;
 mod maintenance;
 pub(crate) mod minimal;
 mod network;
+mod options;
 pub(crate) mod policy;
 mod secret;
 mod stored_secrets;
@@ -38,6 +39,7 @@ pub use diff::FieldChange;
 pub use gate::{ErrorRateSpec, GateSpec, HistoryCheckSpec, PromqlSpec, ThresholdSpec};
 pub use id::{LANES, MonitorId, MonitorIdError};
 pub use maintenance::{LONGEST_MAINTENANCE, WindowSpec, length_problem, reason_problem};
+pub use options::MonitorOptions;
 pub use policy::{OutageRule, PolicySpec, Preset};
 pub use secret::Secret;
 pub use stored_secrets::restore_secrets;
@@ -56,7 +58,7 @@ const fn default_true() -> bool {
 /// The configuration of a monitor. Only `url` is required.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = crate::response::describe_capture_field)]
+#[schemars(transform = crate::response::describe_capture_field, transform = options::describe)]
 pub struct MonitorSpec {
     /// URL of the MCP endpoint, using `https` or `http`.
     pub url: TargetUrl,

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::{CheckId, MonitorSpec, Report, fields, file};
+use crate::{CheckId, MonitorDefinition, Report, fields, file};
 
 /// A report cannot gain a field, so the tools are the detail of a check that passed.
 const TOOLS_MARK: &str = "read-only tools: ";
@@ -66,6 +66,6 @@ pub fn agent_command(name: &str, token: &str) -> String {
 ///
 /// # Errors
 /// Returns the syntax error or the first invalid field.
-pub fn read_yaml_spec(text: &str) -> Result<MonitorSpec, fields::Error> {
+pub fn read_yaml_spec(text: &str) -> Result<MonitorDefinition, fields::Error> {
     fields::read_node(file::tree::read(text, file::Format::Yaml)?)
 }

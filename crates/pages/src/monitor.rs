@@ -15,7 +15,7 @@ use api_types::slos::SloStatus;
 use api_types::status::Status;
 use api_types::transitions::Transition;
 use askama::Template;
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use model::verdict::Flag;
 
 use crate::charts::{Chart, Histogram, RegionHistory};
@@ -189,8 +189,8 @@ impl MonitorPage<'_> {
         )
     }
 
-    fn spec(&self) -> Option<&MonitorSpec> {
-        self.monitor.spec.known()
+    fn spec(&self) -> Option<MonitorDefinition> {
+        self.monitor.definition()
     }
 
     fn latency_chart(&self) -> Option<Chart> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::file::{self, MonitorFile, Problems, SectionEntry, Source};
+use model::file::{self, DefinitionFile, MonitorFile, Problems, SectionEntry, Source};
 use model::monitor::FieldError;
 
 use crate::{Kind, Spec};
@@ -27,6 +27,17 @@ pub fn parse_files(
     sources: &[Source<'_>],
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<(MonitorFile, Vec<Definition>), Problems> {
+    parse_definitions(sources, variable).map(|(file, resources)| (file.into(), resources))
+}
+
+/// Works like [`parse_files`], and keeps each monitor's [`model::MonitorOptions`].
+///
+/// # Errors
+/// Returns all problems found in any of the files.
+pub fn parse_definitions(
+    sources: &[Source<'_>],
+    variable: &dyn Fn(&str) -> Option<String>,
+) -> Result<(DefinitionFile, Vec<Definition>), Problems> {
     let keys: Vec<&str> = Kind::ALL.iter().map(|kind| kind.plural()).collect();
     let mut found = BTreeMap::<(Kind, String), Definition>::new();
     let mut read = |entry: SectionEntry<'_>| {
@@ -52,6 +63,6 @@ pub fn parse_files(
             }
         }
     };
-    let monitors = file::parse_with_sections(sources, variable, &keys, &mut read)?;
+    let monitors = file::parse_definitions(sources, variable, &keys, &mut read)?;
     Ok((monitors, found.into_values().collect()))
 }

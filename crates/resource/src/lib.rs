@@ -18,7 +18,7 @@ pub use channel::{
     AlertmanagerSpec, ChannelSpec, ChannelType, DiscordSpec, EmailSpec, NtfySpec, PagerDutySpec,
     SlackSpec, TeamsSpec, TelegramSpec, WebhookSpec,
 };
-pub use file::{Definition, parse_files};
+pub use file::{Definition, parse_definitions, parse_files};
 pub use incident::{IncidentKind, IncidentSeverity};
 pub use model::monitor::{FieldError, Secret};
 pub use plan::{Action, Batch, Context, Effect, Owner, Put, Reason, Rejection};

@@ -96,7 +96,7 @@ async fn severity_of_a_401_depends_on_what_worked_before() {
     let marker = json!({ "monitors": ["keyed", "new", "edited"], "version": "2" });
     assert_eq!(post(&coordinator, "deploys", marker).await.status, 201);
     until_incident(&coordinator, "keyed", "critical", "before a deploy").await;
-    keyed["labels"] = json!({ "page_on_refusal": "true" });
+    keyed["page_on_refusal"] = json!(true);
     put(&coordinator, "chosen", keyed).await;
     incident(&coordinator, "chosen", |it| it["severity"] == "critical").await;
     for name in ["new", "edited"] {

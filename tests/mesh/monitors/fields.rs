@@ -63,6 +63,7 @@ fn every_field(ca: &Ca) -> Fields {
         "maintenance": [{ "cron": "0 0 29 2 *", "for": "1m" }], "twin": "inside",
         "hosting": "loopback", "labels": { "team": "search" }, "paused": true, "owner": "search",
         "runbook": "https://wiki.example.com/search", "gate": { "for": "10m" },
+        "page_on_refusal": true,
     });
     let mut fields = probing.as_object().unwrap().clone();
     fields.extend(bookkeeping.as_object().unwrap().clone());

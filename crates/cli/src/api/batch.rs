@@ -4,7 +4,7 @@ use api_types::apply::{AppliedMonitor, ApplyItem, ApplyOutcome, ApplyRequest, MA
 use api_types::monitors::{Monitor, PutChange};
 use http::StatusCode;
 use model::monitor::Secret;
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use serde_json::Value;
 
 use super::{Error, OTHER_MONITOR, Options, Request, monitor_path, monitors};
@@ -16,7 +16,7 @@ const MAX_BATCH_BYTES: usize = 60 << 10;
 pub(crate) struct Change {
     pub(crate) id: MonitorId,
     /// The spec. A redaction marker in it keeps the stored secret.
-    pub(crate) spec: MonitorSpec,
+    pub(crate) spec: MonitorDefinition,
     /// The generation that the monitor must have, or 0 if it must not exist.
     pub(crate) if_generation: Option<u64>,
 }
@@ -27,7 +27,7 @@ impl Change {
         let spec = self.spec.written();
         ApplyItem {
             name: self.id.clone(),
-            spec: spec.as_object().cloned().unwrap_or_default(),
+            spec,
             if_generation: self.if_generation,
         }
     }
@@ -166,13 +166,13 @@ impl<'a> Sender<'a> {
             Some(_) if generation == after.generation => PutChange::Unchanged.into(),
             Some(_) => PutChange::Changed.into(),
         };
-        let before = before.as_ref().and_then(|before| before.spec.known());
+        let before = before.as_ref().and_then(|before| before.definition());
         let before = before.filter(|_| result == PutChange::Changed);
         Ok(Applied {
             monitor: AppliedMonitor {
                 id: after.id,
                 result,
-                changes: before.map_or_else(Vec::new, |before| spec.changes_from(before)),
+                changes: before.map_or_else(Vec::new, |before| spec.changes_from(&before)),
                 load: after.load,
                 warnings: after.warnings,
             },

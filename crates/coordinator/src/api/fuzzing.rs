@@ -12,7 +12,7 @@ use http::Request;
 use http::header::CONTENT_TYPE;
 use jiff::Timestamp;
 use model::monitor::Secret;
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use serde::de::DeserializeOwned;
 
 use super::problem::{Json, Problem};
@@ -40,7 +40,7 @@ pub fn body(bytes: &[u8]) {
 fn validate(kind: &[u8], body: &[u8]) -> Result<(), Problem> {
     match kind {
         b"monitor" => {
-            let spec = read::<MonitorSpec>(body)?;
+            let spec = read::<MonitorDefinition>(body)?;
             check_monitor(&MonitorId::of_url(&spec.url), spec)
         }
         b"posted" => {
@@ -68,12 +68,13 @@ fn validate(kind: &[u8], body: &[u8]) -> Result<(), Problem> {
     }
 }
 
-fn check_monitor(id: &MonitorId, mut spec: MonitorSpec) -> Result<(), Problem> {
+fn check_monitor(id: &MonitorId, mut spec: MonitorDefinition) -> Result<(), Problem> {
     let validation = registry::validate(id, &spec);
     let json = serde_json::to_string(&spec).expect("a spec is serializable");
-    let reparsed = serde_json::from_str::<MonitorSpec>(&json);
+    let reparsed = serde_json::from_str::<MonitorDefinition>(&json);
     assert!(reparsed.is_ok(), "{json}: {reparsed:?}");
-    for secret in spec.headers.values_mut().chain(&mut spec.client_key) {
+    let fields = spec.spec_mut();
+    for secret in fields.headers.values_mut().chain(&mut fields.client_key) {
         *secret = Secret::new("another");
     }
     let other = serde_json::to_string(&spec).expect("a spec is serializable");

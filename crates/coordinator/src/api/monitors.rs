@@ -1,11 +1,13 @@
 //! Handlers that list, register, pause and delete monitors.
 
+use api_types::Lenient;
 use api_types::monitors::{self as wire, Load, ManagedBy, MonitorList, MonitorRequest, PutChange};
 use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use model::monitor::FieldError;
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions, MonitorSpec};
+use serde_json::json;
 use store::Store as _;
 
 use super::keys::Caller;
@@ -15,6 +17,7 @@ use super::query::Query;
 use super::warnings::{preview, warnings};
 use super::{Shared, convert};
 use crate::access::audit::{Target, Unchanged};
+use crate::base::monitor_options;
 use crate::deploys::first_new_query;
 use crate::monitors::ownership::{self, Ownership};
 use crate::monitors::registry::{self, PutOptions, RegistryError};
@@ -22,7 +25,9 @@ use crate::scheduling::assignment::PAGE_SIZE;
 use crate::state::AppState;
 
 /// Returns the name and spec of the monitor in a `POST` request.
-pub(super) fn parse_request(request: MonitorRequest) -> Result<(MonitorId, MonitorSpec), Problem> {
+pub(super) fn parse_request(
+    request: MonitorRequest,
+) -> Result<(MonitorId, MonitorDefinition), Problem> {
     let spec = parse_spec(request.spec)?;
     let id = match request.name {
         Some(name) => parse_id(&name)?,
@@ -43,14 +48,14 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
         after = page
             .get(page_size - 1)
             .map(|(monitor, ..)| monitor.id.clone());
-        let page = page.into_iter().filter(|(monitor, _, source)| {
+        let page = page.into_iter().filter(|(monitor, .., source)| {
             Some(monitor.id.as_str()) > cursor
                 && listing.matches(&monitor.spec.labels)
                 && (listing.source.is_none() || listing.source == *source)
         });
-        matching.extend(
-            page.map(|(monitor, managed_by, source)| list_entry(monitor, managed_by, source)),
-        );
+        matching.extend(page.map(|(monitor, options, managed_by, source)| {
+            list_entry(monitor, options, managed_by, source)
+        }));
         if after.is_none() || matching.len() > limit {
             break;
         }
@@ -66,12 +71,21 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
 }
 
 /// Converts a monitor to its API form, without the details that lists omit.
-fn list_entry(monitor: Monitor, managed_by: ManagedBy, source: Option<String>) -> wire::Monitor {
+fn list_entry(
+    monitor: Monitor,
+    options: MonitorOptions,
+    managed_by: ManagedBy,
+    source: Option<String>,
+) -> wire::Monitor {
     wire::Monitor {
         id: monitor.id,
         generation: monitor.generation,
         paused: monitor.spec.is_paused(),
-        spec: monitor.spec.into(),
+        spec: if options.is_default() {
+            monitor.spec.into()
+        } else {
+            Lenient::Unknown(json!(MonitorDefinition::from_parts(monitor.spec, options)))
+        },
         managed_by: managed_by.into(),
         source,
         load: None,
@@ -83,7 +97,8 @@ fn list_entry(monitor: Monitor, managed_by: ManagedBy, source: Option<String>) -
 pub(super) async fn show(State(state): Shared, Id(id): Id) -> Result<Response, Problem> {
     let monitor = state.store.monitor(&parse_id(&id)?).await?;
     let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
-    monitor_response(&state, StatusCode::OK, monitor, None).await
+    let options = monitor_options::read(&state.store, &monitor.id).await?;
+    monitor_response(&state, StatusCode::OK, monitor, options, None).await
 }
 
 /// Creates a monitor or replaces its whole spec, so that omitted fields get their defaults. An
@@ -94,7 +109,7 @@ pub(super) async fn put(
     Id(id): Id,
     query: Result<Query, Problem>,
     headers: HeaderMap,
-    Json(spec): Json<MonitorSpec>,
+    Json(spec): Json<MonitorDefinition>,
 ) -> Result<Response, Problem> {
     let options = put_options(query, &headers)?;
     upsert(&state, &caller, parse_id(&id)?, options, spec).await
@@ -138,7 +153,8 @@ async fn set_paused(state: &AppState, id: &str, is_paused: bool) -> Result<Respo
         }
         result => result?,
     };
-    let mut response = monitor_response(state, StatusCode::OK, monitor, None).await?;
+    let options = monitor_options::read(&state.store, &id).await?;
+    let mut response = monitor_response(state, StatusCode::OK, monitor, options, None).await?;
     if !is_changed {
         response.extensions_mut().insert(Unchanged);
     }
@@ -204,7 +220,7 @@ async fn upsert(
     caller: &Caller,
     id: MonitorId,
     options: PutOptions<'_>,
-    spec: MonitorSpec,
+    spec: MonitorDefinition,
 ) -> Result<Response, Problem> {
     check_twin(state, caller, &id, &spec).await?;
     let target = Target(id.to_string());
@@ -215,7 +231,8 @@ async fn upsert(
     } else {
         StatusCode::OK
     };
-    let mut response = monitor_response(state, status, applied.monitor, dry_run).await?;
+    let mut response =
+        monitor_response(state, status, applied.monitor, applied.options, dry_run).await?;
     response.extensions_mut().insert(target);
     if options.dry_run || applied.change == PutChange::Unchanged {
         response.extensions_mut().insert(Unchanged);
@@ -247,6 +264,7 @@ async fn monitor_response(
     state: &AppState,
     status: StatusCode,
     monitor: Monitor,
+    options: MonitorOptions,
     dry_run: Option<PutChange>,
 ) -> Result<Response, Problem> {
     let tag = HeaderValue::from_str(&format!("\"{}\"", monitor.generation));
@@ -257,7 +275,7 @@ async fn monitor_response(
         load,
         warnings: convert::field_errors(warnings),
         dry_run: dry_run.map(Into::into),
-        ..list_entry(monitor, managed_by, source)
+        ..list_entry(monitor, options, managed_by, source)
     };
     let mut response = (status, axum::Json(body)).into_response();
     if let Ok(tag) = tag {

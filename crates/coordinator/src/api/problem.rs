@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use model::monitor::FieldError;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -181,7 +181,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Id {
 }
 
 /// Parses the monitor fields of a body that also has fields of its own.
-pub(super) fn parse_spec(fields: Map<String, Value>) -> Result<MonitorSpec, Problem> {
+pub(super) fn parse_spec(fields: Map<String, Value>) -> Result<MonitorDefinition, Problem> {
     Ok(model::fields::read(Value::Object(fields))?)
 }
 

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use model::monitor::FieldError;
 use model::regional::{Absence, NoReport};
-use model::{MonitorSpec, Report};
+use model::{MonitorDefinition, Report};
 use parking_lot::{Mutex, MutexGuard};
 use rpc::v1;
 use schedule::{Held, Holds};
@@ -46,7 +46,7 @@ pub(crate) const OVERHEAD: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct ProbeRequest {
     /// The probe to run, including its credentials.
-    pub(crate) spec: MonitorSpec,
+    pub(crate) spec: MonitorDefinition,
     pub(crate) selection: AgentSelection,
     /// How long to wait for the results.
     pub(crate) timeout: Duration,

@@ -52,8 +52,10 @@ impl Facts<StoreError> for Incidents {
             return Ok(None);
         };
         let deploys = &self.sources.deploys;
+        let mut access = deploys.access(&monitor, transition, known).await?;
+        access.pages_on_refusal = self.sources.assignments.options.get(name).page_on_refusal;
         Ok(Some(Diagnosis {
-            access: deploys.access(&monitor, transition, known).await?,
+            access,
             cause: self.probe_cause(&monitor.id, transition).await,
             monitor: describe(monitor),
         }))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alerting::internal::Facts as _;
+use incident::internal::access::is_refusal;
 use incident::{MINUTE, Ms, Subject};
 use store::{Store as _, StoreError, Transaction};
 
@@ -100,6 +101,10 @@ impl Incidents {
             .add_unwatched(self.unwatched.lock().names(sources), now);
         scan.findings.add_slos(sources.slos.alerts(), now);
         scan.findings.troubled = sources.credentials.troubled(now);
+        let mut chosen = sources.assignments.options.names(|it| it.page_on_refusal);
+        let summary = |name: &str| sources.status.summaries().get(name).map(|it| it.summary);
+        chosen.retain(|name| summary(name).is_some_and(|it| is_refusal(it.verdict)));
+        scan.findings.troubled.extend(chosen);
         if let Some(known) = known {
             let summaries = sources.status.summaries();
             let credentials = sources.credentials.all(telemetry::clock::wall());

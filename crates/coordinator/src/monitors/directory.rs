@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::health::MonitorsDir;
-use model::file::{MonitorFile, Skipped};
+use model::file::{DefinitionFile, Skipped};
 use parking_lot::{Mutex, MutexGuard};
 use resource::{Action, Batch, Definition, Effect, Owner, Put};
 use store::DynStore;
@@ -77,7 +77,7 @@ impl MonitorDirectory {
     pub(crate) async fn file_of(&self, plural: &str, name: &str) -> String {
         let contents = self.lock().applied.clone().unwrap_or_default();
         let (plural, name) = (plural.to_owned(), name.to_owned());
-        let defines = move |(file, others): (MonitorFile, Vec<Definition>)| {
+        let defines = move |(file, others): (DefinitionFile, Vec<Definition>)| {
             plural == "monitors" && file.monitors.iter().any(|(id, _)| id.as_str() == name)
                 || others
                     .iter()
@@ -229,7 +229,7 @@ impl DirectorySync {
     /// Makes the directory's resources match `definitions`, or only checks that they can.
     async fn apply_resources(
         &self,
-        file: &MonitorFile,
+        file: &DefinitionFile,
         definitions: &[Definition],
         dry_run: bool,
     ) -> Result<Vec<Effect>, String> {
@@ -256,7 +256,7 @@ impl DirectorySync {
 
     /// Fails if the entry of an active monitor can no longer be imported from a client's file.
     /// Skipping the entry would delete the monitor.
-    async fn reject_broken_entries(&self, file: &MonitorFile) -> Result<(), String> {
+    async fn reject_broken_entries(&self, file: &DefinitionFile) -> Result<(), String> {
         if !file.skipped.iter().any(Skipped::is_problem) {
             return Ok(());
         }
@@ -274,7 +274,7 @@ impl DirectorySync {
     }
 
     /// Returns whether applying `file` would remove a file-managed monitor.
-    async fn removes_monitors(&self, file: &MonitorFile) -> bool {
+    async fn removes_monitors(&self, file: &DefinitionFile) -> bool {
         let named: BTreeSet<&str> = file.monitors.iter().map(|(id, _)| id.as_str()).collect();
         let managed = registry::file_managed(&self.store).await;
         managed.is_ok_and(|managed| managed.iter().any(|id| !named.contains(id.as_str())))
@@ -311,7 +311,7 @@ fn count_and_log(effect: &Effect, summary: &mut SyncSummary) {
 }
 
 /// Logs the entries that could not be imported and the values that are probably mistakes.
-fn log_warnings(file: &MonitorFile) {
+fn log_warnings(file: &DefinitionFile) {
     let skipped = file.skipped.iter().filter(|skipped| skipped.is_problem());
     let skipped = skipped.map(|skipped| (skipped.name.as_str(), skipped.why.clone()));
     let warnings = file.monitors.iter().flat_map(|(id, spec)| {

@@ -9,11 +9,12 @@ use store::{Collection, DynStore, Kind, Store as _, StoreError, Transaction};
 
 use super::ownership::OWNERSHIP;
 use super::registry::Registry;
+use crate::base::monitor_options::OPTIONS;
 use crate::base::table::Entries;
 
 /// The collections whose entries have a monitor's name as their ID. A collection that is listed
 /// here is cleared when the monitor is deleted, and is swept at start-up.
-const COLLECTIONS: [Collection; 8] = [
+const COLLECTIONS: [Collection; 9] = [
     Collection::Builtin(Kind::Assignment),
     Collection::Builtin(Kind::Contract),
     Collection::Builtin(Kind::Credential),
@@ -21,6 +22,7 @@ const COLLECTIONS: [Collection; 8] = [
     Collection::Builtin(Kind::Managed),
     Collection::Builtin(Kind::Trace),
     Collection::Builtin(Kind::Wall),
+    OPTIONS.collection(),
     OWNERSHIP.collection(),
 ];
 /// The collections that also have IDs of the form `MONITOR SUFFIX`. Monitor names have no spaces.

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use api_types::monitors::ManagedBy;
-use model::{Monitor, MonitorId};
+use model::{Monitor, MonitorId, MonitorOptions};
 use serde::{Deserialize, Serialize};
 use store::{Collection, DynStore, Kind, Store as _, StoreError, Transaction};
 
+use crate::base::monitor_options::OPTIONS;
 use crate::base::table::{Entries, OnCorrupt, Table};
 
 /// The stored records, by monitor ID. A monitor with the default values has no record.
@@ -43,15 +44,16 @@ impl Ownership {
     }
 }
 
-/// Returns up to `limit` monitors with IDs above `after`, each with what manages it and its source.
+/// Returns up to `limit` monitors with IDs above `after`, each with its options, what manages it and its source.
 pub(crate) async fn page(
     store: &DynStore,
     after: Option<&MonitorId>,
     limit: usize,
-) -> Result<Vec<(Monitor, ManagedBy, Option<String>)>, StoreError> {
+) -> Result<Vec<(Monitor, MonitorOptions, ManagedBy, Option<String>)>, StoreError> {
     let monitors = store.monitors_page(after, limit).await?;
     let marks = entries_of(store, Kind::Managed.into(), after, &monitors).await?;
     let records = entries_of(store, OWNERSHIP.collection(), after, &monitors).await?;
+    let options = entries_of(store, OPTIONS.collection(), after, &monitors).await?;
     let page = monitors.into_iter().map(|monitor| {
         let managed_by = if marks.contains_key(monitor.id.as_str()) {
             ManagedBy::File
@@ -62,7 +64,16 @@ pub(crate) async fn page(
         let record = record.map_or(Ok(None), |bytes| {
             OWNERSHIP.decode(monitor.id.as_str(), bytes)
         })?;
-        Ok((monitor, managed_by, record.and_then(|record| record.source)))
+        let id = monitor.id.as_str();
+        let options = options
+            .get(id)
+            .map_or(Ok(None), |it| OPTIONS.decode(id, it))?;
+        Ok((
+            monitor,
+            options.unwrap_or_default(),
+            managed_by,
+            record.and_then(|record| record.source),
+        ))
     });
     page.collect()
 }

@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use api_types::monitors::ManagedBy;
 use model::monitor::FieldError;
-use model::{Monitor, MonitorId, MonitorSpec};
-use store::{DynStore, Kind, MonitorWrite, Store as _, StoreError, Transaction};
+use model::{Monitor, MonitorDefinition, MonitorId};
+use store::{DynStore, Kind, MonitorWrite, Put, Store as _, StoreError, Transaction};
 
+use crate::base::monitor_options::{self, OPTIONS};
 use crate::base::sync::WriteLock;
 use crate::credentials::{self, Credentials};
 use crate::monitors::maintenance::{Maintenance, MaintenanceSchedule};
@@ -121,7 +122,7 @@ impl Registry {
     /// retries it.
     pub(crate) async fn sync_files(
         &self,
-        wanted: &[(MonitorId, MonitorSpec)],
+        wanted: &[(MonitorId, MonitorDefinition)],
     ) -> Result<SyncSummary, SyncError> {
         for (id, spec) in wanted {
             if let Err(RegistryError::Fields(mut problems)) = validate(id, spec)
@@ -174,16 +175,17 @@ impl Registry {
     /// Returns the monitors of `wanted` that are not yet stored and applied, in their original order.
     async fn outdated<'a>(
         &self,
-        wanted: &'a [(MonitorId, MonitorSpec)],
-    ) -> Result<Vec<&'a (MonitorId, MonitorSpec)>, StoreError> {
+        wanted: &'a [(MonitorId, MonitorDefinition)],
+    ) -> Result<Vec<&'a (MonitorId, MonitorDefinition)>, StoreError> {
         let mut outdated: BTreeMap<_, _> = wanted.iter().map(|(id, spec)| (id, spec)).collect();
         let mut after = None;
         loop {
             let page = self.store.monitors_page(after.as_ref(), PAGE_SIZE).await?;
-            for Monitor { id, spec, .. } in page.iter().filter(|it| self.is_applied(it)) {
+            for monitor in page.iter().filter(|it| self.is_applied(it)) {
+                let (id, options) = (&monitor.id, &self.assigner.assignments.options);
                 if outdated
                     .get(id)
-                    .is_some_and(|wanted| normalised(wanted) == *spec)
+                    .is_some_and(|wanted| normalised(wanted) == options.definition(monitor))
                 {
                     outdated.remove(id);
                 }
@@ -202,7 +204,7 @@ impl Registry {
     /// Stores monitors from files, and adds those that changed to `changed`.
     async fn store_files(
         &self,
-        monitors: &[&(MonitorId, MonitorSpec)],
+        monitors: &[&(MonitorId, MonitorDefinition)],
         marked: &BTreeSet<String>,
         changed: &mut Vec<Monitor>,
         summary: &mut SyncSummary,
@@ -214,14 +216,8 @@ impl Registry {
                 entries = Ownership::default().stage(&self.store, id, entries).await?;
                 entries = entries.put(Kind::Managed, id.as_str(), FILE_MARKER.to_vec());
             }
-            let write = MonitorWrite::put(normalised(spec));
-            let put = self
-                .store
-                .commit_monitor(id, write, entries)
-                .await?
-                .stored()?;
+            let put = self.commit(id, normalised(spec), entries).await?;
             if !self.is_applied(&put.monitor) {
-                self.update_state(&put.monitor);
                 summary.created += usize::from(put.created);
                 summary.changed += usize::from(!put.created);
                 changed.push(put.monitor);
@@ -245,13 +241,37 @@ impl Registry {
         self.assigner.assignments.is_current(monitor)
     }
 
-    /// Updates the in-memory state of a created or changed monitor.
-    fn update_state(&self, monitor: &Monitor) {
-        self.assigner
-            .placement
-            .send(Update::Spec(Box::new(monitor.clone())));
-        self.credentials.set(monitor);
-        self.maintenance.schedule.set(monitor);
+    /// Stores a definition together with `entries`, and updates the in-memory state. The caller then
+    /// assigns the monitor, unless [`Self::is_applied`].
+    async fn commit(
+        &self,
+        id: &MonitorId,
+        definition: MonitorDefinition,
+        mut entries: Transaction,
+    ) -> Result<Put, StoreError> {
+        let (spec, options) = definition.into_parts();
+        let write = if monitor_options::read(&self.store, id).await? == options {
+            MonitorWrite::put(spec)
+        } else {
+            let row = (!options.is_default()).then_some(&options);
+            entries = OPTIONS.write(entries, id.as_str(), row)?;
+            MonitorWrite::put_new_generation(spec)
+        };
+        let put = self
+            .store
+            .commit_monitor(id, write, entries)
+            .await?
+            .stored()?;
+        let (monitor, assigner) = (&put.monitor, &self.assigner);
+        if !self.is_applied(monitor) {
+            assigner.assignments.options.set(id, options);
+            assigner
+                .placement
+                .send(Update::Spec(Box::new(monitor.clone())));
+            self.credentials.set(monitor);
+            self.maintenance.schedule.set(monitor);
+        }
+        Ok(put)
     }
 
     /// Deletes a monitor and all its state. Returns whether it existed.
@@ -294,7 +314,7 @@ pub(crate) enum SyncError {
 }
 
 /// Returns a spec from a file as it is stored.
-fn normalised(spec: &MonitorSpec) -> MonitorSpec {
+fn normalised(spec: &MonitorDefinition) -> MonitorDefinition {
     let mut spec = spec.clone();
     spec.paused = spec.is_paused().then_some(true);
     spec
@@ -312,7 +332,7 @@ fn describe_conflicts(names: &[MonitorId]) -> String {
 }
 
 /// Validates a monitor's spec.
-pub(crate) fn validate(id: &MonitorId, spec: &MonitorSpec) -> Result<(), RegistryError> {
+pub(crate) fn validate(id: &MonitorId, spec: &MonitorDefinition) -> Result<(), RegistryError> {
     let mut problems = spec.problems();
     problems.extend(credentials::problems(spec));
     if problems.is_empty() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api_types::recipients::NO_ROUTE_POINTER;
 use model::monitor::FieldError;
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 use notify::internal::{Coverage, has_labels, is_channel_used, team};
 use resource::{IncidentKind, Resource, ResourceSet, RouteEvent, RouteSpec, Spec};
 
@@ -46,8 +46,8 @@ impl Inventory {
     }
 
     /// Returns the inventory of a file's monitors.
-    pub(crate) fn of(monitors: &[(MonitorId, MonitorSpec)]) -> Self {
-        let entry = |spec: &MonitorSpec| (Arc::new(spec.labels.clone()), spec.is_paused());
+    pub(crate) fn of(monitors: &[(MonitorId, MonitorDefinition)]) -> Self {
+        let entry = |spec: &MonitorDefinition| (Arc::new(spec.labels.clone()), spec.is_paused());
         let entries = monitors
             .iter()
             .map(|(id, spec)| (id.as_str().into(), entry(spec)));

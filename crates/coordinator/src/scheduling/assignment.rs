@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Monitor, MonitorId};
+use model::{Monitor, MonitorId, MonitorOptions};
 use parking_lot::Mutex;
 use store::{DynStore, Store as _, StoreError};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -148,6 +148,9 @@ impl Assigner {
     pub(crate) fn remove(&self, monitor: &MonitorId) {
         self.placement.send(Update::Remove(monitor.clone()));
         self.assignments.remove(monitor);
+        self.assignments
+            .options
+            .set(monitor, MonitorOptions::default());
         self.budgets.remove(monitor);
         self.publish_intervals(self.budgets.recompute());
     }

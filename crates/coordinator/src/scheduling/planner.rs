@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{Monitor, MonitorId};
+use model::{MonitorDefinition, MonitorId};
 use prost::Message as _;
 use rpc::internal::encode_probe;
 use rpc::v1;
@@ -38,18 +38,17 @@ pub(crate) struct Definition {
 
 impl Definition {
     /// Extracts the definition from a monitor.
-    pub(crate) fn of(monitor: &Monitor) -> Self {
-        let spec = &monitor.spec;
+    pub(crate) fn of(generation: u64, spec: &MonitorDefinition) -> Self {
         let max_agents = usize::try_from(spec.max_agents).unwrap_or(usize::MAX);
         let hosting = spec.hosting.as_deref().unwrap_or_default();
         Self {
-            generation: monitor.generation,
+            generation,
             selector: Selector::of(spec),
             max_agents: if spec.is_paused() { 0 } else { max_agents },
             interval: spec.interval.duration(),
             has_credential: spec.has_credential(),
             hosting: hosting.to_ascii_lowercase().into(),
-            probe: encode_probe(&spec.clone().into()).encode_to_vec().into(),
+            probe: encode_probe(spec).encode_to_vec().into(),
         }
     }
 }

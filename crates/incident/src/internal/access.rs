@@ -52,6 +52,8 @@ pub struct Access {
     pub is_near_deploy: bool,
     /// Whether every probe gets a 429 that states no quota and no delay.
     pub is_total_limit: bool,
+    /// Whether the monitor has set `page_on_refusal`. The label of that name has the same effect.
+    pub pages_on_refusal: bool,
     /// How the refusal compares with the earlier answers, if the monitor has not worked.
     pub answer: Answer,
 }
@@ -153,7 +155,8 @@ impl Access {
             change.reason.as_deref(),
             change.scope.as_deref(),
         );
-        let pages = model::internal::pages_on_refusal(&change.monitor.labels);
+        let pages =
+            self.pages_on_refusal || model::internal::pages_on_refusal(&change.monitor.labels);
         let is_refused = is_refusal(change.verdict);
         let [mut seen, mesh] = change.observations();
         let hosting = seen.hosting().to_owned();
@@ -257,7 +260,8 @@ fn is_paging(member: &Member) -> bool {
 }
 
 /// Returns the monitors whose severity can change without a transition, for [`review`].
-/// `troubled` are the monitors whose tokens are rejected or cannot be obtained.
+/// `troubled` are the monitors whose tokens are rejected or cannot be obtained, and those
+/// that are refused and have set `page_on_refusal`.
 #[must_use]
 pub fn under_review(engine: &Engine, troubled: Vec<String>, now: Ms) -> Vec<String> {
     let member = |name: &str| engine.member(&Subject::new(IncidentKind::Availability, name));

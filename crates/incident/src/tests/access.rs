@@ -6,6 +6,7 @@ fn access(credential: Credential, is_near_deploy: bool) -> Access {
         has_worked: true,
         credential,
         is_near_deploy,
+        pages_on_refusal: false,
         is_total_limit: false,
         answer: Answer::Other,
     }

@@ -6,7 +6,7 @@ use super::variables::Variables;
 use super::{MAX_MONITOR_BYTES, pointer_to};
 use crate::fields::{Error, Map, Node, normalize};
 use crate::monitor::FieldError;
-use crate::{MonitorId, MonitorSpec};
+use crate::{MonitorDefinition, MonitorId};
 
 /// Replaces a missing or invalid URL so that the remaining fields can still be validated.
 const PLACEHOLDER_URL: &str = "https://some.invalid/";
@@ -16,7 +16,7 @@ pub(super) fn parse(
     name: Option<String>,
     mut fields: Map,
     variables: &mut Variables<'_>,
-) -> Result<(MonitorId, MonitorSpec), Vec<FieldError>> {
+) -> Result<(MonitorId, MonitorDefinition), Vec<FieldError>> {
     let mut problems = Vec::new();
     let id = name.map(|name| input::text::trim(&name).parse::<MonitorId>());
     if let Some(Err(error)) = &id {
@@ -67,10 +67,10 @@ pub(super) fn parse(
     Err(problems)
 }
 
-fn read(mut fields: Map) -> Result<MonitorSpec, Error> {
+fn read(mut fields: Map) -> Result<MonitorDefinition, Error> {
     let url = fields.entry("url".to_owned());
     url.or_insert_with(|| Node::Text(PLACEHOLDER_URL.to_owned()));
-    MonitorSpec::deserialize(Node::Map(fields))
+    MonitorDefinition::deserialize(Node::Map(fields))
 }
 
 /// Describes an error in the field `name`, which contains the variables `used`. A message that

@@ -1,26 +1,48 @@
 //! The complete definition of a monitor, which can gain fields without breaking its users.
 
+mod read;
+
+use std::ops::{Deref, DerefMut};
+
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
 
 use super::usage::{Usage, affects_result};
-use super::{FieldError, MonitorSpec};
+use super::{FieldChange, FieldError, MonitorOptions, MonitorSpec};
 use crate::TargetUrl;
 
-/// The definition of a monitor: a [`MonitorSpec`] and the fields that a spec cannot hold.
+/// The definition of a monitor: a [`MonitorSpec`], to which it dereferences, and its options.
 ///
 /// A spec has only public fields, and an older coordinator rejects a stored spec with an unknown
-/// one. New fields therefore belong here. In JSON, all fields are members of one flat object.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(transparent)]
+/// one. New fields are therefore [`MonitorOptions`]. In JSON, all fields are members of one flat object.
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
+#[schemars(with = "MonitorSpec")]
 pub struct MonitorDefinition {
+    #[serde(flatten)]
     spec: MonitorSpec,
+    /// The fields that a spec cannot hold.
+    #[serde(flatten)]
+    pub options: MonitorOptions,
 }
 
 impl From<MonitorSpec> for MonitorDefinition {
     fn from(spec: MonitorSpec) -> Self {
-        Self { spec }
+        Self::from_parts(spec, MonitorOptions::default())
+    }
+}
+
+impl Deref for MonitorDefinition {
+    type Target = MonitorSpec;
+
+    fn deref(&self) -> &MonitorSpec {
+        &self.spec
+    }
+}
+
+impl DerefMut for MonitorDefinition {
+    fn deref_mut(&mut self) -> &mut MonitorSpec {
+        &mut self.spec
     }
 }
 
@@ -29,6 +51,18 @@ impl MonitorDefinition {
     #[must_use]
     pub fn new(url: TargetUrl) -> Self {
         MonitorSpec::new(url).into()
+    }
+
+    /// Joins a spec and its options.
+    #[must_use]
+    pub const fn from_parts(spec: MonitorSpec, options: MonitorOptions) -> Self {
+        Self { spec, options }
+    }
+
+    /// Returns the spec and its options.
+    #[must_use]
+    pub fn into_parts(self) -> (MonitorSpec, MonitorOptions) {
+        (self.spec, self.options)
     }
 
     /// Returns the fields of the spec.
@@ -51,10 +85,23 @@ impl MonitorDefinition {
     /// Returns `url` and the fields that differ from their defaults, **including the secrets**.
     #[must_use]
     pub fn written(&self) -> Map<String, Value> {
-        let Value::Object(fields) = self.spec.written() else {
+        let Value::Object(mut fields) = self.spec.written() else {
             unreachable!("a spec serializes to an object")
         };
+        fields.extend(self.options.written());
         fields
+    }
+
+    /// Like [`MonitorSpec::changes_from`], with the options.
+    #[must_use]
+    pub fn changes_from(&self, before: &Self) -> Vec<FieldChange> {
+        let mut changes = self.spec.changes_from(&before.spec);
+        changes.extend(FieldChange::between(
+            &json!(before.options),
+            &json!(self.options),
+        ));
+        changes.sort_by(|a, b| a.pointer.cmp(&b.pointer));
+        changes
     }
 }
 
@@ -71,8 +118,6 @@ impl Usage {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -85,6 +130,26 @@ mod tests {
         let typo = json!({ "url": "https://x/mcp", "intervall": "2m" });
         let error = serde_json::from_value::<MonitorDefinition>(typo).unwrap_err();
         assert!(error.to_string().contains("unknown field `intervall`"));
+    }
+
+    #[test]
+    fn options_are_read_and_reported_like_other_fields() {
+        let read = |name: &str, value: Value| {
+            crate::fields::read::<MonitorDefinition>(json!({ "url": "https://x/", name: value }))
+        };
+        let on = read("page_on_refusal", json!("true")).unwrap();
+        assert_eq!(
+            json!(on.written()),
+            json!({ "url": "https://x/", "page_on_refusal": true })
+        );
+        let off = read("page_on_refusal", json!(false)).unwrap();
+        assert_eq!(json!(off), json!(off.spec()));
+        assert_eq!(on.changes_from(&off)[0].pointer, "/page_on_refusal");
+        let error = read("page_on_refusal", json!("often")).unwrap_err();
+        assert_eq!(error.pointer(), "/page_on_refusal");
+        assert!(error.detail().contains("true"), "{error}");
+        let error = read("page_on_refusl", json!(true)).unwrap_err();
+        assert!(error.detail().contains("page_on_refusal"), "{error}");
     }
 
     #[test]

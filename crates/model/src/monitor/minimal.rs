@@ -2,19 +2,19 @@
 
 use serde_json::Value;
 
-use super::MonitorSpec;
+use super::MonitorDefinition;
 
 /// Returns a spec's fields, without the nested ones that only repeat a default.
 #[must_use]
-pub fn without_defaults(spec: &MonitorSpec) -> Value {
-    let mut fields = spec.written();
+pub fn without_defaults(spec: &MonitorDefinition) -> Value {
+    let mut fields = Value::Object(spec.written());
     let mut candidates = Vec::new();
     find_candidates("", &fields, &mut candidates);
     for (parent, name) in candidates {
         let mut shorter = fields.clone();
         let map = shorter.pointer_mut(&parent).and_then(Value::as_object_mut);
         map.and_then(|map| map.remove(&name));
-        let read: Result<MonitorSpec, _> = serde::Deserialize::deserialize(&shorter);
+        let read: Result<MonitorDefinition, _> = serde::Deserialize::deserialize(&shorter);
         if read.is_ok_and(|read| read == *spec) {
             fields = shorter;
         }

@@ -77,6 +77,7 @@ const FIELDS: &[(&str, Role, &[Usage])] = &[
     ("owner", Bookkeeping, &[]),
     ("runbook", Bookkeeping, &[]),
     ("gate", Bookkeeping, &[]),
+    ("page_on_refusal", Bookkeeping, &[]),
     ("capture_response", Bookkeeping, &[]),
 ];
 

@@ -6,7 +6,7 @@ use api_types::apply::ApplyRequest;
 use api_types::status::Status;
 use clap::Args;
 use model::verdict::Verdict;
-use model::{MonitorId, MonitorSpec, Period, Report};
+use model::{MonitorDefinition, MonitorId, Period, Report};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -110,11 +110,11 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
 }
 
 /// Probes from this host and prints the result.
-async fn probe(args: &AddArgs, spec: &MonitorSpec) -> Result<Option<Report>, Error> {
+async fn probe(args: &AddArgs, spec: &MonitorDefinition) -> Result<Option<Report>, Error> {
     if args.no_probe {
         return Ok(None);
     }
-    let Trial { report, omitted } = match try_monitor(spec.clone().into()).await {
+    let Trial { report, omitted } = match try_monitor(spec.clone()).await {
         Ok(trial) => trial,
         Err(reason) => {
             style::eprint(&format!("not probed from this host: {reason}\n"));

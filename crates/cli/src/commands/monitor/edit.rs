@@ -9,7 +9,7 @@ use api_types::monitors::{ManagedBy, Monitor};
 use clap::Args;
 use http::StatusCode;
 use model::file::{Format, MAX_FILE_BYTES, Source};
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use serde_json::json;
 
 use super::Error;
@@ -94,7 +94,7 @@ pub(super) async fn edit(args: &EditArgs) -> Result<(), Error> {
 
 impl Edit<'_> {
     /// Returns the current definition with the options applied.
-    fn parse_options(&self) -> Result<(MonitorId, MonitorSpec), Error> {
+    fn parse_options(&self) -> Result<(MonitorId, MonitorDefinition), Error> {
         let fields = Definitions::default().add(&self.current);
         let mut fields = fields.map_err(Error::Conflict)?;
         for field in &self.args.unset {
@@ -188,7 +188,12 @@ impl Edit<'_> {
     }
 
     /// Sends the change and prints its effect.
-    async fn save(&self, id: MonitorId, spec: MonitorSpec, generation: u64) -> Result<(), Error> {
+    async fn save(
+        &self,
+        id: MonitorId,
+        spec: MonitorDefinition,
+        generation: u64,
+    ) -> Result<(), Error> {
         let is_paused = spec.is_paused();
         let mut applied = self.send(id, spec, generation, self.args.dry_run).await?;
         self.variables.hide_values(&mut applied.monitor.changes);
@@ -205,7 +210,7 @@ impl Edit<'_> {
     async fn send(
         &self,
         id: MonitorId,
-        mut spec: MonitorSpec,
+        mut spec: MonitorDefinition,
         generation: u64,
         dry_run: bool,
     ) -> Result<Applied, Error> {

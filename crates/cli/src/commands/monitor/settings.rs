@@ -1,8 +1,8 @@
 //! The options of `add` and `edit` that set a monitor's fields.
 
 use clap::Args;
-use model::file::{self, Format, MonitorFile, Problems, Source};
-use model::{MonitorId, MonitorSpec};
+use model::file::{self, DefinitionFile, Format, Problems, Source};
+use model::{MonitorDefinition, MonitorId};
 use serde_json::{Map, Value, json};
 
 use super::Error;
@@ -173,12 +173,18 @@ pub(super) fn unset(fields: &mut Value, field: &str) -> bool {
 pub(super) fn parse_file(
     source: Source<'_>,
     variables: &Variables,
-) -> Result<(MonitorId, MonitorSpec), String> {
-    let file = file::parse(source, &|name| variables.value(name));
+) -> Result<(MonitorId, MonitorDefinition), String> {
+    let file = parse(source, variables);
     only_monitor(file.map_err(|problems| problems.to_string())?)
 }
 
-fn only_monitor(file: MonitorFile) -> Result<(MonitorId, MonitorSpec), String> {
+fn parse(source: Source<'_>, variables: &Variables) -> Result<DefinitionFile, Problems> {
+    file::parse_definitions(&[source], &|name| variables.value(name), &[], &mut |_| {
+        Ok(())
+    })
+}
+
+fn only_monitor(file: DefinitionFile) -> Result<(MonitorId, MonitorDefinition), String> {
     let Ok([(id, mut spec)]) = <[_; 1]>::try_from(file.monitors) else {
         return Err("the file must define exactly one monitor".to_owned());
     };
@@ -190,13 +196,13 @@ fn only_monitor(file: MonitorFile) -> Result<(MonitorId, MonitorSpec), String> {
 pub(crate) fn parse_fields(
     fields: &Value,
     variables: &Variables,
-) -> Result<(MonitorId, MonitorSpec), Error> {
+) -> Result<(MonitorId, MonitorDefinition), Error> {
     let source = Source {
         name: "command line",
         text: &json!({ "monitors": [fields] }).to_string(),
         format: Format::Json,
     };
-    let file = file::parse(source, &|name| variables.value(name));
+    let file = parse(source, variables);
     let file = file.map_err(|problems| Error::Usage(without_location(&problems)))?;
     only_monitor(file).map_err(Error::Usage)
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use model::internal::Usage;
 use model::monitor::HttpVersions;
 use model::regional::{ALL_REGIONS, Absence, RegionalProbe};
-use model::{Monitor, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorSpec};
 use rpc::v1;
 
 use super::selection::{Availability, Candidate};
@@ -50,11 +50,11 @@ impl OnDemandRunner {
             return Ok(None);
         };
         let choices = selection.choose(&members).map_err(OnDemandError::Fields)?;
-        let (spec, mut notes) = reduce(&monitor.spec, run.may_write);
+        let (spec, mut notes) = reduce(&assignments.options.definition(monitor), run.may_write);
         let item = v1::ScheduleItem {
             monitor_id: monitor.id.to_string(),
             generation: monitor.generation,
-            probe: Some(rpc::internal::encode_probe(&spec.clone().into())),
+            probe: Some(rpc::internal::encode_probe(&spec)),
             ..Default::default()
         };
         let Some(item) = credentials.add_token(&monitor.id, item) else {
@@ -134,9 +134,9 @@ fn select(
 }
 
 /// Returns the part of a spec that runs on demand, and sentences that name the rest.
-fn reduce(full: &MonitorSpec, may_write: bool) -> (MonitorSpec, Vec<String>) {
+fn reduce(full: &MonitorDefinition, may_write: bool) -> (MonitorDefinition, Vec<String>) {
     let (mut spec, mut notes) = (full.clone(), Vec::new());
-    let mut omitted = Usage::OnDemand.omitted(&full.clone().into());
+    let mut omitted = Usage::OnDemand.omitted(full);
     omitted.retain(|field| ["contract", "trace_context"].contains(&field.as_str()));
     // This test takes longer than a person waits.
     omitted.extend(spec.idle_stream.take().map(|_| "idle_stream".to_owned()));

@@ -55,7 +55,7 @@ impl OnDemandRunner {
             .selection
             .choose(&members)
             .map_err(OnDemandError::Fields)?;
-        let encoded = rpc::internal::encode_probe(&probe.spec.clone().into());
+        let encoded = rpc::internal::encode_probe(&probe.spec);
         self.dispatch(key, probe, encoded, choices).await
     }
 

@@ -2,10 +2,11 @@
 
 use api_types::monitors::{ManagedBy, PutChange};
 use model::monitor::FieldChange;
-use model::{Monitor, MonitorId, MonitorSpec};
-use store::{Kind, MonitorWrite, Store as _, Transaction};
+use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions};
+use store::{Kind, Store as _, Transaction};
 
 use super::{MAX_MONITORS, Registry, RegistryError, managed_by, validate};
+use crate::base::monitor_options;
 use crate::monitors::entries;
 use crate::monitors::ownership::Ownership;
 
@@ -29,6 +30,7 @@ pub(crate) struct PutOptions<'a> {
 pub(crate) struct Applied {
     /// The resulting monitor. After a dry run it has its previous generation, or 0 if it is new.
     pub(crate) monitor: Monitor,
+    pub(crate) options: MonitorOptions,
     pub(crate) change: PutChange,
     pub(crate) fields: Vec<FieldChange>,
     pub(crate) ownership: Ownership,
@@ -41,7 +43,7 @@ impl Registry {
     pub(crate) async fn put(
         &self,
         id: MonitorId,
-        spec: MonitorSpec,
+        spec: MonitorDefinition,
         options: PutOptions<'_>,
     ) -> Result<Applied, RegistryError> {
         if options.dry_run {
@@ -59,7 +61,12 @@ impl Registry {
             entries = entries.delete(Kind::Managed, id.as_str());
         }
         applied.monitor = self
-            .save(applied.monitor, &applied.ownership, entries)
+            .save(
+                applied.monitor,
+                applied.options.clone(),
+                &applied.ownership,
+                entries,
+            )
             .await?;
         Ok(applied)
     }
@@ -79,7 +86,8 @@ impl Registry {
             monitor.spec.is_paused() != is_paused || ownership.is_paused_by_command != is_paused;
         monitor.spec.paused = is_paused.then_some(true);
         ownership.is_paused_by_command = is_paused;
-        let saved = self.save(monitor, &ownership, Transaction::new());
+        let options = monitor_options::read(&self.store, id).await?;
+        let saved = self.save(monitor, options, &ownership, Transaction::new());
         Ok((saved.await?, is_changed))
     }
 
@@ -103,7 +111,7 @@ impl Registry {
     async fn plan(
         &self,
         id: MonitorId,
-        mut spec: MonitorSpec,
+        mut spec: MonitorDefinition,
         options: PutOptions<'_>,
     ) -> Result<Applied, RegistryError> {
         let stored = self.store.monitor(&id).await?;
@@ -113,9 +121,17 @@ impl Registry {
             Some(wanted) if wanted != generation => return Err(RegistryError::Outdated(id)),
             Some(_) | None => {}
         }
-        let before = stored.as_ref().map(|stored| &stored.spec);
+        let stored = match stored {
+            Some(it) => Some(MonitorDefinition::from_parts(
+                it.spec,
+                monitor_options::read(&self.store, &id).await?,
+            )),
+            None => None,
+        };
+        let before = stored.as_ref();
         if options.keeps_secrets {
-            spec.keep_secrets(before).map_err(RegistryError::Fields)?;
+            spec.keep_secrets(stored.as_deref())
+                .map_err(RegistryError::Fields)?;
         }
         validate(&id, &spec)?;
         self.check_api_may_change(&id).await?;
@@ -131,7 +147,7 @@ impl Registry {
             ownership.source = options.source.map(str::to_owned);
         }
         ownership.is_paused_by_command &=
-            before.is_some_and(MonitorSpec::is_paused) && spec.paused != Some(false);
+            before.is_some_and(|it| it.is_paused()) && spec.paused != Some(false);
         let stays_paused = ownership.is_paused_by_command && spec.paused.is_none();
         spec.paused = (spec.is_paused() || stays_paused).then_some(true);
         let mut fields = before.map_or_else(Vec::new, |before| spec.changes_from(before));
@@ -148,12 +164,14 @@ impl Registry {
             Some(before) if *before == spec && !is_adopted => PutChange::Unchanged,
             Some(_) => PutChange::Changed,
         };
+        let (spec, options) = spec.into_parts();
         Ok(Applied {
             monitor: Monitor {
                 id,
                 generation,
                 spec,
             },
+            options,
             change,
             fields,
             ownership,
@@ -166,15 +184,14 @@ impl Registry {
     async fn save(
         &self,
         monitor: Monitor,
+        options: MonitorOptions,
         ownership: &Ownership,
         entries: Transaction,
     ) -> Result<Monitor, RegistryError> {
         let entries = ownership.stage(&self.store, &monitor.id, entries).await?;
-        let write = MonitorWrite::put(monitor.spec);
-        let put = self.store.commit_monitor(&monitor.id, write, entries);
-        let put = put.await?.stored()?;
+        let definition = MonitorDefinition::from_parts(monitor.spec, options);
+        let put = self.commit(&monitor.id, definition, entries).await?;
         if !self.is_applied(&put.monitor) {
-            self.update_state(&put.monitor);
             self.assigner
                 .assign(std::slice::from_ref(&put.monitor))
                 .await?;

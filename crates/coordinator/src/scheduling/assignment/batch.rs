@@ -38,7 +38,10 @@ impl Assigner {
         self.budgets.set(&monitor.id, &monitor.spec, current.len());
         Pending {
             id: monitor.id.clone(),
-            definition: Arc::new(Definition::of(monitor)),
+            definition: Arc::new(Definition::of(
+                monitor.generation,
+                &self.assignments.options.definition(monitor),
+            )),
             current,
             ordinals: Vec::new(),
             is_outdated: true,

@@ -32,6 +32,7 @@ impl Assigner {
     /// Restores the assignments at startup. Every assignable agent is treated as just seen, so that
     /// none is marked silent before it has had a chance to reconnect.
     pub(crate) async fn restore(&self) -> Result<(), StoreError> {
+        self.assignments.options.load(&self.store).await?;
         for location in self.members().await?.locations.values().cloned() {
             self.states.record_activity(&location.agent, self.started);
             let identity = Identity {

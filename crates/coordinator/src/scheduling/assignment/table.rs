@@ -11,6 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use verdict::Witness;
 
 use super::Members;
+use crate::base::monitor_options::AppliedOptions;
 use crate::scheduling::planner::Definition;
 use subscription::Stream;
 
@@ -20,6 +21,7 @@ pub(crate) use subscription::{Scheduled, Subscription};
 #[derive(Debug, Default)]
 pub(crate) struct Assignments {
     index: Mutex<Index>,
+    pub(crate) options: AppliedOptions,
 }
 
 /// An index into [`Index::agents`].
@@ -279,6 +281,11 @@ impl Assignments {
             generation: 1,
             spec: model::MonitorSpec::new("https://a/mcp".parse().unwrap()),
         };
-        self.set(id, Arc::new(Definition::of(&monitor)), agents, &[]);
+        self.set(
+            id,
+            Arc::new(Definition::of(monitor.generation, &monitor.spec.into())),
+            agents,
+            &[],
+        );
     }
 }

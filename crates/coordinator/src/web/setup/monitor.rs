@@ -4,7 +4,7 @@ use api_types::apply::{AppliedMonitor, ApplyOutcome};
 use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
-use model::{MonitorId, MonitorSpec, TargetUrl};
+use model::{MonitorDefinition, MonitorId, TargetUrl};
 use pages::internal::Input;
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
@@ -67,7 +67,7 @@ pub(super) async fn open<'a>(
     )?;
     let monitor: Value = visit.api.get(&path).await?;
     form.check_owner("monitors", &monitor).await;
-    let spec = MonitorSpec::deserialize(&monitor["spec"]).map_err(Failure::internal)?;
+    let spec = MonitorDefinition::deserialize(&monitor["spec"]).map_err(Failure::internal)?;
     Ok((
         form,
         model::internal::without_defaults(&spec),

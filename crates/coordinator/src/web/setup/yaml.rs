@@ -77,11 +77,7 @@ async fn submit(form: &mut Form<'_>, name: &str, dry_run: bool) -> Result<(), Fa
             .remove(&pointer)
             .map_or_else(Secret::hidden, Secret::new);
     }
-    let spec = spec
-        .to_unredacted_json()
-        .and_then(serde_json::from_value)
-        .map_err(Failure::internal)?;
-    let applied = apply(form, name, &spec, form.generation(), dry_run).await?;
+    let applied = apply(form, name, &spec.written(), form.generation(), dry_run).await?;
     form.content.changes = Some(applied.changes);
     Ok(())
 }
