@@ -68,7 +68,13 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
     match (is_challenge(current), is_failure(current)) {
         // Its reason can be that of the failures too.
         (_, true) if current.evidence.rule == RULE_UNSTEADY_CHALLENGE && was_challenged => {
-            Answer::Unsteady
+            let is_other_refusal =
+                verdict::internal::is_refusal(current.reason.as_deref()) && !is_challenge(current);
+            if is_other_refusal {
+                Answer::Other
+            } else {
+                Answer::Unsteady
+            }
         }
         (true, true) => Answer::Unsteady,
         (true, false) => Answer::UsualChallenge,

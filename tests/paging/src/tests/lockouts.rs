@@ -202,3 +202,9 @@ fn failures_between_challenges_do_not_count_as_a_success_after_a_restart() {
     ];
     assert!(play(setup, &steps).pages(PagerDuty(0)) <= 1);
 }
+
+#[test]
+fn a_firewall_does_not_end_the_unsteady_outage_of_a_challenged_monitor() {
+    let steps = [(180, Set(0, Failing(95))), (660, Set(0, Forbidding))];
+    assert_eq!(play(CHALLENGED, &steps).pages(PagerDuty(0)), 1);
+}
