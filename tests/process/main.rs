@@ -21,6 +21,7 @@ mod gitops;
 mod import;
 mod local_agent;
 mod make_run;
+mod monitor_options;
 mod observability;
 mod outbox;
 mod paging;

@@ -172,7 +172,13 @@ impl Probe {
             wall: telemetry::clock::wall(),
         };
         let probe::Survey { report, era, .. } = if self.checks_both_eras {
-            Box::pin(probe::internal::survey_both_eras(dialer, job, &self.cancel)).await
+            Box::pin(probe::internal::survey_both_eras(
+                dialer,
+                job,
+                None,
+                &self.cancel,
+            ))
+            .await
         } else {
             probe::survey(dialer, job, &self.cancel).await
         };

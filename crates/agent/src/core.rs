@@ -8,6 +8,7 @@ mod draining;
 mod era_checks;
 mod evidence;
 mod link_events;
+mod logins;
 mod on_demand;
 mod probing;
 mod responder;
@@ -25,7 +26,8 @@ use std::time::{Duration, Instant};
 
 use dial::Dialer;
 use mcp::EraCache;
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 use schedule::Timetable;
 
 use tokio::sync::{Notify, mpsc, watch};
@@ -139,6 +141,7 @@ struct Core {
     /// Detects probes that take much longer than usual.
     slow_detector: SlowDetector,
     era_checks: era_checks::EraChecks,
+    logins: logins::Logins,
     self_test: SelfTest,
     /// Running canary checks.
     canary_checks: JoinSet<CanaryResult>,
@@ -253,6 +256,7 @@ impl Core {
         let first_at = boot + FIRST_ROUND_JITTER.mul_f64(fastrand::f64());
         let self_test = SelfTest::new(&config.canaries, &ages, first_at, boot);
         Self {
+            logins: logins::Logins::restore(&restored),
             config,
             dialer,
             boot,

@@ -27,7 +27,9 @@ use crate::frames::LoadId;
 use crate::record;
 use crate::spool::{Change, Ticket};
 use checkpoint::Checkpoint;
-use layout::{CANARY, EPOCH, ITEMS, LANES, LEASE_ENDS, LEASE_WRITTEN, NUMBERS, RECORDS, TOKEN};
+use layout::{
+    CANARY, EPOCH, ITEMS, LANES, LEASE_ENDS, LEASE_WRITTEN, LOGIN_ENDPOINT, NUMBERS, RECORDS, TOKEN,
+};
 pub(crate) use layout::{Lease, OpenError, State, create_private_dir};
 #[cfg(any(test, feature = "simulation"))]
 pub use simulated::Medium;
@@ -161,6 +163,12 @@ impl Disk {
     /// entry if `wall_ms` is `None`.
     pub(crate) fn canary(&self, canary: &str, wall_ms: Option<u64>) {
         let (name, number) = (format!("{CANARY}{canary}"), wall_ms);
+        self.request(Request::Number { name, number }, false);
+    }
+
+    /// Like [`Self::canary`], for an authorization endpoint.
+    pub(crate) fn login_endpoint(&self, url: &str, wall_ms: Option<u64>) {
+        let (name, number) = (format!("{LOGIN_ENDPOINT}{url}"), wall_ms);
         self.request(Request::Number { name, number }, false);
     }
 

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use delivery::{Applied, Refused, Span};
 use prost::Message as _;
-use rpc::v1;
-use rpc::v1::record::Kind;
+use rpc::internal::v1;
+use rpc::internal::v1::record::Kind;
 use schedule::Timetable;
 
 use crate::disk::{Medium, SyncDisk};

@@ -17,7 +17,7 @@ use probe::internal::Template;
 use prost::Message as _;
 use rpc::convert::{self, ConvertError};
 use rpc::internal::decode_probe;
-use rpc::v1;
+use rpc::internal::v1;
 
 pub(crate) use table::Items;
 
@@ -41,6 +41,8 @@ pub(crate) struct Item {
     pub(crate) hosting: String,
     /// Whether this agent checks how the target treats unauthenticated clients.
     pub(crate) checks_auth: bool,
+    /// Whether a gate is judging a release of the target.
+    pub(crate) is_gated: bool,
     pub(crate) spec: Arc<Spec>,
 }
 
@@ -93,6 +95,8 @@ impl Item {
     /// omits calls that are not idempotent and calls that depend on their results.
     pub(crate) fn confirmation(&self, with_calls: bool) -> Plan {
         let mut plan = self.plan();
+        // Some servers ask for a login only when a tool is called.
+        let with_calls = with_calls || self.spec.template.login.is_some() && !plan.has_credential;
         let mut repeatable = self.spec.repeatable.iter();
         plan.calls
             .retain(|_| with_calls && repeatable.next().is_some_and(|repeatable| *repeatable));
@@ -114,10 +118,11 @@ impl Item {
     }
 
     /// Returns `true` if both items have the same headers, including credentials, and the same
-    /// setting for the unauthenticated check.
+    /// settings for the unauthenticated check and the login check.
     pub(crate) fn has_same_auth(&self, other: &Self) -> bool {
         self.spec.template.headers() == other.spec.template.headers()
             && self.checks_auth == other.checks_auth
+            && self.is_gated == other.is_gated
     }
 
     /// Returns the headers without credentials, for the unauthenticated check.
@@ -157,6 +162,7 @@ pub(crate) fn read(item: &v1::ScheduleItem) -> Result<Item, ConvertError> {
         hosting: model::hosting::of(&item.hosting, url),
         url: url.clone(),
         checks_auth: item.looks_at_wall,
+        is_gated: item.is_gated,
         spec: Arc::new(Spec {
             digest: SpecDigest::of(probe),
             repeatable: probe.calls.iter().map(|call| call.idempotent).collect(),

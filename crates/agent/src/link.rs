@@ -12,9 +12,10 @@ mod renewal;
 
 use std::sync::Arc;
 
-use rpc::v1::evidence_service_client::EvidenceServiceClient;
-use rpc::v1::schedule_service_client::ScheduleServiceClient;
-use rpc::{PROTOCOL_VERSION, limits, v1};
+use rpc::internal::v1;
+use rpc::internal::v1::evidence_service_client::EvidenceServiceClient;
+use rpc::internal::v1::schedule_service_client::ScheduleServiceClient;
+use rpc::{PROTOCOL_VERSION, limits};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -209,6 +210,10 @@ impl Link {
             renews: true,
             sealing_key: sealing_key.to_vec(),
             shows_certificates: true,
+            probe_options: model::MonitorOptions::NAMES
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
         };
         let message = Some(v1::watch_request::Message::Hello(hello));
         // The queue is new, so it cannot be full.

@@ -71,6 +71,9 @@ pub struct CheckedSlo {
     /// Why the figures do not describe the present. Absent while probes are being counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_reason: Option<String>,
+    /// Those of `monitors` for which only the login is checked, because they have no credential.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub login_only: Vec<String>,
 }
 
 /// The status of all SLOs.

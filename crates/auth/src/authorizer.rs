@@ -330,7 +330,12 @@ pub(crate) const fn malformed(detail: String) -> Refusal {
     }
 }
 
-fn describe(found: &Discovered, challenge: &Challenge, net: &Net, state: AuthState) -> Auth {
+pub(crate) fn describe(
+    found: &Discovered,
+    challenge: &Challenge,
+    net: &Net,
+    state: AuthState,
+) -> Auth {
     let line = |text: &str| model::text::line(text, MAX_TEXT);
     let resource = found.resource.as_ref();
     let servers = resource.map(|(_, metadata)| &metadata.authorization_servers);

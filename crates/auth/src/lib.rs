@@ -16,8 +16,9 @@
 //! - Every connection is opened by [`dial`]. A URL from a challenge or a metadata document is
 //!   untrusted, and may not lead to an address that is more private than the target's. A URL on the
 //!   target's own origin is trusted as much as the target.
-//! - Redirects are not followed, except as [`Net::challenge`] documents and where `sdk` replays a
-//!   client. Every body and list has a size limit, and every request has a timeout.
+//! - Redirects are not followed, except as [`Net::challenge`] documents and where `sdk` or
+//!   `login_check` acts as a client.
+//!   Every body and list has a size limit, and every request has a timeout.
 //! - If an issuer is configured, a credential goes only to the token endpoint that this issuer
 //!   publishes, or to a configured one. There is no fallback.
 //! - Secrets are sent only over https or to loopback. They never appear in errors, reports or
@@ -36,6 +37,7 @@ mod issuer;
 mod jwt;
 mod key;
 pub mod login;
+mod login_check;
 pub mod metadata;
 mod net;
 pub mod place;
@@ -49,6 +51,7 @@ mod token_set;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::authorizer::TokenEndpoint;
+    pub use crate::login_check::{CheckedLogin, LoginCheck, LoginFailure, LoginMemory};
     pub use crate::sdk::{
         Prediction, SignInFailure, latest_prediction, predict_for_user, update_prediction,
     };

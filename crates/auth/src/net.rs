@@ -3,6 +3,7 @@
 mod challenge;
 mod request;
 mod responses;
+mod shared;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -25,9 +26,9 @@ use url::Url;
 
 use crate::discovery_cache;
 use crate::metadata::MAX_DOCUMENT_BYTES;
-use crate::place;
 use crate::secret::Secret;
 pub(crate) use responses::Response;
+pub(crate) use shared::{SharedResponses, Sharing};
 
 /// The maximum size of the status line and headers of a response.
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -160,7 +161,9 @@ pub struct Net {
     /// The dialer for URLs that came from a server.
     untrusted_dialer: Dialer,
     home: Home,
-    deadline: Instant,
+    pub(crate) deadline: Instant,
+    pub(crate) request_timeout: Duration,
+    pub(crate) sharing: Option<Sharing>,
     exchanges: Vec<AuthExchange>,
     responses: Vec<Response>,
     /// The address of each origin that has responded, so that a name is resolved only once.
@@ -176,6 +179,8 @@ impl Net {
             untrusted_dialer: dialer.led_by(home.address, home.origin),
             home,
             deadline: Instant::now() + TOTAL_TIMEOUT,
+            request_timeout: REQUEST_TIMEOUT,
+            sharing: None,
             exchanges: Vec::new(),
             responses: Vec::new(),
             reached: BTreeMap::new(),
@@ -220,7 +225,7 @@ impl Net {
             let waited = began.elapsed().as_secs_f64();
             Fault::new(reason, format!("timed out after {waited:.1} s"))
         };
-        let deadline = self.deadline.min(began + REQUEST_TIMEOUT);
+        let deadline = self.deadline.min(began + self.request_timeout);
         let exchange = async {
             let connecting = self.connect(&outgoing.url, &enter);
             let connection = timeout_at(deadline, connecting)
@@ -244,16 +249,7 @@ impl Net {
         {
             self.set_target_address(answer.address);
         }
-        let micros = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.exchanges.push(AuthExchange {
-            step,
-            url: place::shown(&url),
-            http_status: answer.as_ref().ok().map(|answer| answer.status),
-            reason: answer.as_ref().err().map(|fault| fault.reason),
-            detail: answer.as_ref().err().map(|fault| fault.detail.clone()),
-            total_us: micros,
-        });
-        self.record_response(step, url, &answer);
+        self.record(step, url, began, &answer);
         answer
     }
 
@@ -315,7 +311,10 @@ impl Net {
             location: location.and_then(|to| to.to_str().ok().map(str::to_owned)),
             session: response.headers().get(challenge::SESSION_ID).cloned(),
         };
-        if !wants_body {
+        if self.sharing.is_some() && status >= 400 {
+            let body = shared::read_start(response.into_body()).await;
+            return Ok(Answer { body, ..head });
+        } else if !wants_body {
             // The body may be a stream that stays open, so do not wait for it.
             return Ok(head);
         }

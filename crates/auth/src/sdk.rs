@@ -56,6 +56,17 @@ pub struct Prediction {
 }
 
 impl Prediction {
+    /// Returns the cause for TypeScript 1.x, the most tolerant client, if every client fails.
+    pub(crate) fn total_failure(&self) -> Option<&SignInFailure> {
+        let is_total = self.discovery.len() == Sdk::ALL.len();
+        self.discovery.get(&Sdk::TypeScript1).filter(|_| is_total)
+    }
+
+    /// Returns whether no obstacle is known for any client.
+    pub(crate) fn is_clear(&self) -> bool {
+        self.discovery.is_empty()
+    }
+
     /// Returns why `client` cannot sign in, or `None` if no obstacle is known. TypeScript means
     /// version 2.x in the modern era and 1.x otherwise.
     #[must_use]
@@ -161,6 +172,6 @@ async fn replay(
         };
         requests += 1;
         // `Net` records the result.
-        let _ = net.send(ask.step, Outgoing::get(&ask.url)).await;
+        let _ = net.get(ask.step, Outgoing::get(&ask.url)).await;
     }
 }

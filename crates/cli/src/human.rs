@@ -8,6 +8,7 @@ mod network;
 mod waterfall;
 
 pub(crate) use drift::changes;
+use model::internal::login;
 use model::report::CheckReport;
 use model::{Outcome, Report, Severity, Step, Transport};
 
@@ -178,7 +179,10 @@ fn conclusion(report: &Report, canvas: Canvas) -> String {
         Outcome::Ok | Outcome::Degraded { .. } | Outcome::Inconclusive { .. } => None,
     };
     if let Some(reason) = advised {
-        let advice = advice::next_step(reason, report);
+        let advice = match report.failed_step() {
+            Some(it) if login::is_failure(it.step, reason) => login::NEXT_STEP.to_owned(),
+            Some(_) | None => advice::next_step(reason, report),
+        };
         out.push_str(&hanging("   next: ", &advice, canvas));
     }
     out

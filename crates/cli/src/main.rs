@@ -12,6 +12,7 @@ mod login;
 mod monitor_file;
 mod oidc;
 mod output;
+mod prompt;
 mod proxy;
 mod redacting_parser;
 #[cfg(test)]

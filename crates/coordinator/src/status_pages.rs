@@ -25,6 +25,7 @@ use crate::base::clock::unix_ms;
 use crate::incidents::{Filter, Incidents};
 use crate::monitors::maintenance::MaintenanceSchedule;
 use crate::resources::Resources;
+use crate::scheduling::assignment::Assignments;
 use crate::status::access_histories::AccessHistories;
 use crate::status::reader::StatusReader;
 pub(crate) use files::{File, Files};
@@ -52,6 +53,7 @@ pub(crate) struct Sources {
     pub(crate) resources: Arc<Resources>,
     pub(crate) status: StatusReader,
     pub(crate) access: AccessHistories,
+    pub(crate) assignments: Arc<Assignments>,
     pub(crate) maintenance: Arc<MaintenanceSchedule>,
     pub(crate) incidents: Arc<Incidents>,
 }
@@ -235,7 +237,9 @@ impl StatusPages {
                 component.days = self.recorder.view(page, now, |view| view.days(spec)).await;
                 tokio::task::yield_now().await;
             }
-            let files = tokio::task::spawn_blocking(move || Files::render(public, started));
+            let logins = current::login_only(&self.sources, &page.spec, &public);
+            let files =
+                tokio::task::spawn_blocking(move || Files::render(public, &logins, started));
             cache.built = Some((Arc::new(files.await??), current));
         }
         let built_at = unchanged.unwrap_or(started);

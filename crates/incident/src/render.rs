@@ -143,7 +143,9 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
     };
     let subject = names(&monitors, "monitors");
     // The headline is stored, and identifies this state.
-    let mut title = if headline == crate::internal::access::Lockout::IssuerDown.headline() {
+    let mut title = if headline == crate::internal::access::Lockout::IssuerDown.headline()
+        || headline == crate::verdicts::LOGIN_HEADLINE
+    {
         format!("Users cannot log in to {subject}")
     } else {
         format!("{subject} {predicate}")

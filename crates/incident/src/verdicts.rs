@@ -12,6 +12,8 @@ use crate::{Condition, Details, Group, MINUTE, MonitorInfo, Ms, Observation, Sig
 
 /// How long `degraded` must last to open an incident, unless probes fail.
 const UNHEALTHY_DELAY: Ms = 10 * MINUTE;
+/// The headline of an outage with the scope `login`.
+pub(crate) const LOGIN_HEADLINE: &str = "has a login that fails";
 /// How long `rate_limited` must last to open an incident.
 const RATE_LIMIT_DELAY: Ms = MINUTE;
 /// How long `unknown` must last to open an incident.
@@ -182,6 +184,7 @@ impl VerdictChange {
         let scope = self.scope.as_deref().unwrap_or_default();
         match scope.strip_prefix("tool ") {
             Some(tool) => format!("is failing calls to {}", model::text::line(tool, 64)),
+            None if scope == model::internal::login::SCOPE => LOGIN_HEADLINE.to_owned(),
             None if self.share().is_some() => "is down for most requests".to_owned(),
             None => "is down".to_owned(),
         }

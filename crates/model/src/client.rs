@@ -133,7 +133,11 @@ impl Report {
             )
         };
         let mut parts: Vec<_> = clients.chunk_by(is_alike).map(describe).collect();
-        if clients.iter().any(|it| it.support == Support::Works) && !self.ran(Step::ToolsCall) {
+        if crate::login::is_only_login(self) {
+            parts.push("only the login was checked".to_owned());
+        } else if clients.iter().any(|it| it.support == Support::Works)
+            && !self.ran(Step::ToolsCall)
+        {
             parts.push("no tool was called".to_owned());
         } else if self.legacy_mark() == Some(marks::LEGACY_WORKS) {
             parts.push("no tool was called in the legacy era".to_owned());

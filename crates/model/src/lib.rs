@@ -39,6 +39,7 @@ pub mod instance;
 pub mod json;
 pub mod json_schema;
 mod lifetime;
+mod login;
 pub mod monitor;
 pub mod outcome;
 pub mod period;
@@ -61,6 +62,11 @@ mod words;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    /// The results of a login check.
+    pub mod login {
+        pub use crate::login::*;
+    }
+
     /// The response to a failed probe.
     pub mod response {
         pub use crate::response::*;

@@ -36,7 +36,10 @@ pub fn failure(reason: Reason, http_status: Option<u16>, step: Option<Step>) -> 
     let phrase = phrase(reason, http_status);
     let request = match step {
         Some(Step::Authorize) if reason.class() == crate::Class::Refused => return phrase,
-        Some(Step::Authorize) => "the token request",
+        Some(Step::Authorize) if reason == Reason::McpSchemaViolation => {
+            return "unusable OAuth metadata".to_owned();
+        }
+        Some(Step::Authorize) => "a request of the login",
         // Neither "connection refused" nor "the tool returned an error" depends on the method.
         Some(_) if matches!(reason.class(), crate::Class::Network | crate::Class::Tool) => {
             return phrase;

@@ -138,6 +138,24 @@ pub struct SloPage<'a> {
     pub slo: &'a SloStatus,
 }
 
+/// An [`SloPage`] that names the monitors for which only the login is checked.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "slo_with_logins.html")]
+pub struct SloPageWithLogins<'a> {
+    /// The rest of the page.
+    pub page: SloPage<'a>,
+    /// The names of those monitors.
+    pub login_only: &'a [String],
+}
+
+impl<'a> std::ops::Deref for SloPageWithLogins<'a> {
+    type Target = SloPage<'a>;
+
+    fn deref(&self) -> &SloPage<'a> {
+        &self.page
+    }
+}
+
 impl SloPage<'_> {
     /// Returns each cause of exclusion with its counts in the window and in the report's month.
     fn exclusions(&self) -> [(&'static str, u64, Option<u64>); 7] {

@@ -178,18 +178,7 @@ pub(crate) fn check(
     findings: &mut Findings,
 ) {
     if let Some(found) = &access.discovered {
-        let step = Step::Authorize;
-        // Resource metadata is not fetched if the operator configured the issuer.
-        if found.resource.is_some() || found.resource_problem.is_some() {
-            let problem = found.resource_problem.as_deref();
-            let (holds, detail) = (problem.is_none(), problem.unwrap_or_default());
-            findings.demand(holds, CheckId::AuthPrm, step, detail);
-        }
-        if found.server.is_some() || found.server_problem.is_some() {
-            let problem = found.server_problem.as_deref();
-            let (holds, detail) = (problem.is_none(), problem.unwrap_or_default());
-            findings.demand(holds, CheckId::AuthAs, step, detail);
-        }
+        check_metadata(found, findings);
     }
     if access.has_token {
         let failure = findings.failure.map(|failure| failure.reason);
@@ -209,6 +198,22 @@ pub(crate) fn check(
     });
     let expiries = token.into_iter().chain(certificate).collect();
     access.credential = check_expiry(expiries, job.wall, findings);
+}
+
+/// Evaluates the checks of both metadata documents.
+pub(crate) fn check_metadata(found: &Discovered, findings: &mut Findings) {
+    let step = Step::Authorize;
+    // Resource metadata is not fetched if the operator configured the issuer.
+    if found.resource.is_some() || found.resource_problem.is_some() {
+        let problem = found.resource_problem.as_deref();
+        let (holds, detail) = (problem.is_none(), problem.unwrap_or_default());
+        findings.demand(holds, CheckId::AuthPrm, step, detail);
+    }
+    if found.server.is_some() || found.server_problem.is_some() {
+        let problem = found.server_problem.as_deref();
+        let (holds, detail) = (problem.is_none(), problem.unwrap_or_default());
+        findings.demand(holds, CheckId::AuthAs, step, detail);
+    }
 }
 
 /// Records that the probe could not start because the authorization server issued no token.
@@ -250,7 +255,7 @@ pub(crate) fn unanswered_sequence(plan: &Plan, refusal: &Refusal, since: Instant
 }
 
 /// Infers the phase in which an exchange failed from the prefix of the reason's name.
-fn phase_of(reason: Reason) -> Phase {
+pub(crate) fn phase_of(reason: Reason) -> Phase {
     match reason.as_str().split_once('_') {
         Some(("dns", _)) => Phase::Dns,
         Some(("tcp" | "proxy", _)) => Phase::Connect,
@@ -283,7 +288,7 @@ pub(crate) fn discover_request(plan: &Plan) -> (HeaderMap, String) {
     }
 }
 
-fn home(job: &Job, connection: Option<&Connection>, typed: Vec<url::Url>) -> Home {
+pub(crate) fn home(job: &Job, connection: Option<&Connection>, typed: Vec<url::Url>) -> Home {
     let address = connection
         .filter(|connection| connection.proxy.is_none())
         .and_then(|connection| connection.address.parse::<SocketAddr>().ok());

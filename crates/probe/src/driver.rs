@@ -48,7 +48,7 @@ pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Su
 }
 
 /// Runs one probe like [`survey`], and also returns the response that failed it, without secrets.
-pub async fn survey_with_response(
+pub(crate) async fn survey_with_response(
     dialer: &Dialer,
     job: Job,
     cancel: &CancellationToken,
@@ -146,6 +146,17 @@ async fn attempt(
     access: Access,
     cancel: &CancellationToken,
 ) -> Surveyed {
+    let (probed, comparison) = collect(dialer, job, access, cancel).await;
+    report::assemble(*probed, comparison)
+}
+
+/// Like [`attempt`], but stops before the report is built.
+pub(crate) async fn collect(
+    dialer: &Dialer,
+    job: &Job,
+    access: Access,
+    cancel: &CancellationToken,
+) -> (Box<Probed>, Option<addresses::Comparison>) {
     let endpoint = endpoint(job, &job.plan.url);
     // A proxy resolves the name itself, so the addresses are unknown when one is used.
     let direct = endpoint.as_ref().filter(|to| to.proxy().is_none());
@@ -174,7 +185,7 @@ async fn attempt(
         .filter(|_| probed.facts.has_sent_certificate());
     let findings = probed.sequence.findings_mut();
     access::check(job, certificate, &mut probed.access, findings);
-    report::assemble(*probed, comparison)
+    (probed, comparison)
 }
 
 /// Returns the endpoint to connect to, or `None` if the URL has no host, which a valid target URL

@@ -29,6 +29,7 @@ mod health;
 mod http3_probe;
 mod job;
 mod link;
+mod login;
 mod meter;
 mod network;
 mod observer;
@@ -44,7 +45,9 @@ mod unauthenticated;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::driver::survey_with_response;
+    pub use auth::internal::{LoginCheck, LoginMemory};
+
+    pub use crate::login::survey_with_login;
     pub use crate::other_era::{OtherEra, check_other_era, survey_both_eras};
     pub use crate::template::{Template, TemplateError};
 }

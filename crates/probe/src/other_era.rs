@@ -6,10 +6,12 @@
 
 use std::time::Duration;
 
+use auth::internal::LoginCheck;
 use dial::Dialer;
 use mcp::Plan;
 use mcp::internal::Depth;
 use model::expect::Expect;
+use model::internal::login::is_only_login;
 use model::internal::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
 use model::report::{CheckReport, StepReport};
 use model::{
@@ -19,6 +21,7 @@ use model::{
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
+use crate::login::survey_with_login;
 use crate::report::Survey;
 use crate::{Job, driver};
 
@@ -95,9 +98,14 @@ impl OtherEra {
 }
 
 /// Runs one probe like [`crate::survey`], and also checks the legacy era of a modern server.
-pub async fn survey_both_eras(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Survey {
+pub async fn survey_both_eras(
+    dialer: &Dialer,
+    job: Job,
+    login: Option<&LoginCheck>,
+    cancel: &CancellationToken,
+) -> Survey {
     let began = now();
-    let mut survey = driver::survey(dialer, job.clone(), cancel).await;
+    let (mut survey, _) = survey_with_login(dialer, job.clone(), login, cancel).await;
     let report = &mut survey.report;
     // A list that fails in the modern era may still reach the clients of the other.
     let has_bad_list = matches!(report.outcome, Outcome::Failed(it) if it.step == Step::ToolsList
@@ -124,7 +132,9 @@ pub async fn check_other_era(
     depth: Depth,
     cancel: &CancellationToken,
 ) -> Option<(OtherEra, u32)> {
-    let era = first.era.filter(|_| job.plan.era == EraPolicy::Auto)?;
+    let era = first
+        .era
+        .filter(|_| job.plan.era == EraPolicy::Auto && !is_only_login(first))?;
     let discover = first.steps.iter().rfind(|it| it.step == Step::Discover);
     let took = took.saturating_sub(job.plan.idle.unwrap_or_default());
     let left = job.plan.total_timeout.saturating_sub(took);
@@ -169,7 +179,7 @@ const fn has_succeeded(report: &Report) -> bool {
 }
 
 /// Returns a job that only connects and reads the lists.
-fn reduced(job: &Job, era: EraPolicy, total_timeout: Duration) -> Job {
+pub(crate) fn reduced(job: &Job, era: EraPolicy, total_timeout: Duration) -> Job {
     let mut job = job.clone();
     job.plan = Plan {
         era,

@@ -1,7 +1,17 @@
 //! Describes a report in one line.
 
+use model::internal::login::is_only_login;
 use model::report::CheckReport;
 use model::{CheckId, Client, Outcome, Reason, Report, Step};
+
+/// The checks whose detail says which users are affected.
+const EXPLAINED: [CheckId; 5] = [
+    CheckId::EraAnswered,
+    CheckId::AuthChallenge,
+    CheckId::AuthPrm,
+    CheckId::AuthAs,
+    CheckId::AuthUniform,
+];
 
 /// Summarizes a report's outcome, steps and checks in one line.
 #[must_use]
@@ -14,13 +24,16 @@ pub fn summary(report: &Report) -> String {
     )]
     let millis = report.total_us as f64 / 1000.0;
     match &report.outcome {
+        Outcome::Ok if is_only_login(report) => {
+            format!("healthy in {millis:.0} ms, but only the login was checked: {checks}")
+        }
         Outcome::Ok => format!("healthy in {millis:.0} ms: {checks}"),
         Outcome::Degraded { checks: violated } => {
             let ids: Vec<&str> = violated.iter().map(|id| id.as_str()).collect();
             // An agent uploads only the summary, which must therefore name the affected clients.
             let names_clients = |it: &&CheckReport| {
                 violated.contains(&it.id)
-                    && (it.id == CheckId::EraAnswered
+                    && (EXPLAINED.contains(&it.id)
                         || Client::ALL.iter().any(|client| it.breaks(*client)))
             };
             let cause = report

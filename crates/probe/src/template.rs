@@ -1,5 +1,9 @@
 //! The one conversion from a monitor's definition to the jobs that probe its target.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
+
+use auth::internal::LoginCheck;
 use dial::{Alpn, Dialer, Family, Identity, Origin, Roots};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use mcp::{ClientInfo, Plan, ToolCall};
@@ -33,6 +37,8 @@ pub struct Template {
     pub health: Option<HealthSpec>,
     /// Whether each job needs a new ID in [`Plan::trace`].
     pub is_traced: bool,
+    /// The login check, with a memory of its own and no cache.
+    pub login: Option<LoginCheck>,
     alpn: Alpn,
     family: Family,
     roots: Option<Roots>,
@@ -60,6 +66,7 @@ impl Template {
             },
             health: spec.health.clone(),
             is_traced: spec.trace_context,
+            login: definition.options.login_check.then(|| login_check(spec)),
             alpn: alpn(spec.http)?,
             family: match spec.family {
                 AddressFamily::Any => Family::Any,
@@ -156,6 +163,19 @@ fn plan(spec: &MonitorSpec, usage: Usage) -> Plan {
         keep_listing: spec.contract.watch && usage.accepts("contract"),
         severities: spec.severities.clone(),
         ..Plan::new(spec.url.clone(), ClientInfo::parallax())
+    }
+}
+
+fn login_check(spec: &MonitorSpec) -> LoginCheck {
+    let (mut settings, request_timeout) = (DefaultHasher::new(), spec.step_timeout.duration());
+    let rules = Vec::from_iter(spec.connect_to.iter().map(ToString::to_string));
+    (rules, &spec.sni, &spec.host_header, spec.family.as_str()).hash(&mut settings);
+    (&spec.ca, &spec.client_cert, request_timeout).hash(&mut settings);
+    LoginCheck {
+        memory: Arc::default(),
+        settings: settings.finish(),
+        uses_cache: false,
+        request_timeout,
     }
 }
 

@@ -14,10 +14,26 @@ mod response;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::lifetime::{attach_lifetime, lifetime_of};
-    pub use crate::probe_spec::{decode_probe, encode_probe};
+    pub use crate::probe_spec::{decode_probe, encode_probe, unknown_options};
     pub use crate::response::{
         attach_response, failure_key, finding_of, response_of, without_response,
     };
+
+    /// [`crate::v1`], with the fields that its messages have gained since their release.
+    #[allow(
+        missing_docs,
+        unreachable_pub,
+        unused_qualifications,
+        clippy::all,
+        clippy::too_many_lines,
+        clippy::use_self,
+        clippy::wildcard_enum_match_arm,
+        reason = "generated code; it is documented in proto/"
+    )]
+    pub mod v1 {
+        pub use crate::v1::*;
+        include!(concat!(env!("OUT_DIR"), "/grown/parallax.v1.rs"));
+    }
 }
 
 /// Types generated from `proto/parallax/v1`.

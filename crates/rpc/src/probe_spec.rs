@@ -1,11 +1,11 @@
 //! Converts between a monitor's definition and the message that describes its probe.
 
 use model::monitor::{CallSpec, Secret};
-use model::{MonitorDefinition, MonitorSpec, Period, TargetUrl};
+use model::{MonitorDefinition, MonitorOptions, MonitorSpec, Period, TargetUrl};
 use serde_json::Value;
 
 use crate::convert::ConvertError;
-use crate::v1;
+use crate::internal::v1;
 
 /// The longest timeouts that an agent accepts, in milliseconds.
 const MAX_STEP_MS: u32 = 60_000;
@@ -58,7 +58,18 @@ pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
         watch_contract: spec.contract.watch,
         trace_context: spec.trace_context,
         client_certificate: encode_client_certificate(spec),
+        options_json: json_unless_default(&definition.options.for_probe()),
+        uses_oauth: spec.authorization.is_some(),
     }
+}
+
+/// Returns the options that an agent does not know, and would silently ignore.
+#[must_use]
+pub fn unknown_options(hello: &v1::WatchHello) -> Vec<&'static str> {
+    let names = MonitorOptions::NAMES.iter().copied();
+    names
+        .filter(|name| !hello.probe_options.iter().any(|it| it == name))
+        .collect()
 }
 
 fn encode_client_certificate(spec: &MonitorSpec) -> Option<v1::ClientCertificate> {
@@ -143,6 +154,9 @@ pub fn decode_probe(sent: &v1::ProbeSpec) -> Result<MonitorDefinition, ConvertEr
         spec.client_cert = Some(client.certificates_pem.clone());
         spec.client_key = Some(Secret::new(String::from_utf8_lossy(&client.key_pem)));
     }
+    definition.options = json("options_json", &sent.options_json)?;
+    // A 401 must not count as a success only because the monitor's token is missing.
+    definition.options.login_check &= !(sent.uses_oauth && sent.access_token.is_empty());
     Ok(definition)
 }
 

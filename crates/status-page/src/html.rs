@@ -28,6 +28,7 @@ const LEGEND: [State; 6] = [
 struct Html<'a> {
     page: &'a Page,
     base: &'a str,
+    login_only: &'a [String],
     active: Vec<&'a Incident>,
     recent: &'a [&'a Incident],
     older: &'a [&'a Incident],
@@ -41,6 +42,14 @@ struct Html<'a> {
 /// # Errors
 /// Returns an error if a value cannot be formatted.
 pub fn html(page: &Page, base: &str) -> Result<String, Error> {
+    html_with_logins(page, base, &[])
+}
+
+/// Like [`html`]. `login_only` has the IDs of the components for which only the login is checked.
+///
+/// # Errors
+/// Returns an error if a value cannot be formatted.
+pub fn html_with_logins(page: &Page, base: &str, login_only: &[String]) -> Result<String, Error> {
     let (past, active): (Vec<_>, Vec<_>) = page
         .incidents
         .iter()
@@ -53,6 +62,7 @@ pub fn html(page: &Page, base: &str) -> Result<String, Error> {
     let html = Html {
         page,
         base,
+        login_only,
         active,
         recent,
         older,

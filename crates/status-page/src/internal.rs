@@ -15,6 +15,7 @@ mod log;
 mod members;
 mod view;
 
+pub use crate::html::html_with_logins;
 pub use gaps::Gaps;
 pub use log::Log;
 pub use members::Members;

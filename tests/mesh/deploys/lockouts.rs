@@ -185,3 +185,18 @@ async fn the_usual_answer_after_an_edit_survives_a_restart() {
     .await;
     assert_eq!(found["members"][0]["state"], "recovered", "{found:#}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn turning_the_login_check_off_is_not_a_lockout() {
+    let (coordinator, _agents) = mesh().await;
+    let oauth = Walled::start(Dialect::Modern, Flaw::None).await.unwrap();
+    put(
+        &coordinator,
+        "docs",
+        json!({ "url": oauth.url(), "login_check": true }),
+    )
+    .await;
+    coordinator.until_verdict("docs", "up").await;
+    put(&coordinator, "docs", json!({ "url": oauth.url() })).await;
+    until_incident(&coordinator, "docs", "warning", "Parallax cannot see").await;
+}

@@ -132,3 +132,37 @@ async fn thousands_of_monitors_need_few_requests() {
     pruned.fails(0, "1999 deleted");
     coordinator.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn imported_servers_that_need_a_login_get_a_login_check() {
+    use testbed::oauth::{Flaw, Walled};
+    use testbed::server::{Dialect, Options, Server};
+    let coordinator = Coordinator::start().await;
+    let user = User::logged_in(&coordinator).await;
+    let open = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let locked = Walled::start(Dialect::Modern, Flaw::None).await.unwrap();
+    let file = json!({ "mcpServers": {
+        "declared": { "url": open.url(), "oauth": { "clientId": "app" } },
+        "locked": { "url": locked.url() },
+        "open": { "url": open.url(), "oauth": false },
+    } });
+    user.write("mcp.json", &file.to_string());
+    let apply = async |options: &str| {
+        user.run(&format!("apply mcp.json {options}")).await.ok();
+        let list = coordinator.call("GET", "/api/v1/monitors", "").await.json();
+        [0, 1, 2].map(|n| list["monitors"][n]["spec"]["login_check"] == true)
+    };
+    assert_eq!(apply("").await, [true, false, false]);
+    assert_eq!(apply("--login-check").await, [true, true, false]);
+    let added = user
+        .run(&format!(
+            "monitor add {} --name other --no-wait",
+            locked.url()
+        ))
+        .await;
+    added.fails(0, "parallax monitor edit other --login-check");
+    drop(locked);
+    // A 401 without OAuth asks for an API key.
+    open.script(|script| script.status = Some(401));
+    assert_eq!(apply("--login-check").await, [true, true, false]);
+}

@@ -54,7 +54,7 @@ fn every_field(ca: &Ca) -> Fields {
         "connect_to": ["::127.0.0.1:9"], "sni": SERVER_NAME, "host_header": "green.test",
         "ca": ca.pem(), "client_cert": client.cert.pem(),
         "client_key": client.signing_key.serialize_pem(),
-        "family": "ipv4", "http": "1.1", "alt_svc": true, "trace_context": true,
+        "family": "ipv4", "http": "1.1", "alt_svc": true, "trace_context": true, "login_check": true,
     });
     let bookkeeping = json!({
         "regions": ["eu"], "agent_labels": { "tier": "test" }, "max_requests_per_minute": 500,

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use model::credential::WallState;
 use model::report::AuthState;
 use model::{Outcome, Reason, Report};
-use rpc::v1;
+use rpc::internal::v1;
 use tokio::task::{JoinError, JoinSet};
 
 use super::{Core, now};

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use model::expect::HealthSpec;
 use model::{Class, Outcome, Reason, Report, TargetUrl};
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 use schedule::Held;
 
 use super::{Core, now};
@@ -47,7 +48,11 @@ impl Core {
     pub(super) fn handle_rate_limit(&self, item: &Item, requester: &Requester, report: &Report) {
         let at = now();
         self.origins.spend(requester, requests(report), at);
-        if report.outcome.reason() != Some(Reason::RateLimited) {
+        // The limit of an authorization server must not pause the target's other monitors.
+        let is_login = report
+            .failed_step()
+            .is_some_and(|it| it.step == model::Step::Authorize);
+        if report.outcome.reason() != Some(Reason::RateLimited) || is_login {
             return;
         }
         let backoff = BackoffPolicy {
@@ -154,7 +159,7 @@ mod tests {
     use crate::core::tests::{config, core, schedule, spooled};
     use crate::link::LinkEvent;
     use crate::other_monitors::tests::report;
-    use rpc::v1::record::Kind;
+    use rpc::internal::v1::record::Kind;
     use std::io::{Read as _, Write as _};
     use std::net::TcpListener;
     use std::sync::Arc;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use rpc::v1;
-use rpc::v1::watch_request::Message;
+use rpc::internal::v1;
+use rpc::internal::v1::watch_request::Message;
 use tokio::sync::{mpsc, watch};
 
 use super::state::wall_ms;

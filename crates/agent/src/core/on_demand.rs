@@ -12,10 +12,11 @@ use model::{Reason, Report};
 use probe::internal::{Template, survey_both_eras};
 use rpc::convert::ConvertError;
 use rpc::internal::decode_probe;
-use rpc::v1::on_demand_result::Result as Reply;
-use rpc::v1::watch_request::Message;
-use rpc::v1::{OnDemandRefusal, OnDemandRefusalReason as RefusalReason};
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::internal::v1::on_demand_result::Result as Reply;
+use rpc::internal::v1::watch_request::Message;
+use rpc::internal::v1::{OnDemandRefusal, OnDemandRefusalReason as RefusalReason};
+use rpc::limits;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 
@@ -155,8 +156,9 @@ impl Core {
             cancel: cancel.clone(),
             is_awaited: true,
         };
+        let login = template.login.as_ref().map(|it| self.logins.share(it));
         let task = self.on_demand.probes.spawn(async move {
-            let survey = survey_both_eras(&dialer, job, &cancel).await;
+            let survey = survey_both_eras(&dialer, job, login.as_ref(), &cancel).await;
             let mut report = survey.report;
             if let Some(mcp::Listing::Whole { tools, .. }) = &survey.listing {
                 model::internal::name_read_only_tools(&mut report, tools);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use mcp::{EraCache, EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Era, EraPolicy, Outcome, Reason, Report, TraceId};
-use probe::internal::{OtherEra, check_other_era};
+use probe::internal::{OtherEra, check_other_era, survey_with_login};
 use rpc::v1;
 use tokio::task::{Id, JoinError};
 
@@ -188,11 +188,10 @@ impl Core {
             .then(|| self.era_checks.handle_slot(&item.monitor))
             .flatten();
         let check = depth.map(|depth| (depth, job.clone()));
+        let login = self.logins.check(&item, is_confirmation);
         let task = self.probes.spawn(async move {
             let started = now();
-            let survey = Box::pin(probe::internal::survey_with_response(
-                &dialer, *job, &cancel,
-            ));
+            let survey = Box::pin(survey_with_login(&dialer, *job, login.as_ref(), &cancel));
             let (survey, response) = survey.await;
             let probe::Survey {
                 report,
@@ -240,6 +239,9 @@ impl Core {
             Ok((_, done)) => {
                 let item = Arc::clone(&done.item);
                 let is_slot = matches!(done.cause, Cause::Slot(_));
+                if let Some(disk) = &self.disk {
+                    self.logins.save(disk);
+                }
                 self.record_result(done);
                 if is_slot {
                     self.check_auth(&item.monitor);

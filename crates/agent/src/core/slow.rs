@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use rpc::v1;
-use rpc::v1::watch_request::Message;
+use rpc::internal::v1;
+use rpc::internal::v1::watch_request::Message;
 
 use super::Core;
 use crate::record::micros;

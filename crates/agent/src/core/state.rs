@@ -30,6 +30,8 @@ pub(super) struct RestoredState {
     pub(super) lease: Lease,
     /// When each canary last responded, in milliseconds since the Unix epoch.
     pub(super) canaries: BTreeMap<String, u64>,
+    /// The same for each authorization endpoint.
+    pub(super) login_endpoints: BTreeMap<String, u64>,
 }
 
 /// Opens the state directory. If the disk is broken, full or read-only, falls back to an in-memory
@@ -48,6 +50,7 @@ pub(super) fn open(
         items: Vec::new(),
         lease: Lease::default(),
         canaries: BTreeMap::new(),
+        login_endpoints: BTreeMap::new(),
     };
     let Some(folder) = &config.state_dir else {
         tracing::warn!("running without a state directory; unsent results will be lost at exit");
@@ -63,6 +66,7 @@ pub(super) fn open(
             items: state.items,
             lease: state.lease,
             canaries: state.canaries,
+            login_endpoints: state.login_endpoints,
         }),
         Err(error) if error.is_storage_failure() => {
             tracing::error!(%error, "cannot use the state directory; probing continues, but unsent \
@@ -75,6 +79,7 @@ pub(super) fn open(
                 items: state.items,
                 lease: state.lease,
                 canaries: state.canaries,
+                login_endpoints: state.login_endpoints,
                 ..in_memory()
             })
         }

@@ -4,7 +4,7 @@ use super::*;
 use crate::config::{Config, Peering};
 use crate::spool::Lookup;
 use delivery::Span;
-use rpc::v1::record::Kind;
+use rpc::internal::v1::record::Kind;
 
 /// Returns settings that allow probing loopback and have no coordinator or canaries.
 pub(crate) fn config() -> Config {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use dial::{Dialer, Endpoint, Origin};
 use model::trace::{MAX_HOPS, Protocol, Trace};
-use rpc::v1;
-use rpc::v1::watch_request::Message;
+use rpc::internal::v1;
+use rpc::internal::v1::watch_request::Message;
 use tokio::task::{JoinError, JoinSet};
 
 use super::{Core, now};

@@ -38,6 +38,9 @@ pub(super) const LEASE_WRITTEN: &str = "lease-kept-ms";
 /// Key prefix in [`NUMBERS`], followed by a canary's name: when that canary last responded, in
 /// milliseconds since the Unix epoch.
 pub(super) const CANARY: &str = "canary ";
+/// The same for an authorization endpoint, by the URL of its metadata.
+/// Older releases ignore these keys.
+pub(super) const LOGIN_ENDPOINT: &str = "login ";
 /// Key in [`NUMBERS`]: the format version of the tables.
 pub(super) const FORMAT: &str = "format";
 /// The format version that this release reads and writes.
@@ -112,6 +115,7 @@ pub(crate) struct State {
     pub(crate) lease: Lease,
     /// When each canary last responded, in milliseconds since the Unix epoch.
     pub(crate) canaries: BTreeMap<String, u64>,
+    pub(crate) login_endpoints: BTreeMap<String, u64>,
 }
 
 /// Opens the database in `folder` and reads its state. Replaces the file if it is corrupt.
@@ -288,14 +292,17 @@ fn read_metadata(read: &ReadTransaction, key: &Key) -> Result<State, redb::Error
         }
         items.push((name, opened.ok()));
     }
-    let mut canaries = BTreeMap::new();
-    for row in numbers.range(CANARY..)? {
-        let (name, answered) = row?;
-        let Some(name) = name.value().strip_prefix(CANARY) else {
-            break;
-        };
-        canaries.insert(name.to_owned(), answered.value());
-    }
+    let times = |prefix: &str| {
+        let mut times = BTreeMap::new();
+        for row in numbers.range(prefix..)? {
+            let (name, answered) = row?;
+            let Some(name) = name.value().strip_prefix(prefix) else {
+                break;
+            };
+            times.insert(name.to_owned(), answered.value());
+        }
+        Ok::<_, redb::StorageError>(times)
+    };
     Ok(State {
         epoch: number(EPOCH)?,
         token: number(TOKEN)?,
@@ -305,6 +312,7 @@ fn read_metadata(read: &ReadTransaction, key: &Key) -> Result<State, redb::Error
             ends_ms: number(LEASE_ENDS)?,
             written_ms: number(LEASE_WRITTEN)?,
         },
-        canaries,
+        canaries: times(CANARY)?,
+        login_endpoints: times(LOGIN_ENDPOINT)?,
     })
 }

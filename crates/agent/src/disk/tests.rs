@@ -164,10 +164,12 @@ fn canary_response_times_survive_a_restart() {
     disk.canary("a:443", Some(7));
     disk.canary("b:443", Some(8));
     disk.canary("b:443", None);
+    disk.login_endpoint("https://a/login", Some(9));
     disk.lease(LEASE);
     drop(disk);
     let (_disk, state, _) = open(folder.path());
     assert_eq!(state.canaries, BTreeMap::from([("a:443".to_owned(), 7)]));
+    assert_eq!(state.login_endpoints["https://a/login"], 9);
 }
 
 /// Loads a span and returns each record's sequence number with the number of lost records it stands

@@ -1,9 +1,11 @@
 //! Records the responses of one flow, so that the SDK clients' flows can be replayed on them.
 
-use model::report::AuthStep;
+use model::report::{AuthExchange, AuthStep};
+use tokio::time::Instant;
 use url::Url;
 
 use super::{Answer, Fault, Net};
+use crate::place;
 
 /// The result of one request. It has no `Debug` output, because the body may contain a token.
 pub(crate) struct Response {
@@ -18,12 +20,22 @@ impl Net {
         &self.responses
     }
 
-    pub(super) fn record_response(
+    pub(super) fn record(
         &mut self,
         step: AuthStep,
         url: Url,
+        began: Instant,
         answer: &Result<Answer, Fault>,
     ) {
+        let micros = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
+        self.exchanges.push(AuthExchange {
+            step,
+            url: place::shown(&url),
+            http_status: answer.as_ref().ok().map(|answer| answer.status),
+            reason: answer.as_ref().err().map(|fault| fault.reason),
+            detail: answer.as_ref().err().map(|fault| fault.detail.clone()),
+            total_us: micros,
+        });
         let answer = answer.clone();
         self.responses.push(Response { step, url, answer });
     }

@@ -5,6 +5,7 @@
 mod directories;
 mod files;
 mod load;
+mod logins;
 mod losses;
 pub(crate) mod report;
 mod resources;
@@ -54,6 +55,9 @@ pub(crate) struct ApplyArgs {
     /// Make the source the owner of the resources in the files that already exist
     #[arg(long, requires = "source")]
     adopt: bool,
+    /// Probe each server without a credential from this host, and check its login if it needs one
+    #[arg(long)]
+    login_check: bool,
     #[command(flatten)]
     output: DataFormat,
     #[command(flatten)]
@@ -146,6 +150,11 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
             spec,
             if_generation: None,
         });
+    }
+    if args.login_check {
+        logins::detect(&args.api, &mut changes)
+            .await
+            .map_err(Error::Check)?;
     }
     if !args.dry_run && !losses::confirm(&args.api, &changes).await {
         let hint = "nothing was applied; `parallax monitor export` writes a file that keeps them";

@@ -22,7 +22,7 @@ use model::internal::Usage;
 use model::monitor::{AddressFamily, HttpVersions};
 use model::{CheckId, MonitorDefinition, Period, Report, TargetUrl};
 use parking_lot::Mutex;
-use probe::internal::{Template, TemplateError};
+use probe::internal::{LoginCheck, Template, TemplateError, survey_both_eras, survey_with_login};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use args::Args;
@@ -195,6 +195,7 @@ pub(crate) struct Prober {
     /// The baseline to compare tools with. It is shared because each probe records its tool list in
     /// it.
     baseline: Arc<Mutex<baseline::Baseline>>,
+    login: Option<LoginCheck>,
     fail_on_degraded: bool,
 }
 
@@ -248,18 +249,23 @@ impl Prober {
             dialer,
             job,
             baseline: Arc::new(Mutex::new(baseline)),
+            login: template.login,
             fail_on_degraded: args.fail_on.is_some(),
         })
     }
 
     /// Runs one probe on new connections, and checks both eras unless the user chose one.
     pub(crate) async fn once(&self, cancel: &CancellationToken) -> Report {
-        self.compare(probe::internal::survey_both_eras(&self.dialer, self.job(), cancel).await)
+        self.compare(survey_both_eras(&self.dialer, self.job(), self.login.as_ref(), cancel).await)
     }
 
     /// Runs one probe in one era, as a client does.
     pub(crate) async fn once_for_load(&self, cancel: &CancellationToken) -> Report {
-        self.compare(probe::survey(&self.dialer, self.job(), cancel).await)
+        self.compare(
+            survey_with_login(&self.dialer, self.job(), self.login.as_ref(), cancel)
+                .await
+                .0,
+        )
     }
 
     fn job(&self) -> probe::Job {
@@ -290,6 +296,7 @@ impl Prober {
 /// host reads from its files and environment.
 fn definition(args: &Args, target: TargetUrl) -> Result<MonitorDefinition, Error> {
     let mut definition = MonitorDefinition::new(target);
+    definition.options.login_check = args.login_check;
     let spec = definition.spec_mut();
     spec.era = args.era;
     spec.calls = args.calls()?;

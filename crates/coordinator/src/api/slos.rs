@@ -1,6 +1,6 @@
 //! Request handlers for the status and reports of SLOs.
 
-use api_types::slos::CheckedSloList;
+use api_types::slos::{CheckedSlo, CheckedSloList};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
@@ -14,6 +14,7 @@ use super::keys::Caller;
 use super::problem::{Id, Problem};
 use super::query::{Query, invalid_query, quoted};
 use crate::base::clock::unix_ms;
+use crate::state::AppState;
 
 /// The media type of a report.
 pub(super) const CSV: &str = "text/csv; charset=utf-8";
@@ -26,6 +27,7 @@ pub(super) async fn list(State(state): Shared, Extension(caller): Extension<Call
         let slo = resources.slos.get(&it.status.name);
         slo.is_some_and(|slo| authorise(&caller, &slo.spec).is_ok())
     });
+    list.slos.iter_mut().for_each(|it| mark_logins(&state, it));
     axum::Json(list).into_response()
 }
 
@@ -62,7 +64,8 @@ pub(super) async fn status(
         )));
     }
     let status = state.features.slos.status(&name, Some(month));
-    let status = status.ok_or_else(not_found)?;
+    let mut status = status.ok_or_else(not_found)?;
+    mark_logins(&state, &mut status);
     let vary = [(header::VARY, "accept")];
     if !is_csv.unwrap_or_else(|| prefers_csv(&headers)) {
         return Ok((vary, axum::Json(status)).into_response());
@@ -73,6 +76,15 @@ pub(super) async fn status(
         (header::CONTENT_DISPOSITION, attachment.as_str()),
     ];
     Ok((vary, headers, slo::to_csv(&status.status)).into_response())
+}
+
+fn mark_logins(state: &AppState, slo: &mut CheckedSlo) {
+    let assignments = &state.scheduling.assignments;
+    slo.login_only.clone_from(&slo.status.monitors);
+    slo.login_only.retain(|it| {
+        it.parse()
+            .is_ok_and(|id| assignments.checks_only_login(&id))
+    });
 }
 
 /// Rejects a confined key unless the SLO lists only monitors that the key may read.

@@ -6,6 +6,7 @@ use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, W
 use axum::Json;
 use axum::extract::State;
 use model::Monitor;
+use model::internal::login::ONLY_LOGIN;
 use model::monitor::{FieldError, OutageRule};
 use model::verdict::{Flag, Verdict};
 use schemars::JsonSchema;
@@ -52,6 +53,22 @@ fn failed_checks(view: &MonitorDetail) -> String {
     change.into_iter().chain(clients).collect()
 }
 
+/// Returns a sentence to append about a login check, or about how to get one.
+fn login_note(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> String {
+    let is_challenged =
+        view.verdict.reason.as_deref() == Some(model::Reason::AuthRequired.as_str());
+    if state.scheduling.assignments.checks_only_login(&monitor.id) {
+        let is_serving = incident::internal::access::is_serving(view.verdict.verdict);
+        if is_serving {
+            return format!(". {ONLY_LOGIN}, because the monitor has no credential");
+        }
+    } else if is_challenged && !monitor.spec.has_credential() {
+        return ". If the server is meant to need a login, set `login_check` to watch that"
+            .to_owned();
+    }
+    String::new()
+}
+
 pub(super) async fn monitor(
     State(state): Shared,
     Id(id): Id,
@@ -74,6 +91,7 @@ pub(super) async fn build(
     let warnings = from_detail(state, monitor, &view);
     let mut explanation = explain_verdict(state, monitor, &view, &warnings);
     explanation.why += &failed_checks(&view);
+    explanation.why += &login_note(state, monitor, &view);
     let current = view.verdict;
     let evidence = current.evidence;
     let mut flags = current.flags;

@@ -58,7 +58,7 @@ fn collect(
     witnesses: Vec<Witness>,
     watchers: &[Watcher],
 ) -> Vec<FieldError> {
-    let spec = &monitor.spec;
+    let spec = &state.scheduling.assignments.options.definition(monitor);
     let members = state.scheduling.assignments.members();
     let independent = Panel::new(witnesses.clone()).usual();
     let mut warnings = Vec::from_iter(selection::warning(spec, &members, !watchers.is_empty()));

@@ -196,6 +196,17 @@ impl Credentials {
         self.lock().log.record_check(id, error, at);
     }
 
+    /// Records an edit outside the spec that can change whether the monitor is refused.
+    pub(crate) fn record_access_edit(&self, id: &MonitorId) {
+        let at = crate::base::clock::unix_ms(telemetry::clock::wall());
+        if let Some((_, edit)) = self.lock().log.settings.get_mut(id) {
+            *edit = Some(AccessEdit {
+                at,
+                has_worked: None,
+            });
+        }
+    }
+
     /// Returns the latest edit of a monitor's URL or credential since the coordinator started.
     pub(crate) fn access_edit(&self, id: &MonitorId) -> Option<AccessEdit> {
         self.lock().log.settings.get(id)?.1

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use rpc::v1::ScheduleItem;
+use rpc::internal::v1::ScheduleItem;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
@@ -235,7 +235,7 @@ fn has_secrets(item: &ScheduleItem) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rpc::v1::{ClientCertificate, Header, ProbeSpec};
+    use rpc::internal::v1::{ClientCertificate, Header, ProbeSpec};
     use store::MemoryStore;
 
     fn item(monitor: &str, probe: ProbeSpec) -> ScheduleItem {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
-use rpc::v1;
-use rpc::v1::watch_response::Message;
+use rpc::internal::v1;
+use rpc::internal::v1::watch_response::Message;
 use tokio::sync::mpsc;
 
 /// Maximum number of commands queued for a slow agent. Further commands are dropped. Dropped
@@ -23,6 +23,7 @@ struct Stream {
     runs_on_demand: bool,
     /// See [`rpc::COMPLETE_ON_DEMAND_METADATA`].
     has_complete_on_demand: bool,
+    unknown_options: Vec<&'static str>,
     /// Whether the agent can run a traceroute to a target.
     supports_traces: bool,
     /// Whether the agent renews its certificate on request.
@@ -55,6 +56,7 @@ impl Commands {
             sender,
             runs_on_demand: hello.runs_on_demand,
             has_complete_on_demand: metadata.contains_key(rpc::COMPLETE_ON_DEMAND_METADATA),
+            unknown_options: rpc::internal::unknown_options(hello),
             supports_traces: hello.traces,
             supports_renewal: hello.renews,
         };
@@ -110,6 +112,13 @@ impl Commands {
         self.lock()
             .get(agent)
             .is_some_and(|stream| stream.has_complete_on_demand)
+    }
+
+    /// Returns whether an agent is connected and knows a monitor option.
+    pub(crate) fn knows_option(&self, agent: &str, name: &str) -> bool {
+        self.lock()
+            .get(agent)
+            .is_some_and(|it| !it.unknown_options.contains(&name))
     }
 
     /// Returns whether an agent is connected and supports traceroutes.

@@ -95,7 +95,7 @@ struct Agent {
     version: String,
     network: Option<String>,
     resolver: Option<String>,
-    supports_client_certificates: bool,
+    unsupported_fields: Vec<&'static str>,
     session: u64,
     streams: u32,
     has_reported: bool,
@@ -112,7 +112,7 @@ impl Agent {
             version: String::new(),
             network: None,
             resolver: None,
-            supports_client_certificates: true,
+            unsupported_fields: Vec::new(),
             session: 0,
             streams: 0,
             has_reported: false,
@@ -227,20 +227,22 @@ impl Fleet {
         }
     }
 
-    /// Records whether an agent can present client certificates to targets.
-    pub(crate) fn set_supports_client_certificates(&self, agent: &str, supported: bool) {
+    /// Records the monitor fields that an agent is too old to apply.
+    pub(crate) fn set_unsupported_fields(&self, agent: &str, fields: Vec<&'static str>) {
         if let Some(agent) = self.lock().get_mut(agent) {
-            agent.supports_client_certificates = supported;
+            agent.unsupported_fields = fields;
         }
     }
 
-    /// Returns the agents that are known not to support client certificates.
-    pub(crate) fn without_client_certificates(&self) -> BTreeSet<String> {
+    /// Returns those fields for each agent that is known to have any.
+    pub(crate) fn unsupported_fields(&self) -> BTreeMap<String, Vec<&'static str>> {
         let agents = self.lock();
-        let unsupported = agents
+        let older = agents
             .iter()
-            .filter(|(_, agent)| !agent.supports_client_certificates);
-        unsupported.map(|(id, _)| id.clone()).collect()
+            .filter(|it| !it.1.unsupported_fields.is_empty());
+        older
+            .map(|(id, it)| (id.clone(), it.unsupported_fields.clone()))
+            .collect()
     }
 
     /// Returns the failure domains of each agent.

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use prost::Message as _;
-use rpc::v1::schedule_service_server::ScheduleService;
-use rpc::v1::watch_request::Message;
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::internal::v1::schedule_service_server::ScheduleService;
+use rpc::internal::v1::watch_request::Message;
+use rpc::limits;
 use store::Store as _;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -88,7 +89,7 @@ impl ScheduleService for Schedule {
                 &state.scheduling.assigner,
                 &state.monitors.credentials,
                 &identity.agent,
-                hello.shows_certificates,
+                hello::unsupported_fields(&hello),
             );
             let result = tokio::select! {
                 result = run_stream(&state, sent, &identity, &boot_id, inbound, commands, &sender) => result,

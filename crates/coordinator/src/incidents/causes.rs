@@ -31,6 +31,12 @@ impl Incidents {
                 let (_, found) = probes
                     .find_map(|(_, it)| it.detail.as_deref()?.split_once("dns_blocked_addr: "))?;
                 let found = found.split(';').next()?;
+                // A login check names the URL that it could not reach.
+                let host = if found.contains("://") {
+                    "the login"
+                } else {
+                    host
+                };
                 return Some(format!("Check the DNS record of {host}: {found}"));
             }
         }

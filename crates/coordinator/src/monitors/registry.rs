@@ -264,6 +264,9 @@ impl Registry {
             .stored()?;
         let (monitor, assigner) = (&put.monitor, &self.assigner);
         if !self.is_applied(monitor) {
+            if assigner.assignments.options.get(id.as_str()).for_probe() != options.for_probe() {
+                self.credentials.record_access_edit(id);
+            }
             assigner.assignments.options.set(id, options);
             assigner
                 .placement

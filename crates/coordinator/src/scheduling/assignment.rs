@@ -86,7 +86,7 @@ impl Assigner {
         let members = Arc::new(Members {
             locations,
             unavailable,
-            without_certificates: self.fleet.without_client_certificates(),
+            unsupported_fields: self.fleet.unsupported_fields(),
             domains,
         });
         self.assignments.set_members(Arc::clone(&members));
@@ -132,6 +132,10 @@ impl Assigner {
         let shortest = idle.unwrap_or_default() + Duration::from_secs(1);
         let interval = interval.map(|interval| interval.max(shortest));
         self.budgets.request_gate_interval(id, interval);
+        if self.assignments.options.get(id.as_str()).login_check {
+            // Agents must learn of the gate even if their interval stays the same.
+            self.assignments.touch(id);
+        }
         self.assign(std::slice::from_ref(&monitor)).await
     }
 
@@ -140,7 +144,7 @@ impl Assigner {
         let members = self.members().await?;
         let current = self.assignments.watchers(&monitor.id).unwrap_or_default();
         let limit = usize::try_from(monitor.spec.max_agents).unwrap_or(usize::MAX);
-        let pool = members.pool(&Selector::of(&monitor.spec));
+        let pool = members.pool(&Selector::of(&self.assignments.options.definition(monitor)));
         Ok(members.witnesses(&pool.assign(monitor.id.as_str(), &current, limit)))
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::{MonitorDefinition, MonitorId};
 use prost::Message as _;
 use rpc::internal::encode_probe;
-use rpc::v1;
+use rpc::internal::v1;
 use store::{DynStore, Store as _, StoreError};
 
 use crate::base::gate_slots;
@@ -31,6 +31,7 @@ pub(crate) struct Definition {
     /// The configured interval.
     pub(super) interval: Duration,
     pub(super) has_credential: bool,
+    pub(super) checks_only_login: bool,
     hosting: Box<str>,
     /// The encoded [`v1::ProbeSpec`], which is much smaller than the decoded one.
     probe: Box<[u8]>,
@@ -47,6 +48,7 @@ impl Definition {
             max_agents: if spec.is_paused() { 0 } else { max_agents },
             interval: spec.interval.duration(),
             has_credential: spec.has_credential(),
+            checks_only_login: spec.checks_only_login(),
             hosting: hosting.to_ascii_lowercase().into(),
             probe: encode_probe(spec).encode_to_vec().into(),
         }
@@ -130,6 +132,7 @@ pub(crate) fn item(
         next_slot_in_ms: millis(begins.saturating_sub(since_epoch)),
         // This process encoded the bytes, so decoding cannot fail.
         probe: v1::ProbeSpec::decode(&*definition.probe).ok(),
+        is_gated: budgets.requested_gate_interval(id).is_some(),
         looks_at_wall: monitor.checks_authentication,
         hosting: definition.hosting.to_string(),
     })

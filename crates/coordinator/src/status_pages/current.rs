@@ -45,6 +45,22 @@ pub(super) async fn maintenance(
     maintenance.collect()
 }
 
+/// Returns the IDs of the components whose monitors all check only a login.
+pub(super) fn login_only(sources: &Sources, spec: &StatusPageSpec, page: &Page) -> Vec<String> {
+    let components = spec
+        .components
+        .iter()
+        .zip(&page.components)
+        .filter(|(it, _)| {
+            !it.monitors.is_empty()
+                && it
+                    .monitors
+                    .iter()
+                    .all(|id| sources.assignments.checks_only_login(id))
+        });
+    components.map(|(_, it)| it.id.clone()).collect()
+}
+
 /// Returns the published regions of a component whose monitors have these states.
 pub(super) async fn regions(
     sources: &Sources,

@@ -8,6 +8,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use status_page::Page;
 use status_page::internal::fingerprint;
+use status_page::internal::html_with_logins;
 use tokio::time::Instant;
 
 /// Smaller files fit into one packet without compression.
@@ -56,9 +57,13 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    pub(super) fn render(page: Page, built_at: Instant) -> Result<Self, status_page::Error> {
+    pub(super) fn render(
+        page: Page,
+        login_only: &[String],
+        built_at: Instant,
+    ) -> Result<Self, status_page::Error> {
         let files = [
-            ("", HTML, status_page::html(&page, "")?),
+            ("", HTML, html_with_logins(&page, "", login_only)?),
             (
                 "feed.atom",
                 "application/atom+xml; charset=utf-8",
@@ -100,7 +105,7 @@ impl Files {
         Ok(Self {
             html: File::new(
                 HTML,
-                status_page::html(&page, &format!("./{}/", page.name))?,
+                html_with_logins(&page, &format!("./{}/", page.name), login_only)?,
             ),
             page,
             built_at,

@@ -3,6 +3,7 @@
 use api_types::slos::{CheckedSlo, CheckedSloList};
 use axum::Extension;
 use axum::extract::Path;
+use pages::internal::SloPageWithLogins;
 use pages::{SloPage, SlosPage};
 
 use super::client::{encode, with_query};
@@ -29,10 +30,12 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
 
 pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
     let path = status_path(&name, visit.query.get("month"), "");
-    let slo = CheckedSlo::into_current(visit.api.get(&path).await?);
+    let checked: CheckedSlo = visit.api.get(&path).await?;
+    let (login_only, slo) = (&checked.login_only.clone(), checked.into_current());
     let url = visit.url(&format!("/ui/slos/{}", encode(&name)), &["month"]);
     let frame = visit.frame(&url).await?;
-    visit.render(&SloPage { frame, slo: &slo })
+    let page = SloPage { frame, slo: &slo };
+    visit.render(&SloPageWithLogins { page, login_only })
 }
 
 pub(super) async fn report(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {

@@ -39,9 +39,15 @@ impl QueuedResult {
     }
 }
 
-/// Returns whether the server fails the clients of one protocol era, although the probe succeeded.
-pub(super) fn has_broken_era(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Degraded { checks } if checks.contains(&CheckId::EraAnswered))
+/// Returns whether one protocol era or the login is broken, although the probe succeeded.
+pub(super) fn has_partial_fault(outcome: &Outcome) -> bool {
+    let faults = [
+        CheckId::EraAnswered,
+        CheckId::AuthPrm,
+        CheckId::AuthAs,
+        CheckId::AuthUniform,
+    ];
+    matches!(outcome, Outcome::Degraded { checks } if checks.iter().any(|it| faults.contains(it)))
 }
 
 /// A probe that the gate has not counted yet.

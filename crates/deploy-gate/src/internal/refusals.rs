@@ -1,4 +1,4 @@
-//! Measures how often a monitor's probes were refused, or found a broken era, before a deploy.
+//! Measures how often a monitor's probes were refused, or found a broken era or login, before a deploy.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,7 +7,7 @@ use api_types::gate_evidence::Decision;
 use model::Outcome;
 
 use super::history::History;
-use super::queue::{QueuedResult, has_broken_era};
+use super::queue::{QueuedResult, has_partial_fault};
 use super::unix_ms;
 use crate::statistics::Count;
 use crate::{MIN_BASELINE_PROBES, Ms};
@@ -23,8 +23,8 @@ pub struct UsualRefusals {
     /// When releases ran that no gate promoted. A second attempt must not inherit their refusals.
     skipped: Vec<Range<Ms>>,
     count: Count,
-    /// For the latest minutes with probes, those that found a broken era less those that did not.
-    broken_era: BTreeMap<Ms, i64>,
+    /// For the latest minutes with probes, those that found a broken era or login less those that did not.
+    partial_fault: BTreeMap<Ms, i64>,
 }
 
 impl UsualRefusals {
@@ -52,7 +52,7 @@ impl UsualRefusals {
         Self {
             skipped: skipped.collect(),
             count: Count::default(),
-            broken_era: BTreeMap::new(),
+            partial_fault: BTreeMap::new(),
         }
     }
 
@@ -77,17 +77,17 @@ impl UsualRefusals {
             && !self.skipped.iter().any(|period| period.contains(&started))
         {
             self.count.add(matches!(result, QueuedResult::Uncounted));
-            *self.broken_era.entry(started / 60_000).or_default() +=
-                if has_broken_era(outcome) { 1 } else { -1 };
-            if self.broken_era.len() > ERA_MINUTES {
-                self.broken_era.pop_first();
+            *self.partial_fault.entry(started / 60_000).or_default() +=
+                if has_partial_fault(outcome) { 1 } else { -1 };
+            if self.partial_fault.len() > ERA_MINUTES {
+                self.partial_fault.pop_first();
             }
         }
     }
 
-    /// Returns whether most of the latest probes found a broken era.
-    pub(super) fn had_broken_era(&self) -> bool {
-        self.broken_era.values().sum::<i64>() > 0
+    /// Returns whether most of the latest probes found a broken era or login.
+    pub(super) fn had_partial_fault(&self) -> bool {
+        self.partial_fault.values().sum::<i64>() > 0
     }
 
     /// Returns the share of refusals, or 0 if there are too few probes to excuse any.
@@ -121,7 +121,7 @@ mod tests {
                     },
                 );
             }
-            assert_eq!(usual.had_broken_era(), expected);
+            assert_eq!(usual.had_partial_fault(), expected);
         }
     }
 }

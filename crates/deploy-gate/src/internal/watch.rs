@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::history::History;
 use super::observation::{AgentState, Interruption, Observation};
-use super::queue::{QueuedProbe, QueuedResult, has_broken_era, take_ready};
+use super::queue::{QueuedProbe, QueuedResult, has_partial_fault, take_ready};
 use super::refusals::UsualRefusals;
 use super::{set_fleet, unix_ms};
 use crate::missing::{MAX_UPLOAD_WAIT, waiting_for};
@@ -35,12 +35,12 @@ pub struct Watch {
     baseline: Option<BTreeMap<String, Duration>>,
     /// Whether the gate has seen the contract without a breaking change.
     was_compatible: bool,
-    /// Whether one protocol era was already broken before the deploy, so that it does not count.
+    /// Whether one protocol era or the login was already broken before the deploy, so that it does not count.
+    #[serde(default, alias = "had_broken_era")]
+    had_partial_fault: bool,
+    /// Whether a probe has counted as failed because of that.
     #[serde(default)]
-    had_broken_era: bool,
-    /// Whether a probe has counted as failed because of a broken era.
-    #[serde(default)]
-    has_broken_era: bool,
+    has_partial_fault: bool,
     /// Probes that have arrived and are not counted yet, in the order of arrival.
     queue: Vec<QueuedProbe>,
     /// The highest ID of a marker when the gate started. Release 0.2.0 did not store it.
@@ -78,8 +78,8 @@ impl Watch {
             deployed_ms,
             baseline: None,
             was_compatible: false,
-            had_broken_era: false,
-            has_broken_era: false,
+            had_partial_fault: false,
+            has_partial_fault: false,
             queue: Vec::new(),
             known_marker: Some(history.deploys.iter().map(|it| it.id).max().unwrap_or(0)),
             versions: BTreeMap::new(),
@@ -101,7 +101,7 @@ impl Watch {
     pub fn set_baseline(&mut self, p95s: BTreeMap<String, Duration>, refusals: &UsualRefusals) {
         self.baseline = Some(p95s);
         self.core.usual_refusals = refusals.share();
-        self.had_broken_era = refusals.had_broken_era();
+        self.had_partial_fault = refusals.had_partial_fault();
     }
 
     /// Returns whether [`Self::tick`] needs the marker with this ID and time.
@@ -128,9 +128,9 @@ impl Watch {
         if started >= unix_ms(self.gate.started_at)
             && let Some(result) = QueuedResult::of(outcome, took)
         {
-            // The other era has just worked, which proves the agent's network as a self-test would.
-            let is_broken = has_broken_era(outcome) && !self.had_broken_era;
-            self.has_broken_era |= is_broken;
+            // The probe has just succeeded, which proves the agent's network as a self-test would.
+            let is_broken = has_partial_fault(outcome) && !self.had_partial_fault;
+            self.has_partial_fault |= is_broken;
             self.queue.push(QueuedProbe {
                 agent: agent.to_owned(),
                 seq,
@@ -185,8 +185,8 @@ impl Watch {
             self.core.advance(now);
         }
         self.update_gate();
-        if self.has_broken_era && self.gate.decision == Decision::Rollback {
-            self.gate.why += " Probes count as failed while the server fails the clients of one protocol era; `parallax probe` names them.";
+        if self.has_partial_fault && self.gate.decision == Decision::Rollback {
+            self.gate.why += " Probes count as failed while the server fails the clients of one protocol era, or its login check; `parallax monitor probe` shows which.";
         }
         if let Some(sentence) = awaited.filter(|_| self.gate.decision == Decision::Pending) {
             self.gate.evidence.missing = vec![sentence.clone()];

@@ -1,6 +1,6 @@
 //! The configuration files of MCP clients, and the `server.json` of the MCP registry.
 //!
-//! Only a server's URL and headers are imported. These files belong to other programs, so unknown
+//! A server's URL, headers and use of OAuth are imported. These files belong to other programs, so unknown
 //! fields are ignored, and an entry that cannot be imported does not affect the others.
 
 mod bridge;
@@ -59,6 +59,8 @@ struct Remote {
     headers: Vec<(String, String)>,
     /// The fields that may hold a credential or headers, and were not imported.
     omitted: Vec<String>,
+    /// Whether the entry says that its users log in with OAuth.
+    has_login: bool,
 }
 
 /// A server's name in the file, and its entry or the reason why it has none.
@@ -263,6 +265,10 @@ fn import((name, remote): Server) -> Import {
             fields: Map::from([
                 ("url".to_owned(), Node::Text(remote.url)),
                 ("headers".to_owned(), Node::Map(headers.collect())),
+                (
+                    "login_check".to_owned(),
+                    Node::Text(remote.has_login.to_string()),
+                ),
             ]),
         })
     });

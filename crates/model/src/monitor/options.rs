@@ -15,6 +15,10 @@ use serde_json::{Map, Value};
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MonitorOptions {
+    /// Whether probes check that a new user can begin a login. Without a credential, a 401 is then
+    /// the expected answer. Default: false.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub login_check: bool,
     /// Whether every refusal of a monitor that has worked is critical, including a rejected
     /// credential, a bot challenge and a rate limit. Default: false.
     #[serde(skip_serializing_if = "Not::not")]
@@ -23,7 +27,7 @@ pub struct MonitorOptions {
 
 impl MonitorOptions {
     /// The names of all fields.
-    pub const NAMES: &[&str] = &["page_on_refusal"];
+    pub const NAMES: &[&str] = &["login_check", "page_on_refusal"];
 
     /// Returns whether every field has its default.
     #[must_use]
@@ -37,6 +41,14 @@ impl MonitorOptions {
         let Ok(Value::Object(fields)) = serde_json::to_value(self) else {
             unreachable!("the options serialize to an object")
         };
+        fields
+    }
+
+    /// Like [`Self::written`], with only the fields that an agent must apply.
+    #[must_use]
+    pub fn for_probe(&self) -> Map<String, Value> {
+        let mut fields = self.written();
+        fields.retain(|name, _| super::usage::affects_result(name));
         fields
     }
 }

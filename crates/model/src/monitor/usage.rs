@@ -60,6 +60,7 @@ const FIELDS: &[(&str, Role, &[Usage])] = &[
     ("http", Probing, &[Exporter, Local]),
     ("alt_svc", Probing, &[Exporter, Local]),
     ("trace_context", Probing, &[]),
+    ("login_check", Probing, &[OnDemand, Local]),
     ("regions", Bookkeeping, &[OnDemand]),
     ("agent_labels", Bookkeeping, &[OnDemand]),
     ("max_requests_per_minute", Bookkeeping, &[Exporter]),

@@ -3,7 +3,7 @@
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind};
 use model::Reason;
-use model::internal::{next_step, phrase};
+use model::internal::{login, next_step, phrase};
 use model::verdict::Verdict;
 
 use super::Message;
@@ -158,6 +158,8 @@ impl<'a> Problem<'a> {
         let verdict = incident.evidence.as_ref().map(|it| &it.verdict);
         if verdict.is_some_and(|it| *it == Verdict::Regional) {
             steps.push(REGIONAL.to_owned());
+        } else if incident.scope.as_deref() == Some(login::SCOPE) {
+            steps.push(login::NEXT_STEP.to_owned());
         } else {
             steps.extend(advice.map(str::to_owned));
         }

@@ -99,6 +99,7 @@ const fn is_unnoticed(check: CheckId) -> bool {
         CheckId::ContractBaseline
             | CheckId::AuthExpiry
             | CheckId::AuthAddresses
+            | CheckId::AuthUniform
             | CheckId::NetCertExpiry
             | CheckId::HttpSize
     )

@@ -1,6 +1,7 @@
 //! The rules that turn a tally into a verdict, numbered in the order in which they are tried.
 //! Rules 1 and 1b, for outages, are in their own modules.
 
+use model::internal::login;
 use model::verdict::{Flag, Verdict};
 
 use super::ballot::Vote;
@@ -120,9 +121,21 @@ impl Evaluator {
         failing: Set,
     ) -> Finding {
         let cause = self.cause(level, failing);
+        // While the agents disagree, the scope stays.
+        let error = |(index, _)| self.ballots.votes(index).get(level)?.observation.error();
+        let errors = self.panel.members(failing).filter_map(error);
+        let mut logins = errors.map(|(step, reason)| login::is_failure(step, reason));
+        let is_login = match self.standing.scope.as_deref() {
+            Some(login::SCOPE) => logins.any(|it| it),
+            _ => cause.is_some() && logins.all(|it| it),
+        };
         Finding {
             verdict,
-            scope: Some(self.level_name(level)),
+            scope: Some(if is_login {
+                login::SCOPE.to_owned()
+            } else {
+                self.level_name(level)
+            }),
             reason: cause.map(|(_, reason)| reason.as_str().to_owned()),
             rule,
             level,

@@ -150,7 +150,10 @@ fn explain_outage(standing: &Standing) -> String {
     let count = standing.evidence.independent_failing;
     let (failing, error) = (witnesses(count), common_error(standing));
     let tool = tool(scope(standing));
-    let subject = subject(tool);
+    let subject = match scope(standing) {
+        model::internal::login::SCOPE => "The login".to_owned(),
+        _ => subject(tool),
+    };
     let protocol = tool.map_or("", |_| ", but the protocol works");
     if standing.evidence.rule == RULE_WEAK_OUTAGE {
         let agents = agent_names(&standing.evidence.failing);

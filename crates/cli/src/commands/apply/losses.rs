@@ -1,13 +1,11 @@
 //! Points out what a file would delete from a monitor although no file can bring it back.
 
-use std::io::IsTerminal as _;
-
 use api_types::apply::{AppliedMonitor, ApplyRequest};
 use model::monitor::FieldChange;
 
 use crate::api::Options;
 use crate::api::batch::{Change, Sender};
-use crate::style;
+use crate::prompt;
 use crate::table::text;
 
 /// Returns a warning for each stored secret or maintenance period that a change removes.
@@ -41,10 +39,7 @@ pub(super) fn describe(monitor: &AppliedMonitor) -> String {
 
 /// Asks a person at a terminal before anything is lost. Returns whether to go on.
 pub(super) async fn confirm(api: &Options, mut changes: &[Change]) -> bool {
-    if !std::io::stdin().is_terminal()
-        || !std::io::stderr().is_terminal()
-        || std::env::var_os("CI").is_some()
-    {
+    if !prompt::is_possible() {
         return true;
     }
     let mut options = ApplyRequest::default();
@@ -58,10 +53,5 @@ pub(super) async fn confirm(api: &Options, mut changes: &[Change]) -> bool {
         warnings.extend(sent.applied.iter().map(|it| describe(&it.monitor)));
         changes = changes.get(sent.applied.len()..).unwrap_or_default();
     }
-    if warnings.is_empty() {
-        return true;
-    }
-    style::eprint(&format!("{warnings}Apply anyway? [y/N] "));
-    let answer = std::io::stdin().lines().next();
-    matches!(answer, Some(Ok(answer)) if answer.trim().starts_with(['y', 'Y']))
+    warnings.is_empty() || prompt::confirm(&format!("{warnings}Apply anyway?"))
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use api_types::apply::ApplyRequest;
 use api_types::status::Status;
 use clap::Args;
+use model::internal::login::is_advertised;
 use model::verdict::Verdict;
 use model::{MonitorDefinition, MonitorId, Period, Report};
 use serde_json::{Value, json};
@@ -22,7 +23,7 @@ use crate::data_format::DataFormat;
 use crate::monitor_file::Variables;
 use crate::style::{self, Canvas, When};
 use crate::table::prose;
-use crate::{exit, human, output};
+use crate::{exit, human, output, prompt};
 
 /// Delay between two requests for the status.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -70,7 +71,7 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
     }
     args.probe.apply(&mut fields)?;
     args.settings.apply(&mut fields)?;
-    let (id, spec) = parse_fields(&fields, &Variables::default())?;
+    let (id, mut spec) = parse_fields(&fields, &Variables::default())?;
     if monitors::find(&args.api, id.as_str()).await?.is_some() {
         return Err(Error::Conflict(format!(
             "monitor {id} already exists; change it with `parallax monitor edit {id}`, or choose \
@@ -78,6 +79,9 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
         )));
     }
     let probe = probe(args, &spec).await?;
+    if probe.as_ref().is_some_and(is_advertised) && !spec.has_credential() {
+        spec.options.login_check = offer_login_check(&id);
+    }
     let is_paused = spec.is_paused();
     let change = Change {
         id: id.clone(),
@@ -138,6 +142,19 @@ async fn probe(args: &AddArgs, spec: &MonitorDefinition) -> Result<Option<Report
         );
     }
     Ok(Some(report))
+}
+
+/// Returns whether a person at a terminal accepts the check. Others learn how to turn it on.
+fn offer_login_check(id: &MonitorId) -> bool {
+    let is_accepted = prompt::is_possible()
+        && prompt::confirm("The server needs a login. Check that users can log in?");
+    if !is_accepted {
+        style::eprint(&format!(
+            "the server needs a login; to check that users can log in, run `parallax monitor edit \
+             {id} --login-check`\n"
+        ));
+    }
+    is_accepted
 }
 
 /// Returns whether the monitor runs but its agents have not reported enough for a verdict.

@@ -29,6 +29,9 @@ pub(super) struct ProbeOptions {
     /// File containing a bearer token, which is stored as a secret
     #[arg(long, value_name = "FILE", conflicts_with = "client_id")]
     bearer_file: Option<PathBuf>,
+    /// Check that a new user can begin a login. Without a credential, a 401 is then expected
+    #[arg(long, help_heading = "OAuth")]
+    login_check: bool,
     /// ID of an OAuth client, for which the coordinator obtains tokens
     #[arg(long, value_name = "ID", help_heading = "OAuth")]
     client_id: Option<String>,
@@ -135,6 +138,7 @@ impl ProbeOptions {
             ),
             ("calls", calls.collect()),
             ("expect.tools", json!(self.expect_tool)),
+            ("login_check", json!(self.login_check.then_some(true))),
             ("era", json!(self.era)),
             ("headers.Authorization", json!(bearer)),
             (

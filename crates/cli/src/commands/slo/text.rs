@@ -38,6 +38,13 @@ pub(super) fn status(checked: &CheckedSlo) -> String {
         row("Objective", objective(slo) + &latency.unwrap_or_default()),
         row("Monitors", monitors),
     ];
+    if !checked.login_only.is_empty() {
+        let names = join(&checked.login_only, ", ");
+        rows.push(row(
+            "Note",
+            format!("only the login was checked for {names}"),
+        ));
+    }
     let reason = checked.stale_reason.iter();
     rows.extend(reason.map(|it| row("Not current", text(it))));
     rows.extend(figure_rows(&slo.figures));

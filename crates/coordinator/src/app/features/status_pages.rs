@@ -20,6 +20,7 @@ pub(super) async fn build(
         access: parts.access.clone(),
         status: parts.monitors.status.clone(),
         maintenance: Arc::clone(&parts.monitors.maintenance.schedule),
+        assignments: Arc::clone(&parts.scheduling.assignments),
         incidents: Arc::clone(incidents),
     };
     let pages = StatusPages::load(sources, parts.config.public_url.clone()).await;

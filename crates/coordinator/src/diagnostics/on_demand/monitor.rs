@@ -9,7 +9,7 @@ use model::internal::Usage;
 use model::monitor::HttpVersions;
 use model::regional::{ALL_REGIONS, Absence, RegionalProbe};
 use model::{Monitor, MonitorDefinition, MonitorSpec};
-use rpc::v1;
+use rpc::internal::v1;
 
 use super::selection::{Availability, Candidate};
 use super::{AgentSelection, MAX_TIMEOUT, OVERHEAD, OnDemandError, OnDemandRunner, ProbeRequest};
@@ -41,7 +41,8 @@ impl OnDemandRunner {
     ) -> Result<Option<(RegionalProbe, Vec<String>)>, OnDemandError> {
         let monitor = run.monitor;
         let mut members = self.members().await?;
-        self.exclude_outdated(&monitor.spec, &mut members);
+        let definition = assignments.options.definition(monitor);
+        self.exclude_outdated(&definition, &mut members);
         // The agents of an earlier version may not be allowed to have this version's secrets.
         let assigned = assignments.is_current(monitor);
         let assigned = assigned.then(|| assignments.watchers(&monitor.id));
@@ -50,7 +51,7 @@ impl OnDemandRunner {
             return Ok(None);
         };
         let choices = selection.choose(&members).map_err(OnDemandError::Fields)?;
-        let (spec, mut notes) = reduce(&assignments.options.definition(monitor), run.may_write);
+        let (spec, mut notes) = reduce(&definition, run.may_write);
         let item = v1::ScheduleItem {
             monitor_id: monitor.id.to_string(),
             generation: monitor.generation,
@@ -80,18 +81,22 @@ impl OnDemandRunner {
 
     /// Makes the agents unavailable that would silently ignore a field, and so report a failure
     /// that the monitor does not have.
-    fn exclude_outdated(&self, spec: &MonitorSpec, members: &mut [Candidate]) {
+    pub(super) fn exclude_outdated(&self, spec: &MonitorDefinition, members: &mut [Candidate]) {
         let is_basic = spec.authorization.is_none()
             && spec.client_key.is_none()
             && spec.http == HttpVersions::Any;
-        for member in members.iter_mut().filter(|_| !is_basic) {
-            if matches!(member.availability, Availability::Ready(_))
-                && !self.commands.has_complete_on_demand(&member.location.agent)
-            {
+        let options = spec.options.for_probe();
+        for member in members {
+            let agent = &member.location.agent;
+            let is_able = (is_basic || self.commands.has_complete_on_demand(agent))
+                && options
+                    .keys()
+                    .all(|it| self.commands.knows_option(agent, it));
+            if matches!(member.availability, Availability::Ready(_)) && !is_able {
                 member.availability = Availability::Unavailable(
                     Absence::NotSupported,
-                    "runs a release that cannot use the monitor's `authorization`, `client_cert` \
-                     or `http` on demand; upgrade it",
+                    "runs a release that cannot use the monitor's `authorization`, `client_cert`, \
+                     `login_check` or `http` on demand; upgrade it",
                 );
             }
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::monitor::FieldError;
 use model::regional::{Absence, NoReport, RegionalProbe, RegionalResult};
 use model::{Monitor, MonitorSpec, Report, Step};
-use rpc::v1;
+use rpc::internal::v1;
 use store::{DynStore, StoreError};
 use tokio_util::sync::CancellationToken;
 
@@ -50,7 +50,8 @@ impl OnDemandRunner {
         key: &str,
         probe: &ProbeRequest,
     ) -> Result<RegionalProbe, OnDemandError> {
-        let members = self.members().await?;
+        let mut members = self.members().await?;
+        self.exclude_outdated(&probe.spec, &mut members);
         let choices = probe
             .selection
             .choose(&members)

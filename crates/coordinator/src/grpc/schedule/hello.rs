@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rpc::v1;
+use rpc::internal::v1;
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 
@@ -34,6 +34,13 @@ pub(super) fn record_address(state: &Arc<AppState>, agent: &str, certificate: &A
     });
 }
 
+/// Returns the monitor fields that an agent is too old to apply.
+pub(super) fn unsupported_fields(hello: &v1::WatchHello) -> Vec<&'static str> {
+    let mut fields = rpc::internal::unknown_options(hello);
+    fields.extend((!hello.shows_certificates).then_some("client_cert"));
+    fields
+}
+
 /// Records an agent's network and the settings that it reports when it opens a stream.
 pub(super) fn record_settings(
     state: &AppState,
@@ -48,7 +55,7 @@ pub(super) fn record_settings(
     let resolver = failure_domains::resolver(&hello.name_servers);
     let fleet = &state.agents.fleet;
     fleet.set_network(agent, network, resolver);
-    fleet.set_supports_client_certificates(agent, hello.shows_certificates);
+    fleet.set_unsupported_fields(agent, unsupported_fields(hello));
     let allow = metadata.get(rpc::ALLOW_METADATA);
     let allow = allow.and_then(|value| value.to_str().ok());
     let now = Instant::now().into_std();

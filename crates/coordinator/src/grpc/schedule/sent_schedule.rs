@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::MonitorId;
-use rpc::v1::ScheduleItem;
+use rpc::internal::v1::ScheduleItem;
 use store::{DynStore, StoreError};
 
 use crate::credentials::Credentials;
@@ -27,9 +27,9 @@ pub(super) struct SentSchedule<'a> {
     assigner: &'a Assigner,
     credentials: &'a Credentials,
     agent: &'a str,
-    /// Whether the agent can be sent monitors that use a client certificate. If it cannot, the
-    /// target would reject it, which would look like a fault of the target.
-    supports_client_certificates: bool,
+    /// The agent gets no monitor with one of these fields. Ignoring it would look like a fault of
+    /// the target.
+    unsupported_fields: Vec<&'static str>,
     pub(super) subscription: Subscription<'a>,
     /// The last monitor that the snapshot has visited.
     position: Option<MonitorId>,
@@ -44,14 +44,14 @@ impl<'a> SentSchedule<'a> {
         assigner: &'a Assigner,
         credentials: &'a Credentials,
         agent: &'a str,
-        supports_client_certificates: bool,
+        unsupported_fields: Vec<&'static str>,
     ) -> Self {
         Self {
             store: &assigner.store,
             assigner,
             credentials,
             agent,
-            supports_client_certificates,
+            unsupported_fields,
             subscription: assigner.assignments.subscribe(agent),
             position: None,
             disclosures: DisclosureLog::new(agent),
@@ -111,7 +111,10 @@ impl<'a> SentSchedule<'a> {
     }
 
     fn is_supported(&self, monitor: &Scheduled) -> bool {
-        self.supports_client_certificates || !monitor.definition.selector.needs_client_certificate
+        !monitor
+            .definition
+            .selector
+            .needs_any(&self.unsupported_fields)
     }
 
     /// Builds the items of `monitors` after storing what they need. A monitor that cannot be sent

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use model::monitor::FieldError;
 
 use super::{list, unwatched};
 use crate::fleet::regions::RegionFilter;
-use crate::scheduling::assignment::Members;
+use crate::scheduling::assignment::{Members, Selector};
 
 /// The Jaro-Winkler similarity from which a region is suggested.
 const MIN_SIMILARITY: f64 = 0.75;
@@ -15,7 +15,7 @@ const MIN_SIMILARITY: f64 = 0.75;
 /// Returns the warning about a monitor's selection of agents, if there is one. `has_agents` is
 /// whether any agent is assigned to the monitor.
 pub(crate) fn warning(
-    spec: &MonitorSpec,
+    spec: &MonitorDefinition,
     members: &Members,
     has_agents: bool,
 ) -> Option<FieldError> {
@@ -35,13 +35,10 @@ pub(crate) fn warning(
         return unknown.map(|cause| unwatched("/regions", &cause));
     }
     if members.selected_by(spec).next().is_some() {
-        // Without a client certificate, the assigner is about to assign these agents.
-        let cause = "it has a client certificate, and its agents are too old to present one; \
-                     upgrade them";
-        return spec
-            .client_key
-            .as_ref()
-            .map(|_| unwatched("/client_cert", cause));
+        // Without such a field, the assigner is about to assign these agents.
+        let field = Selector::of(spec).needs.into_iter().next()?;
+        let cause = format!("its agents are too old to apply `{field}`; upgrade them");
+        return Some(unwatched(&format!("/{field}"), &cause));
     }
     if spec.agent_labels.is_empty() {
         let cause = format!(
@@ -89,7 +86,7 @@ fn nearest<'a>(name: &str, known: &BTreeSet<&'a str>) -> Option<&'a str> {
 }
 
 /// Describes the labels that the monitor requires, and those that the agents in its regions have.
-fn missing_labels(spec: &MonitorSpec, filter: &RegionFilter, members: &Members) -> String {
+fn missing_labels(spec: &MonitorDefinition, filter: &RegionFilter, members: &Members) -> String {
     let pair =
         |(name, value): (&String, &String)| model::text::line(&format!("{name}={value}"), 48);
     let agents = members.locations.values();

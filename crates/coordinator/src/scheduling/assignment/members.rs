@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::MonitorSpec;
+use model::{MonitorDefinition, MonitorSpec};
 use schedule::{Candidate, Pool};
 use verdict::Witness;
 
@@ -15,17 +15,24 @@ use crate::identity::roster::Location;
 pub(crate) struct Selector {
     regions: Vec<String>,
     labels: BTreeMap<String, String>,
-    pub(crate) needs_client_certificate: bool,
+    /// The fields that are set, and that older agents cannot apply.
+    pub(crate) needs: Vec<String>,
 }
 
 impl Selector {
     /// Copies the fields from `spec`.
-    pub(crate) fn of(spec: &MonitorSpec) -> Self {
+    pub(crate) fn of(spec: &MonitorDefinition) -> Self {
+        let mut needs = Vec::from_iter(spec.options.for_probe().keys().cloned());
+        needs.extend(spec.client_key.as_ref().map(|_| "client_cert".to_owned()));
         Self {
             regions: spec.regions.clone(),
             labels: spec.agent_labels.clone(),
-            needs_client_certificate: spec.client_key.is_some(),
+            needs,
         }
+    }
+
+    pub(crate) fn needs_any(&self, fields: &[&str]) -> bool {
+        self.needs.iter().any(|it| fields.contains(&it.as_str()))
     }
 }
 
@@ -35,9 +42,9 @@ pub(crate) struct Members {
     pub(crate) locations: BTreeMap<String, Location>,
     /// Agents that are silent, quarantined or locked.
     pub(super) unavailable: BTreeSet<String>,
-    /// Agents that cannot present a client certificate. A target that requires one would reject
-    /// them, and an agent that cannot vote must not count towards the size of a majority.
-    pub(super) without_certificates: BTreeSet<String>,
+    /// The monitor fields that each older agent cannot apply. An agent that cannot vote on a monitor
+    /// must not count towards the size of its majority.
+    pub(super) unsupported_fields: BTreeMap<String, Vec<&'static str>>,
     /// The known failure domains of each agent, in addition to its region and provider.
     pub(super) domains: BTreeMap<String, FailureDomains>,
 }
@@ -54,9 +61,9 @@ impl Members {
     pub(super) fn pool(&self, selector: &Selector) -> Pool<'_> {
         let regions = RegionFilter::new(&selector.regions);
         let locations = self.locations.values().filter(|location| {
-            let lacks_certificate = selector.needs_client_certificate
-                && self.without_certificates.contains(&location.agent);
-            !lacks_certificate && is_eligible(&regions, &selector.labels, location)
+            let unsupported = self.unsupported_fields.get(&location.agent);
+            !unsupported.is_some_and(|it| selector.needs_any(it))
+                && is_eligible(&regions, &selector.labels, location)
         });
         let candidates = locations.map(|location| Candidate {
             agent: &location.agent,
@@ -130,11 +137,11 @@ mod tests {
                 .map(|agent| (agent.into(), location(agent)))
                 .into(),
             unavailable: BTreeSet::new(),
-            without_certificates: ["eu-1".into()].into(),
+            unsupported_fields: [("eu-1".into(), vec!["client_cert"])].into(),
             domains: BTreeMap::new(),
         };
-        let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
-        let assigned_count = |spec: &MonitorSpec| {
+        let mut spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
+        let assigned_count = |spec: &MonitorDefinition| {
             members
                 .pool(&Selector::of(spec))
                 .assign("docs", &[], 10)
@@ -160,7 +167,7 @@ mod tests {
             labels: labels(pairs),
         };
         let spec = |regions: &[&str], wanted: &[(&str, &str)]| {
-            let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+            let mut spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
             spec.regions = regions.iter().map(|&region| region.into()).collect();
             spec.agent_labels = labels(wanted);
             spec

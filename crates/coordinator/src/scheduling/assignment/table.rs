@@ -76,6 +76,14 @@ impl Assignments {
         self.lock().monitors.contains_key(monitor)
     }
 
+    /// Returns whether a monitor's probes end at the server's login.
+    pub(crate) fn checks_only_login(&self, monitor: &MonitorId) -> bool {
+        self.lock()
+            .monitors
+            .get(monitor)
+            .is_some_and(|it| it.definition.checks_only_login)
+    }
+
     /// Returns whether the schedules have this generation of a monitor.
     pub(crate) fn is_current(&self, monitor: &Monitor) -> bool {
         let index = self.lock();

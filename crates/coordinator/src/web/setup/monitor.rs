@@ -39,7 +39,7 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
     ];
     form.content.intro = "Settings that this form does not show stay as they are.";
     let mut values = Fields::default();
-    for name in ["url", "interval", "labels"] {
+    for name in ["url", "interval", "labels", "login_check"] {
         values.add(name, typed(&stored[name]));
     }
     for call in items(&stored["calls"]) {
@@ -117,6 +117,7 @@ async fn run(mut form: Form<'_>, name: Option<&str>, stored: &Value) -> Page {
     ];
     form.row(basics.into_iter().skip(usize::from(name.is_some())));
     credential::declare(&mut form, stored);
+    declare_login(&mut form);
     declare_calls(&mut form, stored);
     form.content.buttons.extend(
         form.visit
@@ -131,6 +132,12 @@ async fn run(mut form: Form<'_>, name: Option<&str>, stored: &Value) -> Page {
         }
     }
     form.show(failure).await
+}
+
+fn declare_login(form: &mut Form<'_>) {
+    let check = Input::Checks(options([("true", "Check the login")]));
+    let hint = "For a server with OAuth. Checks that a new user can begin a login, and needs no credential.";
+    form.row([field("login_check", "Login", check, hint)]);
 }
 
 fn declare_calls(form: &mut Form<'_>, stored: &Value) {
@@ -179,6 +186,10 @@ async fn submit(
         spec.insert("labels".to_owned(), form.labels()?);
     }
     spec.insert("calls".to_owned(), calls(form, stored)?.into());
+    spec.insert(
+        "login_check".to_owned(),
+        (form.get("login_check") == "true").into(),
+    );
     credential::apply(form, stored, &mut spec)?;
     let (generation, is_trial) = (
         name.map_or(0, |_| form.generation()),

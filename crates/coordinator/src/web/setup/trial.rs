@@ -1,7 +1,7 @@
 //! The trial probe of a monitor's form, and the tools that it finds.
 
 use api_types::probes::{MonitorProbe, RegionalProbe};
-use model::internal::{Usage, read_only_tools};
+use model::internal::{Usage, login, read_only_tools};
 use model::{Outcome, Reason, Report};
 use serde_json::{Map, Value, json};
 
@@ -31,6 +31,10 @@ pub(super) async fn run(
     );
     if reports().any(|it| it.outcome.reason() == Some(Reason::DnsBlockedAddr)) {
         let text = "Agents refuse private addresses and plain HTTP, so that a URL cannot reach into their networks. To watch this server, restart an agent with `--allow` and the server's IP address. For the local agent, give that option to the coordinator.";
+        form.content.warnings.push(text.to_owned());
+    }
+    if form.get("credential").is_empty() && reports().any(login::is_advertised) {
+        let text = "This server needs a login. Select \"Check the login\" to watch that users can log in, or add a credential to check its tools too.";
         form.content.warnings.push(text.to_owned());
     }
     let is_healthy = |it: &&Report| matches!(it.outcome, Outcome::Ok | Outcome::Degraded { .. });

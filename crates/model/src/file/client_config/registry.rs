@@ -85,6 +85,7 @@ fn remote(remote: &Node, placeholders: Placeholders<'_>) -> Result<Remote, Skip>
     }
     Ok(Remote {
         omitted: Vec::new(),
+        has_login: false,
         url,
         headers,
     })

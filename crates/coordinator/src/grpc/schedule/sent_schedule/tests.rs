@@ -88,7 +88,7 @@ impl Fixture {
     }
 
     fn stream<'a>(&'a self, agent: &'a str) -> SentSchedule<'a> {
-        SentSchedule::new(&self.assigner, &self.credentials, agent, true)
+        SentSchedule::new(&self.assigner, &self.credentials, agent, Vec::new())
     }
 }
 
@@ -210,7 +210,12 @@ async fn removes_monitor_that_gains_a_client_certificate_from_older_agents() {
     for name in ["open", "guarded"] {
         fixture.put(name, spec("https://a/mcp")).await;
     }
-    let mut older = SentSchedule::new(&fixture.assigner, &fixture.credentials, "eu-1", false);
+    let mut older = SentSchedule::new(
+        &fixture.assigner,
+        &fixture.credentials,
+        "eu-1",
+        vec!["client_cert"],
+    );
     let mut schedule = snapshot(&mut older).await;
     assert_eq!(schedule.len(), 2);
     let mut spec = spec("https://a/mcp");
@@ -222,6 +227,28 @@ async fn removes_monitor_that_gains_a_client_certificate_from_older_agents() {
     let newer = snapshot(&mut fixture.stream("eu-1")).await;
     let sent = newer["guarded"].probe.clone().unwrap().client_certificate;
     assert_eq!(sent.unwrap().key_pem, b"s3cret");
+}
+
+#[tokio::test]
+async fn an_agent_that_announces_no_options_gets_no_login_check() {
+    let fixture = Fixture::with_agents(&["eu-1"], 600).await;
+    for name in ["login_check", "page_on_refusal"] {
+        let options = serde_json::from_value(serde_json::json!({ name: true })).unwrap();
+        let name = name.replace('_', "-");
+        fixture
+            .assigner
+            .assignments
+            .options
+            .set(&name.parse().unwrap(), options);
+        fixture.put(&name, spec("https://a/mcp")).await;
+    }
+    let unknown = rpc::internal::unknown_options(&rpc::internal::v1::WatchHello::default());
+    let mut older = SentSchedule::new(&fixture.assigner, &fixture.credentials, "eu-1", unknown);
+    assert_eq!(
+        Vec::from_iter(snapshot(&mut older).await.keys()),
+        ["page-on-refusal"]
+    );
+    assert_eq!(snapshot(&mut fixture.stream("eu-1")).await.len(), 2);
 }
 
 #[tokio::test]

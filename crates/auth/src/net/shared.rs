@@ -1,0 +1,152 @@
+//! The responses that the login checks of one agent share.
+//!
+//! Many monitors have the same authorization server. Their checks take turns at each URL and reuse
+//! each other's responses, so that the server gets about the load of one monitor.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use dial::{AddressPolicy, Origin};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use model::Reason;
+use model::report::AuthStep;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
+use url::Url;
+
+use super::{Answer, Fault, Net, Outgoing};
+
+/// How long a response can support a success.
+const LIFETIME: Duration = Duration::from_secs(300);
+/// How long a response counts as new for a target that has not used it yet.
+const FRESH: Duration = Duration::from_secs(5);
+/// Further URLs and larger bodies are not shared, which bounds the memory that targets can take.
+const MAX_URLS: usize = 4096;
+const MAX_BODY_BYTES: usize = 16 << 10;
+
+/// A request, with everything that decides whether and how its URL is reached.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    url: Url,
+    wants_body: bool,
+    settings: u64,
+    is_target_origin: bool,
+    /// Only a private target may lead to a private address.
+    private_target: Option<IpAddr>,
+}
+
+struct Kept {
+    at: Instant,
+    answer: Result<Answer, Fault>,
+    /// The targets for which this is no longer new.
+    users: BTreeSet<Url>,
+}
+
+type Slot = Arc<tokio::sync::Mutex<Option<Kept>>>;
+
+#[derive(Default)]
+pub(crate) struct SharedResponses(Mutex<BTreeMap<Key, Slot>>);
+
+impl SharedResponses {
+    fn slot(&self, key: Key) -> Slot {
+        let mut slots = self.0.lock();
+        if let Some(slot) = slots.get(&key) {
+            return Arc::clone(slot);
+        }
+        let is_valid = |it: &Option<Kept>| it.as_ref().is_some_and(|it| it.at.elapsed() < LIFETIME);
+        slots.retain(|_, it| {
+            Arc::strong_count(it) > 1 || it.try_lock().is_ok_and(|it| is_valid(&it))
+        });
+        if slots.len() >= MAX_URLS {
+            return Slot::default();
+        }
+        Arc::clone(slots.entry(key).or_default())
+    }
+}
+
+/// How one check uses the shared responses.
+#[derive(Clone)]
+pub(crate) struct Sharing {
+    pub(crate) responses: Arc<SharedResponses>,
+    /// A hash of the monitor's network settings and timeouts.
+    pub(crate) settings: u64,
+    pub(crate) began: Instant,
+    /// Whether responses of any age within [`LIFETIME`] may be used.
+    pub(crate) accepts_old: bool,
+}
+
+impl Net {
+    /// Like [`Self::send`] for a request without a credential, whose response may be shared.
+    pub(crate) async fn get(
+        &mut self,
+        step: AuthStep,
+        outgoing: Outgoing,
+    ) -> Result<Answer, Fault> {
+        let Some(sharing) = self.sharing.clone() else {
+            return self.send(step, outgoing).await;
+        };
+        let is_private = |ip: &IpAddr| {
+            AddressPolicy::default()
+                .admit(*ip, 443, Origin::Remote)
+                .is_err()
+        };
+        let slot = sharing.responses.slot(Key {
+            url: outgoing.url.clone(),
+            wants_body: outgoing.wants_body,
+            settings: sharing.settings,
+            is_target_origin: self.is_target_origin(&outgoing.url),
+            private_target: self.home.address.filter(is_private),
+        });
+        let (began, target) = (Instant::now(), self.home.target.as_url().clone());
+        let Ok(mut slot) = timeout_at(self.deadline, slot.lock()).await else {
+            let answer = Err(Fault::new(Reason::HttpTimeoutHeaders, "timed out"));
+            self.record(step, outgoing.url, began, &answer);
+            return answer;
+        };
+        if let Some(kept) = &mut *slot {
+            let age = kept.at.elapsed();
+            if kept.at >= sharing.began
+                || sharing.accepts_old && age < LIFETIME
+                || age < FRESH && kept.users.insert(target.clone())
+            {
+                self.record(step, outgoing.url, began, &kept.answer);
+                return kept.answer.clone();
+            }
+        }
+        let answer = self.send(step, outgoing).await;
+        let is_large = answer
+            .as_ref()
+            .is_ok_and(|it| it.status == 200 && it.body.len() > MAX_BODY_BYTES);
+        // A request that this check's deadline cut short says nothing to the others.
+        *slot = (!is_large && Instant::now() < self.deadline).then(|| Kept {
+            at: Instant::now(),
+            answer: answer.clone().map(compact),
+            users: BTreeSet::from([target]),
+        });
+        answer
+    }
+}
+
+/// Reads enough of an error page to recognise a bot challenge. Its size must not hide its status.
+pub(super) async fn read_start(mut body: Incoming) -> Bytes {
+    let mut start = Vec::new();
+    while start.len() < MAX_BODY_BYTES
+        && let Some(Ok(frame)) = body.frame().await
+    {
+        start.extend(frame.into_data().unwrap_or_default());
+    }
+    start.into()
+}
+
+/// Shortens an error page, and releases the connection's buffer.
+fn compact(mut answer: Answer) -> Answer {
+    answer.body = answer.body[..answer.body.len().min(MAX_BODY_BYTES)]
+        .to_vec()
+        .into();
+    answer.session = None;
+    answer
+}

@@ -1,0 +1,241 @@
+//! Runs a probe with a login check, and adds the check's result to the report.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use auth::internal::{CheckedLogin, LoginCheck, LoginFailure};
+use dial::Dialer;
+use mcp::Findings;
+use model::internal::login::{is_challenge, is_failure};
+use model::report::StepReport;
+use model::{CheckId, Failure, Outcome, Phase, Reason, Report, Severity, Step};
+use tokio_util::sync::CancellationToken;
+
+use crate::access::{self, Access};
+use crate::clock::now;
+use crate::report::{self, Surveyed};
+use crate::{Job, driver, other_era, summary};
+
+const UNPROTECTED: &str = "the server is no longer protected: it answers without a credential. If that is intended, turn off login_check";
+
+/// Runs one probe like [`crate::survey`], with `login` if it is set. Also returns the response that
+/// failed it, without secrets.
+pub async fn survey_with_login(
+    dialer: &Dialer,
+    job: Job,
+    login: Option<&LoginCheck>,
+    cancel: &CancellationToken,
+) -> Surveyed {
+    let Some(login) = login else {
+        return driver::survey_with_response(dialer, job, cancel).await;
+    };
+    let deadline = now() + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
+    let run = Run {
+        dialer,
+        login,
+        deadline,
+        cancel,
+    };
+    if job.plan.has_credential || job.authorizer.is_some() {
+        Box::pin(run.with_credential(job)).await
+    } else {
+        Box::pin(run.without_credential(job)).await
+    }
+}
+
+struct Run<'a> {
+    dialer: &'a Dialer,
+    login: &'a LoginCheck,
+    deadline: Instant,
+    cancel: &'a CancellationToken,
+}
+
+impl Run<'_> {
+    /// The login decides the outcome.
+    async fn without_credential(&self, job: Job) -> Surveyed {
+        let severities = job.plan.severities.clone();
+        let ((mut survey, mut response), checked) = self.visit(job).await;
+        let report = &mut survey.report;
+        let findings = findings(report, checked.as_ref(), true);
+        if let Some(CheckedLogin { auth, failure, .. }) = checked {
+            for step in report
+                .steps
+                .iter_mut()
+                .filter(|it| it.http_status == Some(401))
+            {
+                (step.reason, step.failed_phase, step.detail) = (None, None, None);
+            }
+            // The 401 was the expected status.
+            report.checks.retain(|it| it.id != CheckId::HttpStatus);
+            (report.outcome, response) = (Outcome::Ok, None);
+            if let Some(failure) = failure {
+                fail(report, failure, auth.total_us);
+            }
+            report.auth = Some(auth);
+        }
+        add_checks(report, &findings, &severities);
+        (survey, response)
+    }
+
+    /// The monitor's own credential decides the outcome, and the login can only degrade it.
+    async fn with_credential(&self, job: Job) -> Surveyed {
+        let (mut survey, response) =
+            driver::survey_with_response(self.dialer, job.clone(), self.cancel).await;
+        if survey.report.outcome.reason().is_none() {
+            let left = self.deadline.saturating_duration_since(now());
+            let mut anonymous = other_era::reduced(&job, job.plan.era, left);
+            for name in job
+                .headers
+                .keys()
+                .filter(|it| model::header::is_credential(it.as_str()))
+            {
+                anonymous.headers.remove(name);
+            }
+            (anonymous.authorizer, anonymous.plan.has_credential) = (None, false);
+            anonymous.plan.known = survey.era;
+            let ((visit, _), checked) = self.visit(anonymous).await;
+            let findings = findings(&visit.report, checked.as_ref(), false);
+            add_checks(&mut survey.report, &findings, &job.plan.severities);
+        }
+        (survey, response)
+    }
+
+    /// Probes as a new user, and checks the login if the server asks for one.
+    async fn visit(&self, mut job: Job) -> (Surveyed, Option<CheckedLogin>) {
+        job.examines_walls = false;
+        let (mut probed, comparison) =
+            driver::collect(self.dialer, &job, Access::default(), self.cancel).await;
+        let challenges = probed.challenges.take().unwrap_or_default();
+        let mut surveyed = report::assemble(*probed, comparison);
+        let report = &mut surveyed.0.report;
+        if !is_challenge(&report.outcome) {
+            return (surveyed, None);
+        }
+        let home = access::home(&job, report.connection.as_ref(), Vec::new());
+        let left = self.deadline.saturating_duration_since(now());
+        let check = Box::pin(self.login.run(self.dialer, home, &challenges, left));
+        let checked = self.cancel.run_until_cancelled(check).await;
+        if checked.is_none() {
+            report.outcome = Outcome::Inconclusive {
+                reason: Reason::Cancelled,
+            };
+        }
+        (surveyed, checked)
+    }
+}
+
+/// The checks of a login, and the one that degrades the probe whatever its default severity.
+struct LoginFindings {
+    checks: Findings,
+    degrading: Option<CheckId>,
+}
+
+/// Evaluates a new user's `visit`. `is_decisive` is set if a failure becomes the probe's outcome.
+fn findings(visit: &Report, checked: Option<&CheckedLogin>, is_decisive: bool) -> LoginFindings {
+    // Gates ignore `auth.challenge`, so that a refusal of the agent rolls no release back.
+    let describe = |check: CheckId, reason: Reason, detail: &str| {
+        if is_failure(Step::Authorize, reason) {
+            (check, format!("new users cannot log in: {detail}"))
+        } else {
+            (
+                CheckId::AuthChallenge,
+                format!("the login could not be checked: {detail}"),
+            )
+        }
+    };
+    let violation = match (checked, visit.outcome.reason()) {
+        (Some(checked), _) => checked
+            .failure
+            .as_ref()
+            .map(|it| describe(it.check, it.reason, &it.detail)),
+        (None, None | Some(Reason::CheckViolated)) => {
+            Some((CheckId::AuthUniform, UNPROTECTED.to_owned()))
+        }
+        (None, Some(reason)) => (!is_decisive && reason != Reason::Cancelled).then(|| {
+            let error = model::internal::plain_summary(&visit.summary);
+            describe(
+                CheckId::AuthChallenge,
+                reason,
+                &format!("a request without a credential got no 401: {error}"),
+            )
+        }),
+    };
+    let mut checks = Findings::default();
+    if let Some((id, detail)) = &violation {
+        checks.violate(*id, Step::Authorize, detail);
+    }
+    if let Some(checked) = checked {
+        access::check_metadata(&checked.discovered, &mut checks);
+        for client in model::Client::ALL {
+            if let Some(it) = checked.prediction.failure(*client, None) {
+                checks.break_clients(&[*client], it.check, Step::Authorize, &it.cause);
+            }
+        }
+    }
+    LoginFindings {
+        checks,
+        degrading: violation.map(|it| it.0),
+    }
+}
+
+/// Ends a report with a failed step, so that a hanging login counts for all of its time.
+fn fail(report: &mut Report, failure: LoginFailure, total_us: u64) {
+    let (step, phase, reason) = (
+        Step::Authorize,
+        access::phase_of(failure.reason),
+        failure.reason,
+    );
+    report.outcome = Outcome::of_failure(Failure {
+        step,
+        phase,
+        reason,
+    });
+    report.total_us += total_us;
+    report.steps.push(StepReport {
+        step,
+        tool: None,
+        phases_us: BTreeMap::from([(phase, total_us)]),
+        total_us,
+        warm: false,
+        exchanges: 1,
+        // The status of a refusal would be taken for the target's.
+        http_status: failure.http_status.filter(|_| is_failure(step, reason)),
+        content_type: None,
+        rpc_code: None,
+        failed_phase: Some(phase),
+        reason: Some(reason),
+        detail: Some(failure.detail),
+    });
+}
+
+/// Adds the checks to a report, and updates its outcome and summary.
+fn add_checks(report: &mut Report, found: &LoginFindings, given: &BTreeMap<CheckId, Severity>) {
+    let mut severities = BTreeMap::from_iter(found.degrading.map(|id| (id, Severity::Degrade)));
+    severities.extend(given);
+    for (check, _) in found.checks.examined(&severities) {
+        match report.checks.iter_mut().find(|it| it.id == check.id) {
+            Some(known) if !check.passed => *known = check,
+            Some(_) => {}
+            None => report.checks.push(check),
+        }
+    }
+    report.checks.sort_by_key(|it| it.id);
+    let violated = |severity: Severity| -> Vec<CheckId> {
+        let checks = report
+            .checks
+            .iter()
+            .filter(|it| !it.passed && it.severity == severity);
+        checks.map(|it| it.id).collect()
+    };
+    let (fatal, checks) = (violated(Severity::Fail), violated(Severity::Degrade));
+    if report.outcome.reason().is_none() && !fatal.is_empty() {
+        report.outcome = Outcome::Failed(Failure {
+            step: Step::Authorize,
+            phase: Phase::Receive,
+            reason: Reason::CheckViolated,
+        });
+    } else if report.outcome.reason().is_none() && !checks.is_empty() {
+        report.outcome = Outcome::Degraded { checks };
+    }
+    report.summary = summary(report);
+}
