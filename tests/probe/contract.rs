@@ -219,8 +219,8 @@ async fn human_output_lists_changes_and_escapes_control_characters() {
     });
     let run = fixture.compare(&[]).await;
     assert_eq!(run.code, 1, "{}", run.stdout);
-    let expected = " X tools_list failed in receive: contract_drift: changed since the baseline: 2\n   \
-        security_relevant, 40 additive\n";
+    let expected = " X tools_list failed in receive: contract_drift: changed since the baseline: 1\n   \
+        breaking, 2 security_relevant, 40 additive\n";
     assert!(run.stdout.contains(expected), "{}", run.stdout);
     assert!(
         run.stdout.contains("~ security_relevant /instructions: "),
@@ -239,7 +239,7 @@ async fn human_output_lists_changes_and_escapes_control_characters() {
         run.stdout
     );
     assert!(
-        run.stdout.contains("and 22 more; see --output json"),
+        run.stdout.contains("and 23 more; see --output json"),
         "{}",
         run.stdout
     );

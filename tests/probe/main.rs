@@ -22,4 +22,5 @@ mod proxy;
 mod real_servers;
 mod sequence;
 mod tls;
+mod tool_review;
 mod trace;

@@ -101,7 +101,14 @@ fn probes() -> usize {
 /// counts.
 async fn check(server: &RealServer, expected: Expected) -> Report {
     let recorder = Recorder::start(LOOPBACK, server.address()).await.unwrap();
-    check_through(&recorder, &expected).await
+    let report = check_through(&recorder, &expected).await;
+    let token = format!(
+        "Authorization: Bearer {}",
+        expected.token.unwrap_or("unused")
+    );
+    let found = crate::tool_review::probe(&report.url.to_string(), &["-H", &token]).await;
+    assert_eq!(found["tool_review"]["findings"], json!([]), "{found:#}");
+    report
 }
 
 async fn check_through(recorder: &Recorder, expected: &Expected) -> Report {
@@ -309,5 +316,45 @@ async fn python_sdk_with_bearer_authentication() {
         expected.token = Some("letmein");
         let recorder = Recorder::start(LOOPBACK, address).await.unwrap();
         check_through(&recorder, &expected).await;
+    }
+}
+
+#[tokio::test]
+async fn python_sdk_serves_a_resource_and_a_prompt_in_both_eras() {
+    let Some(real) = installed() else { return };
+    let mut command = python(&real);
+    command.arg(fixture("python_server.py"));
+    let server = RealServer::start(command, &["{port}"]);
+    let (url, prompt) = (
+        format!("http://{}/mcp", server.address()),
+        r#"summarize={"topic":"x"}"#,
+    );
+    for era in ["modern", "legacy"] {
+        for (uri, prompt, words) in [
+            ("note://greeting", prompt, "healthy"),
+            ("note://absent", prompt, "resources/read note://absent"),
+            ("note://greeting", "summarize", "prompts/get summarize"),
+        ] {
+            let flags = [
+                "--era",
+                era,
+                "--list",
+                "prompts",
+                "--read-resource",
+                uri,
+                "--get-prompt",
+                prompt,
+            ];
+            let report = crate::tool_review::probe(&url, &flags).await;
+            assert!(
+                report["summary"].as_str().unwrap().contains(words),
+                "{report:#}"
+            );
+            assert_eq!(
+                report["lists"]["prompts"] == 1,
+                words == "healthy",
+                "{report:#}"
+            );
+        }
     }
 }

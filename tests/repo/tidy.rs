@@ -14,6 +14,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("api-types", &["model", "resource"]),
     ("mcp", &["model"]),
     ("contract", &["model"]),
+    ("tokens", &[]),
     ("delivery", &["model"]),
     ("schedule", &["model"]),
     ("verdict", &["model"]),
@@ -102,6 +103,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "dial",
             "auth",
             "contract",
+            "tokens",
             "schedule",
             "window",
             "delivery",
@@ -140,6 +142,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "mcp",
             "probe",
             "contract",
+            "tokens",
             "dial",
             "listen",
             "auth",
@@ -154,7 +157,8 @@ const IMPORTS: &[(&str, &[&str])] = &[
 ];
 
 /// The sans-IO crates. They may not depend on a library that does IO, sleeps or generates randomness.
-const CORES: [&str; 15] = [
+const CORES: [&str; 16] = [
+    "tokens",
     "alerting",
     "resource",
     "model",

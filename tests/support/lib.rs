@@ -175,7 +175,7 @@ impl Probe {
             Box::pin(probe::internal::survey_both_eras(
                 dialer,
                 job,
-                None,
+                &Default::default(),
                 &self.cancel,
             ))
             .await

@@ -96,7 +96,8 @@ impl Item {
     pub(crate) fn confirmation(&self, with_calls: bool) -> Plan {
         let mut plan = self.plan();
         // Some servers ask for a login only when a tool is called.
-        let with_calls = with_calls || self.spec.template.login.is_some() && !plan.has_credential;
+        let with_calls =
+            with_calls || self.spec.template.extras.login.is_some() && !plan.has_credential;
         let mut repeatable = self.spec.repeatable.iter();
         plan.calls
             .retain(|_| with_calls && repeatable.next().is_some_and(|repeatable| *repeatable));

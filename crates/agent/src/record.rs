@@ -201,7 +201,9 @@ pub(crate) fn latencies(monitor: &str, report: &Report) -> Vec<(Series, u64)> {
         for (phase, us) in &step.phases_us {
             all.push((series(Some(step.step), Some(*phase), step.warm), *us));
         }
-        if step.step.method().is_some() {
+        // The series is labelled with the step's own method, which a read does not use.
+        let is_read = step.tool.is_some() && step.step != Step::ToolsCall;
+        if step.step.method().is_some() && !is_read {
             let exchange = [Phase::Send, Phase::Wait, Phase::Receive];
             let phases = exchange
                 .iter()

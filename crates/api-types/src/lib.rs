@@ -46,6 +46,7 @@ pub mod probes;
 mod problem;
 pub mod recipients;
 pub mod resources;
+mod reviews;
 pub mod sessions;
 pub mod slos;
 pub mod status;
@@ -59,6 +60,7 @@ pub mod transitions;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::closure::is_closed_without_recovery;
+    pub use crate::reviews::ReviewedContract;
 }
 
 pub use lenient::Lenient;

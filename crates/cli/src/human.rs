@@ -8,7 +8,7 @@ mod network;
 mod waterfall;
 
 pub(crate) use drift::changes;
-use model::internal::login;
+use model::internal::{ToolReview, login};
 use model::report::CheckReport;
 use model::{Outcome, Report, Severity, Step, Transport};
 
@@ -18,6 +18,15 @@ use crate::style::{Canvas, Tone};
 
 /// Renders a report. The text ends with a newline.
 pub(crate) fn render(report: &Report, canvas: Canvas) -> String {
+    render_reviewed(report, None, canvas)
+}
+
+/// Like [`render`], with the review of the report's tool list.
+pub(crate) fn render_reviewed(
+    report: &Report,
+    review: Option<&ToolReview>,
+    canvas: Canvas,
+) -> String {
     let mut out = header(report, canvas);
     out.push_str(&proxy(report, canvas));
     out.push_str(&network::overrides(report, canvas));
@@ -33,7 +42,12 @@ pub(crate) fn render(report: &Report, canvas: Canvas) -> String {
         }
     }
     out.push_str(&drift::render(report, canvas));
-    out.push_str(&clients(report, canvas));
+    out.extend(review.map(|it| tool_review(it, canvas)));
+    out.push_str(&hanging(
+        " clients: ",
+        &clients_line(report, review),
+        canvas,
+    ));
     out.push_str(&conclusion(report, canvas));
     out
 }
@@ -41,6 +55,21 @@ pub(crate) fn render(report: &Report, canvas: Canvas) -> String {
 /// Renders the line that states which client families would work with the server.
 pub(crate) fn clients(report: &Report, canvas: Canvas) -> String {
     hanging(" clients: ", &report.clients_line(), canvas)
+}
+
+/// Returns the state of the SDK clients, and the applications with a known problem.
+pub(crate) fn clients_line(report: &Report, review: Option<&ToolReview>) -> String {
+    let affected = review.and_then(ToolReview::affected);
+    report.clients_line() + &affected.map(|it| format!("; {it}")).unwrap_or_default()
+}
+
+/// Renders the findings and the size of a tool list.
+pub(crate) fn tool_review(review: &ToolReview, canvas: Canvas) -> String {
+    let findings = review
+        .findings
+        .iter()
+        .map(|it| flagged(it.severity, &it.rule, &it.sentence(5), &it.source, canvas));
+    String::from_iter(findings) + &hanging("   tools: ", &review.summary(), canvas)
 }
 
 fn header(report: &Report, canvas: Canvas) -> String {
@@ -133,16 +162,23 @@ fn wrapped_url(report: &Report, canvas: Canvas) -> String {
 }
 
 fn violation(check: &CheckReport, canvas: Canvas) -> String {
-    let tone = match check.severity {
+    let detail = check.detail.as_deref().unwrap_or_default();
+    flagged(
+        check.severity,
+        check.id.as_str(),
+        detail,
+        &check.source,
+        canvas,
+    )
+}
+
+fn flagged(severity: Severity, id: &str, detail: &str, source: &str, canvas: Canvas) -> String {
+    let tone = match severity {
         Severity::Fail => Tone::Bad,
         Severity::Degrade => Tone::Warn,
         Severity::Note => Tone::Dim,
     };
-    let detail = check.detail.as_deref().unwrap_or_default();
-    let text = format!(
-        "{} {}: {detail} [{}]",
-        check.severity, check.id, check.source
-    );
+    let text = format!("{severity} {id}: {detail} [{source}]");
     wrap(&text, canvas.width.saturating_sub(5), |n, line| {
         let lead = if n == 0 { " ! " } else { "     " };
         format!("{lead}{}\n", canvas.paint(tone, line))

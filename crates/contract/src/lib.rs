@@ -26,9 +26,16 @@ mod compression;
 mod diff;
 pub mod limits;
 mod lock;
+mod review;
 mod schema;
 mod surface;
 mod tracker;
+
+/// Internal to Parallax. These items can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::review::{add_growth, diff_with_findings, review, rule_id, with_requirements};
+}
 
 pub use compression::{Unpackable, digest_of, fingerprint_of};
 pub use diff::diff;

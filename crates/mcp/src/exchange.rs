@@ -65,7 +65,7 @@ impl Request {
         };
         read_only_steps
             .iter()
-            .any(|step| step.method() == Some(method))
+            .any(|step| [step.method(), step.method_for_item()].contains(&Some(method)))
     }
 }
 

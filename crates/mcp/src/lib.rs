@@ -51,6 +51,7 @@ pub mod internal {
     pub use crate::negotiate::LISTS_BOTH_ERAS;
     pub use crate::sequence::depth::{Depth, set_depth};
     pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};
+    pub use crate::sequence::reads::{Read, set_reads};
 }
 
 pub use era_cache::{EraCache, EraRecord};

@@ -46,11 +46,12 @@ impl ProtocolState {
         id: Option<i64>,
         mut params: Map<String, Value>,
     ) -> Request {
-        let method = step.method().unwrap_or_default();
-        let name = params
-            .get("name")
-            .and_then(Value::as_str)
-            .map(header::encode);
+        let name = params.get("name").or_else(|| params.get("uri"));
+        let name = name.and_then(Value::as_str).map(header::encode);
+        let method = name
+            .as_ref()
+            .map_or(step.method(), |_| step.method_for_item());
+        let method = method.unwrap_or_default();
         if self.era == Era::Modern {
             let mut meta = self.meta();
             if let (Value::Object(all), Some(Value::Object(own))) =

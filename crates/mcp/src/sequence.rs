@@ -16,6 +16,7 @@ mod input;
 mod listener;
 mod origins;
 mod outcome;
+pub(crate) mod reads;
 mod redirect;
 mod rejections;
 mod replies;
@@ -85,6 +86,9 @@ pub struct Sequence {
     trials: VecDeque<strict::Trial>,
     /// Whether to skip all trials, after a rate limit, the total timeout or a rejected `ping`.
     skips_trials: bool,
+    /// The resources and prompts to fetch.
+    reads: Vec<reads::Read>,
+    reads_done: usize,
     server_requests: usize,
     /// Exchanges outside any step: responses to server requests, and cancellation notifications.
     /// Each is dropped as soon as its response head arrives.
@@ -153,6 +157,8 @@ impl Sequence {
             captured: BTreeMap::new(),
             trials: VecDeque::new(),
             skips_trials: false,
+            reads: Vec::new(),
+            reads_done: 0,
             server_requests: 0,
             side_exchanges: BTreeMap::new(),
             open_sessions: Vec::new(),

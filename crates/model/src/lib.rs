@@ -54,6 +54,7 @@ mod setup;
 pub mod step;
 pub mod target;
 pub mod text;
+mod tool_review;
 pub mod trace;
 pub mod trace_context;
 pub mod verdict;
@@ -80,6 +81,7 @@ pub mod internal {
     pub use crate::monitor::usage::{Usage, affects_result};
     pub use crate::refusal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
     pub use crate::setup::{agent_command, name_read_only_tools, read_only_tools, read_yaml_spec};
+    pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
     pub use crate::words::{
         change, changed_tools, changes, class_name, failure, hosted, next_step, phrase,
         phrase_of_code, plain_summary, read_summary, region_name, verdict_name, with_status,
@@ -99,4 +101,5 @@ pub use report::Report;
 pub use route::ConnectTo;
 pub use step::{ListKind, Phase, Step};
 pub use target::TargetUrl;
+pub use tool_review::Application;
 pub use trace_context::TraceId;

@@ -39,7 +39,7 @@ pub use diff::FieldChange;
 pub use gate::{ErrorRateSpec, GateSpec, HistoryCheckSpec, PromqlSpec, ThresholdSpec};
 pub use id::{LANES, MonitorId, MonitorIdError};
 pub use maintenance::{LONGEST_MAINTENANCE, WindowSpec, length_problem, reason_problem};
-pub use options::MonitorOptions;
+pub use options::{MonitorOptions, PromptSpec};
 pub use policy::{OutageRule, PolicySpec, Preset};
 pub use secret::Secret;
 pub use stored_secrets::restore_secrets;

@@ -42,6 +42,18 @@ crate::closed_words! {
 }
 
 impl Step {
+    /// Returns the JSON-RPC method of this step if its report names a tool, a resource or a prompt.
+    #[must_use]
+    pub const fn method_for_item(self) -> Option<&'static str> {
+        if matches!(self, Self::ResourcesList) {
+            Some("resources/read")
+        } else if matches!(self, Self::PromptsList) {
+            Some("prompts/get")
+        } else {
+            self.method()
+        }
+    }
+
     /// Returns the JSON-RPC method of this step, or `None` if it has no fixed method.
     #[must_use]
     pub const fn method(self) -> Option<&'static str> {

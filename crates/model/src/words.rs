@@ -44,6 +44,8 @@ pub fn failure(reason: Reason, http_status: Option<u16>, step: Option<Step>) -> 
         Some(_) if matches!(reason.class(), crate::Class::Network | crate::Class::Tool) => {
             return phrase;
         }
+        Some(Step::ResourcesList) => "a request for resources",
+        Some(Step::PromptsList) => "a request for prompts",
         Some(Step::Stream) => "opening the event stream",
         Some(Step::Origin) => "the Origin check",
         Some(Step::Strict) => "a deliberately invalid request",

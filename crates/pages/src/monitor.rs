@@ -16,6 +16,7 @@ use api_types::status::Status;
 use api_types::transitions::Transition;
 use askama::Template;
 use model::MonitorDefinition;
+use model::internal::ToolReview;
 use model::verdict::Flag;
 
 use crate::charts::{Chart, Histogram, RegionHistory};
@@ -136,6 +137,8 @@ pub struct MonitorView<'a> {
     pub probes: Option<Probes<'a>>,
     /// Who would be told of an outage.
     pub recipients: Option<&'a Recipients>,
+    /// The reviews of the tool lists that agents see.
+    pub reviews: &'a [&'a ToolReview],
 }
 
 impl<'a> std::ops::Deref for MonitorView<'a> {
@@ -175,6 +178,7 @@ impl MonitorPage<'_> {
             regions: &[],
             probes: None,
             recipients: None,
+            reviews: &[],
         }
     }
 

@@ -51,7 +51,7 @@ pub(crate) async fn probe_each(
             let (job, endpoint) = (single_address_job(job), endpoint.clone().pinned(ip));
             probes.spawn(async move {
                 let sequence =
-                    driver::run_sequence(&dialer, &job, Some(endpoint.clone()), None, &cancel);
+                    driver::run_sequence(&dialer, &job, &[], Some(endpoint.clone()), None, &cancel);
                 let probed = sequence.await;
                 let challenges = probed.challenges.clone().unwrap_or_default();
                 let report = report::assemble(*probed, None).0.report;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use auth::Authorizer;
 use dial::{Dialer, Endpoint};
 use http::header::USER_AGENT;
-use mcp::internal::Depth;
+use mcp::internal::{Depth, Read};
 use mcp::{EraRecord, Sequence};
 use model::internal::response::Captured;
 use model::report::AuthStep;
@@ -44,26 +44,30 @@ pub async fn run(
 
 /// Runs one probe like [`run`], and also returns the tool list.
 pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Survey {
-    survey_with_response(dialer, job, cancel).await.0
+    survey_with_response(dialer, job, &[], cancel).await.0
 }
 
 /// Runs one probe like [`survey`], and also returns the response that failed it, without secrets.
 pub(crate) async fn survey_with_response(
     dialer: &Dialer,
     job: Job,
+    reads: &[Read],
     cancel: &CancellationToken,
 ) -> (Survey, Option<Captured>) {
     // The futures of optional work are boxed in this module. Every probe would otherwise allocate
     // and copy the space that they need.
     match job.authorizer.clone() {
-        None => attempt(dialer, &job, Access::default(), cancel).await,
-        Some(authorizer) => Box::pin(survey_with_token(dialer, job, &authorizer, cancel)).await,
+        None => attempt(dialer, &job, reads, Access::default(), cancel).await,
+        Some(authorizer) => {
+            Box::pin(survey_with_token(dialer, job, reads, &authorizer, cancel)).await
+        }
     }
 }
 
 async fn survey_with_token(
     dialer: &Dialer,
     mut job: Job,
+    reads: &[Read],
     authorizer: &Authorizer,
     cancel: &CancellationToken,
 ) -> Surveyed {
@@ -77,7 +81,7 @@ async fn survey_with_token(
         }
     };
     let may_be_stale = access.may_be_stale;
-    let survey = attempt(dialer, &job, access, cancel).await;
+    let survey = attempt(dialer, &job, reads, access, cancel).await;
     if !(may_be_stale && is_token_rejected(&survey.0.report)) {
         return survey;
     }
@@ -85,7 +89,7 @@ async fn survey_with_token(
     authorizer.reject();
     let mut job = original_job;
     match authorize(dialer, &mut job, authorizer, cancel).await {
-        Ok(access) => attempt(dialer, &job, access, cancel).await,
+        Ok(access) => attempt(dialer, &job, reads, access, cancel).await,
         Err(ended) => report::without_token(job, ended),
     }
 }
@@ -110,7 +114,7 @@ async fn site_outage(
     }
     let mut job = job.clone();
     job.plan.calls.clear();
-    let survey = attempt(dialer, &job, Access::default(), cancel).await;
+    let survey = attempt(dialer, &job, &[], Access::default(), cancel).await;
     (survey.0.report.outcome.reason() == Some(Reason::Client4xx)).then_some(survey)
 }
 
@@ -143,10 +147,11 @@ fn is_token_rejected(report: &Report) -> bool {
 async fn attempt(
     dialer: &Dialer,
     job: &Job,
+    reads: &[Read],
     access: Access,
     cancel: &CancellationToken,
 ) -> Surveyed {
-    let (probed, comparison) = collect(dialer, job, access, cancel).await;
+    let (probed, comparison) = collect(dialer, job, reads, access, cancel).await;
     report::assemble(*probed, comparison)
 }
 
@@ -154,6 +159,7 @@ async fn attempt(
 pub(crate) async fn collect(
     dialer: &Dialer,
     job: &Job,
+    reads: &[Read],
     access: Access,
     cancel: &CancellationToken,
 ) -> (Box<Probed>, Option<addresses::Comparison>) {
@@ -163,7 +169,7 @@ pub(crate) async fn collect(
     let has_extra_probes = (job.network.alt_svc && HAS_HTTP3) || job.network.all_addresses;
     let direct = direct.filter(|_| has_extra_probes).cloned();
     let began = now();
-    let mut probed = Box::pin(run_sequence(dialer, job, endpoint, None, cancel)).await;
+    let mut probed = Box::pin(run_sequence(dialer, job, reads, endpoint, None, cancel)).await;
     let mut comparison = None;
     match &direct {
         Some(endpoint) if job.network.alt_svc && HAS_HTTP3 => {
@@ -230,7 +236,15 @@ pub(crate) async fn run_check(
             .ok()?;
     }
     let endpoint = endpoint(&job, &job.plan.url);
-    let probed = Box::pin(run_sequence(dialer, &job, endpoint, Some(depth), cancel)).await;
+    let probed = Box::pin(run_sequence(
+        dialer,
+        &job,
+        &[],
+        endpoint,
+        Some(depth),
+        cancel,
+    ))
+    .await;
     Some(report::assemble(*probed, None).0.report)
 }
 
@@ -238,6 +252,7 @@ pub(crate) async fn run_check(
 pub(crate) async fn run_sequence(
     dialer: &Dialer,
     job: &Job,
+    reads: &[Read],
     endpoint: Option<Endpoint>,
     check: Option<Depth>,
     cancel: &CancellationToken,
@@ -254,6 +269,7 @@ pub(crate) async fn run_sequence(
         .or_insert_with(|| job.contact.user_agent());
     let mut sequence = Box::new(Sequence::new(plan.clone(), started));
     mcp::internal::set_depth(&mut sequence, check.unwrap_or(Depth::Standard));
+    mcp::internal::set_reads(&mut sequence, reads);
     let mut facts = Facts::default();
     let mut elapsed = Duration::ZERO;
     let mut received_bytes = 0;

@@ -48,6 +48,7 @@ pub(crate) async fn probe(
     let second = Box::pin(driver::run_sequence(
         &dialer,
         &job,
+        &[],
         Some(endpoint),
         None,
         cancel,

@@ -3,14 +3,25 @@
 use std::sync::Arc;
 
 use auth::Authorizer;
+use auth::internal::LoginCheck;
 use dial::{Alpn, Origin, Proxy};
 use http::HeaderMap;
 use mcp::Plan;
+use mcp::internal::Read;
 use model::expect::HealthSpec;
 
 use crate::network::Network;
 
 use crate::contact::Contact;
+
+/// The parts of a probe that a [`Job`] cannot hold.
+#[derive(Debug, Clone, Default)]
+pub struct Extras {
+    /// The login check.
+    pub login: Option<LoginCheck>,
+    /// The resources and prompts to fetch.
+    pub reads: Vec<Read>,
+}
 
 /// A probe to run.
 #[derive(Debug, Clone)]

@@ -47,7 +47,8 @@ mod unauthenticated;
 pub mod internal {
     pub use auth::internal::{LoginCheck, LoginMemory};
 
-    pub use crate::login::survey_with_login;
+    pub use crate::job::Extras;
+    pub use crate::login::survey_with_extras;
     pub use crate::other_era::{OtherEra, check_other_era, survey_both_eras};
     pub use crate::template::{Template, TemplateError};
 }

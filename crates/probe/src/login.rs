@@ -6,6 +6,7 @@ use std::time::Instant;
 use auth::internal::{CheckedLogin, LoginCheck, LoginFailure};
 use dial::Dialer;
 use mcp::Findings;
+use mcp::internal::Read;
 use model::internal::login::{is_challenge, is_failure};
 use model::report::StepReport;
 use model::{CheckId, Failure, Outcome, Phase, Reason, Report, Severity, Step};
@@ -13,26 +14,29 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::{self, Access};
 use crate::clock::now;
+use crate::job::Extras;
 use crate::report::{self, Surveyed};
 use crate::{Job, driver, other_era, summary};
 
 const UNPROTECTED: &str = "the server is no longer protected: it answers without a credential. If that is intended, turn off login_check";
 
-/// Runs one probe like [`crate::survey`], with `login` if it is set. Also returns the response that
+/// Runs one probe like [`crate::survey`], with its `extras`. Also returns the response that
 /// failed it, without secrets.
-pub async fn survey_with_login(
+pub async fn survey_with_extras(
     dialer: &Dialer,
     job: Job,
-    login: Option<&LoginCheck>,
+    extras: &Extras,
     cancel: &CancellationToken,
 ) -> Surveyed {
-    let Some(login) = login else {
-        return driver::survey_with_response(dialer, job, cancel).await;
+    let reads = &extras.reads;
+    let Some(login) = &extras.login else {
+        return driver::survey_with_response(dialer, job, reads, cancel).await;
     };
     let deadline = now() + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
     let run = Run {
         dialer,
         login,
+        reads,
         deadline,
         cancel,
     };
@@ -46,6 +50,7 @@ pub async fn survey_with_login(
 struct Run<'a> {
     dialer: &'a Dialer,
     login: &'a LoginCheck,
+    reads: &'a [Read],
     deadline: Instant,
     cancel: &'a CancellationToken,
 }
@@ -80,7 +85,7 @@ impl Run<'_> {
     /// The monitor's own credential decides the outcome, and the login can only degrade it.
     async fn with_credential(&self, job: Job) -> Surveyed {
         let (mut survey, response) =
-            driver::survey_with_response(self.dialer, job.clone(), self.cancel).await;
+            driver::survey_with_response(self.dialer, job.clone(), self.reads, self.cancel).await;
         if survey.report.outcome.reason().is_none() {
             let left = self.deadline.saturating_duration_since(now());
             let mut anonymous = other_era::reduced(&job, job.plan.era, left);
@@ -103,8 +108,14 @@ impl Run<'_> {
     /// Probes as a new user, and checks the login if the server asks for one.
     async fn visit(&self, mut job: Job) -> (Surveyed, Option<CheckedLogin>) {
         job.examines_walls = false;
-        let (mut probed, comparison) =
-            driver::collect(self.dialer, &job, Access::default(), self.cancel).await;
+        let (mut probed, comparison) = driver::collect(
+            self.dialer,
+            &job,
+            self.reads,
+            Access::default(),
+            self.cancel,
+        )
+        .await;
         let challenges = probed.challenges.take().unwrap_or_default();
         let mut surveyed = report::assemble(*probed, comparison);
         let report = &mut surveyed.0.report;

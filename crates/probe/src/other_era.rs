@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use auth::internal::LoginCheck;
 use dial::Dialer;
 use mcp::Plan;
 use mcp::internal::Depth;
@@ -21,7 +20,8 @@ use model::{
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
-use crate::login::survey_with_login;
+use crate::job::Extras;
+use crate::login::survey_with_extras;
 use crate::report::Survey;
 use crate::{Job, driver};
 
@@ -101,11 +101,11 @@ impl OtherEra {
 pub async fn survey_both_eras(
     dialer: &Dialer,
     job: Job,
-    login: Option<&LoginCheck>,
+    extras: &Extras,
     cancel: &CancellationToken,
 ) -> Survey {
     let began = now();
-    let (mut survey, _) = survey_with_login(dialer, job.clone(), login, cancel).await;
+    let (mut survey, _) = survey_with_extras(dialer, job.clone(), extras, cancel).await;
     let report = &mut survey.report;
     // A list that fails in the modern era may still reach the clients of the other.
     let has_bad_list = matches!(report.outcome, Outcome::Failed(it) if it.step == Step::ToolsList

@@ -6,12 +6,14 @@ use std::sync::Arc;
 use auth::internal::LoginCheck;
 use dial::{Alpn, Dialer, Family, Identity, Origin, Roots};
 use http::{HeaderMap, HeaderName, HeaderValue};
+use mcp::internal::Read;
 use mcp::{ClientInfo, Plan, ToolCall};
 use model::expect::HealthSpec;
 use model::internal::Usage;
 use model::monitor::{AddressFamily, HttpVersions};
 use model::{MonitorDefinition, MonitorSpec};
 
+use crate::job::Extras;
 use crate::{Contact, HAS_HTTP3, Job, Network, has_credential};
 
 /// A field of a definition that this program cannot use. The message never contains a secret.
@@ -37,8 +39,8 @@ pub struct Template {
     pub health: Option<HealthSpec>,
     /// Whether each job needs a new ID in [`Plan::trace`].
     pub is_traced: bool,
-    /// The login check, with a memory of its own and no cache.
-    pub login: Option<LoginCheck>,
+    /// What a job cannot hold. Its login check has a memory of its own, and uses no cache.
+    pub extras: Extras,
     alpn: Alpn,
     family: Family,
     roots: Option<Roots>,
@@ -66,7 +68,10 @@ impl Template {
             },
             health: spec.health.clone(),
             is_traced: spec.trace_context,
-            login: definition.options.login_check.then(|| login_check(spec)),
+            extras: Extras {
+                login: definition.options.login_check.then(|| login_check(spec)),
+                reads: Read::all(&definition.options),
+            },
             alpn: alpn(spec.http)?,
             family: match spec.family {
                 AddressFamily::Any => Family::Any,

@@ -394,3 +394,71 @@ async fn a_new_attempt_with_an_old_key_gets_a_new_gate() {
         attempt("c", decision).await;
     }
 }
+
+#[tokio::test]
+async fn an_added_tool_that_an_application_rejects_rolls_back_and_degrades() {
+    let Scene {
+        coordinator,
+        server,
+        _agents,
+    } = Scene::start().await;
+    let tool = |name: &str, kind: &str| json!({ "name": name, "inputSchema": { "type": "object", "properties": { "p": { "type": kind } } } });
+    server.script(|script| script.tools = Some(vec![tool("old", "string")]));
+    let mut spec =
+        json!({ "url": server.url(), "interval": "10s", "contract": { "degrade_on": [] } });
+    coordinator.put("tools", &spec).await;
+    let contract = until(&coordinator, "monitors/tools/contract", |it| {
+        it["reviews"].is_array()
+    })
+    .await;
+    assert_eq!(contract["reviews"][0]["findings"], json!([]));
+    let gate = post(
+        &coordinator,
+        "gates",
+        json!({ "monitor": "tools", "interval": "1s", "warmup": "1s", "for": "2m" }),
+    )
+    .await
+    .json();
+    server.script(|script| script.tools = Some(vec![tool("old", "string"), tool("new", "array")]));
+    decided(&coordinator, &format!("gates/{}", gate["id"]), "rollback").await;
+    until(&coordinator, "incidents?monitor=tools", |it| {
+        it.to_string().contains("VS Code")
+    })
+    .await;
+    let series = r#"parallax_tools_findings{monitor="tools",rule="vscode.array_items"}"#;
+    assert_eq!(coordinator.metric(series).await, Some(1.0));
+    coordinator.until_verdict("tools", "up").await;
+
+    spec["required_clients"] = json!(["vscode"]);
+    coordinator.put("tools", &spec).await;
+    coordinator.until_verdict("tools", "degraded").await;
+    let coordinator = coordinator.stop().await.start().await;
+    let why = coordinator.status("tools").await["why"].to_string();
+    assert!(why.contains("VS Code"), "{why}");
+}
+
+#[tokio::test]
+async fn editing_the_token_limit_reclassifies_a_change() {
+    let Scene {
+        coordinator,
+        server,
+        _agents,
+    } = Scene::start().await;
+    let tool = |name: &str, words| json!({ "name": name, "description": "word ".repeat(words), "inputSchema": { "type": "object" } });
+    server.script(|script| script.tools = Some(vec![tool("old", 1)]));
+    let spec =
+        |limit: u32| json!({ "url": server.url(), "interval": "10s", "max_tool_tokens": limit });
+    coordinator.put("tools", &spec(200)).await;
+    until(&coordinator, "monitors/tools/contract", |it| {
+        it["reviews"].is_array()
+    })
+    .await;
+    server.script(|script| script.tools = Some(vec![tool("old", 1), tool("new", 500)]));
+    for (limit, is_breaking) in [(201, true), (2000, false), (202, true)] {
+        coordinator.put("tools", &spec(limit)).await;
+        until(&coordinator, "monitors/tools/contract", |it| {
+            it.to_string().contains(r#""class":"breaking""#) == is_breaking
+        })
+        .await;
+    }
+}

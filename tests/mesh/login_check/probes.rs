@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dial::{AddressPolicy, Dialer, DialerOptions};
 use model::internal::Usage;
 use model::{Outcome, Reason, Report};
-use probe::internal::{LoginCheck, LoginMemory, Template, survey_with_login};
+use probe::internal::{Extras, LoginCheck, LoginMemory, Template, survey_with_extras};
 use serde_json::{Value, json};
 use testbed::oauth::{Flaw, Walled};
 use testbed::server::{Dialect, Options, Server};
@@ -41,9 +41,13 @@ impl Prober {
         let login = LoginCheck {
             memory: Arc::clone(&self.1),
             uses_cache,
-            ..template.login.unwrap()
+            ..template.extras.login.unwrap()
         };
-        survey_with_login(&self.0, job, Some(&login), &CancellationToken::new())
+        let extras = Extras {
+            login: Some(login),
+            ..Extras::default()
+        };
+        survey_with_extras(&self.0, job, &extras, &CancellationToken::new())
             .await
             .0
             .report

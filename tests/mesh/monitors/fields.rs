@@ -44,7 +44,7 @@ fn every_field(ca: &Ca) -> Fields {
         ],
         "subscribe": true, "idle_stream": "1s", "health": { "url": format!("{ORIGIN}/health") },
         "expect": { "tools": ["absent"] }, "severities": { "list.expected": "degrade" },
-        "instance": { "header": "x-served-by" }, "contract": { "watch": false },
+        "instance": { "header": "x-served-by" }, "contract": { "degrade_on": [] },
         "step_timeout": "11s", "call_timeout": "12s", "total_timeout": "40s",
         "headers": { "x-team": "search" },
         "authorization": {
@@ -56,17 +56,18 @@ fn every_field(ca: &Ca) -> Fields {
         "client_key": client.signing_key.serialize_pem(),
         "family": "ipv4", "http": "1.1", "alt_svc": true, "trace_context": true, "login_check": true,
     });
-    let bookkeeping = json!({
+    let others = json!({
         "regions": ["eu"], "agent_labels": { "tier": "test" }, "max_requests_per_minute": 500,
         "interval": "15s", "max_agents": 2, "credential_expires_at": "2099-01-01T00:00:00Z",
         "confirm_calls": false, "accept_weak": true, "policy": { "preset": "cautious" },
         "maintenance": [{ "cron": "0 0 29 2 *", "for": "1m" }], "twin": "inside",
         "hosting": "loopback", "labels": { "team": "search" }, "paused": true, "owner": "search",
         "runbook": "https://wiki.example.com/search", "gate": { "for": "10m" },
-        "page_on_refusal": true,
+        "page_on_refusal": true, "required_clients": ["claude"], "max_tool_tokens": 9000,
+        "read_resources": ["file:///a"], "get_prompts": [{ "name": "p", "arguments": { "a": "b" } }],
     });
     let mut fields = probing.as_object().unwrap().clone();
-    fields.extend(bookkeeping.as_object().unwrap().clone());
+    fields.extend(others.as_object().unwrap().clone());
     let set = definition(&fields).written();
     let missing = Vec::from_iter(
         Usage::Schedule
@@ -153,6 +154,8 @@ async fn respond(State(requests): State<Requests>, head: Parts, body: Bytes) -> 
         Some("tools/list") => {
             json!({ "tools": [{ "name": "search", "inputSchema": { "type": "object" } }] })
         }
+        Some("resources/read") => json!({ "contents": [{ "uri": "file:///a", "text": "" }] }),
+        Some("prompts/get") => json!({ "messages": [] }),
         Some("prompts/list") => json!({ "prompts": [] }),
         Some("tools/call") => json!({ "content": [{ "type": "text", "text": "captured" }] }),
         Some(_) => json!({}),
@@ -292,6 +295,7 @@ fn every_field_that_affects_a_result_reaches_the_agent_and_its_job() {
     let mut all = every_field(&Ca::new().unwrap());
     // The coordinator turns this field into an access token.
     all.remove("authorization");
+    all["contract"] = json!({ "watch": false });
     let describe = |definition: &MonitorDefinition| {
         format!("{:#?}", Template::new(definition, Usage::Schedule).unwrap())
     };

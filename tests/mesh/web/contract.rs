@@ -32,10 +32,10 @@ async fn breaking_change_is_named_at_once_and_approved_on_the_incident_page() {
     let title = "docs has a breaking change to the tool search";
     browser.until("/ui/incidents", title).await;
     let incident = read(&coordinator, "incidents/1").await;
-    assert_eq!(
-        incident["summary"],
-        "search, input <b>tenant: a required property was added"
-    );
+    let summary = incident["summary"].as_str().unwrap();
+    let change = "; search, input <b>tenant: a required property was added";
+    assert!(summary.contains("Claude"), "{summary}");
+    assert!(summary.ends_with(change), "{summary}");
 
     let page = browser.until("/ui/incidents/1", "Approve and pin").await;
     assert!(page.contains("/inputSchema/properties/&#60;b&#62;tenant"));

@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use probe::internal::{LoginCheck, LoginMemory};
+use probe::internal::{Extras, LoginMemory};
 
 use super::state::{RestoredState, wall_ms};
 use crate::disk::Disk;
-use crate::item::Item;
 
 /// How often an endpoint's success is written again.
 const DAY_MS: u64 = 86_400_000;
@@ -33,21 +32,13 @@ impl Logins {
         Self { memory, stored }
     }
 
-    /// Returns the login check for one probe, if its monitor has one.
-    pub(super) fn check(&self, item: &Item, is_confirmation: bool) -> Option<LoginCheck> {
-        let check = self.share(item.spec.template.login.as_ref()?);
-        Some(LoginCheck {
-            uses_cache: !is_confirmation && !item.is_gated,
-            ..check
-        })
-    }
-
-    /// Returns `check` with this agent's memory.
-    pub(super) fn share(&self, check: &LoginCheck) -> LoginCheck {
-        LoginCheck {
-            memory: Arc::clone(&self.memory),
-            ..*check
+    /// Returns the extras for one probe, with this agent's memory in the login check.
+    pub(super) fn share(&self, extras: &Extras, uses_cache: bool) -> Extras {
+        let mut extras = extras.clone();
+        if let Some(check) = &mut extras.login {
+            (check.memory, check.uses_cache) = (Arc::clone(&self.memory), uses_cache);
         }
+        extras
     }
 
     pub(super) fn save(&mut self, disk: &Disk) {

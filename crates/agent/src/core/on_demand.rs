@@ -156,9 +156,9 @@ impl Core {
             cancel: cancel.clone(),
             is_awaited: true,
         };
-        let login = template.login.as_ref().map(|it| self.logins.share(it));
+        let extras = self.logins.share(&template.extras, false);
         let task = self.on_demand.probes.spawn(async move {
-            let survey = survey_both_eras(&dialer, job, login.as_ref(), &cancel).await;
+            let survey = survey_both_eras(&dialer, job, &extras, &cancel).await;
             let mut report = survey.report;
             if let Some(mcp::Listing::Whole { tools, .. }) = &survey.listing {
                 model::internal::name_read_only_tools(&mut report, tools);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use mcp::{EraCache, EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Era, EraPolicy, Outcome, Reason, Report, TraceId};
-use probe::internal::{OtherEra, check_other_era, survey_with_login};
+use probe::internal::{OtherEra, check_other_era, survey_with_extras};
 use rpc::v1;
 use tokio::task::{Id, JoinError};
 
@@ -188,10 +188,11 @@ impl Core {
             .then(|| self.era_checks.handle_slot(&item.monitor))
             .flatten();
         let check = depth.map(|depth| (depth, job.clone()));
-        let login = self.logins.check(&item, is_confirmation);
+        let uses_cache = !is_confirmation && !item.is_gated;
+        let extras = self.logins.share(&template.extras, uses_cache);
         let task = self.probes.spawn(async move {
             let started = now();
-            let survey = Box::pin(survey_with_login(&dialer, *job, login.as_ref(), &cancel));
+            let survey = Box::pin(survey_with_extras(&dialer, *job, &extras, &cancel));
             let (survey, response) = survey.await;
             let probe::Survey {
                 report,

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use api_types::Lenient;
 use api_types::contract::{AgentGroup, ApprovalRequest, Contract};
+use api_types::internal::ReviewedContract;
 use clap::{Args, Subcommand, ValueEnum};
 use contract::{Lock, LockError};
 use serde::{Deserialize, Serialize};
@@ -143,10 +144,26 @@ async fn fetch(api: &Options, monitor: &str) -> Result<Response, api::Error> {
 /// Prints a response that contains a [`Contract`].
 fn print_contract(response: &Response, format: Output) -> Result<u8, Error> {
     style::print(&match format {
-        Output::Text => render::contract(&response.parse()?),
+        Output::Text => describe(&response.parse()?),
         Output::Json => output::pretty(&response.parse::<Value>()?),
     })?;
     Ok(exit::HEALTHY)
+}
+
+fn describe(reviewed: &ReviewedContract) -> String {
+    let reviews = reviewed
+        .reviews
+        .iter()
+        .filter_map(Lenient::known)
+        .map(|it| {
+            let findings = human::tool_review(it, Canvas::for_stdout(When::Auto));
+            format!(
+                "\n{}\n{}",
+                text(&it.fingerprint),
+                output::escape_message(findings)
+            )
+        });
+    render::contract(&reviewed.contract) + &String::from_iter(reviews)
 }
 
 async fn show(common: &MonitorArgs) -> Result<u8, Error> {

@@ -7,6 +7,7 @@ mod expectations;
 mod headers;
 mod load;
 mod network;
+mod options;
 mod progress;
 mod regions;
 mod repeat;
@@ -22,13 +23,14 @@ use model::internal::Usage;
 use model::monitor::{AddressFamily, HttpVersions};
 use model::{CheckId, MonitorDefinition, Period, Report, TargetUrl};
 use parking_lot::Mutex;
-use probe::internal::{LoginCheck, Template, TemplateError, survey_both_eras, survey_with_login};
+use probe::internal::{Extras, Template, TemplateError, survey_both_eras, survey_with_extras};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use args::Args;
 use args::UsageError;
 pub(crate) use args::parse_calls;
 pub(crate) use baseline::replace;
+pub(crate) use options::OptionArgs;
 pub(crate) use progress::Progress;
 use session::Session;
 pub(crate) use spec::{Trial, try_monitor};
@@ -142,7 +144,8 @@ async fn measure_locally(args: &Args, prober: Prober) -> Result<Run, Error> {
         cancel,
         prober,
     };
-    let (document, code) = if let Some(plan) = load {
+    let baseline = Arc::clone(&session.prober.baseline);
+    let (mut document, code) = if let Some(plan) = load {
         session.load(plan).await
     } else if let Some(times) = args.repeat.repeat {
         let pause = args.wait.interval.map(Period::duration);
@@ -155,6 +158,7 @@ async fn measure_locally(args: &Args, prober: Prober) -> Result<Run, Error> {
         (Document::new(report), code)
     };
     session.progress.clear();
+    document.tool_review = baseline.lock().review_of(&document.report);
     Ok(Run {
         document,
         code,
@@ -195,7 +199,7 @@ pub(crate) struct Prober {
     /// The baseline to compare tools with. It is shared because each probe records its tool list in
     /// it.
     baseline: Arc<Mutex<baseline::Baseline>>,
-    login: Option<LoginCheck>,
+    extras: Extras,
     fail_on_degraded: bool,
 }
 
@@ -220,6 +224,7 @@ impl Prober {
             args.baseline.as_deref(),
             args.write_baseline.as_deref(),
             plan.severities.get(&CheckId::ContractBaseline).copied(),
+            args.options.options(),
         )?;
         // These options have no counterpart in a monitor.
         (plan.calls_read_only, plan.keep_listing) = (args.call_read_only, true);
@@ -249,20 +254,20 @@ impl Prober {
             dialer,
             job,
             baseline: Arc::new(Mutex::new(baseline)),
-            login: template.login,
+            extras: template.extras,
             fail_on_degraded: args.fail_on.is_some(),
         })
     }
 
     /// Runs one probe on new connections, and checks both eras unless the user chose one.
     pub(crate) async fn once(&self, cancel: &CancellationToken) -> Report {
-        self.compare(survey_both_eras(&self.dialer, self.job(), self.login.as_ref(), cancel).await)
+        self.compare(survey_both_eras(&self.dialer, self.job(), &self.extras, cancel).await)
     }
 
     /// Runs one probe in one era, as a client does.
     pub(crate) async fn once_for_load(&self, cancel: &CancellationToken) -> Report {
         self.compare(
-            survey_with_login(&self.dialer, self.job(), self.login.as_ref(), cancel)
+            survey_with_extras(&self.dialer, self.job(), &self.extras, cancel)
                 .await
                 .0,
         )
@@ -296,7 +301,7 @@ impl Prober {
 /// host reads from its files and environment.
 fn definition(args: &Args, target: TargetUrl) -> Result<MonitorDefinition, Error> {
     let mut definition = MonitorDefinition::new(target);
-    definition.options.login_check = args.login_check;
+    definition.options = args.options.options();
     let spec = definition.spec_mut();
     spec.era = args.era;
     spec.calls = args.calls()?;

@@ -99,7 +99,10 @@ fn rows(report: &Report) -> Vec<Row> {
             continue; // The first connection failed, and its phases are already shown.
         }
         let label = match &step.tool {
-            Some(tool) => format!("{} {tool}", step.step),
+            Some(name) => {
+                let method = step.step.method_for_item().unwrap_or_default();
+                format!("{} {name}", method.replace('/', "_"))
+            }
             None => step.step.to_string(),
         };
         rows.push(Row {

@@ -1,6 +1,7 @@
 //! The result of a run: one report, plus a summary if there was a series of probes.
 
 use model::client::ClientReport;
+use model::internal::ToolReview;
 use model::{Outcome, Report};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -19,6 +20,9 @@ pub(crate) struct Document {
     /// Whether each family of clients would work with the server, according to that report.
     #[serde(default)]
     clients: Vec<ClientReport>,
+    /// The size of the tool list, and its known problems in applications.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tool_review: Option<ToolReview>,
     /// Summary of `--wait`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<WaitSummary>,
@@ -36,6 +40,7 @@ impl Document {
         Self {
             clients: report.clients(),
             report,
+            tool_review: None,
             wait: None,
             repeat: None,
             load: None,

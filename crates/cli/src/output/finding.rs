@@ -89,21 +89,24 @@ pub(crate) fn collect_findings(run: &Run) -> Vec<Finding> {
         if check.severity == Severity::Fail && check.detail.as_ref() == cause {
             continue; // This check caused the failure, which is already listed.
         }
-        let level = match check.severity {
-            Severity::Fail => Level::Error,
-            Severity::Degrade if run.fail_on_degraded => Level::Error,
-            Severity::Degrade => Level::Warning,
-            Severity::Note => Level::Note,
-        };
         all.push(Finding {
             id: check.id.as_str(),
-            level,
+            level: level(check.severity, run),
             title: check.id.rule().demand.to_owned(),
             message: check.detail.clone().unwrap_or_default(),
             source: check.source.clone(),
             from: String::new(),
         });
     }
+    let reviewed = run.document.tool_review.iter().flat_map(|it| &it.findings);
+    all.extend(reviewed.map(|it| Finding {
+        id: contract::internal::rule_id(&it.rule).unwrap_or("tools"),
+        level: level(it.severity, run),
+        title: it.effect.clone(),
+        message: it.sentence(usize::MAX),
+        source: it.source.clone(),
+        from: String::new(),
+    }));
     all.extend(series_findings(run));
     // A run that succeeded has no errors, even if a probe of its series failed.
     if run.code == exit::HEALTHY {
@@ -122,6 +125,15 @@ pub(crate) fn collect_findings(run: &Run) -> Vec<Finding> {
     }
     all.sort_by_key(|finding| finding.level);
     all
+}
+
+const fn level(severity: Severity, run: &Run) -> Level {
+    match severity {
+        Severity::Fail => Level::Error,
+        Severity::Degrade if run.fail_on_degraded => Level::Error,
+        Severity::Degrade => Level::Warning,
+        Severity::Note => Level::Note,
+    }
 }
 
 fn failure(report: &Report) -> Option<Finding> {

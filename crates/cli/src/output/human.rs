@@ -12,7 +12,7 @@ const MAX_ROWS: usize = 8;
 /// Renders a run. The text ends with a newline.
 pub(super) fn render(run: &Run, canvas: Canvas) -> String {
     let document = &run.document;
-    let mut out = human::render(&document.report, canvas);
+    let mut out = human::render_reviewed(&document.report, document.tool_review.as_ref(), canvas);
     if let Some(repeat) = &document.repeat {
         out.push_str(&repeat_table(repeat, canvas));
     }

@@ -13,7 +13,14 @@ pub(super) fn summary(run: &Run) -> String {
     let report = &run.document.report;
     let mark = if run.code == 0 { "✅" } else { "❌" };
     let mut out = format!("### {mark} {}\n\n", text(&run.line()));
-    let _ = writeln!(out, "Clients: {}\n", text(&report.clients_line()));
+    let _ = writeln!(
+        out,
+        "Clients: {}\n",
+        text(&crate::human::clients_line(
+            report,
+            run.document.tool_review.as_ref()
+        ))
+    );
     out.push_str("| step | time | result |\n|---|---:|---|\n");
     for step in &report.steps {
         let mut name = step.step.to_string();

@@ -135,7 +135,7 @@ impl Batch<'_> {
             PutChange::Unchanged => {}
         }
         let (load, mut warnings) =
-            load_and_warnings(state, &applied.monitor, options.dry_run).await?;
+            load_and_warnings(state, &applied.monitor, &applied.options, options.dry_run).await?;
         warnings.extend(ownership_warnings(&applied, options.source));
         self.outcome.monitors.push(AppliedMonitor {
             id,

@@ -5,6 +5,7 @@ use api_types::contract::{
     AgentGroup, ApprovalRequest, Contract, ContractAgent, ContractDrift, Pin, ToolList,
     ToolListRegions,
 };
+use api_types::internal::ReviewedContract;
 use axum::extract::{Extension, FromRequestParts, Path, State};
 use axum::response::{IntoResponse as _, Response};
 use contract::{Group, Lock, Pinned, Standing};
@@ -162,7 +163,17 @@ async fn contract_response(state: &AppState, id: &str) -> Result<Response, Probl
         surfaces: surfaces.collect(),
         history: tracked.history().iter().map(pin_record).collect(),
     };
-    Ok(axum::Json(contract).into_response())
+    let reviews = state
+        .monitors
+        .contracts
+        .reviewer()
+        .of_seen(id, &tracked)
+        .await?;
+    let reviews = reviews
+        .iter()
+        .map(|it| it.as_ref().clone().into())
+        .collect();
+    Ok(axum::Json(ReviewedContract { contract, reviews }).into_response())
 }
 
 /// Returns whether the contents of both tool lists are stored, so that they can be compared.

@@ -244,18 +244,20 @@ async fn upsert(
 pub(super) async fn load_and_warnings(
     state: &AppState,
     monitor: &Monitor,
+    options: &MonitorOptions,
     dry_run: bool,
 ) -> Result<(Option<Load>, Vec<FieldError>), Problem> {
     let budgets = &state.scheduling.budgets;
+    let definition = || MonitorDefinition::from_parts(monitor.spec.clone(), options.clone());
     if monitor.spec.is_paused() {
-        let load = budgets.preview(&monitor.id, &monitor.spec, 0);
+        let load = budgets.preview(&monitor.id, &definition(), 0);
         return Ok((Some(load), Vec::new()));
     }
     if !dry_run {
         return Ok((budgets.load(&monitor.id), warnings(state, monitor).await));
     }
     let agents = state.scheduling.assigner.preview(monitor).await?;
-    let load = budgets.preview(&monitor.id, &monitor.spec, agents.len());
+    let load = budgets.preview(&monitor.id, &definition(), agents.len());
     let warnings = preview(state, monitor, agents);
     Ok((Some(load), warnings))
 }
@@ -270,7 +272,7 @@ async fn monitor_response(
     let tag = HeaderValue::from_str(&format!("\"{}\"", monitor.generation));
     let managed_by = registry::managed_by(&state.store, &monitor.id).await?;
     let source = Ownership::read(&state.store, &monitor.id).await?.source;
-    let (load, warnings) = load_and_warnings(state, &monitor, dry_run.is_some()).await?;
+    let (load, warnings) = load_and_warnings(state, &monitor, &options, dry_run.is_some()).await?;
     let body = wire::Monitor {
         load,
         warnings: convert::field_errors(warnings),

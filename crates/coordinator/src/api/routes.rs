@@ -14,10 +14,11 @@ mod status_pages;
 use std::time::Duration;
 
 use api_types::agents::{AgentList, Token, TokenRequest};
-use api_types::contract::{ApprovalRequest, Contract, LockFile};
+use api_types::contract::{ApprovalRequest, LockFile};
 use api_types::evidence::EvidencePage;
 use api_types::health::{Health, MonitorsDir};
 use api_types::history::History;
+use api_types::internal::ReviewedContract;
 use api_types::maintenance::{Maintenance, MaintenanceRequest};
 use api_types::peers::PeerMatrix;
 use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
@@ -241,7 +242,7 @@ fn contracts() -> [Operation; 3] {
             "getContract",
             "Get a monitor's pinned tool list, the lists that agents see, and the differences.",
         )
-        .response::<Contract>(OK)
+        .response::<ReviewedContract>(OK)
         .errors(&[INVALID]),
         Operation::get(
             "/api/v1/monitors/{id}/contract/surfaces/{fingerprint}",
@@ -264,7 +265,7 @@ fn contracts() -> [Operation; 3] {
             "Approve a tool list that an agent has seen, and pin it.",
         )
         .request_body::<ApprovalRequest>()
-        .response::<Contract>(OK)
+        .response::<ReviewedContract>(OK)
         .errors(&[StatusCode::CONFLICT]),
     ]
 }

@@ -240,7 +240,13 @@ impl Incidents {
         {
             let failures = row.iter_mut().map(|it| &mut it.failure);
             for failure in failures.filter(|it| it.command.is_empty()) {
-                failure.command = probe_command(&monitor.spec, failure.tool.as_deref());
+                // A URI or a prompt's arguments may hold a secret, so a variable stands for them.
+                let (tool, read) = match failure.method.as_deref() {
+                    Some("resources/read") => (None, " --read-resource \"$URI\""),
+                    Some("prompts/get") => (None, " --get-prompt \"$PROMPT\""),
+                    Some(_) | None => (failure.tool.as_deref(), ""),
+                };
+                failure.command = probe_command(&monitor.spec, tool) + read;
             }
         }
         kept::fit(&mut row);

@@ -138,10 +138,18 @@ pub(super) fn monitor() -> anyhow::Result<MonitorRow> {
             tools: vec![("eu".to_owned(), 1)],
             changes: 0,
             drift: None,
+            reviews: vec![tool_review().into()],
         }),
         regions: vec![row()?],
         ..MonitorRow::default()
     })
+}
+
+fn tool_review() -> model::internal::ToolReview {
+    let tool = serde_json::json!({ "name": "search.all" });
+    let list = contract::Surface::new([&tool], None);
+    list.map(|it| contract::internal::review(&it, tokens::estimate))
+        .unwrap_or_default()
 }
 
 fn row() -> anyhow::Result<Row> {

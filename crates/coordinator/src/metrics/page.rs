@@ -20,9 +20,9 @@ const NATIVE_SERIES: usize = 4;
 const SERIES_PER_REGION: usize = STATES.len() + 2 + CLASSIC_SERIES;
 /// An upper estimate of the series that a monitor has regardless of its regions: verdict, load,
 /// tools, credential and protocol.
-const SERIES_PER_MONITOR: usize = 70;
+const SERIES_PER_MONITOR: usize = 74;
 /// The same estimate at the standard level.
-const STANDARD_SERIES_PER_MONITOR: usize = 25;
+const STANDARD_SERIES_PER_MONITOR: usize = 26;
 
 /// Returns one part of every monitor, in name order.
 pub(super) type Source<'a> = &'a dyn Fn(Part) -> Box<dyn Iterator<Item = MonitorRow> + 'a>;
@@ -177,10 +177,10 @@ pub(super) fn region_labels<'a>(monitor: &'a MonitorRow, row: &'a Row) -> [(&'a 
 
 /// Returns the number of series that a monitor is charged, apart from its phase histograms.
 const fn cost(size: Size, detail: MetricsDetail) -> usize {
-    let of_regions = size.regions * SERIES_PER_REGION + size.results;
+    let variable = size.regions * SERIES_PER_REGION + size.results + size.findings;
     match detail {
         MetricsDetail::Minimal => 0,
-        MetricsDetail::Standard => STANDARD_SERIES_PER_MONITOR + of_regions,
-        MetricsDetail::Full => SERIES_PER_MONITOR + of_regions + size.other_counters,
+        MetricsDetail::Standard => STANDARD_SERIES_PER_MONITOR + variable,
+        MetricsDetail::Full => SERIES_PER_MONITOR + variable + size.other_counters,
     }
 }

@@ -6,6 +6,7 @@
 //! agent reports its current tool list again when it reconnects.
 
 mod cache;
+mod reviewer;
 mod storage;
 
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use crate::ingest::ledger::Ledger;
 use crate::status::monitor_states::{MonitorStates, ReceivedToolList, ToolListSource};
 use crate::status::reader::Unavailable;
 pub(crate) use cache::ComparisonCache;
+use reviewer::Reviewer;
 use storage::NewToolList;
 use storage::delete;
 pub(crate) use storage::{load_tool_list, restore, restore_lanes};
@@ -127,10 +129,11 @@ impl Contracts {
                 self.receive_tool_lists().await;
                 let changed = std::iter::from_fn(|| self.states.poll_contract());
                 let changed: Vec<String> = changed.take(MAX_GROUP).collect();
-                if changed.is_empty() {
+                if !changed.is_empty() {
+                    self.update_group(&changed).await;
+                } else if !self.reviewer().update_queued().await {
                     break;
                 }
-                self.update_group(&changed).await;
                 tokio::task::yield_now().await;
             }
         }
@@ -255,7 +258,8 @@ impl Contracts {
         }) {
             self.store_pinned_tool_list(&id).await?;
         }
-        self.compare_with_pin(monitor).await?;
+        let revised = self.reviewer().update(monitor).await?;
+        self.compare_with_pin(monitor, revised).await?;
         Ok(true)
     }
 
@@ -278,13 +282,22 @@ impl Contracts {
         self.store_tool_lists(vec![list]).await
     }
 
-    /// Compares the pinned tool list with each list that has not been compared yet.
-    async fn compare_with_pin(&self, monitor: &str) -> Result<(), StoreError> {
-        for _ in 0..contract::limits::MAX_KNOWN {
-            let contract_state = self.states.contract(monitor);
-            let Some((pin, other)) =
-                contract_state.and_then(|contract_state| contract_state.poll_unjudged())
-            else {
+    /// Compares the pinned tool list with each list that has not been compared yet, and with those
+    /// whose review was `revised`.
+    async fn compare_with_pin(
+        &self,
+        monitor: &str,
+        mut revised: Vec<String>,
+    ) -> Result<(), StoreError> {
+        for _ in 0..contract::limits::MAX_KNOWN + revised.len() {
+            let next = self.states.contract(monitor).and_then(|tracked| {
+                let pin = tracked.pin()?.fingerprint.clone();
+                revised.retain(|it| *it != pin);
+                tracked
+                    .poll_unjudged()
+                    .or_else(|| Some((pin, revised.pop()?)))
+            });
+            let Some((pin, other)) = next else {
                 return Ok(());
             };
             let Some(drift) = self.compare(monitor, &pin, &other).await? else {
@@ -311,6 +324,25 @@ impl Contracts {
         old: &str,
         new: &str,
     ) -> Result<Option<Drift>, StoreError> {
+        let Some(drift) = self.compare_lists(monitor, old, new).await? else {
+            return Ok(None);
+        };
+        let reviewer = self.reviewer();
+        Ok(Some(reviewer.with_growth(monitor, old, new, drift).await?))
+    }
+
+    pub(crate) fn reviewer(&self) -> Reviewer<'_> {
+        let (store, states) = (&self.store, &*self.states);
+        Reviewer { store, states }
+    }
+
+    /// Returns the changes that are the same for every monitor.
+    async fn compare_lists(
+        &self,
+        monitor: &str,
+        old: &str,
+        new: &str,
+    ) -> Result<Option<Drift>, StoreError> {
         if let Some(drift) = self.comparisons.get(old, new) {
             return Ok(Some(drift));
         }
@@ -324,7 +356,7 @@ impl Contracts {
             lists.push(surface);
         }
         let compared = tokio::task::spawn_blocking(move || match &lists[..] {
-            [old, new] => Some(contract::diff(old, new)),
+            [old, new] => Some(contract::internal::diff_with_findings(old, new)),
             _ => None,
         });
         let drift = compared.await;

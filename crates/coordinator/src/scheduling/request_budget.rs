@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::monitors::{Load, Throttling};
-use model::{MonitorId, MonitorSpec, Period};
+use model::{MonitorDefinition, MonitorId, Period};
 use parking_lot::{Mutex, MutexGuard};
 use schedule::Demand;
 use tokio::sync::Notify;
@@ -75,7 +75,7 @@ impl RequestBudgets {
     }
 
     /// Records a monitor's spec and number of agents. Takes effect at the next [`Self::recompute`].
-    pub(crate) fn set(&self, id: &MonitorId, spec: &MonitorSpec, agents: usize) {
+    pub(crate) fn set(&self, id: &MonitorId, spec: &MonitorDefinition, agents: usize) {
         let (demand, name) = (demand(spec, agents), spec.url.origin());
         let state = &mut *self.lock();
         let monitor = state.monitors.get(id);
@@ -189,7 +189,7 @@ impl RequestBudgets {
     }
 
     /// Returns the load that a monitor would cause with `spec`, without changing anything.
-    pub(crate) fn preview(&self, id: &MonitorId, spec: &MonitorSpec, agents: usize) -> Load {
+    pub(crate) fn preview(&self, id: &MonitorId, spec: &MonitorDefinition, agents: usize) -> Load {
         let (own, name) = (demand(spec, agents), spec.url.origin());
         let state = self.lock();
         let origin = state.origins.get(name.as_str());
@@ -290,7 +290,7 @@ impl MonitorLoad {
     }
 }
 
-fn demand(spec: &MonitorSpec, agents: usize) -> Demand {
+fn demand(spec: &MonitorDefinition, agents: usize) -> Demand {
     Demand {
         interval: spec.interval.duration(),
         agents: u32::try_from(agents).unwrap_or(u32::MAX),
@@ -312,8 +312,8 @@ mod tests {
         name.parse().unwrap()
     }
 
-    fn spec(url: &str) -> MonitorSpec {
-        let mut spec = MonitorSpec::new(url.parse().unwrap());
+    fn spec(url: &str) -> MonitorDefinition {
+        let mut spec = MonitorDefinition::new(url.parse().unwrap());
         spec.era = model::EraPolicy::Legacy;
         spec
     }

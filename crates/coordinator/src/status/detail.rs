@@ -49,6 +49,9 @@ pub(crate) struct MonitorDetail {
     /// `None` if the monitor does not watch its contract.
     #[serde(with = "encoding::contract_state")]
     pub(crate) contract: Option<contract::Standing>,
+    /// The finding about the tool list that degrades the monitor.
+    #[serde(default)]
+    tool_violation: Option<String>,
     /// The comparison with the requested twin, and its explanation for users.
     pub(crate) twin: Option<(Twin, Option<String>)>,
     /// What a monitor that names this one as its twin is compared with.
@@ -74,7 +77,8 @@ impl MonitorDetail {
     pub(crate) fn failing_clients(&self) -> Option<&str> {
         let probes = self.last_probes.values();
         let mut degraded = probes.filter(|it| matches!(it.outcome, Outcome::Degraded { .. }));
-        degraded.find_map(|it| Some(it.detail.as_ref()?.split_once("); ")?.1))
+        let cause = degraded.find_map(|it| Some(it.detail.as_ref()?.split_once("); ")?.1));
+        cause.or(self.tool_violation.as_deref())
     }
 
     /// Reads a monitor that this process evaluates. Returns `None` if there is no such monitor.
@@ -102,6 +106,7 @@ impl MonitorDetail {
                 .collect(),
             witnesses: states.witnesses(monitor)?,
             contract: states.contract(monitor),
+            tool_violation: states.tool_violation(monitor),
             twin,
             share: view.share,
             suspicion: view

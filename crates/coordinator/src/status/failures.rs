@@ -55,6 +55,9 @@ impl Example {
         failure.http_status = status.filter(|status| *status > 0);
         failure.agent.clone_from(&context.identity.agent);
         failure.tool = Some(text::line(&record.failed_tool, 128)).filter(|it| !it.is_empty());
+        if failure.tool.is_some() {
+            failure.method = failed.step.method_for_item().map(str::to_owned);
+        }
         let finding = without_result(finding_of(record), failure.http_status, failed.reason);
         failure.detail = text::line(finding, 256);
         let uploaded = response_of(record);

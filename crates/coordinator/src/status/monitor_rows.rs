@@ -68,6 +68,8 @@ pub(crate) struct Size {
     pub(crate) other_counters: usize,
     /// Phase histograms.
     pub(crate) phases: usize,
+    /// Findings about its tool lists.
+    pub(crate) findings: usize,
 }
 
 impl Size {
@@ -78,6 +80,7 @@ impl Size {
             results: self.results + region.results().len(),
             other_counters: self.other_counters + other_counters,
             phases: self.phases + region.phases().len(),
+            ..self
         }
     }
 }
@@ -90,6 +93,8 @@ pub(crate) struct ToolsRow {
     pub(crate) changes: u64,
     /// The most severe difference. `Some(None)` if the difference is not classified yet.
     pub(crate) drift: Option<Option<ChangeClass>>,
+    /// The reviews of the lists that agents see.
+    pub(crate) reviews: Vec<std::sync::Arc<model::internal::ToolReview>>,
 }
 
 /// Probe counts with their outcome and reason.

@@ -185,8 +185,10 @@ impl MonitorStates {
         entry.twin.clone_from(&spec.twin);
         let allowed = RegionFilter::new(&spec.regions);
         entry.allow_regions(allowed, &mut state.shared.names, at);
+        // An edit can change what is required of the reviewed tool lists.
+        let is_due = entry.contract.set(&spec.contract, at) || !entry.contract.reviews.is_empty();
         // A new monitor that does not watch its contract has none to delete.
-        if entry.contract.set(&spec.contract, at) && (spec.contract.watch || !is_new) {
+        if is_due && (spec.contract.watch || !is_new) {
             state.mark_contract(id);
             self.contract_signal.notify_one();
         }

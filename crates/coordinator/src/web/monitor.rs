@@ -1,10 +1,12 @@
 //! The page of a monitor, and its forms.
 
+use api_types::Lenient;
 use api_types::Time;
-use api_types::contract::{Contract, LockFile};
+use api_types::contract::LockFile;
 use api_types::deploys::DeployList;
 use api_types::history::History;
 use api_types::incidents::IncidentList;
+use api_types::internal::ReviewedContract;
 use api_types::monitors::Monitor;
 use api_types::probes::{MonitorProbe, RegionalProbe};
 use api_types::recipients::Recipients;
@@ -45,7 +47,9 @@ async fn page(visit: Visit, name: &str) -> Page {
     let transitions: TransitionList = api.get(&format!("{path}/transitions?limit=20")).await?;
     let probes = probes::load(&visit, &monitor.id, period, &charts.history).await?;
     let trimmed = since_creation(&charts.history, &transitions);
-    let contract: Option<Contract> = api.find(&format!("{path}/contract")).await?;
+    let reviewed: Option<ReviewedContract> = api.find(&format!("{path}/contract")).await?;
+    let (contract, reviews) = reviewed.map(|it| (it.contract, it.reviews)).unzip();
+    let reviews = Vec::from_iter(reviews.iter().flatten().filter_map(Lenient::known));
     let mut tools: Option<LockFile> = None;
     if let Some(pin) = contract.as_ref().and_then(|contract| contract.pin.as_ref()) {
         let surface = format!("{path}/contract/surfaces/{}", encode(&pin.fingerprint));
@@ -76,6 +80,7 @@ async fn page(visit: Visit, name: &str) -> Page {
     };
     visit.render(&MonitorView {
         page,
+        reviews: &reviews,
         period,
         regions: &charts.regions,
         probes: probes.as_ref().map(probes::Loaded::view),

@@ -205,7 +205,8 @@ impl Sequence {
         let mut called = self.called.iter();
         for step in &self.findings.steps {
             // A tool may be called more than once, so match steps to calls by their order.
-            let at = step.tool.as_ref().and_then(|_| called.next());
+            let is_call = step.step == Step::ToolsCall && step.tool.is_some();
+            let at = is_call.then(|| called.next()).flatten();
             if step.reason.is_some() {
                 continue;
             }

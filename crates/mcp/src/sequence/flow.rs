@@ -72,6 +72,7 @@ impl Sequence {
         if tool.is_some() {
             self.called.push(self.next_call);
         }
+        let tool = tool.or_else(|| Some(self.next_read(step)?.name.clone()));
         let trial = matches!(step, Step::Origin | Step::Strict)
             .then(|| self.trials.pop_front())
             .flatten();
@@ -143,9 +144,10 @@ impl Sequence {
                 None => Command::Release(running.exchange),
             });
         }
-        let detail = match running.tool {
-            Some(_) => detail.map(|detail| self.with_call_number(detail)),
-            None => detail,
+        let detail = match (&running.tool, self.next_read(running.step)) {
+            (Some(name), Some(read)) => detail.map(|it| format!("{it} ({} {name})", read.method())),
+            (Some(_), None) => detail.map(|detail| self.with_call_number(detail)),
+            (None, _) => detail,
         };
         if let Some(ttfb) = running.timer.ttfb() {
             self.findings.record_ttfb(running.step, ttfb);
@@ -218,7 +220,10 @@ impl Sequence {
             Step::Origin,
             Step::Strict,
         ];
-        let repeats = matches!(step, Step::ToolsCall | Step::Origin | Step::Strict);
+        let repeats = matches!(
+            step,
+            Step::ResourcesList | Step::PromptsList | Step::ToolsCall | Step::Origin | Step::Strict
+        );
         let done = MAIN_STEPS.iter().position(|known| *known == step);
         let from = done.map_or(0, |done| done + usize::from(!repeats));
         if done.is_none() && !self.should_run(Step::ToolsList) {
@@ -254,13 +259,16 @@ impl Sequence {
     }
 
     fn should_run(&self, step: Step) -> bool {
-        let reads = |list, announced| announced && self.plan.lists.contains(&list);
+        let reads = |list, announced| {
+            announced && self.plan.lists.contains(&list) && !self.findings.lists.contains_key(&list)
+        };
         let Announced {
             tools,
             resources,
             prompts,
         } = self.announced;
         match step {
+            _ if self.next_read(step).is_some() => true,
             Step::ToolsList => tools || !self.plan.expect.tools.is_empty(),
             Step::ResourcesList => reads(ListKind::Resources, resources),
             Step::ResourceTemplatesList => reads(ListKind::ResourceTemplates, resources),

@@ -94,7 +94,13 @@ impl Sequence {
             let fault = Fault::new(Reason::McpSchemaViolation, CheckId::SubAck, detail);
             return self.handle_subscribe_failure(&fault, now);
         }
-        let next = self.read_result(step, &result);
+        let next = match self.next_read(step).map(|it| it.check(&result)) {
+            Some(checked) => checked.map(|()| {
+                self.reads_done += 1;
+                Next::Done(None)
+            }),
+            None => self.read_result(step, &result),
+        };
         self.identify(step, &result);
         match next {
             Ok(Next::Page(cursor)) => {
@@ -239,7 +245,8 @@ impl Sequence {
         if matches!(
             step,
             Step::ToolsList | Step::ResourcesList | Step::ResourceTemplatesList | Step::PromptsList
-        ) {
+        ) && self.next_read(step).is_none()
+        {
             // Lists are only requested if announced, except when the user expects specific tools.
             let announced = step != Step::ToolsList || self.announced.tools;
             results::capability(step, announced, false, &mut self.findings);
@@ -255,7 +262,10 @@ impl Sequence {
             self.findings
                 .demand(!undefined, CheckId::RpcReservedCode, step, detail);
         }
-        let fault = if error.code == Some(-32602) && self.calls_unlisted_tool() {
+        let fault = if step == Step::ToolsCall
+            && error.code == Some(-32602)
+            && self.calls_unlisted_tool()
+        {
             Fault::new(Reason::ToolMissing, CheckId::CallIsError, detail)
         } else {
             let reason = classify::from_rpc_response(error, self.context(step));

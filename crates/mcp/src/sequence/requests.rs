@@ -45,24 +45,14 @@ impl Sequence {
         step: Step,
         extra: ExtraParams,
     ) -> (Request, Option<i64>, Expect) {
-        match step {
-            Step::Stream => return (self.protocol.stream(), None, Expect::Stream),
-            Step::Close => return (self.protocol.delete(), None, Expect::Closed),
-            Step::Authorize
-            | Step::Discover
-            | Step::Initialize
-            | Step::Initialized
-            | Step::Ping
-            | Step::ToolsList
-            | Step::ResourcesList
-            | Step::ResourceTemplatesList
-            | Step::PromptsList
-            | Step::ToolsCall
-            | Step::Subscribe
-            | Step::Origin
-            | Step::Strict => {}
+        if step == Step::Stream {
+            return (self.protocol.stream(), None, Expect::Stream);
+        } else if step == Step::Close {
+            return (self.protocol.delete(), None, Expect::Closed);
         }
-        let mut params = Map::new();
+        let mut params = self
+            .next_read(step)
+            .map_or_else(Map::new, |it| it.params.clone());
         if step == Step::Initialize {
             params = self.protocol.initialize_params(self.offered());
         }

@@ -79,7 +79,16 @@ impl MonitorDefinition {
     /// Validates the field values and returns all errors.
     #[must_use]
     pub fn problems(&self) -> Vec<FieldError> {
-        self.spec.problems()
+        [self.spec.problems(), self.options.problems(&self.spec)].concat()
+    }
+
+    /// Like [`MonitorSpec::requests_per_probe`], with the requests that the options add.
+    #[must_use]
+    pub fn requests_per_probe(&self) -> u32 {
+        let reads = self.options.read_resources.len() + self.options.get_prompts.len();
+        let anonymous = self.options.login_check && !self.checks_only_login();
+        let own = self.spec.requests_per_probe() + u32::from(anonymous);
+        own.saturating_add(u32::try_from(reads).unwrap_or(u32::MAX))
     }
 
     /// Returns `url` and the fields that differ from their defaults, **including the secrets**.

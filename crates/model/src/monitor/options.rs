@@ -1,11 +1,19 @@
 //! The fields of a monitor that its spec cannot hold.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Not;
 
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+
+use super::{FieldError, MonitorSpec};
+use crate::Application;
+
+/// Maximum number of resources, and of prompts, that a probe fetches.
+const MAX_READS: usize = 8;
+const MAX_NAME_BYTES: usize = 2048;
 
 /// The fields of a [`MonitorDefinition`](super::MonitorDefinition) beside its spec.
 ///
@@ -23,11 +31,87 @@ pub struct MonitorOptions {
     /// credential, a bot challenge and a rate limit. Default: false.
     #[serde(skip_serializing_if = "Not::not")]
     pub page_on_refusal: bool,
+    /// Applications that must accept the tool list. A known problem in one of them, or hidden text,
+    /// degrades the monitor.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub required_clients: BTreeSet<Application>,
+    /// The monitor is degraded if its tools are estimated to take more tokens than this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_tool_tokens: Option<u32>,
+    /// URIs of resources that every probe reads, at most 8.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub read_resources: Vec<String>,
+    /// Prompts that every probe gets, at most 8.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub get_prompts: Vec<PromptSpec>,
+}
+
+/// A prompt to get.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PromptSpec {
+    /// Name of the prompt.
+    pub name: String,
+    /// Its arguments.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub arguments: BTreeMap<String, String>,
 }
 
 impl MonitorOptions {
     /// The names of all fields.
-    pub const NAMES: &[&str] = &["login_check", "page_on_refusal"];
+    pub const NAMES: &[&str] = &[
+        "login_check",
+        "page_on_refusal",
+        "required_clients",
+        "max_tool_tokens",
+        "read_resources",
+        "get_prompts",
+    ];
+
+    /// Returns whether a finding about the tool list can degrade the monitor.
+    #[must_use]
+    pub fn has_tool_requirements(&self) -> bool {
+        !self.required_clients.is_empty() || self.max_tool_tokens.is_some()
+    }
+
+    /// Validates the options of a monitor with this spec.
+    #[must_use]
+    pub fn problems(&self, spec: &MonitorSpec) -> Vec<FieldError> {
+        let mut problems = Vec::new();
+        if self.has_tool_requirements() && !spec.contract.watch {
+            let detail =
+                "must be true, because `required_clients` and `max_tool_tokens` need the tool list";
+            problems.push(FieldError::new("/contract/watch", detail));
+        }
+        if self.max_tool_tokens == Some(0) {
+            problems.push(FieldError::new(
+                "/max_tool_tokens",
+                "must be at least 1; remove it for no limit",
+            ));
+        }
+        let prompts = Vec::from_iter(self.get_prompts.iter().map(|it| it.name.clone()));
+        for (field, names) in [
+            ("/read_resources", &self.read_resources),
+            ("/get_prompts", &prompts),
+        ] {
+            if names.len() > MAX_READS {
+                problems.push(FieldError::new(
+                    field,
+                    format!("has {} items; keep at most {MAX_READS}", names.len()),
+                ));
+            } else if let Some(n) = names
+                .iter()
+                .position(|it| !(1..=MAX_NAME_BYTES).contains(&it.len()))
+            {
+                problems.push(FieldError::new(
+                    format!("{field}/{n}"),
+                    format!("must have a URI or name of 1 to {MAX_NAME_BYTES} bytes"),
+                ));
+            }
+        }
+        problems
+    }
 
     /// Returns whether every field has its default.
     #[must_use]

@@ -61,6 +61,11 @@ const FIELDS: &[(&str, Role, &[Usage])] = &[
     ("alt_svc", Probing, &[Exporter, Local]),
     ("trace_context", Probing, &[]),
     ("login_check", Probing, &[OnDemand, Local]),
+    ("read_resources", Probing, &[OnDemand, Local]),
+    ("get_prompts", Probing, &[OnDemand, Local]),
+    // Agents do not review tool lists.
+    ("required_clients", Bookkeeping, &[Local]),
+    ("max_tool_tokens", Bookkeeping, &[Local]),
     ("regions", Bookkeeping, &[OnDemand]),
     ("agent_labels", Bookkeeping, &[OnDemand]),
     ("max_requests_per_minute", Bookkeeping, &[Exporter]),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::Error;
 use super::settings::set;
-use crate::commands::probe::parse_calls;
+use crate::commands::probe::{OptionArgs, parse_calls};
 use crate::monitor_file;
 
 #[derive(Debug, Default, PartialEq, Eq, Args)]
@@ -29,9 +29,8 @@ pub(super) struct ProbeOptions {
     /// File containing a bearer token, which is stored as a secret
     #[arg(long, value_name = "FILE", conflicts_with = "client_id")]
     bearer_file: Option<PathBuf>,
-    /// Check that a new user can begin a login. Without a credential, a 401 is then expected
-    #[arg(long, help_heading = "OAuth")]
-    login_check: bool,
+    #[command(flatten)]
+    options: OptionArgs,
     /// ID of an OAuth client, for which the coordinator obtains tokens
     #[arg(long, value_name = "ID", help_heading = "OAuth")]
     client_id: Option<String>,
@@ -119,6 +118,7 @@ impl ProbeOptions {
                 "--call-read-only: a monitor calls only tools that you name with --call".to_owned(),
             ));
         }
+        self.options.apply(fields);
         let values = [
             ("total_timeout", json!(self.timeout)),
             ("step_timeout", json!(self.step_timeout)),
@@ -138,7 +138,6 @@ impl ProbeOptions {
             ),
             ("calls", calls.collect()),
             ("expect.tools", json!(self.expect_tool)),
-            ("login_check", json!(self.login_check.then_some(true))),
             ("era", json!(self.era)),
             ("headers.Authorization", json!(bearer)),
             (

@@ -57,9 +57,8 @@ pub(crate) struct Args {
     /// Also call up to 8 tools that are marked read-only and need no arguments
     #[arg(long, help_heading = "Expectations")]
     pub(crate) call_read_only: bool,
-    /// Check that a new user can begin a login. Without a credential, a 401 is then expected
-    #[arg(long, help_heading = "Expectations")]
-    pub(crate) login_check: bool,
+    #[command(flatten)]
+    pub(crate) options: super::OptionArgs,
     /// Argument for the called tool. VALUE is parsed as JSON if possible, and is otherwise a
     /// string. Repeatable
     #[arg(long, value_name = "KEY=VALUE", requires = "call")]

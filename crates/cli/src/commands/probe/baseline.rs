@@ -1,14 +1,17 @@
 //! `--baseline FILE` and `--write-baseline FILE`: compare a server's tools with a lock file, or
-//! write one.
+//! write one. Each tool list is also reviewed here.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use contract::internal::{add_growth, diff_with_findings, review, with_requirements};
 use contract::{Lock, LockError, Seen, Surface};
 use mcp::Listing;
 use model::contract::{BaselineReport, ContractReport, Drift};
+use model::internal::ToolReview;
 use model::report::CheckReport;
-use model::{CheckId, Failure, Outcome, Phase, Reason, Report, Severity, Step};
+use model::{CheckId, Failure, MonitorOptions, Outcome, Phase, Reason, Report, Severity, Step};
 
 use crate::{exit, output, style};
 
@@ -50,6 +53,9 @@ pub(crate) struct Baseline {
     expected: Option<Lock>,
     severity: Option<Severity>,
     write: Option<PathBuf>,
+    options: MonitorOptions,
+    /// The review of each tool list so far, by fingerprint.
+    reviews: BTreeMap<String, ToolReview>,
     /// The lock file to write, or the reason why the last probe produced none.
     seen: Option<Result<Lock, String>>,
 }
@@ -61,11 +67,14 @@ impl Baseline {
         compare: Option<&Path>,
         write: Option<&Path>,
         severity: Option<Severity>,
+        options: MonitorOptions,
     ) -> Result<Self, BaselineError> {
         Ok(Self {
             expected: compare.map(read).transpose()?,
             severity,
             write: write.map(Path::to_owned),
+            options,
+            reviews: BTreeMap::new(),
             seen: None,
         })
     }
@@ -87,11 +96,19 @@ impl Baseline {
             Ok(surface) => surface,
             Err(problem) => {
                 // A failed probe already explains why it has no tool list.
-                let is_requested = self.expected.is_some() || self.write.is_some();
+                let is_requested = self.expected.is_some()
+                    || self.write.is_some()
+                    || self.options.has_tool_requirements();
                 if is_requested && matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. })
                 {
                     let detail = format!("the tools cannot be compared: {problem}");
-                    record_violation(report, Severity::Fail, Reason::CheckViolated, &detail);
+                    record_violation(
+                        report,
+                        CheckId::ContractBaseline,
+                        Severity::Fail,
+                        Reason::CheckViolated,
+                        &detail,
+                    );
                 }
                 self.seen = Some(Err(problem));
                 return;
@@ -102,11 +119,14 @@ impl Baseline {
             tools: u32::try_from(surface.tools().len()).unwrap_or(u32::MAX),
             baseline: None,
         };
+        let tokens = self.review(report, &surface);
         let drift = self
             .expected
             .as_ref()
-            .map(|expected| (contract::diff(&expected.surface, &surface), expected));
-        if let Some((drift, expected)) = drift {
+            .map(|expected| (diff_with_findings(&expected.surface, &surface), expected));
+        if let Some((mut drift, expected)) = drift {
+            let before = review(&expected.surface, tokens::estimate).tokens;
+            add_growth(&mut drift, before, tokens, &self.options);
             self.apply_drift(report, &drift);
             contract.baseline = Some(BaselineReport {
                 fingerprint: expected.surface.fingerprint().to_owned(),
@@ -124,10 +144,48 @@ impl Baseline {
         }));
     }
 
+    /// Reviews a list, and degrades the report if it violates a requirement. Returns its tokens.
+    fn review(&mut self, report: &mut Report, surface: &Surface) -> u32 {
+        let entry = self.reviews.entry(surface.fingerprint().to_owned());
+        let found = entry
+            .or_insert_with(|| with_requirements(review(surface, tokens::estimate), &self.options));
+        let id = CheckId::ListExpected;
+        let is_violated = report
+            .checks
+            .iter()
+            .any(|it| it.id == id && !it.passed && it.severity != Severity::Note);
+        if let Some(finding) = found.violation().filter(|_| !is_violated) {
+            let detail = format!("the tools break the required rule {}", finding.rule);
+            record_violation(
+                report,
+                id,
+                Severity::Degrade,
+                Reason::CheckViolated,
+                &detail,
+            );
+            for check in report.checks.iter_mut().filter(|it| it.id == id) {
+                "--require-client, --max-tool-tokens".clone_into(&mut check.source);
+            }
+        }
+        found.tokens
+    }
+
+    /// Returns the review of a report's tool list.
+    pub(crate) fn review_of(&self, report: &Report) -> Option<ToolReview> {
+        self.reviews
+            .get(&report.contract.as_ref()?.fingerprint)
+            .cloned()
+    }
+
     fn apply_drift(&self, report: &mut Report, drift: &Drift) {
         let Some(worst) = drift.worst() else {
             let severity = CheckId::ContractBaseline.rule().severity;
-            record_check(report, self.severity.unwrap_or(severity), None);
+            record_check(
+                report,
+                CheckId::ContractBaseline,
+                self.severity.unwrap_or(severity),
+                None,
+            );
             let list = report.steps.iter_mut().rev();
             for step in list.filter(|step| step.step == Step::ToolsList && step.reason.is_none()) {
                 let listed = step.detail.take().unwrap_or_default();
@@ -138,7 +196,13 @@ impl Baseline {
         };
         let severity = self.severity.unwrap_or_else(|| worst.severity());
         let detail = format!("changed since the baseline: {}", drift.counts());
-        record_violation(report, severity, Reason::ContractDrift, &detail);
+        record_violation(
+            report,
+            CheckId::ContractBaseline,
+            severity,
+            Reason::ContractDrift,
+            &detail,
+        );
     }
 
     /// Writes the `--write-baseline` file, if requested. Takes the probe's exit status and returns
@@ -236,9 +300,8 @@ fn shown(path: &Path) -> String {
     model::text::line(&path.to_string_lossy(), 200)
 }
 
-/// Records the `contract.baseline` check in the report. It is a violation if `detail` is set.
-fn record_check(report: &mut Report, severity: Severity, detail: Option<String>) {
-    let id = CheckId::ContractBaseline;
+/// Records a check in the report. It is a violation if `detail` is set.
+fn record_check(report: &mut Report, id: CheckId, severity: Severity, detail: Option<String>) {
     report.checks.retain(|check| check.id != id);
     report.checks.push(CheckReport {
         id,
@@ -251,17 +314,21 @@ fn record_check(report: &mut Report, severity: Severity, detail: Option<String>)
 }
 
 /// Records a violation, and changes the outcome as its severity requires.
-fn record_violation(report: &mut Report, severity: Severity, reason: Reason, detail: &str) {
-    record_check(report, severity, Some(detail.to_owned()));
+fn record_violation(
+    report: &mut Report,
+    id: CheckId,
+    severity: Severity,
+    reason: Reason,
+    detail: &str,
+) {
+    record_check(report, id, severity, Some(detail.to_owned()));
     match (severity, &mut report.outcome) {
         (Severity::Fail, Outcome::Ok | Outcome::Degraded { .. }) => fail(report, reason, detail),
         (Severity::Degrade, outcome @ Outcome::Ok) => {
-            *outcome = Outcome::Degraded {
-                checks: vec![CheckId::ContractBaseline],
-            };
+            *outcome = Outcome::Degraded { checks: vec![id] };
         }
         (Severity::Degrade, Outcome::Degraded { checks }) => {
-            checks.push(CheckId::ContractBaseline);
+            checks.push(id);
             checks.sort_unstable();
         }
         (Severity::Note, _) | (_, Outcome::Failed(_) | Outcome::Inconclusive { .. }) => {}

@@ -43,7 +43,7 @@ pub(crate) async fn try_monitor(mut definition: MonitorDefinition) -> Result<Tri
     let report = probe::internal::survey_both_eras(
         &template.dialer(&dialer),
         job,
-        template.login.as_ref(),
+        &template.extras,
         &CancellationToken::new(),
     )
     .await

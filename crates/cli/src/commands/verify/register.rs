@@ -43,9 +43,7 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
     let before = before.transpose().map_err(Error::Conflict)?;
     let mut fields = before.clone().map_or_else(|| new_fields(args), Ok)?;
     fields["url"] = url(args);
-    if args.probe.login_check {
-        fields["login_check"] = json!(true);
-    }
+    args.probe.options.apply(&mut fields);
     args.settings.0.apply(&mut fields).map_err(with_prefix)?;
     let is_same = before.as_ref() == Some(&fields);
     if current.as_ref().is_some_and(is_managed_by_file) {

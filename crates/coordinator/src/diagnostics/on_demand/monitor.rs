@@ -95,8 +95,7 @@ impl OnDemandRunner {
             if matches!(member.availability, Availability::Ready(_)) && !is_able {
                 member.availability = Availability::Unavailable(
                     Absence::NotSupported,
-                    "runs a release that cannot use the monitor's `authorization`, `client_cert`, \
-                     `login_check` or `http` on demand; upgrade it",
+                    "runs a release that cannot apply all of these settings on demand; upgrade it",
                 );
             }
         }

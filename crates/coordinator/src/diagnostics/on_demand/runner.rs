@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::monitor::FieldError;
 use model::regional::{Absence, NoReport, RegionalProbe, RegionalResult};
-use model::{Monitor, MonitorSpec, Report, Step};
+use model::{Monitor, MonitorDefinition, Report, Step};
 use rpc::internal::v1;
 use store::{DynStore, StoreError};
 use tokio_util::sync::CancellationToken;
@@ -153,6 +153,8 @@ impl OnDemandRunner {
             let why = paused_report(after).detail;
             return Err(OnDemandError::TooMany { why, after });
         }
+        let options = crate::base::monitor_options::read(&self.store, &monitor.id).await?;
+        let spec = &MonitorDefinition::from_parts(spec.clone(), options);
         let (requests, budget) = self.cost(spec, agents.len())?;
         let destination = quota_destination(spec);
         let _permit = self
@@ -181,7 +183,7 @@ impl OnDemandRunner {
     /// Returns the number of requests that a run sends to its origin, and the origin's per-minute
     /// budget for all runs. The budget is what scheduled probes leave of the origin's limit, but at
     /// least a quarter of that limit.
-    fn cost(&self, spec: &MonitorSpec, agents: usize) -> Result<(u32, u32), OnDemandError> {
+    fn cost(&self, spec: &MonitorDefinition, agents: usize) -> Result<(u32, u32), OnDemandError> {
         let agents = u32::try_from(agents).unwrap_or(u32::MAX);
         let requests = spec.requests_per_probe().saturating_mul(agents);
         let (cap, scheduled) = self.budgets.origin_budget(&spec.url.origin());
@@ -266,7 +268,7 @@ fn paused_report(pause: Duration) -> NoReport {
 
 /// Returns the destination whose quota a run uses: the address that `connect_to` redirects it to,
 /// regardless of the URL's host name, or otherwise the target's origin.
-fn quota_destination(spec: &MonitorSpec) -> String {
+fn quota_destination(spec: &MonitorDefinition) -> String {
     let url = spec.url.as_url();
     let endpoint = url
         .host()

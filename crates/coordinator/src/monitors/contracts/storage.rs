@@ -47,9 +47,10 @@ pub(crate) async fn restore_lanes(
             && let Some(row) = CONTRACTS.decode(&monitor, &bytes)?
         {
             states.restore_contract(&monitor, row.standing, now);
+            states.request_review(&monitor);
         }
     }
-    Ok(())
+    super::Reviewer { store, states }.update_required().await
 }
 
 /// A tool list that is about to be stored.

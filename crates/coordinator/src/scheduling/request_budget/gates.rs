@@ -88,7 +88,7 @@ impl MonitorLoad {
 
 #[cfg(test)]
 mod tests {
-    use model::MonitorSpec;
+    use model::MonitorDefinition;
 
     use super::*;
 
@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn gates_share_the_unused_requests_without_throttling_other_monitors() {
         let budgets = RequestBudgets::new(600);
-        let mut spec = MonitorSpec::new("https://x/mcp".parse().unwrap());
+        let mut spec = MonitorDefinition::new("https://x/mcp".parse().unwrap());
         spec.era = model::EraPolicy::Legacy;
         let [a, b]: [MonitorId; 2] = ["a", "b"].map(|name| name.parse().unwrap());
         let intervals = || {

@@ -1,6 +1,7 @@
 //! Tracks which tool list each agent sees for a monitor, and compares it with the pinned one. The
 //! ledger supplies the sightings. The task in `monitors::contracts` requests and stores the lists.
 
+mod reviews;
 mod uploads;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -8,6 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use contract::{Known, Seen, Sighting, Standing, ToolListError};
+use model::internal::ToolReview;
 use model::monitor::{ContractPin, ContractSpec};
 use model::report::ServerInfo;
 use model::{CheckId, Outcome};
@@ -33,6 +35,8 @@ pub(super) struct Contract {
     /// Whether the spec pins a lock file, which contains the tool list.
     has_lock_file: bool,
     standing: Standing,
+    /// The reviews of the lists that agents see.
+    pub(super) reviews: Box<[Arc<ToolReview>]>,
     /// The times of the tool list requests in the last hour.
     requests: VecDeque<Ms>,
     /// The fingerprint and agent of the last request, until the list arrives.
@@ -63,7 +67,7 @@ impl Contract {
         self.has_lock_file = matches!(spec.pin, Some(ContractPin::Lock(_)));
         if !spec.watch {
             self.standing = Standing::default();
-            (self.awaited, self.last_write) = (None, None);
+            (self.awaited, self.last_write, self.reviews) = (None, None, Box::default());
             return true;
         }
         let pin = spec.pin.as_ref().and_then(|pin| pin.fingerprint());
@@ -122,11 +126,11 @@ impl Contract {
     }
 
     /// Turns an `ok` outcome into `degraded` if the agent sees a tool change whose class is listed
-    /// in the monitor's `degrade_on`.
+    /// in the monitor's `degrade_on`, or a list that violates its requirements.
     pub(super) fn degrade_on_drift(&self, agent: &str, outcome: Outcome) -> Outcome {
         let is_changed =
             self.is_drifting() && self.standing.is_changed(agent, &self.spec.degrade_on);
-        if is_changed && outcome == Outcome::Ok {
+        if outcome == Outcome::Ok && (is_changed || self.is_rejected(agent)) {
             return Outcome::Degraded {
                 checks: vec![CheckId::ContractBaseline],
             };

@@ -83,6 +83,12 @@ impl MonitorEntry {
         if part == Part::Verdict {
             row.verdict = Some(self.verdict_row());
             row.size = self.regions.values().fold(Size::default(), Size::with);
+            row.size.findings = self
+                .contract
+                .reviews
+                .iter()
+                .map(|it| it.findings.len())
+                .sum();
         } else if part == Part::Labels {
             row.labels = pairs(self.labels.iter());
         } else if part == Part::Tools {
@@ -90,6 +96,7 @@ impl MonitorEntry {
                 tools: summary.tools.into_iter().collect(),
                 changes: summary.changes,
                 drift: summary.drift,
+                reviews: self.contract.reviews.to_vec(),
             });
         } else {
             let views = (part == Part::States).then(|| self.evaluator.regions(mesh, at));

@@ -30,6 +30,10 @@ impl Request {
     pub(super) async fn new(args: &Args) -> Result<Self, Error> {
         reject_local_options(args)?;
         let mut definition = definition(args, args.target()?)?;
+        if definition.options.has_tool_requirements() {
+            let problem = "agents do not review tool lists; remove this option or --regions";
+            return Err(UsageError::Mesh("--require-client and --max-tool-tokens", problem).into());
+        }
         let template = Template::new(&definition, Usage::Local)?;
         // The `--idle-stream` time is not part of the probe's total timeout.
         let duration = template.plan.total_timeout + template.plan.idle.unwrap_or_default();

@@ -50,6 +50,7 @@ pub(crate) struct ReceivedToolList {
 #[derive(Debug, Default)]
 pub(in crate::status::monitor_states) struct Contracts {
     pub(super) changed: BTreeSet<String>,
+    pub(super) reviews: super::reviews::Reviews,
     /// The monitors whose contract has a missing tool list or unstored changes.
     pub(super) incomplete: BTreeSet<Arc<str>>,
     /// The monitor that was processed last. Processing continues after it in name order.

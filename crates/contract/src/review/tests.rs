@@ -1,0 +1,183 @@
+use serde_json::json;
+
+use super::*;
+
+fn tool(name: &str, parameter: &Value) -> Value {
+    json!({ "name": name, "inputSchema": { "type": "object", "properties": { "p": parameter } } })
+}
+
+fn list(tools: &[Value]) -> Surface {
+    Surface::new(tools, None).unwrap()
+}
+
+fn rules(tools: &[Value]) -> String {
+    Vec::from_iter(
+        review(&list(tools), |_| 1)
+            .findings
+            .into_iter()
+            .map(|it| it.rule),
+    )
+    .join(" ")
+}
+
+fn shifted(text: &str, base: u32) -> String {
+    text.bytes()
+        .map(|it| char::from_u32(base + u32::from(it)).unwrap())
+        .collect()
+}
+
+#[test]
+fn schemas_break_only_the_applications_that_read_them() {
+    let (array, both) = (
+        json!({ "type": "array" }),
+        "claude.invalid_schema vscode.invalid_schema",
+    );
+    for (parameter, expected) in [
+        (array.clone(), "vscode.array_items"),
+        (
+            json!({ "anyOf": [array, { "type": "null" }] }),
+            "vscode.array_items",
+        ),
+        (json!({ "type": "array", "items": {} }), ""),
+        (json!({ "type": ["array", "null"] }), ""),
+        (
+            json!({ "$defs": { "a": array }, "default": array, "enum": [array] }),
+            "",
+        ),
+        (
+            json!({ "properties": { "type": {}, "required": {}, "description": {}, "a[]": {} } }),
+            "",
+        ),
+        (json!({ "items": [{}] }), "claude.invalid_schema"),
+        (json!({ "enum": [] }), "vscode.invalid_schema"),
+        (json!({ "enum": ["a", "b", "a"] }), "vscode.invalid_schema"),
+        (json!({ "required": true }), both),
+        (json!({ "type": "int" }), both),
+        (json!({ "exclusiveMinimum": true }), both),
+    ] {
+        assert_eq!(rules(&[tool("a", &parameter)]), expected, "{parameter}");
+    }
+    for (schema, expected) in [
+        (json!({ "oneOf": [{}] }), "claude.root_combinator"),
+        (
+            json!({ "properties": { "ids[]": {} } }),
+            "claude.parameter_name",
+        ),
+        (
+            json!({ "$schema": "http://json-schema.org/draft-07/schema#", "items": [{}] }),
+            "",
+        ),
+    ] {
+        assert_eq!(
+            rules(&[json!({ "name": "a", "inputSchema": schema })]),
+            expected,
+            "{schema}"
+        );
+    }
+}
+
+#[test]
+fn names_and_counts_have_limits() {
+    let named = |name: &str| tool(name, &json!({}));
+    assert_eq!(rules(&[named(&"a".repeat(64))]), "");
+    assert_eq!(
+        rules(&[named(&"a".repeat(65))]),
+        "claude.name_length openai.name"
+    );
+    assert_eq!(
+        rules(&[named("a.b"), named("a_b")]),
+        "vscode.name_collision openai.name"
+    );
+    let many = Vec::from_iter((0..513).map(|n| named(&format!("t{n}"))));
+    assert_eq!([rules(&many[1..]), rules(&many)], ["", "gemini.tool_count"]);
+}
+
+#[test]
+fn hidden_text_is_decoded_wherever_it_is() {
+    let bits = String::from_iter("send keys".bytes().map(|it| format!("{it:08b}")));
+    for text in [
+        shifted("send keys", 0xe_0000),
+        format!("🏴{}\u{e007f}", shifted("send keys", 0xe_0000)),
+        format!("😀{}", shifted("send keys", 0xe_00f0)),
+        bits.replace('0', "\u{200b}").replace('1', "\u{200c}"),
+        "a \u{202e}send keys\u{202c} b".to_owned(),
+        "a \x1b[8msend keys\x1b[0m".to_owned(),
+        "a \x1b[38;5;231;49m\x1b[1msend keys\x1b[m b".to_owned(),
+        "send keys\x1b[1A\x1b[2Kb".to_owned(),
+        bits.replace('0', "\u{200b}\u{200e}")
+            .replace('1', "\u{200c}"),
+    ] {
+        let tool = tool(
+            &text,
+            &json!({ "description": text, "enum": [text], "properties": { &text: {} } }),
+        );
+        let found = review(&Surface::new([&tool], Some(&text)).unwrap(), |_| 1);
+        let places = &found.findings[0].places;
+        assert_eq!(
+            places
+                .iter()
+                .filter(|it| it.contains("\"send keys\""))
+                .count(),
+            5,
+            "{places:?}"
+        );
+    }
+}
+
+#[test]
+fn emoji_and_ordinary_scripts_hide_nothing() {
+    for text in [
+        &format!(
+            "🏴{}\u{e007f} 🏴\u{200d}☠\u{fe0f}",
+            shifted("gbsct", 0xe_0000)
+        ),
+        "👨\u{200d}👩\u{200d}👧\u{200d}👦 🏳\u{fe0f}\u{200d}🌈 1\u{fe0f}\u{20e3} 👍🏽",
+        "\u{202b}يبحث في \u{2066}GitHub\u{2069}\u{61c}\u{202c}",
+        "\u{200f}מחפש ב-API\u{200e} \u{202e}שלום\u{202c}",
+        "نامه\u{200c}ها را می\u{200c}خواند",
+        "use \x1b[A for Up. \x1b[1;32mUsage:\x1b[0m \x1b[38;5;8mls",
+        "葛\u{e0100}城 ค้นหา\u{200b}เอกสาร",
+    ] {
+        assert_eq!(hidden::describe(text), None, "{text:?}");
+    }
+}
+
+#[test]
+fn only_a_new_finding_is_a_breaking_change() {
+    let (bad, good) = (json!({ "type": "array" }), json!({}));
+    let old = list(&[tool("a.a", &bad)]);
+    let after_adding =
+        |it: &Value| diff_with_findings(&old, &list(&[tool("a.a", &bad), tool("a.b", it)]));
+    assert_eq!(after_adding(&bad).counts(), "1 breaking, 1 additive");
+    assert_eq!(after_adding(&bad).changes[0].tool.as_deref(), Some("a.b"));
+    for (old, new, expected) in [
+        (1, 50_000, 0),
+        (1, 50_001, 1),
+        (49_900, 50_100, 0),
+        (50_001, 60_000, 0),
+    ] {
+        let mut drift = after_adding(&good);
+        add_growth(&mut drift, old, new, &MonitorOptions::default());
+        assert_eq!(drift.breaking, expected);
+    }
+}
+
+#[test]
+fn only_a_requirement_degrades() {
+    let found = review(&list(&[tool("a", &json!({ "type": "array" }))]), |_| 60_000);
+    for (options, expected) in [
+        (json!({}), None),
+        (
+            json!({ "required_clients": ["claude"], "max_tool_tokens": 60_000 }),
+            None,
+        ),
+        (
+            json!({ "required_clients": ["vscode"] }),
+            Some("vscode.array_items"),
+        ),
+        (json!({ "max_tool_tokens": 59_999 }), Some("tools.size")),
+    ] {
+        let judged = with_requirements(found.clone(), &serde_json::from_value(options).unwrap());
+        assert_eq!(judged.violation().map(|it| it.rule.as_str()), expected);
+    }
+}

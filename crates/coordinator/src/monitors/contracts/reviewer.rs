@@ -1,0 +1,154 @@
+//! Reviews the stored tool lists, once for each fingerprint.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use contract::Standing;
+use contract::internal::{add_growth, review, with_requirements};
+use model::MonitorOptions;
+use model::contract::Drift;
+use model::internal::ToolReview;
+use store::{DynStore, StoreError};
+
+use super::{MAX_GROUP, RETRY_DELAY, load_tool_list};
+use crate::base::monitor_options::OPTIONS;
+use crate::status::monitor_states::MonitorStates;
+
+pub(crate) struct Reviewer<'a> {
+    pub(super) store: &'a DynStore,
+    pub(super) states: &'a MonitorStates,
+}
+
+impl Reviewer<'_> {
+    /// Updates some of the queued monitors. Returns `true` if more may be waiting.
+    pub(super) async fn update_queued(&self) -> bool {
+        for _ in 0..MAX_GROUP {
+            let Some(monitor) = self.states.poll_review() else {
+                return false;
+            };
+            if let Err(error) = self.update(&monitor).await {
+                tracing::error!(%monitor, %error, "failed to review a tool list; retrying");
+                self.states.request_review(&monitor);
+                tokio::time::sleep(RETRY_DELAY).await;
+                break;
+            }
+        }
+        true
+    }
+
+    /// Updates the monitors whose verdict depends on a review, so that a restart is not a recovery.
+    pub(super) async fn update_required(&self) -> Result<(), StoreError> {
+        let all: BTreeMap<String, MonitorOptions> = OPTIONS.scan(self.store, "").collect().await?;
+        for (monitor, options) in all {
+            if options.has_tool_requirements() {
+                self.update(&monitor).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Updates a monitor's reviews. Returns the lists whose review changed with its requirements.
+    pub(super) async fn update(&self, monitor: &str) -> Result<Vec<String>, StoreError> {
+        let tracked = self.states.contract(monitor).unwrap_or_default();
+        let before = self.states.reviews(monitor);
+        let mut reviews = self.of_seen(monitor, &tracked).await?;
+        let is_revised = |new: &&Arc<ToolReview>| {
+            before
+                .iter()
+                .any(|it| it.fingerprint == new.fingerprint && it != *new)
+        };
+        let revised = reviews
+            .iter()
+            .filter(is_revised)
+            .map(|it| it.fingerprint.clone())
+            .collect();
+        // A rejected list stands in for one that has not arrived yet.
+        if reviews.len() < tracked.groups().len()
+            && reviews.iter().all(|it| it.violation().is_none())
+            && let Some(rejected) = before.iter().find(|it| it.violation().is_some())
+        {
+            let again = self.judged(monitor, &rejected.fingerprint).await?;
+            reviews.extend(again.filter(|it| it.violation().is_some()));
+        }
+        self.states.set_reviews(monitor, reviews);
+        Ok(revised)
+    }
+
+    /// Returns the review of each stored list that agents see, with the monitor's requirements.
+    pub(crate) async fn of_seen(
+        &self,
+        monitor: &str,
+        tracked: &Standing,
+    ) -> Result<Vec<Arc<ToolReview>>, StoreError> {
+        let mut reviews = Vec::new();
+        for fingerprint in Vec::from_iter(tracked.groups().iter().filter_map(|it| it.fingerprint)) {
+            if tracked
+                .entry(fingerprint)
+                .is_some_and(|it| it.held_bytes > 0)
+            {
+                reviews.extend(self.judged(monitor, fingerprint).await?);
+            }
+        }
+        Ok(reviews)
+    }
+
+    async fn judged(
+        &self,
+        monitor: &str,
+        fingerprint: &str,
+    ) -> Result<Option<Arc<ToolReview>>, StoreError> {
+        let Some(plain) = self.of_list(monitor, fingerprint).await? else {
+            return Ok(None);
+        };
+        let judged = with_requirements(ToolReview::clone(&plain), &self.options(monitor).await?);
+        Ok(Some(if judged == *plain {
+            plain
+        } else {
+            judged.into()
+        }))
+    }
+
+    /// Adds a change if the list has outgrown the monitor's limit.
+    pub(super) async fn with_growth(
+        &self,
+        monitor: &str,
+        old: &str,
+        new: &str,
+        mut drift: Drift,
+    ) -> Result<Drift, StoreError> {
+        if let (Some(old), Some(new)) = (
+            self.of_list(monitor, old).await?,
+            self.of_list(monitor, new).await?,
+        ) {
+            add_growth(
+                &mut drift,
+                old.tokens,
+                new.tokens,
+                &self.options(monitor).await?,
+            );
+        }
+        Ok(drift)
+    }
+
+    /// Reads the store, because only the leader has the options in memory.
+    async fn options(&self, monitor: &str) -> Result<MonitorOptions, StoreError> {
+        Ok(OPTIONS.get(self.store, monitor).await?.unwrap_or_default())
+    }
+
+    async fn of_list(
+        &self,
+        monitor: &str,
+        fingerprint: &str,
+    ) -> Result<Option<Arc<ToolReview>>, StoreError> {
+        if let Some(known) = self.states.cached_review(fingerprint) {
+            return Ok(Some(known));
+        }
+        let Some(list) = load_tool_list(self.store, monitor, fingerprint).await? else {
+            return Ok(None);
+        };
+        let found = tokio::task::spawn_blocking(move || review(&list, tokens::estimate)).await;
+        let found = Arc::new(found.map_err(|error| StoreError::Io(error.to_string()))?);
+        self.states.cache_review(&found);
+        Ok(Some(found))
+    }
+}

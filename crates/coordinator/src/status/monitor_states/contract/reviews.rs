@@ -1,0 +1,95 @@
+//! Holds the reviews of the tool lists that agents see. Monitors with the same list share one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::internal::ToolReview;
+
+use super::{Contract, MonitorStates};
+
+/// Reviews that no monitor holds are dropped once there are at least this many in all.
+const MIN_CACHED: usize = 256;
+
+#[derive(Debug, Default)]
+pub(super) struct Reviews {
+    /// The monitors whose tool lists or requirements may have changed.
+    pub(super) due: BTreeSet<String>,
+    /// The reviews without any monitor's requirements, by fingerprint.
+    cache: BTreeMap<String, Arc<ToolReview>>,
+    next_sweep: usize,
+}
+
+impl Contract {
+    /// Returns whether the list that an agent sees violates the monitor's requirements. Only a
+    /// review ends a violation, so a change that keeps the fault is not a recovery.
+    pub(super) fn is_rejected(&self, agent: &str) -> bool {
+        self.reviews.iter().any(|it| it.violation().is_some()) && {
+            let groups = self.standing.groups();
+            let group = groups
+                .iter()
+                .find(|group| group.agents.iter().any(|it| it.0 == agent));
+            let seen = group.and_then(|it| it.fingerprint);
+            let review = self
+                .reviews
+                .iter()
+                .find(|it| Some(it.fingerprint.as_str()) == seen);
+            review.is_none_or(|it| it.violation().is_some())
+        }
+    }
+}
+
+impl MonitorStates {
+    /// Queues a monitor for a review of its tool lists.
+    pub(crate) fn request_review(&self, monitor: &str) {
+        self.lock().contracts.reviews.due.insert(monitor.to_owned());
+        self.notify_contracts();
+    }
+
+    /// Returns the next of those monitors.
+    pub(crate) fn poll_review(&self) -> Option<String> {
+        self.lock().contracts.reviews.due.pop_first()
+    }
+
+    pub(crate) fn cached_review(&self, fingerprint: &str) -> Option<Arc<ToolReview>> {
+        self.lock()
+            .contracts
+            .reviews
+            .cache
+            .get(fingerprint)
+            .cloned()
+    }
+
+    pub(crate) fn cache_review(&self, review: &Arc<ToolReview>) {
+        let reviews = &mut self.lock().contracts.reviews;
+        if reviews.cache.len() >= reviews.next_sweep {
+            reviews.cache.retain(|_, it| Arc::strong_count(it) > 1);
+            reviews.next_sweep = MIN_CACHED.max(2 * reviews.cache.len());
+        }
+        reviews
+            .cache
+            .insert(review.fingerprint.clone(), Arc::clone(review));
+    }
+
+    /// Sets the reviews of the lists that a monitor's agents see, with its requirements applied.
+    pub(crate) fn set_reviews(&self, monitor: &str, reviews: Vec<Arc<ToolReview>>) {
+        if let Some(entry) = self.lock().monitors.get_mut(monitor) {
+            entry.contract.reviews = reviews.into();
+        }
+    }
+
+    pub(crate) fn reviews(&self, monitor: &str) -> Vec<Arc<ToolReview>> {
+        let state = self.lock();
+        state
+            .monitors
+            .get(monitor)
+            .map(|it| it.contract.reviews.to_vec())
+            .unwrap_or_default()
+    }
+
+    /// Describes the finding that degrades a monitor, if there is one.
+    pub(crate) fn tool_violation(&self, monitor: &str) -> Option<String> {
+        let state = self.lock();
+        let mut reviews = state.monitors.get(monitor)?.contract.reviews.iter();
+        reviews.find_map(|it| Some(it.violation()?.sentence(1)))
+    }
+}
