@@ -14,7 +14,7 @@ impl Evaluator {
     /// is two if the panel has at most three independent witnesses. The policy can override the
     /// default, with a minimum of two. With an alternative rule, this is the number of agents that
     /// the rule requires. A small fleet can declare an outage below the quorum, unless
-    /// [`Policy::quorum`] is set or the evaluator is [strict](Self::set_strict).
+    /// `Policy::quorum` is set or the evaluator is [strict](Self::set_strict).
     #[must_use]
     pub fn quorum(&self) -> u32 {
         if let Some(rule) = self.policy.rule {
