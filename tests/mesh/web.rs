@@ -1,5 +1,6 @@
 //! The web UI, as an HTTP client sees it.
 
+mod ack_links;
 mod content;
 mod contract;
 mod forms;

@@ -4,6 +4,7 @@
 //! transaction. The [`dispatcher`] task passes these entries to [`Pager`], stores the resulting
 //! deliveries together with the removal of the entries, and only then sends them.
 
+pub(crate) mod ack_links;
 mod dispatcher;
 mod inbox;
 mod storage;
@@ -25,6 +26,7 @@ use store::{DynStore, StoreError, Transaction};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use self::ack_links::AckLinks;
 use self::inbox::{Entry, InboxKeys};
 use self::storage::Unsaved;
 use crate::base::clock::{MonotonicClock, unix_ms};
@@ -64,6 +66,7 @@ struct State {
 
 /// Routes events to channels and delivers them from a durable outbox.
 pub(crate) struct Notifier {
+    pub(crate) ack_links: Arc<AckLinks>,
     store: DynStore,
     sender: Sender,
     clock: MonotonicClock,
@@ -85,16 +88,18 @@ impl Notifier {
     /// Loads the outbox. `link_base` is the URL under which operators reach the web UI.
     pub(crate) async fn load(
         store: &DynStore,
-        resources: &Resources,
+        resources: &Arc<Resources>,
         sender: Sender,
         link_base: Option<&str>,
     ) -> Result<Self, StoreError> {
         let wall = telemetry::clock::wall();
         let clock = MonotonicClock::new(Instant::now().into_std(), wall);
+        let ack_links = Arc::new(AckLinks::new(store, resources, link_base));
         let mut resources = resources.subscribe();
         let mut pager = Pager::new(Arc::clone(&resources.borrow_and_update()), link_base);
         storage::restore(store, &mut pager.outbox, unix_ms(wall)).await?;
         Ok(Self {
+            ack_links,
             store: store.clone(),
             sender,
             clock,

@@ -10,7 +10,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::MonitorId;
-use resource::{Action, Batch, Context, Effect, Rejection, ResourceSet, Spec};
+use parking_lot::RwLock;
+use resource::internal::{OptionSet, Options};
+use resource::{Action, Batch, Context, Effect, Kind, Rejection, ResourceSet, Spec};
 use store::{DynStore, Store as _, StoreError};
 use tokio::sync::watch;
 
@@ -21,6 +23,7 @@ use crate::base::sync::WriteLock;
 #[derive(Debug, Default)]
 pub(crate) struct Resources {
     current: watch::Sender<Arc<ResourceSet>>,
+    options: RwLock<OptionSet>,
     writes: WriteLock,
     /// Whether a monitors directory is configured.
     has_directory: bool,
@@ -28,6 +31,8 @@ pub(crate) struct Resources {
 
 /// How a batch is applied.
 pub(crate) struct ApplyOptions<'a> {
+    /// The options of the resources in the batch.
+    pub(crate) given: OptionSet,
     /// Report the effect without changing anything.
     pub(crate) dry_run: bool,
     /// Monitors that count as existing even if they are not stored yet.
@@ -50,8 +55,10 @@ pub(crate) enum ApplyError {
 impl Resources {
     /// Loads the stored resources.
     pub(crate) async fn open(store: &DynStore, has_directory: bool) -> Result<Self, StoreError> {
+        let (set, options) = storage::load(store).await?;
         Ok(Self {
-            current: watch::Sender::new(Arc::new(storage::load(store).await?)),
+            current: watch::Sender::new(Arc::new(set)),
+            options: RwLock::new(options),
             writes: WriteLock::default(),
             has_directory,
         })
@@ -60,6 +67,11 @@ impl Resources {
     /// Returns the current resources, including their secrets.
     pub(crate) fn snapshot(&self) -> Arc<ResourceSet> {
         self.current.borrow().clone()
+    }
+
+    /// Returns the options of a resource. They are at least as recent as an earlier snapshot.
+    pub(crate) fn options(&self, kind: Kind, name: &str) -> Arc<Options> {
+        self.options.read().get(kind, name)
     }
 
     /// Returns a receiver that is notified after each stored change.
@@ -92,12 +104,18 @@ impl Resources {
             monitors: &monitors,
             may_change: options.may_change,
         };
-        let plan = self.snapshot().plan(batch, &context);
-        let (after, effects) = plan.map_err(ApplyError::Rejected)?;
+        let before = self.snapshot();
+        let plan = before.plan(batch, &context);
+        let (mut after, mut effects) = plan.map_err(ApplyError::Rejected)?;
+        let planned = self
+            .options
+            .read()
+            .plan(&options.given, &before, &mut after, &mut effects);
         let after = Arc::new(after);
         let is_change = |effect: &Effect| effect.action != Action::Unchanged;
         if !options.dry_run && effects.iter().any(is_change) {
-            storage::save(store, &effects).await?;
+            storage::save(store, &effects, &planned).await?;
+            *self.options.write() = planned;
             self.current.send_replace(Arc::clone(&after));
         }
         Ok((after, effects))

@@ -5,6 +5,7 @@
 //! permission checks and audit entry of its API operation. The few direct reads are for data that
 //! the API does not offer at an acceptable cost, and each applies the key's restriction itself.
 
+mod ack;
 mod assets;
 mod cache;
 mod charts;
@@ -58,12 +59,15 @@ pub(crate) fn router(state: Arc<AppState>) -> Router {
         charts: charts::ChartCache::default(),
         probes: probes::ProbeCache::default(),
     });
-    let login = get(login::show).post(login::submit).layer(anonymous);
+    let open = Router::new()
+        .route("/ui/login", get(login::show).post(login::submit))
+        .route("/ui/ack", get(ack::show).post(ack::submit))
+        .route_layer(anonymous);
     session_routes()
         .route_layer(from_fn_with_state(Arc::clone(&web), session::require))
         .route("/", get(Redirect::to("/ui")))
         .route("/ui/", get(Redirect::to("/ui")))
-        .route("/ui/login", login)
+        .merge(open)
         .route_layer(from_fn(responses::finish))
         .merge(assets::routes())
         .with_state(web)

@@ -19,12 +19,16 @@ pub(crate) struct Context {
     /// The failures behind an incident, without headers and bodies. The most relevant is first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) failures: Vec<IncidentFailure>,
+    /// The link that acknowledges the incident. It is added to each attempt, and never stored.
+    #[serde(skip)]
+    pub(crate) ack_link: Option<String>,
 }
 
 impl Context {
     pub(crate) fn of(detail: &IncidentDetail) -> Self {
         Self {
             failures: detail.failures.iter().map(IncidentFailure::brief).collect(),
+            ack_link: None,
         }
     }
 
@@ -48,6 +52,7 @@ impl Context {
         failures.retain(|it| kinds.insert(kind(it)));
         Self {
             failures: failures.into_iter().take(MAX_FAILURES).cloned().collect(),
+            ack_link: None,
         }
     }
 }
@@ -96,6 +101,7 @@ mod tests {
             ("api", Reason::Server5xx, 505),
         ];
         let context = Context {
+            ack_link: None,
             failures: failures.map(failure).into(),
         };
         let chosen =

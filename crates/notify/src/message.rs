@@ -39,7 +39,7 @@ pub(crate) struct Message {
     pub(crate) tone: Tone,
     /// At most 25 labels and values, most important first.
     pub(crate) facts: Vec<(String, String)>,
-    /// At most 4 labels and `http` or `https` URLs. Parallax's own page is last.
+    /// At most 5 labels and `http` or `https` URLs. Parallax's own page is last.
     pub(crate) links: Vec<(&'static str, Url)>,
 }
 

@@ -12,6 +12,7 @@
 //! - Each request for attention is a *page* with an ID of its own. A destination that may have
 //!   received a page is sent its end, even if the channel has been changed or deleted since.
 
+pub(crate) mod ack_links;
 pub(crate) mod alarms;
 pub(crate) mod attempts;
 mod deliveries;

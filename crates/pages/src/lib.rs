@@ -8,6 +8,7 @@
 //! styles or scripts, so they work with the content security policy `default-src 'self'`. Templates
 //! escape all text, and a URL from a user becomes a link only if it uses `http` or `https`.
 
+mod ack;
 mod assets;
 mod charts;
 mod deploys;
@@ -30,6 +31,7 @@ mod tests;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::ack::AckPage;
     pub use crate::charts::RegionHistory;
     pub use crate::form::{Field, FormContent, FormPage, Input, Item};
     pub use crate::incidents::IncidentDetailPage;

@@ -12,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::options::describe_ack_links;
 use crate::spec::field_error;
 
 /// An unknown field with a longer name is more likely a secret than a misspelling.
@@ -68,6 +69,7 @@ pub enum ChannelSpec {
 /// A Slack channel. Set either `url`, or `token` and `channel`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
+#[schemars(transform = describe_ack_links)]
 pub struct SlackSpec {
     /// URL of an incoming webhook. Write-only.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -97,6 +99,7 @@ pub struct PagerDutySpec {
 /// A Microsoft Teams workflow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = describe_ack_links)]
 pub struct TeamsSpec {
     /// URL of the workflow's webhook trigger. Write-only.
     pub url: Secret,
@@ -105,6 +108,7 @@ pub struct TeamsSpec {
 /// A Discord webhook.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = describe_ack_links)]
 pub struct DiscordSpec {
     /// URL of the webhook. Write-only.
     pub url: Secret,
@@ -113,6 +117,7 @@ pub struct DiscordSpec {
 /// A Telegram chat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = describe_ack_links)]
 pub struct TelegramSpec {
     /// Token of the bot. Write-only.
     pub token: Secret,
@@ -127,6 +132,7 @@ pub struct TelegramSpec {
 /// An ntfy topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = describe_ack_links)]
 pub struct NtfySpec {
     /// URL of the topic, such as `https://ntfy.sh/TOPIC`. Write-only.
     pub url: Secret,
@@ -138,6 +144,7 @@ pub struct NtfySpec {
 /// A list of email recipients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = describe_ack_links)]
 pub struct EmailSpec {
     /// The mail server: `smtp://USER:PASSWORD@HOST:587` for STARTTLS, or `smtps://…:465` for
     /// implicit TLS. `?tenant_id=…&client_id=…&client_secret=…` replaces the password with OAuth,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use model::file::{self, DefinitionFile, MonitorFile, Problems, SectionEntry, Source};
 use model::monitor::FieldError;
 
+use crate::options::Options;
 use crate::{Kind, Spec};
 
 /// A resource in a file.
@@ -16,6 +17,19 @@ pub struct Definition {
     pub name: String,
     /// The validated spec. Its references have not been checked.
     pub spec: Spec,
+}
+
+/// A [`Definition`] with its options.
+#[derive(Debug, Clone, PartialEq)]
+pub struct FullDefinition {
+    /// The name of the file, escaped for display.
+    pub file: String,
+    /// The name of the resource.
+    pub name: String,
+    /// The validated spec.
+    pub spec: Spec,
+    /// The other fields.
+    pub options: Options,
 }
 
 /// Parses several files as one set. Returns their monitors, and their resources by kind and name.
@@ -38,8 +52,23 @@ pub fn parse_definitions(
     sources: &[Source<'_>],
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<(DefinitionFile, Vec<Definition>), Problems> {
+    let (monitors, resources) = parse_with_options(sources, variable)?;
+    let released = |FullDefinition {
+                        file, name, spec, ..
+                    }| Definition { file, name, spec };
+    Ok((monitors, resources.into_iter().map(released).collect()))
+}
+
+/// Works like [`parse_definitions`], and keeps each resource's options.
+///
+/// # Errors
+/// Returns all problems found in any of the files.
+pub fn parse_with_options(
+    sources: &[Source<'_>],
+    variable: &dyn Fn(&str) -> Option<String>,
+) -> Result<(DefinitionFile, Vec<FullDefinition>), Problems> {
     let keys: Vec<&str> = Kind::ALL.iter().map(|kind| kind.plural()).collect();
-    let mut found = BTreeMap::<(Kind, String), Definition>::new();
+    let mut found = BTreeMap::<(Kind, String), FullDefinition>::new();
     let mut read = |entry: SectionEntry<'_>| {
         let kind = Kind::ALL.iter().find(|kind| kind.plural() == entry.section);
         let Some(&kind) = kind else { return Ok(()) };
@@ -51,10 +80,18 @@ pub fn parse_definitions(
             let detail = format!("is also defined in {other}; give each {noun} a unique name");
             problems.push(FieldError::new("/name", detail));
         }
-        match Spec::read(kind, entry.fields) {
-            Ok(spec) if problems.is_empty() => {
+        match Options::read(kind, entry.fields) {
+            Ok((spec, options)) if problems.is_empty() => {
                 let name = key.1.clone();
-                found.insert(key, Definition { file, name, spec });
+                found.insert(
+                    key,
+                    FullDefinition {
+                        file,
+                        name,
+                        spec,
+                        options,
+                    },
+                );
                 Ok(())
             }
             result => {

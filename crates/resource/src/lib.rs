@@ -7,6 +7,7 @@ mod channel;
 mod checks;
 mod file;
 mod incident;
+mod options;
 mod plan;
 mod route;
 mod set;
@@ -32,6 +33,8 @@ pub use status_page::{ComponentSpec, StatusPageSpec};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::channel::options::{MailOptions, OAuthClient, telegram_chat};
+    pub use crate::file::{FullDefinition, parse_with_options};
+    pub use crate::options::{OptionSet, Options, take_options};
 }
 
 #[cfg(test)]

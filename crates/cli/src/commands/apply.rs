@@ -17,7 +17,7 @@ use api_types::resources::ResourceOutcome;
 use clap::{ArgGroup, Args};
 use model::MonitorId;
 use model::file::{Format, Problems, Skipped};
-use resource::Definition;
+use resource::internal::FullDefinition;
 
 use super::probe::Progress;
 use super::route::is_uncovered;
@@ -127,7 +127,7 @@ struct Run<'a> {
     args: &'a ApplyArgs,
     variables: Variables,
     changes: Vec<Change>,
-    definitions: Vec<Definition>,
+    definitions: Vec<FullDefinition>,
     /// The variables of each monitor's secrets that are not set.
     unset: BTreeMap<MonitorId, Vec<String>>,
     sender: Sender<'a>,

@@ -36,6 +36,9 @@ pub(crate) struct AddChannelArgs {
     /// The recipients of mail, Telegram's chat ID, or the channel for a Slack app
     #[arg(long, value_name = "NAME,…", allow_hyphen_values = true)]
     to: Option<String>,
+    /// Put a link into each alert with which any reader can acknowledge it, without a login
+    #[arg(long)]
+    ack_links: bool,
     #[command(flatten)]
     output: DataFormat,
     #[command(flatten)]
@@ -75,6 +78,9 @@ impl AddChannelArgs {
     pub(crate) async fn run(self) -> Result<u8, Error> {
         self.api.require_encryption()?;
         let mut spec = json!({ "type": self.kind });
+        if self.ack_links {
+            spec["ack_links"] = true.into();
+        }
         let given = [
             ("url", self.url),
             ("token", self.token),

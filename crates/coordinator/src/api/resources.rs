@@ -12,6 +12,7 @@ use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use model::monitor::FieldError;
+use resource::internal::{OptionSet, Options};
 use resource::{Action, Batch, Effect, Kind, Put, Reason, Rejection, Resource, Spec};
 use serde_json::{Map, Value, json};
 use store::Store as _;
@@ -68,7 +69,10 @@ pub(super) async fn list(
             && (listing.source.is_none() || listing.source == found.source)
     });
     let (page, next_cursor) = listing.page(matching, |found| &found.name);
-    let page: Vec<_> = page.into_iter().map(to_wire).collect();
+    let page = Vec::from_iter(page.into_iter().map(|found| {
+        let options = state.resources.options(kind, &found.name);
+        to_wire(found, &options)
+    }));
     let mut body = json!({ kind.plural(): page });
     if let Some(cursor) = &next_cursor {
         body["next_cursor"] = json!(cursor);
@@ -104,7 +108,7 @@ pub(super) async fn show(
     }];
     warnings::add(&state, &caller, resources, BTreeMap::new(), &mut effects).await;
     let [effect] = effects;
-    let mut body = to_wire(effect.resource);
+    let mut body = to_wire(effect.resource, &state.resources.options(kind, &name));
     body.warnings = convert::field_errors(effect.warnings);
     Ok(respond(StatusCode::OK, body))
 }
@@ -120,7 +124,9 @@ pub(super) async fn put(
     Json(fields): Json<Map<String, Value>>,
 ) -> Result<Response, Problem> {
     let options = put_options(query, &headers)?;
-    let spec = Spec::read(kind, fields.into()).map_err(Problem::fields)?;
+    let (spec, own) = Options::read(kind, fields.into()).map_err(Problem::fields)?;
+    let mut given = OptionSet::default();
+    given.insert(kind, &name, own.clone());
     let batch = Batch {
         puts: vec![Put {
             name,
@@ -129,9 +135,9 @@ pub(super) async fn put(
         }],
         ..Batch::default()
     };
-    let effect = apply_one(&state, &caller, batch, options.dry_run).await?;
+    let effect = apply_one(&state, &caller, batch, given, options.dry_run).await?;
     let change = put_change(effect.action);
-    let mut body = to_wire(effect.resource);
+    let mut body = to_wire(effect.resource, &own);
     body.warnings = convert::field_errors(effect.warnings);
     let mut status = status_of(effect.action);
     if options.dry_run {
@@ -159,7 +165,7 @@ pub(super) async fn delete(
         delete: Some((kind, &name)),
         ..Batch::default()
     };
-    apply_one(&state, &caller, batch, dry_run).await?;
+    apply_one(&state, &caller, batch, OptionSet::default(), dry_run).await?;
     let mut response = StatusCode::NO_CONTENT.into_response();
     if dry_run {
         response.extensions_mut().insert(Unchanged);
@@ -172,9 +178,11 @@ async fn apply_one(
     state: &AppState,
     caller: &Caller,
     batch: Batch<'_>,
+    given: OptionSet,
     dry_run: bool,
 ) -> Result<Effect, Problem> {
     let options = ApplyOptions {
+        given,
         dry_run,
         assumed_monitors: BTreeSet::new(),
         may_change: &|spec| may_change(caller, spec),
@@ -207,7 +215,7 @@ const fn status_of(action: Action) -> StatusCode {
     }
 }
 
-fn to_wire(resource: Resource<Spec>) -> wire::Resource<Spec> {
+fn to_wire(resource: Resource<Spec>, options: &Options) -> wire::Resource {
     let managed_by = if resource.is_in_file {
         ManagedBy::File
     } else {
@@ -216,7 +224,7 @@ fn to_wire(resource: Resource<Spec>) -> wire::Resource<Spec> {
     wire::Resource {
         id: resource.name,
         generation: resource.generation,
-        spec: resource.spec,
+        spec: options.added_to(json!(resource.spec)),
         managed_by: managed_by.into(),
         source: resource.source,
         warnings: Vec::new(),
@@ -224,7 +232,7 @@ fn to_wire(resource: Resource<Spec>) -> wire::Resource<Spec> {
     }
 }
 
-fn respond(status: StatusCode, body: wire::Resource<Spec>) -> Response {
+fn respond(status: StatusCode, body: wire::Resource) -> Response {
     let tag = HeaderValue::from_str(&format!("\"{}\"", body.generation));
     let mut response = (status, axum::Json(body)).into_response();
     if let Ok(tag) = tag {

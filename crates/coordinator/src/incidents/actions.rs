@@ -149,6 +149,25 @@ impl Incidents {
         .await
     }
 
+    /// Acknowledges an incident if `is_covered` holds for it at that moment.
+    pub(crate) async fn acknowledge_if(
+        &self,
+        id: u64,
+        actor: &str,
+        is_covered: impl Fn(&Incident) -> bool,
+    ) -> Result<Incident, ActionError> {
+        self.act(Some(id), |engine, now| {
+            if engine
+                .record(id)
+                .is_some_and(|it| is_covered(&it.render(|_| true)))
+            {
+                engine.acknowledge(id, None, actor, now)?;
+            }
+            Ok(id)
+        })
+        .await
+    }
+
     /// Adds a note to an incident in any state.
     pub(crate) async fn note(
         &self,

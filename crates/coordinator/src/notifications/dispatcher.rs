@@ -62,9 +62,13 @@ impl Notifier {
         let stored = self.lock().pager.outbox.mark();
         with_retries(TASK, || self.save()).await?;
         let mut state = self.state.lock();
-        for dispatch in state.pager.outbox.poll_dispatch(stored, self.now()) {
-            let sender = self.sender.clone();
+        for mut dispatch in state.pager.outbox.poll_dispatch(stored, self.now()) {
+            let (sender, links) = (self.sender.clone(), Arc::clone(&self.ack_links));
+            let claims = links.claims(&state.pager.outbox, &dispatch);
             attempts.spawn(async move {
+                if let Some(claims) = claims {
+                    links.add(claims, &mut dispatch).await;
+                }
                 let attempt = send(&sender, &dispatch).await;
                 (dispatch, attempt)
             });

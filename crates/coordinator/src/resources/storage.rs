@@ -1,5 +1,6 @@
 //! The stored form of resources. The store encrypts every entry of a named collection.
 
+use resource::internal::{OptionSet, Options};
 use resource::{Action, Effect, Kind, Resource, ResourceSet, Spec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -18,20 +19,23 @@ struct Record {
     is_in_file: bool,
     source: Option<String>,
     spec: Value,
+    #[serde(default)]
+    options: Options,
 }
 
-pub(super) async fn load(store: &DynStore) -> Result<ResourceSet, StoreError> {
-    let mut set = ResourceSet::default();
+pub(super) async fn load(store: &DynStore) -> Result<(ResourceSet, OptionSet), StoreError> {
+    let (mut set, mut options) = (ResourceSet::default(), OptionSet::default());
     for &kind in Kind::ALL {
         let prefix = format!("{kind}/");
         let mut records = RESOURCES.scan(store, &prefix);
         while let Some((id, record)) = records.next().await? {
             let name = id.strip_prefix(&prefix).unwrap_or(&id);
+            options.insert(kind, name, record.options.clone());
             let resource = decode(kind, name, record);
             set.insert(&resource.map_err(|error| StoreError::permanent(format!("{id}: {error}")))?);
         }
     }
-    Ok(set)
+    Ok((set, options))
 }
 
 /// Decodes a record without validating it, so that a stricter rule cannot prevent startup.
@@ -48,7 +52,11 @@ fn decode(kind: Kind, name: &str, record: Record) -> Result<Resource<Spec>, Stri
 }
 
 /// Stores the effects of a batch in one transaction.
-pub(super) async fn save(store: &DynStore, effects: &[Effect]) -> Result<(), StoreError> {
+pub(super) async fn save(
+    store: &DynStore,
+    effects: &[Effect],
+    options: &OptionSet,
+) -> Result<(), StoreError> {
     let mut transaction = Transaction::new();
     for Effect {
         resource, action, ..
@@ -63,6 +71,7 @@ pub(super) async fn save(store: &DynStore, effects: &[Effect]) -> Result<(), Sto
                 is_in_file: resource.is_in_file,
                 source: resource.source.clone(),
                 spec: resource.spec.to_json_with_secrets(),
+                options: Options::clone(&options.get(resource.spec.kind(), &resource.name)),
             }),
         };
         let id = format!("{}/{}", resource.spec.kind(), resource.name);

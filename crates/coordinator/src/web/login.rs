@@ -83,6 +83,12 @@ pub(super) async fn log_out(State(web): State<Arc<Web>>, headers: HeaderMap) -> 
     ([(header::SET_COOKIE, cookie)], Redirect::to("/ui/login")).into_response()
 }
 
+/// Returns the client's IP address.
+pub(super) fn address(head: &Parts) -> IpAddr {
+    let found = head.extensions.get::<ClientAddress>();
+    found.map_or(Ipv4Addr::UNSPECIFIED.into(), |it| it.0)
+}
+
 #[derive(Clone, Copy)]
 enum Credential<'a> {
     Key(&'a str),
@@ -97,8 +103,7 @@ async fn log_in(
     credential: Credential<'_>,
     next: &str,
 ) -> Result<Response, Failure> {
-    let unknown = ClientAddress(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-    let ClientAddress(address) = head.extensions.get().copied().unwrap_or(unknown);
+    let address = address(head);
     let (sessions, now_ms) = (
         &state.features.ui.sessions,
         unix_ms(telemetry::clock::wall()),

@@ -29,7 +29,7 @@ const COOKIE: &str = "parallax_session";
 pub(super) struct Session {
     token: String,
     proof: KeyProof,
-    key: KeyRecord,
+    pub(super) key: KeyRecord,
 }
 
 /// Returns the token in the session cookie.

@@ -59,6 +59,7 @@ pub(super) fn message(
         message.fact("Next step", &*problem.next_step());
         message.fact("Evidence", &*problem.evidence());
     }
+    message.link("Acknowledge", context.ack_link.as_deref());
     contacts(&mut message, incident);
     let id = incident.id;
     if id == crate::internal::UNSTORED_INCIDENT {

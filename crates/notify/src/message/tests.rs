@@ -31,7 +31,13 @@ fn opening(incident: Incident, excerpt: &str) -> Message {
     let failures = vec![failure];
     let (change, incident) = (Change::Opened, Box::new(incident));
     let notification = Notification::new("id", 0, Event::Incident { change, incident });
-    Message::with(&notification, &Context { failures })
+    Message::with(
+        &notification,
+        &Context {
+            failures,
+            ack_link: None,
+        },
+    )
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Reads the monitor files given on the command line.
 
 use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Problems, Source};
-use resource::Definition;
+use resource::internal::FullDefinition;
 
 use super::Error;
 
@@ -14,7 +14,7 @@ pub(super) fn read(
     names: &[String],
     format: Option<Format>,
     variable: &dyn Fn(&str) -> Option<String>,
-) -> Result<(DefinitionFile, Vec<Definition>), Error> {
+) -> Result<(DefinitionFile, Vec<FullDefinition>), Error> {
     if names.iter().filter(|name| *name == "-").count() > 1 {
         return Err(Error::Usage(
             "-f -: stdin can only be given once".to_owned(),
@@ -43,7 +43,7 @@ pub(super) fn read(
         text,
         format: *format,
     });
-    let read = resource::parse_definitions(&sources.collect::<Vec<_>>(), &variable);
+    let read = resource::internal::parse_with_options(&sources.collect::<Vec<_>>(), &variable);
     match read {
         Ok(file) if problems.is_empty() => Ok(file),
         Ok(_) => Err(Error::Files(problems)),

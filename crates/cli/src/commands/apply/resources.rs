@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use api_types::resources::{APPLY_PATH, ResourceBatch, ResourceItem, ResourceOutcome};
 use model::MonitorId;
 use model::file::Problems;
-use resource::{Definition, Kind};
+use resource::Kind;
+use resource::internal::FullDefinition;
 
 use super::{ApplyArgs, Error};
 use crate::api::batch::{Change, is_unknown_route};
@@ -16,14 +17,14 @@ use crate::monitor_file::Variables;
 /// Returns the predicted effect, or `None` if there is nothing to apply or prune.
 pub(super) async fn check(
     args: &ApplyArgs,
-    definitions: &[Definition],
+    definitions: &[FullDefinition],
     prunes: bool,
     monitors: &[Change],
 ) -> Result<Option<ResourceOutcome>, Error> {
     if definitions.is_empty() && !prunes {
         return Ok(None);
     }
-    for Definition { name, spec, .. } in definitions {
+    for FullDefinition { name, spec, .. } in definitions {
         if let Some(variable) = Variables::unset_secret(&spec.to_json_with_secrets()) {
             let noun = spec.kind().noun();
             return Err(Error::Variable(format!(
@@ -80,7 +81,7 @@ pub(super) fn concerns_routing(outcome: &ResourceOutcome) -> bool {
 /// Applies and prunes the resources in one transaction.
 pub(super) async fn apply(
     args: &ApplyArgs,
-    definitions: &[Definition],
+    definitions: &[FullDefinition],
     prunes: bool,
 ) -> Result<ResourceOutcome, Error> {
     let request = Request::post(APPLY_PATH).json(&batch(args, definitions, prunes));
@@ -91,9 +92,9 @@ pub(super) async fn apply(
     }
 }
 
-fn batch(args: &ApplyArgs, definitions: &[Definition], prunes: bool) -> ResourceBatch {
-    let item = |one: &Definition| {
-        let spec = one.spec.to_json_with_secrets();
+fn batch(args: &ApplyArgs, definitions: &[FullDefinition], prunes: bool) -> ResourceBatch {
+    let item = |one: &FullDefinition| {
+        let spec = one.options.added_to(one.spec.to_json_with_secrets());
         ResourceItem {
             kind: one.spec.kind(),
             name: one.name.clone(),
@@ -108,7 +109,7 @@ fn batch(args: &ApplyArgs, definitions: &[Definition], prunes: bool) -> Resource
 }
 
 /// Attributes each failure to the file that defines the resource.
-fn problems(outcome: ResourceOutcome, definitions: &[Definition]) -> Problems {
+fn problems(outcome: ResourceOutcome, definitions: &[FullDefinition]) -> Problems {
     let mut problems = Problems::default();
     for failure in outcome.failures {
         let mut all = definitions.iter();

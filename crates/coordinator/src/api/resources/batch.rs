@@ -6,7 +6,8 @@ use api_types::resources::{
 use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use model::monitor::{FieldError, is_id};
-use resource::{Action, Batch, Effect, Kind, Owner, Put, Reason, Rejection, Spec};
+use resource::internal::{OptionSet, Options};
+use resource::{Action, Batch, Effect, Kind, Owner, Put, Reason, Rejection};
 
 use super::{actions, may_change, problem, put_change, status_of, warnings};
 use crate::access::audit::{Call, Calls};
@@ -26,7 +27,7 @@ pub(in crate::api) async fn apply(
     validate(&request).map_err(|error| Problem::fields(vec![error]))?;
     let result = match read(std::mem::take(&mut request.resources)) {
         Err(rejections) => Err(ApplyError::Rejected(rejections)),
-        Ok(puts) => {
+        Ok((puts, given)) => {
             let batch = Batch {
                 puts,
                 delete: None,
@@ -35,6 +36,7 @@ pub(in crate::api) async fn apply(
                 prunes: request.prune,
             };
             let options = ApplyOptions {
+                given,
                 dry_run: request.dry_run,
                 assumed_monitors: request.assume_monitors.iter().collect(),
                 may_change: &|spec| may_change(&caller, spec),
@@ -105,20 +107,24 @@ fn validate(request: &ResourceBatch) -> Result<(), FieldError> {
     Err(FieldError::new(pointer, detail))
 }
 
-fn read(items: Vec<ResourceItem>) -> Result<Vec<Put>, Vec<Rejection>> {
+fn read(items: Vec<ResourceItem>) -> Result<(Vec<Put>, OptionSet), Vec<Rejection>> {
     let (mut puts, mut rejections) = (Vec::new(), Vec::new());
+    let mut given = OptionSet::default();
     for ResourceItem { kind, name, spec } in items {
-        match Spec::read(kind, spec.into()) {
-            Ok(spec) => puts.push(Put {
-                name,
-                spec,
-                if_generation: None,
-            }),
+        match Options::read(kind, spec.into()) {
+            Ok((spec, options)) => {
+                given.insert(kind, &name, options);
+                puts.push(Put {
+                    name,
+                    spec,
+                    if_generation: None,
+                });
+            }
             Err(errors) => rejections.push(Rejection::new(kind, &name, Reason::Fields(errors))),
         }
     }
     if rejections.is_empty() {
-        Ok(puts)
+        Ok((puts, given))
     } else {
         Err(rejections)
     }

@@ -38,6 +38,10 @@ fn names_of(index: usize, stored: &Value) -> &'static [&'static str] {
     }
 }
 
+fn is_read_by_people(kind: &str) -> bool {
+    !matches!(kind, "pagerduty" | "webhook" | "alertmanager")
+}
+
 fn fields() -> [Field; 9] {
     [
         field(
@@ -108,7 +112,7 @@ async fn open<'a>(visit: &'a Visit, name: &str) -> Result<(Form<'a>, Value), Fai
     let stored: Value = visit.api.get(&path).await?;
     form.check_owner("channels", &stored).await;
     let mut values = Fields::default();
-    for name in ["type", "channel", "chat_id", "from", "to"] {
+    for name in ["type", "channel", "chat_id", "from", "to", "ack_links"] {
         values.add(name, typed(&stored["spec"][name]));
     }
     form.start_with(values, stored["generation"].as_u64().unwrap_or_default());
@@ -162,6 +166,21 @@ async fn show(mut form: Form<'_>, stored: &Value, failure: Option<Failure>) -> P
     });
     let fields = fields.into_iter().filter(|it| !it.cases.is_empty());
     form.row([field("type", "Type", types, "")].into_iter().chain(fields));
+    let offer = Input::Checks(options([(
+        "true",
+        "Put an acknowledge link into each alert",
+    )]));
+    form.row([Field {
+        cases: (1..=TYPES.len())
+            .filter(|case| is_read_by_people(TYPES[case - 1].0))
+            .collect(),
+        ..field(
+            "ack_links",
+            "Acknowledging",
+            offer,
+            "Anyone who can read the channel can then acknowledge, without a login.",
+        )
+    }]);
     form.content.buttons = vec![("save", "Save and send a test")];
     form.show(failure).await
 }
@@ -186,6 +205,7 @@ async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
             None => return Err(Failure::field(&format!("/{name}"), "This type needs it.")),
         }
     }
+    spec["ack_links"] = (is_read_by_people(kind) && form.get("ack_links") == "true").into();
     let name = stored["id"].as_str();
     put(
         form.visit,
