@@ -22,7 +22,7 @@ use crate::place;
 use crate::sdk::Prediction;
 use crate::token::{Grant, Refusal, Terms, Token};
 pub use endpoint::TokenEndpoint;
-pub(crate) use exchange::request;
+pub(crate) use exchange::{request, request_with_body};
 use terms::scope;
 pub(crate) use terms::{nonce, requested_scopes, resource};
 

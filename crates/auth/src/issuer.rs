@@ -16,6 +16,8 @@ use crate::place;
 pub struct NoKeys {
     at: String,
     problem: String,
+    /// Whether the server returned 404.
+    pub(crate) is_missing: bool,
 }
 
 /// Fetches an issuer's keys, and their cache lifetime if the response states one. The target of
@@ -27,6 +29,7 @@ pub async fn key_set(net: &mut Net, issuer: &str) -> Result<(KeySet, Option<Dura
     let error_at = |at: &str, problem: &str| NoKeys {
         at: model::text::line(at, 200),
         problem: problem.to_owned(),
+        is_missing: false,
     };
     let place = format!(
         "{}/.well-known/openid-configuration",
@@ -48,10 +51,14 @@ pub async fn key_set(net: &mut Net, issuer: &str) -> Result<(KeySet, Option<Dura
 }
 
 /// Fetches a document over https or from loopback, so that it cannot be modified in transit.
-async fn document(net: &mut Net, url: &Url) -> Result<(bytes::Bytes, Option<Duration>), NoKeys> {
+pub(crate) async fn document(
+    net: &mut Net,
+    url: &Url,
+) -> Result<(bytes::Bytes, Option<Duration>), NoKeys> {
     let error_at = |problem: String| NoKeys {
         at: place::shown(url),
         problem,
+        is_missing: false,
     };
     if !place::is_secure_transport(url) {
         return Err(error_at("the URL must use https".to_owned()));
@@ -59,7 +66,10 @@ async fn document(net: &mut Net, url: &Url) -> Result<(bytes::Bytes, Option<Dura
     let answer = net.send(AuthStep::ServerMetadata, Outgoing::get(url)).await;
     let answer = answer.map_err(|fault| error_at(format!("{}: {}", fault.reason, fault.detail)))?;
     if answer.status != 200 {
-        return Err(error_at(format!("the server returned {}", answer.status)));
+        return Err(NoKeys {
+            is_missing: answer.status == 404,
+            ..error_at(format!("the server returned {}", answer.status))
+        });
     }
     Ok((answer.body, answer.life))
 }

@@ -51,6 +51,7 @@ mod token_set;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::authorizer::TokenEndpoint;
+    pub use crate::login::openid::{LoginSecret, OpenIdError, RelyingParty};
     pub use crate::login_check::{CheckedLogin, LoginCheck, LoginFailure, LoginMemory};
     pub use crate::sdk::{
         Prediction, SignInFailure, latest_prediction, predict_for_user, update_prediction,

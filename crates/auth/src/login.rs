@@ -1,6 +1,7 @@
 //! The authorization code flow (OAuth 2.1 §4.1, RFC 8252), in which a user logs in with a browser.
 
 mod callback;
+pub(crate) mod openid;
 mod pkce;
 mod registration;
 

@@ -9,3 +9,4 @@ pub(crate) mod oidc_rules;
 pub(crate) mod rate_limit;
 pub(crate) mod response_buffer;
 pub(crate) mod sessions;
+pub(crate) mod sso;

@@ -101,6 +101,7 @@ async fn run_supervised(
 ) -> anyhow::Result<()> {
     let Listeners { sockets, addresses } = Listeners::bind(config).await?;
     let store = open_store(config)?;
+    config.check_sso(&store).await?;
     let ledger = Ledger::open(&store).await;
     let ledger = ledger.context("taking ownership of the shards")?;
     let push_targets = data_plane::push_targets(config)?;

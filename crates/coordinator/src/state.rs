@@ -13,6 +13,7 @@ use crate::access::audit::AuditLog;
 use crate::access::callers::Access;
 use crate::access::keys::ApiKeys;
 use crate::access::sessions::Sessions;
+use crate::access::sso::Sso;
 use crate::base::log_cap::AgentLogCaps;
 use crate::base::sync::ChangeSignal;
 use crate::control::ca_rotation::CaRotation;
@@ -178,6 +179,7 @@ pub(crate) struct Features {
 #[derive(Debug)]
 pub(crate) struct Ui {
     pub(crate) sessions: Sessions,
+    pub(crate) sso: Option<Sso>,
     /// The base of links to the UI, if `--external-url` is set.
     pub(crate) external_url: Option<url::Url>,
     /// Whether the API's listener uses TLS.

@@ -25,6 +25,7 @@ mod sealed;
 mod session;
 mod setup;
 mod slos;
+mod sso;
 mod visit;
 
 use std::sync::Arc;
@@ -35,6 +36,7 @@ use axum::response::Redirect;
 use axum::routing::{any, get, post};
 use http::StatusCode;
 
+use crate::access::sso::settings::CALLBACK_PATH;
 use crate::api::sessions::{in_process_router, limit_anonymous};
 use crate::state::AppState;
 use failure::Failure;
@@ -62,6 +64,8 @@ pub(crate) fn router(state: Arc<AppState>) -> Router {
     let open = Router::new()
         .route("/ui/login", get(login::show).post(login::submit))
         .route("/ui/ack", get(ack::show).post(ack::submit))
+        .route("/ui/sso", get(sso::begin))
+        .route(CALLBACK_PATH, get(sso::finish))
         .route_layer(anonymous);
     session_routes()
         .route_layer(from_fn_with_state(Arc::clone(&web), session::require))

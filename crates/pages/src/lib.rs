@@ -35,6 +35,7 @@ pub mod internal {
     pub use crate::charts::RegionHistory;
     pub use crate::form::{Field, FormContent, FormPage, Input, Item};
     pub use crate::incidents::IncidentDetailPage;
+    pub use crate::login::SsoLoginPage;
     pub use crate::monitor::{MonitorView, Period, Probes, STRIP_INTERVALS, StoredProbe};
     pub use crate::overview::internal::FirstRunPage;
     pub use crate::slos::SloPageWithLogins;

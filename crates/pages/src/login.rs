@@ -15,6 +15,24 @@ pub struct LoginPage<'a> {
     pub token: Option<&'a str>,
 }
 
+/// A [`LoginPage`] that offers single sign-on first.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "login_sso.html")]
+pub struct SsoLoginPage<'a> {
+    /// The form for an API key.
+    pub page: LoginPage<'a>,
+    /// The URL that starts the login.
+    pub url: &'a str,
+}
+
+impl<'a> std::ops::Deref for SsoLoginPage<'a> {
+    type Target = LoginPage<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.page
+    }
+}
+
 /// The page for a request that failed.
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "error.html")]

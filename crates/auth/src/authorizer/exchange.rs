@@ -1,5 +1,6 @@
 //! Sends a token request and classifies its result.
 
+use bytes::Bytes;
 use model::Reason;
 use model::report::AuthStep;
 use url::Url;
@@ -20,6 +21,19 @@ pub(crate) async fn request(
     terms: &Terms<'_>,
     header: Header<'_>,
 ) -> Result<Token, Refusal> {
+    let response = request_with_body(net, endpoint, client, grant, terms, header);
+    response.await.map(|(token, _)| token)
+}
+
+/// Like [`request`], and also returns the body of the response.
+pub(crate) async fn request_with_body(
+    net: &mut Net,
+    endpoint: &Url,
+    client: &Client,
+    grant: &Grant<'_>,
+    terms: &Terms<'_>,
+    header: Header<'_>,
+) -> Result<(Token, Bytes), Refusal> {
     if !place::is_secure_transport(endpoint) {
         let shown = place::shown(endpoint);
         return Err(malformed(format!(
@@ -43,7 +57,7 @@ pub(crate) async fn request(
     let read = match answer {
         Ok(answer) => {
             let secrets = token::secrets(client, grant);
-            token::read(answer.status, &answer.body, &secrets)
+            token::read(answer.status, &answer.body, &secrets).map(|token| (token, answer.body))
         }
         Err(fault) => Err(Refusal {
             reason: Reason::AuthServerDown,

@@ -34,7 +34,12 @@ pub fn read_callback(login: &Login, query: &str) -> Result<Secret, BadCallback> 
     read(query, &login.state, &server.issuer, server.names_itself)
 }
 
-fn read(query: &str, state: &str, issuer: &str, names_itself: bool) -> Result<Secret, BadCallback> {
+pub(super) fn read(
+    query: &str,
+    state: &str,
+    issuer: &str,
+    names_itself: bool,
+) -> Result<Secret, BadCallback> {
     let field = |name: &str| {
         let mut pairs = form_urlencoded::parse(query.as_bytes());
         pairs

@@ -215,6 +215,12 @@ async fn fetch_keys(
     issuer: &str,
 ) -> Result<(KeySet, Option<Duration>), String> {
     let dialer = dialer.ok_or("outbound connections could not be set up on this host")?;
+    let found = key_set(&mut issuer_net(dialer, issuer)?, issuer).await;
+    found.map_err(|error| error.to_string())
+}
+
+/// Returns a client for the requests to an issuer in the settings.
+pub(super) fn issuer_net(dialer: &Dialer, issuer: &str) -> Result<Net, String> {
     let target = issuer.parse();
     let target = target.map_err(|error: model::target::TargetUrlError| error.to_string())?;
     // The operator configured this issuer, so it may be on a private network.
@@ -227,9 +233,7 @@ async fn fetch_keys(
         way: Way::default(),
         user_agent: HeaderValue::from_static(concat!("parallax/", env!("CARGO_PKG_VERSION"))),
     };
-    let mut net = Net::new(dialer, home);
-    let found = key_set(&mut net, issuer).await;
-    found.map_err(|error| error.to_string())
+    Ok(Net::new(dialer, home))
 }
 
 /// The contents of a verified ID token.

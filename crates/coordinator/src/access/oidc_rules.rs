@@ -95,20 +95,20 @@ fn default_scopes() -> BTreeSet<Scope> {
     untagged,
     expecting = "must be a string or a list of strings; put numbers in quotes"
 )]
-enum Claim {
+pub(super) enum Claim {
     One(String),
     Any(Vec<String>),
 }
 
 impl Claim {
-    fn patterns(&self) -> &[String] {
+    pub(super) fn patterns(&self) -> &[String] {
         match self {
             Self::One(text) => std::slice::from_ref(text),
             Self::Any(patterns) => patterns,
         }
     }
 
-    fn matches(&self, found: &Value) -> bool {
+    pub(super) fn matches(&self, found: &Value) -> bool {
         // Some platforms encode numbers and booleans as strings and others do not.
         let found = match found {
             Value::String(text) => text.clone(),

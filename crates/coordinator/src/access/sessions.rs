@@ -1,7 +1,7 @@
 //! The sessions and single-use login links of the web UI.
 //!
-//! Both are random tokens that stand for an API key. They have no permissions of their own: each
-//! request verifies the key again. Only the hashes of tokens are retained.
+//! Both are random tokens that stand for an API key or a person. Each request verifies the key or the
+//! rules again. Only the hashes of tokens are retained.
 
 use std::collections::{BTreeMap, BTreeSet};
 

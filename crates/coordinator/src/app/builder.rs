@@ -15,6 +15,8 @@ use super::listeners::Bound;
 use super::local_agent::LocalAgent;
 use super::replica::settings::Cluster;
 use super::{replica, run_supervised};
+use crate::access::sso::Sso;
+use crate::access::sso::settings::SingleSignOn;
 use crate::base::tasks::Supervisor;
 use crate::control::feed::FeedConsumers;
 use crate::deploys::PrometheusAccess;
@@ -25,6 +27,28 @@ pub(crate) struct Settings {
     pub(crate) base: Config,
     pub(crate) notification_proxy: Option<NotificationProxy>,
     pub(crate) prometheus_access: PrometheusAccess,
+    sso: Option<SingleSignOn>,
+}
+
+impl Settings {
+    /// Checks the settings of single sign-on against its issuer.
+    pub(super) async fn check_sso(&self, store: &store::DynStore) -> anyhow::Result<()> {
+        match self.sso()? {
+            Some(sso) => sso.check(store).await.map_err(anyhow::Error::msg),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn sso(&self) -> anyhow::Result<Option<Sso>> {
+        let start = |settings: SingleSignOn| {
+            Ok(Sso::new(
+                settings.0,
+                self.external_url.clone(),
+                self.dialer()?,
+            ))
+        };
+        self.sso.clone().map(start).transpose()
+    }
 }
 
 impl From<Config> for Settings {
@@ -33,6 +57,7 @@ impl From<Config> for Settings {
             base,
             notification_proxy: None,
             prometheus_access: PrometheusAccess::default(),
+            sso: None,
         }
     }
 }
@@ -108,6 +133,12 @@ impl Coordinator {
         self
     }
 
+    /// Lets people log in to the web UI at an OpenID Connect issuer. It needs [`Config::external_url`].
+    pub fn with_single_sign_on(mut self, settings: SingleSignOn) -> Self {
+        self.settings.sso = Some(settings);
+        self
+    }
+
     /// Sends the listen addresses to `bound` once the coordinator has started.
     pub fn with_bound(mut self, bound: oneshot::Sender<Bound>) -> Self {
         self.bound = Some(bound);
@@ -124,6 +155,9 @@ impl Coordinator {
         let has_url = self.settings.prometheus_url.is_some();
         let token_file = self.settings.prometheus_token_file.clone();
         self.settings.prometheus_access.check(has_url, token_file)?;
+        if let Some(sso) = &self.settings.sso {
+            sso.0.party(self.settings.external_url.as_ref())?;
+        }
         let cluster = self.cluster.map(|cluster| cluster.check(&self.settings));
         self.cluster = cluster.transpose()?;
         self.check_combination()?;

@@ -108,6 +108,7 @@ pub(super) async fn run(
     let ca = CaManager::open(&shared, now).await;
     let ca = Arc::new(ca.context("opening the certificate authority")?);
     let tls = ReplicaTls::open(&shared).await;
+    config.check_sso(&shared).await?;
     drop(shared);
     let id = format!("{:08x}", fastrand::u32(..));
     let (peers, inbound) = Peers::new(id.clone(), tls.context("setting up TLS between replicas")?);

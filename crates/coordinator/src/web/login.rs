@@ -7,9 +7,11 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, header};
+use pages::internal::SsoLoginPage;
 use pages::{LoginPage, Template as _};
 use url::{Position, Url};
 
+use super::client::with_query;
 use super::failure::Failure;
 use super::fields::Fields;
 use super::{Web, session};
@@ -37,12 +39,12 @@ pub(super) async fn show(State(web): State<Arc<Web>>, head: Parts) -> Result<Res
             error: None,
             token: Some(token).filter(|token| !token.is_empty()),
         };
-        return Ok(Html(page.render().map_err(Failure::internal)?).into_response());
+        return Ok(render(&web.state, page, false)?.into_response());
     }
     match log_in(&web.state, &head, Credential::Link(token), &next).await {
         // The browser has probably used this link already.
         Err(_) if has_session => Ok(Redirect::to(&next).into_response()),
-        result => result.or_else(|failure| retry(&next, &failure)),
+        result => result.or_else(|failure| retry(&web.state, &next, &failure)),
     }
 }
 
@@ -72,7 +74,7 @@ pub(super) async fn submit(
     };
     let next = safe_next(form.get("next"));
     let result = log_in(&web.state, &head, credential, &next).await;
-    result.or_else(|failure| retry(&next, &failure))
+    result.or_else(|failure| retry(&web.state, &next, &failure))
 }
 
 pub(super) async fn log_out(State(web): State<Arc<Web>>, headers: HeaderMap) -> Response {
@@ -95,8 +97,7 @@ enum Credential<'a> {
     Link(&'a str),
 }
 
-/// Starts a session that replaces the browser's current one, and redirects to `next`. A failure is
-/// counted and audited like that of an API request.
+/// Logs in with a key or a link. A failure is counted and audited like that of an API request.
 async fn log_in(
     state: &AppState,
     head: &Parts,
@@ -130,10 +131,30 @@ async fn log_in(
     if let Some(response) = check_rate(&state.clients.access, &proof.id) {
         return Err(Failure::of_response(response).await);
     }
+    start_session(state, head, proof, (key.name, None), next).await
+}
+
+/// Starts a session that replaces the browser's current one, and redirects to `next`.
+pub(super) async fn start_session(
+    state: &AppState,
+    head: &Parts,
+    proof: KeyProof,
+    (name, subject): (String, Option<String>),
+    next: &str,
+) -> Result<Response, Failure> {
+    let (sessions, now_ms) = (
+        &state.features.ui.sessions,
+        unix_ms(telemetry::clock::wall()),
+    );
     let entry = Entry {
         key: Some(proof.id.clone()),
-        actor: Some(key.name),
-        ..Entry::new(address, SESSION_ACTION, StatusCode::SEE_OTHER.as_u16())
+        actor: Some(name),
+        target: subject,
+        ..Entry::new(
+            address(head),
+            SESSION_ACTION,
+            StatusCode::SEE_OTHER.as_u16(),
+        )
     };
     if let Some(previous) = session::token(&head.headers) {
         sessions.end(&previous).await;
@@ -145,14 +166,38 @@ async fn log_in(
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to(next)).into_response())
 }
 
+/// Renders the login form. `is_other_account` makes the issuer ask who is logging in.
+fn render(
+    state: &AppState,
+    page: LoginPage<'_>,
+    is_other_account: bool,
+) -> Result<Html<String>, Failure> {
+    let ui = &state.features.ui;
+    // The login's cookie must belong to the host to which the issuer redirects.
+    let html = match ui
+        .external_url
+        .as_ref()
+        .filter(|_| ui.sso.is_some() && page.token.is_none())
+    {
+        Some(base) => {
+            let path = format!("{}/ui/sso", base.as_str().trim_end_matches('/'));
+            let prompt = if is_other_account { "login" } else { "" };
+            let url = with_query(&path, &[("next", page.next), ("prompt", prompt)]);
+            SsoLoginPage { page, url: &url }.render()
+        }
+        None => page.render(),
+    };
+    html.map(Html).map_err(Failure::internal)
+}
+
 /// Shows the login form with an error.
-pub(super) fn retry(next: &str, failure: &Failure) -> Result<Response, Failure> {
+pub(super) fn retry(state: &AppState, next: &str, failure: &Failure) -> Result<Response, Failure> {
     let page = LoginPage {
         next: &safe_next(next),
         error: Some(&failure.message()),
         token: None,
     };
-    let html = Html(page.render().map_err(Failure::internal)?);
+    let html = render(state, page, failure.status == StatusCode::FORBIDDEN)?;
     let delay = failure.retry_after.clone();
     let retry_after = delay.map(|delay| [(header::RETRY_AFTER, delay)]);
     Ok((failure.status, retry_after, html).into_response())
@@ -160,11 +205,12 @@ pub(super) fn retry(next: &str, failure: &Failure) -> Result<Response, Failure> 
 
 /// Returns the page to open after logging in: `next` if it is a page of the UI, or the overview.
 /// The path is checked after normalization, as a browser would resolve it.
-fn safe_next(next: &str) -> String {
+pub(super) fn safe_next(next: &str) -> String {
     let url = Url::parse(&format!("http://ui{next}")).ok().filter(|url| {
         let path = url.path();
         next.starts_with('/')
             && (path == "/ui" || path.starts_with("/ui/"))
+            && !path.starts_with("/ui/sso")
             && !["/ui/login", "/ui/logout"].contains(&path)
     });
     url.map_or_else(

@@ -34,11 +34,16 @@ pub(super) struct Session {
 
 /// Returns the token in the session cookie.
 pub(super) fn token(headers: &HeaderMap) -> Option<String> {
+    cookie(headers, COOKIE)
+}
+
+/// Returns the value of a cookie.
+pub(super) fn cookie(headers: &HeaderMap, name: &str) -> Option<String> {
     let lines = headers.get_all(header::COOKIE).iter();
     // The cookies of other applications on this host need not be ASCII.
     let lines = lines.map(|line| String::from_utf8_lossy(line.as_bytes()));
     let mut cookies = lines.flat_map(Cookie::split_parse).flatten();
-    let cookie = cookies.find(|cookie| cookie.name() == COOKIE)?;
+    let cookie = cookies.find(|cookie| cookie.name() == name)?;
     Some(cookie.value().to_owned())
 }
 
@@ -90,7 +95,7 @@ pub(super) async fn require(
 ) -> Result<Response, Failure> {
     let (mut head, body) = request.into_parts();
     let Some(Session { token, proof, key }) = current(&web.state, &head.headers).await? else {
-        return without_session(&head);
+        return without_session(&web.state, &head);
     };
     // The store has the hash of the token itself, from which this value cannot be derived.
     let csrf_secret = format!("csrf {token}");
@@ -121,7 +126,7 @@ pub(super) async fn require(
 }
 
 /// Leads to the login page, which returns to the requested page.
-fn without_session(head: &Parts) -> Result<Response, Failure> {
+fn without_session(state: &AppState, head: &Parts) -> Result<Response, Failure> {
     if head.method.is_safe() {
         let next = head.uri.path_and_query().map_or("", |next| next.as_str());
         let next = if next == "/ui" { "" } else { next };
@@ -135,7 +140,7 @@ fn without_session(head: &Parts) -> Result<Response, Failure> {
     let detail = "Your session has ended, so nothing was changed. To recover what you typed, go \
                   back and copy it before you log in.";
     let failure = Failure::new(StatusCode::UNAUTHORIZED, detail);
-    login::retry(next.unwrap_or_default(), &failure)
+    login::retry(state, next.unwrap_or_default(), &failure)
 }
 
 fn header_url(headers: &HeaderMap, name: header::HeaderName) -> Option<Url> {

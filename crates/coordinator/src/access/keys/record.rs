@@ -58,13 +58,35 @@ fn one_or_more<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeSet<Scope>, D:
 pub(crate) struct KeyProof {
     pub(crate) id: String,
     secret_sha256: String,
+    /// Set for a session from single sign-on, which has no key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) person: Option<Box<Person>>,
+}
+
+/// A person who has logged in with single sign-on.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Person {
+    pub(crate) name: String,
+    pub(crate) scopes: BTreeSet<Scope>,
+    pub(crate) monitors: Option<BTreeSet<String>>,
+    /// The version of the settings that granted these permissions.
+    pub(crate) settings: String,
 }
 
 impl KeyProof {
+    pub(crate) fn of_person(id: &str, person: Person) -> Self {
+        Self {
+            id: id.to_owned(),
+            secret_sha256: String::new(),
+            person: Some(Box::new(person)),
+        }
+    }
+
     pub(crate) fn new(id: &str, secret: &str) -> Self {
         Self {
             id: id.to_owned(),
             secret_sha256: token_hash::hash(secret),
+            person: None,
         }
     }
 

@@ -105,6 +105,12 @@ pub(in crate::api) fn bearer_key(headers: &HeaderMap) -> Result<KeyProof, AuthEr
 
 /// Verifies an API key, records its use and returns its record.
 pub(crate) async fn authenticate(state: &AppState, key: &KeyProof) -> Result<KeyRecord, AuthError> {
+    if let Some(person) = &key.person {
+        let sso = state.features.ui.sso.as_ref();
+        return sso
+            .and_then(|sso| sso.record(person))
+            .ok_or(AuthError::Unknown(None));
+    }
     let (access, id) = (&state.clients.access, &key.id);
     if access.is_disabled(id) {
         return Err(AuthError::Unknown(Some(id.clone())));

@@ -9,8 +9,13 @@ use crate::state::Ui;
 
 pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Ui> {
     let sessions = Sessions::load(parts.store.clone(), unix_ms(telemetry::clock::wall()));
+    let sso = parts.config.sso()?;
+    if let Some(sso) = &sso {
+        sso.record_start(parts.store).await;
+    }
     Ok(Ui {
         sessions: sessions.await.context("loading the web sessions")?,
+        sso,
         external_url: parts.config.external_url.clone(),
         has_tls: parts.config.http_tls.is_some(),
     })

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use parallax_coordinator::{Pipelines, Pushing};
+use parallax_coordinator::{Pipelines, Pushing, SingleSignOn};
 use serde_json::{Map, Value};
 use settings::Settings;
 
@@ -12,8 +12,10 @@ use super::Cli;
 const PIPELINES: &str = "pipelines";
 /// The tables that define where metrics are pushed.
 const PUSH: &str = "push";
+/// The table that configures single sign-on.
+const SSO: &str = "sso";
 /// All table names that the settings file accepts.
-pub(super) const TABLES: [&str; 2] = [PIPELINES, PUSH];
+pub(super) const TABLES: [&str; 3] = [PIPELINES, PUSH, SSO];
 
 /// Returns the `[kind.NAME]` tables by name. The map is empty if the file has none.
 fn tables(settings: &Settings<Cli>, kind: &str) -> Map<String, Value> {
@@ -26,6 +28,14 @@ fn tables(settings: &Settings<Cli>, kind: &str) -> Map<String, Value> {
 
 pub(super) fn pipelines(settings: &Settings<Cli>) -> Result<Pipelines, String> {
     Pipelines::read(tables(settings, PIPELINES))
+}
+
+pub(super) fn single_sign_on(settings: &Settings<Cli>) -> Result<Option<SingleSignOn>, String> {
+    settings
+        .tables
+        .contains_key(SSO)
+        .then(|| SingleSignOn::read(tables(settings, SSO)))
+        .transpose()
 }
 
 pub(super) fn pushing(settings: &Settings<Cli>) -> Result<Pushing, String> {

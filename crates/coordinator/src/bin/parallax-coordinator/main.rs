@@ -105,6 +105,9 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     if let Some(proxy) = cli.proxy.check()? {
         coordinator = coordinator.with_notification_proxy(proxy);
     }
+    if let Some(sso) = config_file::single_sign_on(settings)? {
+        coordinator = coordinator.with_single_sign_on(sso);
+    }
     coordinator.check()
 }
 
