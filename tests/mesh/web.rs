@@ -38,7 +38,10 @@ const RECORDS: [&str; 11] = [
     "/ui/slos/docs/report.csv",
 ];
 /// The actions of all forms that need a scope.
-const FORMS: [&str; 21] = [
+const FORMS: [&str; 24] = [
+    "/ui/keys/new",
+    "/ui/keys/1/rotate",
+    "/ui/keys/1/delete",
     "/ui/add",
     "/ui/monitors/docs/edit",
     "/ui/monitors/docs/yaml",

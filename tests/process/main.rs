@@ -26,6 +26,7 @@ mod observability;
 mod outbox;
 mod paging;
 mod panics;
+mod people;
 mod postgres;
 mod promql;
 mod rig;

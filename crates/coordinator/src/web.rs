@@ -7,6 +7,7 @@
 
 mod ack;
 mod assets;
+mod audit;
 mod cache;
 mod charts;
 mod client;
@@ -101,6 +102,7 @@ fn session_routes() -> Router<Arc<Web>> {
         .route("/ui/slos", get(slos::list))
         .route("/ui/slos/{name}", get(slos::show))
         .route("/ui/slos/{name}/report.csv", get(slos::report))
+        .route("/ui/audit", get(audit::show))
         .route("/ui/mesh", get(mesh::show))
         .route("/ui/channels/{name}/test", post(mesh::test_channel))
         .route("/ui/deliveries/{id}/retry", post(mesh::retry))

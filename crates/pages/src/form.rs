@@ -101,8 +101,11 @@ impl FormPage<'_> {
     }
 
     fn section(&self) -> &'static str {
-        let is_mesh = matches!(&*self.form.parent.0, "/ui/mesh" | "/ui/alerts");
-        if is_mesh { "mesh" } else { "overview" }
+        match &*self.form.parent.0 {
+            "/ui/mesh" | "/ui/alerts" => "mesh",
+            "/ui/keys" => "access",
+            _ => "overview",
+        }
     }
 }
 

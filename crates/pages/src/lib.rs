@@ -8,6 +8,7 @@
 //! styles or scripts, so they work with the content security policy `default-src 'self'`. Templates
 //! escape all text, and a URL from a user becomes a link only if it uses `http` or `https`.
 
+mod access;
 mod ack;
 mod assets;
 mod charts;
@@ -31,6 +32,7 @@ mod tests;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::access::{AuditPage, KeysPage};
     pub use crate::ack::AckPage;
     pub use crate::charts::RegionHistory;
     pub use crate::form::{Field, FormContent, FormPage, Input, Item};

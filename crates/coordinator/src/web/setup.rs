@@ -6,6 +6,7 @@ mod alerts;
 mod channel;
 mod credential;
 mod delete;
+mod keys;
 mod monitor;
 mod route;
 mod trial;
@@ -47,6 +48,10 @@ pub(super) fn routes() -> Router<Arc<Web>> {
         .route("/ui/channels/{name}/delete", form(delete::channel))
         .route("/ui/routes/new", form(route::add))
         .route("/ui/routes/{name}/delete", form(delete::route))
+        .route("/ui/keys", get(keys::list))
+        .route("/ui/keys/new", form(keys::add))
+        .route("/ui/keys/{id}/rotate", form(keys::rotate))
+        .route("/ui/keys/{id}/delete", form(keys::delete))
         .route("/ui/agents/new", form(agent::add))
         .route("/ui/agents/{name}/setup", get(agent::wait))
 }
