@@ -20,6 +20,7 @@ mod incidents;
 mod inputs;
 mod listening;
 mod login_check;
+mod maintenance;
 mod mcp;
 mod metrics;
 mod monitor_credentials;

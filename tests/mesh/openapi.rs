@@ -12,6 +12,7 @@ fn operations() -> impl Iterator<Item = (String, String, &'static Value)> {
     paths.flat_map(|(path, methods)| {
         let path = path
             .replace("{id}", "nobody")
+            .replace("{number}", "1")
             .replace("{fingerprint}", "none");
         let methods = methods.as_object().unwrap().iter();
         methods.map(move |(method, operation)| (method.to_uppercase(), path.clone(), operation))
@@ -120,7 +121,7 @@ async fn malformed_bodies_get_problem_documents() {
             );
         }
     }
-    assert_eq!(operations_with_body, 31);
+    assert_eq!(operations_with_body, 33);
     coordinator.stop().await;
 }
 
@@ -131,6 +132,7 @@ async fn unknown_methods_and_paths_get_problem_documents() {
     for path in DOCUMENT["paths"].as_object().unwrap().keys() {
         let path = path
             .replace("{id}", "nobody")
+            .replace("{number}", "1")
             .replace("{fingerprint}", "none");
         for method in ["PATCH", "OPTIONS", "TRACE", "BREW"] {
             let response = send(coordinator.bound.http, key, method, &path, "").await;

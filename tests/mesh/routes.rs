@@ -21,7 +21,13 @@ slos:
 ";
 const UNCOVERED: &str = "would notify nobody";
 
-async fn call_as(to: &Coordinator, key: &str, method: &str, path: &str, body: &Value) -> Value {
+pub(crate) async fn call_as(
+    to: &Coordinator,
+    key: &str,
+    method: &str,
+    path: &str,
+    body: &Value,
+) -> Value {
     let body = Some(body).filter(|body| !body.is_null());
     let body = body.map(Value::to_string).unwrap_or_default();
     let path = format!("/api/v1/{path}");
@@ -30,13 +36,13 @@ async fn call_as(to: &Coordinator, key: &str, method: &str, path: &str, body: &V
     response.json()
 }
 
-async fn call(to: &Coordinator, method: &str, path: &str, body: &Value) -> Value {
+pub(crate) async fn call(to: &Coordinator, method: &str, path: &str, body: &Value) -> Value {
     call_as(to, &to.key, method, path, body).await
 }
 
 /// Runs `parallax` in a directory whose `a.yaml` contains `file`. Returns the exit status and all
 /// output.
-async fn parallax(to: &Coordinator, args: &str, file: &str) -> (i32, String) {
+pub(crate) async fn parallax(to: &Coordinator, args: &str, file: &str) -> (i32, String) {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("a.yaml"), file).unwrap();
     let mut command = tokio::process::Command::new(binary("parallax"));

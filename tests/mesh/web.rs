@@ -15,8 +15,9 @@ use support::http_client::{Response, client};
 use support::mesh::Coordinator;
 
 /// The pages that exist on every coordinator.
-const LISTS: [&str; 6] = [
+const LISTS: [&str; 7] = [
     "/ui",
+    "/ui/maintenance",
     "/ui/add",
     "/ui/incidents",
     "/ui/deploys",
@@ -38,7 +39,16 @@ const RECORDS: [&str; 11] = [
     "/ui/slos/docs/report.csv",
 ];
 /// The actions of all forms that need a scope.
-const FORMS: [&str; 24] = [
+const FORMS: [&str; 33] = [
+    "/ui/maintenance/new",
+    "/ui/maintenance/1/cancel",
+    "/ui/incidents/1/notes/1",
+    "/ui/add-slo",
+    "/ui/slos/docs/edit",
+    "/ui/slos/docs/delete",
+    "/ui/status-pages/new",
+    "/ui/status-pages/main/edit",
+    "/ui/status-pages/main/delete",
     "/ui/keys/new",
     "/ui/keys/1/rotate",
     "/ui/keys/1/delete",
@@ -65,7 +75,10 @@ const FORMS: [&str; 24] = [
     "/ui/deliveries/1/retry",
 ];
 /// Valid values for the fields of all [`FORMS`].
-const FIELDS: [(&str, &str); 6] = [
+const FIELDS: [(&str, &str); 9] = [
+    ("monitors", "docs"),
+    ("for", "1h"),
+    ("objective", "99"),
     ("url", "http://127.0.0.1:9/new"),
     ("name", "new"),
     ("action", "save"),
@@ -204,7 +217,7 @@ async fn add_monitor(coordinator: &Coordinator, name: &str) {
     add_records(coordinator, name, name).await;
 }
 
-/// Adds an incident, a deploy, a gate and an SLO for a monitor. `text` is the title and version.
+/// Adds an incident, a deploy, a gate, maintenance and an SLO for a monitor. `text` is the title and version.
 async fn add_records(coordinator: &Coordinator, monitor: &str, text: &str) {
     let incident = json!({ "title": text, "monitors": [monitor] });
     api(coordinator, "POST", "incidents", incident).await;
@@ -212,6 +225,9 @@ async fn add_records(coordinator: &Coordinator, monitor: &str, text: &str) {
     let deploy = api(coordinator, "POST", "deploys", deploy).await;
     let gate = json!({ "monitor": monitor, "deploy": deploy["id"] });
     api(coordinator, "POST", "gates", gate).await;
+    let from = (jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24)).to_string();
+    let plan = json!({ "monitors": [monitor], "from": from, "for": "1h", "public_text": text });
+    api(coordinator, "POST", "maintenance", plan).await;
     let slo = json!({ "monitors": [monitor], "objective": 99.9 });
     api(coordinator, "PUT", &format!("slos/{monitor}"), slo).await;
     let status = format!("/api/v1/slos/{monitor}/status");

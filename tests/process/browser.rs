@@ -136,3 +136,30 @@ async fn an_empty_coordinator_gets_to_a_delivered_drill() {
         .await;
     assert_eq!(same.json()["dry_run"], "unchanged");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operator_publishes_a_page_plans_maintenance_and_corrects_a_note() {
+    let Some(mut script) = browser::script("publish.mjs") else {
+        return;
+    };
+    let public = free_address();
+    let coordinator =
+        Coordinator::start_configured(move |config| config.public_listen = Some(public)).await;
+    for name in ["docs", "shop"] {
+        coordinator.put(name, &json!({ "url": format!("http://127.0.0.1:9/{name}"), "labels": { "team": "web" } })).await;
+    }
+    let incident =
+        json!({ "title": "Slow", "monitors": ["docs"], "note": "Back by 15:00", "public": true });
+    coordinator
+        .call("POST", "/api/v1/incidents", &incident.to_string())
+        .await;
+    script.args([
+        format!("http://{}", coordinator.bound.http),
+        coordinator.key.clone(),
+        format!("http://{public}"),
+    ]);
+    assert!(
+        script.status().await.unwrap().success(),
+        "see the script's errors"
+    );
+}

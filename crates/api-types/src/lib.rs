@@ -39,8 +39,10 @@ pub mod hooks;
 pub mod incidents;
 pub mod keys;
 mod lenient;
+mod local_time;
 pub mod maintenance;
 pub mod monitors;
+mod notes;
 pub mod peers;
 pub mod probes;
 mod problem;
@@ -60,6 +62,8 @@ pub mod transitions;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::closure::is_closed_without_recovery;
+    pub use crate::local_time::{local_time, time_zone};
+    pub use crate::notes::{NOTE_REVISION, with_note_numbers};
     pub use crate::reviews::ReviewedContract;
 }
 

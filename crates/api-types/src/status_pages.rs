@@ -26,6 +26,15 @@ model::closed_words! {
     }
 }
 
+/// The new text of a public note.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct NoteCorrection {
+    /// The text, at most 2,000 characters.
+    pub text: String,
+}
+
 /// Where a status page is served, and what it shows.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct StatusPageStatus {

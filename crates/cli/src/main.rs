@@ -68,7 +68,7 @@ enum Command {
     Route(Box<commands::route::RouteArgs>),
     /// Add, list, revoke or quarantine agents, plan upgrades, or rotate the CA
     Agents(agents::AgentsArgs),
-    /// Start or end a maintenance window, during which a monitor does not alert
+    /// Plan, list or end maintenance, during which a monitor does not alert
     Maintenance(maintenance::MaintenanceArgs),
     /// Probe an MCP server from this host, once or until it is healthy
     Probe(Box<probe::Args>),
@@ -225,7 +225,7 @@ fn main() -> ExitCode {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => fail(error.exit_code(), &error.to_string()),
         },
-        Command::Maintenance(args) => finish(runtime.block_on(maintenance::maintenance(args))),
+        Command::Maintenance(args) => exit_with(runtime.block_on(maintenance::maintenance(args))),
         Command::Contract(args) => match runtime.block_on(contract::run(args)) {
             Ok(code) => ExitCode::from(code),
             Err(error) => fail(error.exit_code(), &error.to_string()),

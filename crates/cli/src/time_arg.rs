@@ -21,10 +21,6 @@ pub(crate) enum TimeArgError {
          or a timestamp such as 2026-12-24T22:00:00Z"
     )]
     Malformed(String),
-    #[error(
-        "`{0}` is not a valid time; use a date such as 2026-12-24, or a timestamp such as 2026-12-24T22:00:00Z"
-    )]
-    NotAbsolute(String),
     /// The user may mean local time or UTC.
     #[error("`{0}` has no time zone; add Z for UTC, or an offset such as +01:00")]
     NoZone(String),
@@ -48,17 +44,12 @@ impl FromStr for TimeArg {
         match input::duration::parse(text) {
             Ok(age) => Ok(Self::Ago(age.try_into().unwrap_or(SignedDuration::MAX))),
             Err(DurationError::TooLarge) => Err(TimeArgError::Malformed(shown(text))),
-            Err(_) => absolute(text, TimeArgError::Malformed).map(Self::At),
+            Err(_) => absolute(text).map(Self::At),
         }
     }
 }
 
-/// Parses a date or a timestamp, and returns it as an RFC 3339 timestamp.
-pub(crate) fn timestamp(text: &str) -> Result<String, TimeArgError> {
-    absolute(text, TimeArgError::NotAbsolute).map(|time| time.to_string())
-}
-
-fn absolute(text: &str, malformed: fn(String) -> TimeArgError) -> Result<Timestamp, TimeArgError> {
+fn absolute(text: &str) -> Result<Timestamp, TimeArgError> {
     let text = input::text::trim(text);
     if let Ok(time) = text
         .parse()
@@ -68,7 +59,7 @@ fn absolute(text: &str, malformed: fn(String) -> TimeArgError) -> Result<Timesta
     }
     Err(match text.parse::<civil::DateTime>() {
         Ok(_) => TimeArgError::NoZone(shown(text)),
-        Err(_) => malformed(shown(text)),
+        Err(_) => TimeArgError::Malformed(shown(text)),
     })
 }
 
@@ -118,8 +109,11 @@ mod tests {
 
     #[test]
     fn a_time_of_day_needs_a_zone() {
-        let error = timestamp("2026-12-01 10:00").unwrap_err().to_string();
+        let error = absolute("2026-12-01 10:00").unwrap_err().to_string();
         assert!(error.contains("has no time zone; add Z"), "{error}");
-        assert_eq!(timestamp("2026-12-01").unwrap(), "2026-12-01T00:00:00Z");
+        assert_eq!(
+            absolute("2026-12-01").unwrap().to_string(),
+            "2026-12-01T00:00:00Z"
+        );
     }
 }

@@ -14,9 +14,10 @@ use std::time::Duration;
 
 use api_types::incidents::Incident;
 use parking_lot::Mutex;
-use resource::{Resource, StatusPageSpec};
+use resource::internal::Logo;
+use resource::{Kind, Resource, StatusPageSpec};
 use status_page::Page;
-use status_page::internal::View;
+use status_page::internal::{Extras, View, revised};
 use store::{DynStore, StoreError};
 use tokio::time::Instant;
 use url::Url;
@@ -73,7 +74,7 @@ pub(crate) struct StatusPages {
 #[derive(Debug, Default)]
 struct Cache {
     /// The latest files, and their page without its history.
-    built: Option<(Arc<Files>, Page)>,
+    built: Option<(Arc<Files>, (Page, Extras))>,
     next_check: Option<Instant>,
     /// The internal incidents that were last read.
     incidents: Option<Vec<Incident>>,
@@ -132,13 +133,14 @@ impl StatusPages {
             .cloned()
     }
 
-    /// Returns the page whose `domain` is `host`.
+    /// Returns the page whose `domain` is `host`, or the only page if it has no `domain`.
     pub(crate) fn at_domain(&self, host: &str) -> Option<Spec> {
         let host = host.trim_end_matches('.').to_ascii_lowercase();
         let resources = self.sources.resources.snapshot();
         let mut pages = resources.status_pages.values();
+        let is_only = pages.len() == 1;
         pages
-            .find(|page| page.spec.domain.as_ref() == Some(&host))
+            .find(|page| page.spec.domain.as_ref().map_or(is_only, |it| *it == host))
             .cloned()
     }
 
@@ -195,12 +197,20 @@ impl StatusPages {
 
     /// Returns a page without its history. This needs no store, so a page neither fails nor stays
     /// "operational" while a cluster is without its database.
-    async fn current(&self, page: &Spec, incidents: Option<&[Incident]>, now: u64) -> Page {
+    async fn current(
+        &self,
+        page: &Spec,
+        incidents: Option<&[Incident]>,
+        now: u64,
+    ) -> (Page, Extras) {
         let (recorder, spec) = (&self.recorder, &page.spec);
         let read = |view: View| view.page(&page.name, incidents);
         let mut public = recorder.view(page, now, read).await;
         public.url = self.published_url(page);
-        public.maintenance = current::maintenance(&self.sources, spec, &public).await;
+        let options = self.sources.resources.options(Kind::StatusPage, &page.name);
+        let mut extras = current::extras(&self.sources, spec, &options, &public);
+        extras.revised = revised(&public.incidents, incidents.unwrap_or_default());
+        public.maintenance = current::maintenance(&self.sources, spec, &public, &mut extras).await;
         if !spec.regions.is_empty() {
             for (shown, component) in public.components.iter_mut().zip(&spec.components) {
                 let states = |view: View| {
@@ -212,7 +222,7 @@ impl StatusPages {
                 shown.regions = current::regions(&self.sources, spec, states).await;
             }
         }
-        public
+        (public, extras)
     }
 
     /// Renders the page if it has changed or expired. Returns the time of the next check.
@@ -228,18 +238,22 @@ impl StatusPages {
         let now = unix_ms(telemetry::clock::wall());
         let current = self.current(page, cache.incidents.as_deref(), now).await;
         let unchanged = cache.built.as_mut().and_then(|(files, shown)| {
-            shown.updated = current.updated;
+            shown.0.updated = current.0.updated;
             (*shown == current && started < files.built_at + MAX_AGE).then_some(files.built_at)
         });
         if unchanged.is_none() {
-            let mut public = current.clone();
+            let (mut public, extras) = current.clone();
             for (component, spec) in public.components.iter_mut().zip(&page.spec.components) {
                 component.days = self.recorder.view(page, now, |view| view.days(spec)).await;
                 tokio::task::yield_now().await;
             }
-            let logins = current::login_only(&self.sources, &page.spec, &public);
+            let options = self.sources.resources.options(Kind::StatusPage, &page.name);
+            let logo = options
+                .logo
+                .as_deref()
+                .and_then(|it| Logo::from_url(it).ok());
             let files =
-                tokio::task::spawn_blocking(move || Files::render(public, &logins, started));
+                tokio::task::spawn_blocking(move || Files::render(public, &extras, logo, started));
             cache.built = Some((Arc::new(files.await??), current));
         }
         let built_at = unchanged.unwrap_or(started);

@@ -3,6 +3,7 @@
 mod actions;
 mod attention;
 mod grouping;
+pub(crate) mod notes;
 mod observe;
 pub(crate) mod past;
 pub(crate) mod rewind;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use api_types::incidents::IncidentKind;
 
+pub use crate::engine::notes::revise_note;
 pub use crate::engine::past::record_past_outage;
 pub use crate::engine::rewind::rewind;
 use crate::{ActionError, Engine, MINUTE, Ms, Note};

@@ -297,6 +297,36 @@
     setTimeout(() => (button.textContent = "Copy"), 2000);
   }
 
+  const MAX_LOGO_BYTES = 32 * 1024;
+
+  /** Returns an image at twice the size at which a status page shows its logo. */
+  async function shrink(file) {
+    const image = await createImageBitmap(file);
+    const scale = Math.min(1, 320 / image.width, 80 / image.height);
+    const canvas = new OffscreenCanvas(Math.ceil(image.width * scale), Math.ceil(image.height * scale));
+    const context = canvas.getContext("2d");
+    context.imageSmoothingQuality = "high";
+    context.drawImage(image, 0, 0, canvas.width, canvas.height);
+    return canvas.convertToBlob({ type: "image/webp", quality: 0.9 });
+  }
+
+  /** Copies the chosen file into the hidden field before its control. */
+  async function readImage({ target: input }) {
+    let [file] = input.files;
+    input.previousElementSibling.value = "";
+    input.setCustomValidity(file ? "Choose a PNG, JPEG or WebP image of at most 32 KiB." : "");
+    if (file?.size > MAX_LOGO_BYTES) file = await shrink(file).catch(() => null);
+    if (!file || file.size > MAX_LOGO_BYTES) return;
+    const bytes = new Uint8Array(await file.arrayBuffer());
+    input.previousElementSibling.value = `data:${file.type};base64,${btoa(String.fromCharCode(...bytes))}`;
+    input.setCustomValidity("");
+  }
+
+  for (const input of document.querySelectorAll("input[type=file]")) {
+    input.disabled = false;
+    input.addEventListener("change", readImage);
+  }
+  for (const input of document.querySelectorAll("input.zone")) input.value ||= zones.resolvedOptions().timeZone;
   document.documentElement.classList.add("js");
   localize(document);
   document.addEventListener("formdata", sendAsUtc);

@@ -1,4 +1,4 @@
-//! The page that every form for a monitor, channel, route or agent shares.
+//! The page that every form shares.
 
 use api_types::probes::RegionalProbe;
 use askama::Template;
@@ -18,6 +18,14 @@ pub enum Input {
     Text,
     /// One line whose value is never sent to the browser.
     Secret,
+    /// A date and a time without a zone.
+    DateTime,
+    /// A time zone. The script fills in that of the browser.
+    TimeZone,
+    /// A file, which the script sends as a `data:` URL.
+    Image,
+    /// A few lines of text.
+    Prose,
     /// Several lines of code.
     Code,
     /// One option.
@@ -100,10 +108,21 @@ impl FormPage<'_> {
         self.form.trial.as_ref().map(Results)
     }
 
+    /// Returns the position of the button that saves, or else of the last one.
+    fn primary(&self) -> usize {
+        let buttons = &self.form.buttons;
+        buttons
+            .iter()
+            .position(|it| it.0 == "save")
+            .unwrap_or(buttons.len().saturating_sub(1))
+    }
+
     fn section(&self) -> &'static str {
         match &*self.form.parent.0 {
             "/ui/mesh" | "/ui/alerts" => "mesh",
             "/ui/keys" => "access",
+            "/ui/slos" => "slos",
+            path if path.starts_with("/ui/incidents") => "incidents",
             _ => "overview",
         }
     }

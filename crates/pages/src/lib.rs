@@ -20,6 +20,7 @@ mod frame;
 mod gate;
 mod incidents;
 mod login;
+mod maintenance;
 mod mesh;
 mod monitor;
 pub mod overview;
@@ -38,6 +39,7 @@ pub mod internal {
     pub use crate::form::{Field, FormContent, FormPage, Input, Item};
     pub use crate::incidents::IncidentDetailPage;
     pub use crate::login::SsoLoginPage;
+    pub use crate::maintenance::MaintenancePage;
     pub use crate::monitor::{MonitorView, Period, Probes, STRIP_INTERVALS, StoredProbe};
     pub use crate::overview::internal::FirstRunPage;
     pub use crate::slos::SloPageWithLogins;

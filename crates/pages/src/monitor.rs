@@ -9,6 +9,7 @@ use api_types::contract::{Contract, LockFile};
 use api_types::deploys::Deploy;
 use api_types::history::History;
 use api_types::incidents::Incident;
+use api_types::maintenance::MaintenancePeriod;
 use api_types::monitors::Monitor;
 use api_types::recipients::{Recipient, Recipients};
 use api_types::slos::SloStatus;
@@ -139,6 +140,8 @@ pub struct MonitorView<'a> {
     pub recipients: Option<&'a Recipients>,
     /// The reviews of the tool lists that agents see.
     pub reviews: &'a [&'a ToolReview],
+    /// The monitor's active and future maintenance.
+    pub maintenance: &'a [MaintenancePeriod],
 }
 
 impl<'a> std::ops::Deref for MonitorView<'a> {
@@ -173,6 +176,7 @@ impl MonitorPage<'_> {
     fn view(&self) -> MonitorView<'_> {
         let period = Period::last(self.range.as_str(), self.frame.now);
         MonitorView {
+            maintenance: &[],
             page: *self,
             period: period.unwrap_or_default(),
             regions: &[],

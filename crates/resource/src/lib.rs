@@ -34,6 +34,7 @@ pub use status_page::{ComponentSpec, StatusPageSpec};
 pub mod internal {
     pub use crate::channel::options::{MailOptions, OAuthClient, telegram_chat};
     pub use crate::file::{FullDefinition, parse_with_options};
+    pub use crate::options::page::{ComponentOptions, Logo};
     pub use crate::options::{OptionSet, Options, take_options};
 }
 

@@ -3,6 +3,8 @@
 //! Users write them among the other fields. They are stored beside the spec, where an older release
 //! ignores them.
 
+pub(crate) mod page;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,6 +14,7 @@ use schemars::Schema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use self::page::ComponentOptions;
 use crate::checks::Checks;
 use crate::spec::field_error;
 use crate::{Action, ChannelSpec, Effect, Kind, ResourceSet, Spec};
@@ -23,13 +26,26 @@ pub struct Options {
     /// Whether a channel's alerts have a link that acknowledges them without a login.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ack_links: bool,
+    /// The text below a page's title.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// The URL of the website to which a page links.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub link: Option<String>,
+    /// A page's logo, as a `data:` URL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub logo: Option<String>,
+    /// The options of a page's components, by position. Empty if none has any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub components: Vec<ComponentOptions>,
 }
 
 /// Removes the options from the fields of a resource, and returns them.
 pub fn take_options(kind: Kind, fields: &mut Value) -> Map<String, Value> {
     match kind {
         Kind::Channel => take(fields, &["ack_links"]),
-        Kind::Route | Kind::Slo | Kind::StatusPage => Map::new(),
+        Kind::StatusPage => page::take_options(fields),
+        Kind::Route | Kind::Slo => Map::new(),
     }
 }
 
@@ -62,6 +78,7 @@ impl Options {
             "/ack_links",
             detail,
         );
+        page::check(&options, &mut checks);
         if checks.0.is_empty() {
             Ok((spec, options))
         } else {
@@ -82,6 +99,11 @@ fn merge(target: &mut Value, source: Value) {
         (Value::Object(target), Value::Object(source)) => {
             for (name, value) in source {
                 merge(target.entry(name).or_insert(Value::Null), value);
+            }
+        }
+        (Value::Array(target), Value::Array(source)) => {
+            for (target, source) in target.iter_mut().zip(source) {
+                merge(target, source);
             }
         }
         (target, source) => *target = source,
@@ -131,6 +153,7 @@ impl OptionSet {
                 effect
                     .changes
                     .extend(FieldChange::between(&json!(*old), &json!(*new)));
+                page::hide_logo(&mut effect.changes);
                 after.insert(&effect.resource);
             }
             result.0.insert((kind, name), new);

@@ -16,6 +16,7 @@ const MAX_DAYS: u16 = 365;
 /// A public page that shows the state and history of some monitors under public names.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = crate::options::page::describe)]
 pub struct StatusPageSpec {
     /// Heading of the page, at most 128 characters.
     pub title: String,
@@ -36,6 +37,7 @@ pub struct StatusPageSpec {
 /// A part of a service on a status page. It shows the worst verdict of its monitors.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = crate::options::page::describe)]
 pub struct ComponentSpec {
     /// Public name, at most 128 characters. It must be unique on the page.
     pub name: String,

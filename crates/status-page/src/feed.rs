@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use askama::Template;
 use jiff::Timestamp;
 
+use crate::extras::Extras;
 use crate::wording::{rfc3339, time};
 use crate::{Error, Incident, Maintenance, Page};
 
@@ -34,14 +35,22 @@ struct Entry {
 /// # Errors
 /// Returns an error if a value cannot be formatted.
 pub fn feed(page: &Page) -> Result<String, Error> {
+    feed_with(page, &Extras::default())
+}
+
+/// Like [`feed`], with the additional parts.
+///
+/// # Errors
+/// Returns an error if a value cannot be formatted.
+pub fn feed_with(page: &Page, extras: &Extras) -> Result<String, Error> {
     let incidents = page
         .incidents
         .iter()
-        .map(|incident| incident_entry(page, incident));
+        .map(|incident| incident_entry(page, extras, incident));
     let maintenance = page
         .maintenance
         .iter()
-        .map(|period| maintenance_entry(page, period));
+        .map(|period| maintenance_entry(page, extras, period));
     let mut entries: Vec<Entry> = incidents.chain(maintenance).collect();
     entries.sort_by_key(|entry| Reverse(entry.updated));
     let url = page.url.as_deref();
@@ -59,7 +68,7 @@ pub fn feed(page: &Page) -> Result<String, Error> {
     feed.render()
 }
 
-fn incident_entry(page: &Page, incident: &Incident) -> Entry {
+fn incident_entry(page: &Page, extras: &Extras, incident: &Incident) -> Entry {
     let updates = incident.updates.iter().rev().map(|update| {
         let (label, body) = (update.kind.label(), update.kind.body());
         format!("{label} ({}): {body}", time(update.at))
@@ -72,19 +81,32 @@ fn incident_entry(page: &Page, incident: &Incident) -> Entry {
         anchor: format!("incident-{}", incident.id),
         title: format!("{prefix}{}", page.incident_title(incident)),
         published: incident.started,
-        updated: incident.updated(),
+        // Feed readers fetch an entry again only if this time changes.
+        updated: extras
+            .revised
+            .get(&incident.id)
+            .copied()
+            .unwrap_or_default()
+            .max(incident.updated()),
         content: updates.collect::<Vec<_>>().join("\n\n"),
     }
 }
 
-fn maintenance_entry(page: &Page, period: &Maintenance) -> Entry {
-    let published = period.announced(page.updated);
+fn maintenance_entry(page: &Page, extras: &Extras, period: &Maintenance) -> Entry {
+    let planned_at = extras.planned_at.get(&(period.from, period.until)).copied();
+    let published = period
+        .announced(page.updated)
+        .max(planned_at.unwrap_or_default());
     let has_begun = period.from <= page.updated;
     Entry {
         anchor: format!("maintenance-{}", period.id()),
         title: page.maintenance_title(period),
         published,
-        updated: if has_begun { period.from } else { published },
-        content: period.body(),
+        updated: if has_begun {
+            period.from.max(published)
+        } else {
+            published
+        },
+        content: extras.body(period),
     }
 }

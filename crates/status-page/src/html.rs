@@ -3,6 +3,7 @@
 use askama::Template;
 use jiff::Timestamp;
 
+use crate::extras::Extras;
 use crate::{Component, Day, Error, Incident, Maintenance, Page, State, uptime, wording};
 
 /// The page's stylesheet, which it loads from `style.css`.
@@ -28,7 +29,7 @@ const LEGEND: [State; 6] = [
 struct Html<'a> {
     page: &'a Page,
     base: &'a str,
-    login_only: &'a [String],
+    extras: &'a Extras,
     active: Vec<&'a Incident>,
     recent: &'a [&'a Incident],
     older: &'a [&'a Incident],
@@ -42,14 +43,14 @@ struct Html<'a> {
 /// # Errors
 /// Returns an error if a value cannot be formatted.
 pub fn html(page: &Page, base: &str) -> Result<String, Error> {
-    html_with_logins(page, base, &[])
+    html_with(page, base, &Extras::default())
 }
 
-/// Like [`html`]. `login_only` has the IDs of the components for which only the login is checked.
+/// Like [`html`], with the additional parts.
 ///
 /// # Errors
 /// Returns an error if a value cannot be formatted.
-pub fn html_with_logins(page: &Page, base: &str, login_only: &[String]) -> Result<String, Error> {
+pub fn html_with(page: &Page, base: &str, extras: &Extras) -> Result<String, Error> {
     let (past, active): (Vec<_>, Vec<_>) = page
         .incidents
         .iter()
@@ -62,7 +63,7 @@ pub fn html_with_logins(page: &Page, base: &str, login_only: &[String]) -> Resul
     let html = Html {
         page,
         base,
-        login_only,
+        extras,
         active,
         recent,
         older,

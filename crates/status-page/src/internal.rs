@@ -15,8 +15,12 @@ mod log;
 mod members;
 mod view;
 
-pub use crate::html::html_with_logins;
+pub use crate::extras::Extras;
+pub use crate::feed::feed_with;
+pub use crate::html::html_with;
+pub use crate::statuspage::summary_json_with;
 pub use gaps::Gaps;
+pub use incidents::revised;
 pub use log::Log;
 pub use members::Members;
 pub use view::{Logs, View, region_state};

@@ -5,6 +5,7 @@
 //! text is [`Text`], which operators write for publication.
 
 mod badge;
+mod extras;
 mod feed;
 mod history;
 mod html;

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::extras::Extras;
 use crate::wording::rfc3339;
 use crate::{Component, Incident, Maintenance, Page, State, UpdateKind};
 
@@ -14,14 +15,22 @@ pub fn status_json(page: &Page) -> String {
 /// Renders `api/v2/summary.json`, which adds components, active incidents and maintenance.
 #[must_use]
 pub fn summary_json(page: &Page) -> String {
-    let incidents = page.active_incidents().map(|active| incident(page, active));
+    summary_json_with(page, &Extras::default())
+}
+
+/// Like [`summary_json`], with the additional parts.
+#[must_use]
+pub fn summary_json_with(page: &Page, extras: &Extras) -> String {
+    let incidents = page
+        .active_incidents()
+        .map(|active| incident(page, extras, active));
     let periods = page
         .maintenance
         .iter()
-        .map(|period| maintenance(page, period));
+        .map(|period| maintenance(page, extras, period));
     let summary = json!({
         "page": header(page),
-        "components": components(page, |_| true),
+        "components": components(page, extras, |_| true),
         "incidents": incidents.collect::<Value>(),
         "scheduled_maintenances": periods.collect::<Value>(),
         "status": status(page),
@@ -58,7 +67,7 @@ fn status(page: &Page) -> Value {
     json!({ "indicator": indicator, "description": description })
 }
 
-fn components(page: &Page, is_included: impl Fn(&Component) -> bool) -> Value {
+fn components(page: &Page, extras: &Extras, is_included: impl Fn(&Component) -> bool) -> Value {
     let numbered = page.components.iter().zip(1_u32..);
     let included = numbered.filter(|(component, _)| is_included(component));
     let values = included.map(|(component, position)| {
@@ -81,13 +90,17 @@ fn components(page: &Page, is_included: impl Fn(&Component) -> bool) -> Value {
             .iter()
             .find(|day| day.state() != State::NoData);
         let updated = rfc3339(component.since.unwrap_or(page.updated));
+        let description = extras
+            .descriptions
+            .get(&component.id)
+            .map(crate::Text::as_str);
         let created = first_day.map(|day| format!("{}T00:00:00.000Z", day.date));
         json!({
             "id": component.id,
             "name": component.name.as_str(),
             "status": status,
             "no_data": has_no_data,
-            "description": has_no_data.then_some(State::NoData.label()),
+            "description": has_no_data.then_some(State::NoData.label()).or(description),
             "created_at": created.as_ref().unwrap_or(&updated).min(&updated),
             "updated_at": updated,
             "position": position,
@@ -115,7 +128,7 @@ fn update(parent: &str, number: usize, status: &str, body: &str, at: &str) -> Va
     })
 }
 
-fn incident(page: &Page, incident: &Incident) -> Value {
+fn incident(page: &Page, extras: &Extras, incident: &Incident) -> Value {
     let updates = incident.updates.iter().enumerate().rev();
     let updates = updates.map(|(number, entry)| {
         let is_resolution = entry.kind == UpdateKind::Resolved;
@@ -150,11 +163,11 @@ fn incident(page: &Page, incident: &Incident) -> Value {
         "shortlink": format!("{}#incident-{}", url(page), incident.id),
         "page_id": page.name,
         "incident_updates": updates.collect::<Value>(),
-        "components": components(page, |component| incident.components.contains(&component.id)),
+        "components": components(page, extras, |component| incident.components.contains(&component.id)),
     })
 }
 
-fn maintenance(page: &Page, period: &Maintenance) -> Value {
+fn maintenance(page: &Page, extras: &Extras, period: &Maintenance) -> Value {
     let (id, announced) = (period.id(), period.announced(page.updated));
     let (status, updated) = if period.from <= page.updated {
         ("in_progress", period.from)
@@ -173,8 +186,8 @@ fn maintenance(page: &Page, period: &Maintenance) -> Value {
         "resolved_at": null,
         "shortlink": format!("{}#maintenance-{id}", url(page)),
         "page_id": page.name,
-        "incident_updates": [update(&id, 0, status, &period.body(), &rfc3339(updated))],
-        "components": components(page, |component| period.components.contains(&component.id)),
+        "incident_updates": [update(&id, 0, status, &extras.body(period), &rfc3339(updated))],
+        "components": components(page, extras, |component| period.components.contains(&component.id)),
         "scheduled_for": rfc3339(period.from),
         "scheduled_until": rfc3339(period.until),
     })

@@ -49,6 +49,15 @@ enum Command {
     Ack(Respond),
     /// Add a note to an incident's timeline
     Note(AddNote),
+    /// Replace the text of a public note
+    Correct {
+        #[command(flatten)]
+        note: PublicNote,
+        /// The new text
+        text: String,
+    },
+    /// Remove a note from status pages. It stays in the timeline
+    Withdraw(PublicNote),
     /// Resolve an incident. If its problem continues, it alerts again after 5 minutes or the snooze
     Resolve(Resolve),
 }
@@ -153,6 +162,24 @@ struct AddNote {
     public: bool,
 }
 
+#[derive(Debug, Args)]
+struct PublicNote {
+    #[command(flatten)]
+    target: Target,
+    /// Number of the note, as `parallax incident show` prints it
+    note: usize,
+}
+
+impl PublicNote {
+    async fn send(self, verb: &str, request: impl FnOnce(&str) -> Request) -> Result<(), Error> {
+        let (Target { id, client }, note) = (self.target, self.note);
+        let done = |_: &Incident| format!("{verb} note {note} of incident {id}.\n");
+        client
+            .print(&request(&format!("{PATH}/{id}/notes/{note}")), done)
+            .await
+    }
+}
+
 fn id(text: &str) -> Result<u64, &'static str> {
     let number = text.strip_prefix('#').unwrap_or(text).parse();
     number.map_err(|_| "use the number that `parallax incident list` shows, such as 42")
@@ -172,6 +199,12 @@ pub(crate) async fn run(args: IncidentArgs) -> Result<u8, Error> {
         Command::Drill(args) => return drill::run(args).await,
         Command::Ack(args) => acknowledge(args).await?,
         Command::Resolve(args) => resolve(args).await?,
+        Command::Correct { note, text } => {
+            let body = serde_json::json!({ "text": text });
+            note.send("Corrected", |path| Request::put(path).json(&body))
+                .await?;
+        }
+        Command::Withdraw(note) => note.send("Withdrew", Request::delete).await?,
         Command::Note(AddNote {
             target,
             text,

@@ -1,32 +1,54 @@
-//! `parallax maintenance`: suppresses a monitor's alerts during work on its target.
+//! `parallax maintenance`: suppresses the alerts of monitors during work on their targets.
 
-use api_types::maintenance::{Maintenance, MaintenanceRequest};
+use api_types::internal::{local_time, time_zone};
+use api_types::maintenance::{Maintenance, MaintenanceList, MaintenancePeriod, MaintenanceRequest};
 use clap::{ArgGroup, Args};
+use jiff::tz::TimeZone;
 use model::Period;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::api::{Error, Options, Request, monitor_path};
+use crate::api::{Error, Options, Request, monitor_path, segment, with_query};
 use crate::data_format::DataFormat;
+use crate::table::{optional, prose, seconds, table, text};
+use crate::{exit, style};
 
-/// Arguments of `parallax maintenance`.
+const PATH: &str = "/api/v1/maintenance";
+
+/// Arguments of `parallax maintenance`. `list` is not a subcommand, because a monitor can have that name.
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("when").required(true).args(["duration", "until", "end"])))]
+#[command(group(ArgGroup::new("when").args(["duration", "until", "end", "cancel"])))]
+#[command(group(ArgGroup::new("details").multiple(true).args(["from", "time_zone", "reason", "public"]).requires("when").conflicts_with_all(["end", "cancel"])))]
 pub(crate) struct MaintenanceArgs {
-    /// Name of the monitor
-    monitor: String,
-    /// Duration of the maintenance window from now, such as 30m (at most 24h)
+    /// Names of the monitors, or `list` to show active and planned maintenance
+    #[arg(value_name = "MONITOR", value_delimiter = ',', required_unless_present_any = ["label", "cancel"], conflicts_with_all = ["label", "cancel"])]
+    monitors: Vec<String>,
+    /// Select the monitors that have this label now. Repeatable
+    #[arg(long, short, value_name = "NAME=VALUE", value_parser = super::token::label)]
+    label: Vec<(String, String)>,
+    /// Start of the window, such as 2026-12-24T22:00Z [default: now]
+    #[arg(long, visible_alias = "start", alias = "at", value_name = "WHEN")]
+    from: Option<String>,
+    /// Duration of the window, such as 30m (at most 24h)
     #[arg(long = "for", value_name = "TIME", value_parser = length)]
     duration: Option<Period>,
-    /// End of the maintenance window, as a date (00:00 UTC) or a timestamp such as
-    /// 2026-12-24T22:00:00Z (at most 7 days from now)
-    #[arg(long, value_name = "WHEN", value_parser = crate::time_arg::timestamp)]
+    /// End of the window, as a date (00:00) or a timestamp, at most 7 days after its start
+    #[arg(long, value_name = "WHEN")]
     until: Option<String>,
-    /// End the maintenance window now
-    #[arg(long, conflicts_with = "reason")]
+    /// Zone of the times that have no offset, such as Europe/Berlin. A date is otherwise in UTC
+    #[arg(long, value_name = "ZONE", value_parser = time_zone)]
+    time_zone: Option<TimeZone>,
+    /// End the active maintenance of the monitors now
+    #[arg(long)]
     end: bool,
+    /// Cancel the maintenance with this ID
+    #[arg(long, value_name = "ID", conflicts_with = "label")]
+    cancel: Option<String>,
     /// Reason to show in the monitor's status
     #[arg(long)]
     reason: Option<String>,
+    /// Text to show on status pages
+    #[arg(long, alias = "public-text", value_name = "TEXT")]
+    public: Option<String>,
     #[command(flatten)]
     output: DataFormat,
     #[command(flatten)]
@@ -43,22 +65,164 @@ fn length(text: &str) -> Result<Period, String> {
     })
 }
 
-/// Starts or ends a maintenance window.
-pub(crate) async fn maintenance(args: MaintenanceArgs) -> Result<(), Error> {
-    let path = monitor_path(&args.monitor, "/maintenance");
-    let monitor = model::text::line(&args.monitor, 64);
-    if args.end {
-        args.api.send(&Request::delete(&path)).await?;
-        let text = format!("{monitor}: not in maintenance\n");
-        return Ok(args.output.print(&Value::Null, &text)?);
+fn usage(problem: &str) -> u8 {
+    style::eprint(&format!("error: {problem}\n"));
+    exit::USAGE
+}
+
+/// Runs the command and returns its exit status.
+pub(crate) async fn maintenance(mut args: MaintenanceArgs) -> Result<u8, Error> {
+    for (flag, time) in [("--from", &mut args.from), ("--until", &mut args.until)] {
+        let typed = time.as_deref().map(input::text::trim);
+        match typed
+            .map(|it| local_time(it, args.time_zone.as_ref()))
+            .transpose()
+        {
+            Ok(exact) => *time = exact.map(|it| it.to_string()),
+            Err(problem) => {
+                return Ok(usage(&format!(
+                    "{flag}: {}",
+                    problem.replace("set the time zone", "pass --time-zone")
+                )));
+            }
+        }
     }
-    let request = Request::put(&path).json(&MaintenanceRequest {
-        until: args.until,
+    let has_end = args.duration.is_some() || args.until.is_some();
+    match (&args.cancel, &args.monitors[..]) {
+        (Some(id), _) => {
+            args.api
+                .send(&Request::delete(&format!("{PATH}/{}", segment(id))))
+                .await?;
+            args.output
+                .print(&Value::Null, &format!("cancelled {}\n", text(id)))?;
+        }
+        (_, []) if args.end => {
+            return Ok(usage(
+                "--end needs the names of monitors; for a whole plan, pass --cancel with its ID from `parallax maintenance list`",
+            ));
+        }
+        _ if args.end => end(&args).await?,
+        (_, [monitor]) if has_end && args.from.is_none() && args.public.is_none() => {
+            start(&args, monitor).await?
+        }
+        _ if has_end => plan(&args).await?,
+        (_, [word]) if word == "list" || word == "ls" => list(&args).await?,
+        _ => {
+            return Ok(usage(
+                "pass --for or --until to declare maintenance, --end to end it, or --cancel ID; `parallax maintenance list` shows it",
+            ));
+        }
+    }
+    Ok(exit::HEALTHY)
+}
+
+async fn start(args: &MaintenanceArgs, monitor: &str) -> Result<(), Error> {
+    let request = Request::put(&monitor_path(monitor, "/maintenance")).json(&MaintenanceRequest {
+        until: args.until.clone(),
         duration: args.duration,
-        reason: args.reason,
+        reason: args.reason.clone(),
     });
     let response = args.api.send(&request).await?;
     let Maintenance { until, .. } = response.parse()?;
-    let text = format!("{monitor}: maintenance until {until:.0}\n");
-    Ok(args.output.print(&response.parse::<Value>()?, &text)?)
+    let line = format!("{}: maintenance until {until:.0}\n", text(monitor));
+    Ok(args.output.print(&response.parse::<Value>()?, &line)?)
+}
+
+async fn plan(args: &MaintenanceArgs) -> Result<(), Error> {
+    let request = json!({
+        "monitors": args.monitors, "labels": Value::from_iter(args.label.clone()),
+        "from": args.from, "until": args.until, "for": args.duration,
+        "reason": args.reason, "public_text": args.public,
+    });
+    let response = args.api.send(&Request::post(PATH).json(&request)).await?;
+    let period: MaintenancePeriod = response.parse()?;
+    args.output
+        .print(&response.parse::<Value>()?, &describe(&period))?;
+    for warning in &period.warnings {
+        style::eprint(&format!("warning: {}\n", prose(&warning.detail)));
+    }
+    Ok(())
+}
+
+fn describe(period: &MaintenancePeriod) -> String {
+    let undo = period.id.as_ref().map_or_else(
+        || "edit the monitor".to_owned(),
+        |id| format!("parallax maintenance --cancel {}", text(id)),
+    );
+    let monitors = Vec::from_iter(period.monitors.iter().map(text)).join(", ");
+    format!(
+        "{monitors}: maintenance from {:.0} until {:.0} (to cancel: {undo})\n",
+        period.from, period.until
+    )
+}
+
+async fn end(args: &MaintenanceArgs) -> Result<(), Error> {
+    let (mut lines, mut result) = (String::new(), Ok(()));
+    for monitor in &args.monitors {
+        // One failure must not leave the other monitors silenced.
+        if let Err(error) = args
+            .api
+            .send(&Request::delete(&monitor_path(monitor, "/maintenance")))
+            .await
+        {
+            result = result.and(Err(error));
+            continue;
+        }
+        lines += &format!("{}: not in maintenance\n", text(monitor));
+        // An older coordinator does not have the list.
+        if let Ok(response) = args
+            .api
+            .send(&Request::get(&with_query(
+                PATH,
+                &[("monitor", monitor.clone())],
+            )))
+            .await
+        {
+            let list: MaintenanceList = response.parse().unwrap_or_default();
+            for period in &list.periods {
+                style::eprint(&format!("still planned for {}", describe(period)));
+            }
+        }
+    }
+    if !lines.is_empty() {
+        args.output.print(&Value::Null, &lines)?;
+    }
+    result
+}
+
+async fn list(args: &MaintenanceArgs) -> Result<(), Error> {
+    let response = args.api.send(&Request::get(PATH)).await?;
+    let (MaintenanceList { periods, .. }, now) = (response.parse()?, telemetry::clock::wall());
+    let mut rows = vec![
+        [
+            "ID",
+            "STATE",
+            "FROM",
+            "UNTIL",
+            "MONITORS",
+            "REASON",
+            "PUBLIC TEXT",
+        ]
+        .map(str::to_owned),
+    ];
+    rows.extend(periods.iter().map(|it| {
+        [
+            text(it.id.as_deref().unwrap_or("(monitor)")),
+            text(if it.from.0 <= now {
+                "active"
+            } else {
+                "planned"
+            }),
+            seconds(it.from),
+            seconds(it.until),
+            text(it.monitors.join(", ")),
+            optional(it.reason.as_ref()),
+            optional(it.public_text.as_ref()),
+        ]
+    }));
+    args.output
+        .print(&response.parse::<Value>()?, &table(&rows))?;
+    args.output
+        .explain_empty(periods.is_empty(), "no maintenance is active or planned");
+    Ok(())
 }

@@ -1,4 +1,6 @@
-//! `parallax page`: lists, shows and deletes public status pages.
+//! `parallax page`: adds, lists, shows and deletes public status pages.
+
+mod add;
 
 use api_types::status_pages::StatusPageStatus;
 use clap::{Args, Subcommand};
@@ -19,6 +21,9 @@ pub(crate) struct PageArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Create a status page
+    #[command(visible_alias = "create")]
+    Add(add::AddArgs),
     /// List the status pages
     #[command(visible_alias = "ls")]
     List(ListArgs),
@@ -34,6 +39,7 @@ pub(crate) async fn run(args: PageArgs) -> Result<u8, Error> {
     match args.command {
         Command::List(args) => args.run(Kind::StatusPage).await,
         Command::Show(args) => show(args).await,
+        Command::Add(args) => args.run().await,
         Command::Delete(args) => args.run(Kind::StatusPage).await,
     }
 }

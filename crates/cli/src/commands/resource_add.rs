@@ -123,7 +123,7 @@ impl AddRouteArgs {
     }
 }
 
-async fn create(
+pub(super) async fn create(
     kind: Kind,
     name: &str,
     spec: &Value,
@@ -151,6 +151,8 @@ async fn create(
     {
         style::eprint(&format!("warning: {}\n", prose(&warning.detail)));
     }
-    super::route::warn_if_uncovered(api).await;
+    if matches!(kind, Kind::Channel | Kind::Route) {
+        super::route::warn_if_uncovered(api).await;
+    }
     Ok(exit::HEALTHY)
 }

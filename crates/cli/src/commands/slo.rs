@@ -1,5 +1,6 @@
 //! `parallax slo`: error budgets and monthly reports.
 
+mod add;
 mod text;
 
 use api_types::slos::{CheckedSlo, CheckedSloList};
@@ -21,6 +22,9 @@ pub(crate) struct SloArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Create an SLO
+    #[command(visible_alias = "create")]
+    Add(add::AddArgs),
     /// List the SLOs with their error budgets
     #[command(visible_alias = "ls")]
     List(ListArgs),
@@ -91,6 +95,7 @@ pub(crate) async fn run(args: SloArgs) -> Result<u8, Error> {
             }
         }
         Command::Report(args) => report(&args).await?,
+        Command::Add(args) => return args.run().await,
         Command::Delete(args) => return args.run(Kind::Slo).await,
     }
     Ok(exit::HEALTHY)

@@ -7,9 +7,10 @@ use api_types::failures::IncidentDetail;
 use api_types::incidents::{
     IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
-use api_types::status_pages::ChangedIncident;
+use api_types::status_pages::{ChangedIncident, NoteCorrection};
 use axum::Extension;
-use axum::extract::{FromRequest, Request, State};
+use axum::extract::rejection::PathRejection;
+use axum::extract::{FromRequest, Path, Request, State};
 use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use http_body::Body as _;
@@ -32,7 +33,9 @@ impl From<ActionError> for Problem {
         match error {
             ActionError::Fields(errors) => Self::fields(errors),
             ActionError::UnknownMonitor(name) => Self::no_monitor(&name),
-            ActionError::Unknown(_) => Self::new(StatusCode::NOT_FOUND, "no-such-incident", detail),
+            ActionError::Unknown(_) | ActionError::UnknownNote(_) => {
+                Self::new(StatusCode::NOT_FOUND, "no-such-incident", detail)
+            }
             ActionError::Resolved(_) => conflict("incident-resolved"),
             ActionError::TooManyNotes(_) => conflict("too-many-notes"),
             ActionError::TooManyIncidents(_) => conflict("too-many-incidents"),
@@ -135,6 +138,46 @@ pub(super) async fn note(
     let (incidents, is_public) = (&state.features.incidents, note.public);
     let incident = incidents.note(id, &actor, note).await?;
     Ok(check_note(&state, incident, is_public))
+}
+
+/// The IDs of an incident and its note.
+type NotePath = Result<Path<(String, String)>, PathRejection>;
+
+pub(super) async fn correct_note(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Extension(Actor(actor)): Extension<Actor>,
+    path: NotePath,
+    Json(note): Json<NoteCorrection>,
+) -> Result<axum::Json<ChangedIncident>, Problem> {
+    revise_note(&state, &caller, &actor, path, Some(&note.text)).await
+}
+
+pub(super) async fn withdraw_note(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Extension(Actor(actor)): Extension<Actor>,
+    path: NotePath,
+) -> Result<axum::Json<ChangedIncident>, Problem> {
+    revise_note(&state, &caller, &actor, path, None).await
+}
+
+async fn revise_note(
+    state: &AppState,
+    caller: &Caller,
+    actor: &str,
+    path: NotePath,
+    text: Option<&str>,
+) -> Result<axum::Json<ChangedIncident>, Problem> {
+    let Path((id, note)) = path.map_err(|_| Problem::invalid_path())?;
+    let id = authorise(state, caller, &id).await?;
+    let number = note.parse().map_err(|_| ActionError::UnknownNote(id))?;
+    let incident = state
+        .features
+        .incidents
+        .revise_note(id, number, actor, text)
+        .await?;
+    Ok(check_note(state, incident, text.is_some()))
 }
 
 pub(super) async fn resolve(

@@ -1,14 +1,27 @@
-//! Handlers that start and end the maintenance of a monitor.
+//! Handlers that plan, list, start and end maintenance.
 
-use api_types::maintenance::{Maintenance, MaintenanceRequest};
+use std::collections::BTreeSet;
+
+use api_types::maintenance::{Maintenance, MaintenanceList, MaintenancePlan, MaintenanceRequest};
+use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
+use model::MonitorId;
+use model::monitor::FieldError;
 
 use super::Shared;
+use super::keys::Caller;
 use super::monitors::parse_id;
 use super::problem::{Id, Json, Problem};
+use super::query::Query;
+use super::status_pages::why_not_shown;
+use crate::access::audit::Target;
 use crate::monitors::maintenance::explanation;
+use crate::state::AppState;
+
+/// Maximum number of monitors in a plan.
+const MAX_MONITORS: usize = 1000;
 
 /// Starts maintenance now, even if a file manages the monitor.
 pub(super) async fn put(
@@ -34,4 +47,119 @@ pub(super) async fn delete(State(state): Shared, Id(id): Id) -> Result<Response,
             Err(Problem::new(StatusCode::CONFLICT, "in-window", detail))
         }
     }
+}
+
+pub(super) async fn list(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    query: Query,
+) -> Result<axum::Json<MaintenanceList>, Problem> {
+    let monitor = query.get("monitor").map(parse_id).transpose()?;
+    let is_selected =
+        |id: &MonitorId| caller.allows(id.as_str()) && monitor.as_ref().is_none_or(|it| it == id);
+    let mut list = MaintenanceList::default();
+    list.periods = state
+        .monitors
+        .maintenance
+        .schedule
+        .list(is_selected, telemetry::clock::wall())
+        .await;
+    Ok(axum::Json(list))
+}
+
+/// Returns the monitors of a plan. Labels are resolved now, so a plan silences only the monitors that
+/// its author is shown.
+fn select(
+    state: &AppState,
+    caller: &Caller,
+    request: &MaintenancePlan,
+) -> Result<BTreeSet<MonitorId>, Problem> {
+    let (mut monitors, labels) = (
+        BTreeSet::from_iter(request.monitors.clone()),
+        &request.labels,
+    );
+    if !labels.is_empty() {
+        let all = state
+            .monitors
+            .status
+            .summaries()
+            .rows()
+            .map(|row| row.monitor);
+        let matching = all.filter(|it| {
+            caller.allows(&it.name)
+                && labels
+                    .iter()
+                    .all(|(name, value)| it.labels.get(name) == Some(value))
+        });
+        monitors.extend(matching.filter_map(|it| it.name.parse().ok()));
+    }
+    let (pointer, detail) = match (request.monitors.is_empty(), labels.is_empty()) {
+        (true, true) => (
+            "/monitors",
+            "is required; list the monitors, or select them with labels",
+        ),
+        (false, false) => (
+            "/labels",
+            "cannot be combined with `monitors`; set only one of them",
+        ),
+        _ if monitors.is_empty() => (
+            "/labels",
+            "no monitor has all of these labels; check their spelling",
+        ),
+        _ if monitors.len() > MAX_MONITORS => (
+            "/monitors",
+            "more than 1,000 monitors are selected; make several plans",
+        ),
+        _ => {
+            return caller
+                .require(monitors.iter().map(MonitorId::as_str))
+                .map(|()| monitors);
+        }
+    };
+    Err(Problem::fields(vec![FieldError::new(pointer, detail)]))
+}
+
+pub(super) async fn plan(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Json(request): Json<MaintenancePlan>,
+) -> Result<Response, Problem> {
+    let monitors = select(&state, &caller, &request)?;
+    let mut period = state.monitors.maintenance.plan(&monitors, request).await?;
+    if let Some(cause) =
+        why_not_shown(&state, &period.monitors).filter(|_| period.public_text.is_some())
+    {
+        period.warnings.push(api_types::FieldError {
+            pointer: "/public_text".to_owned(),
+            detail: format!("no status page shows this text, because {cause}"),
+        });
+    }
+    let target = format!(
+        "{} {}",
+        period.id.as_deref().unwrap_or_default(),
+        period.monitors.join(" ")
+    );
+    Ok((
+        StatusCode::CREATED,
+        Extension(Target(model::text::line(&target, 128))),
+        axum::Json(period),
+    )
+        .into_response())
+}
+
+pub(super) async fn cancel(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Id(id): Id,
+) -> Result<StatusCode, Problem> {
+    let maintenance = &state.monitors.maintenance;
+    let all = maintenance
+        .schedule
+        .list(|it| caller.allows(it.as_str()), telemetry::clock::wall())
+        .await;
+    let period = all.iter().find(|it| it.id.as_ref() == Some(&id)).ok_or_else(|| {
+        Problem::new(StatusCode::NOT_FOUND, "no-such-resource", "this maintenance has ended or does not exist; `parallax maintenance list` shows the IDs")
+    })?;
+    maintenance.cancel(period).await?;
+    Ok(StatusCode::NO_CONTENT)
 }

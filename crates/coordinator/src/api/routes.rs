@@ -5,6 +5,7 @@ mod deliveries;
 mod deploys;
 mod hooks;
 mod incidents;
+mod maintenance;
 mod monitors;
 mod resources;
 mod sessions;
@@ -19,7 +20,6 @@ use api_types::evidence::EvidencePage;
 use api_types::health::{Health, MonitorsDir};
 use api_types::history::History;
 use api_types::internal::ReviewedContract;
-use api_types::maintenance::{Maintenance, MaintenanceRequest};
 use api_types::peers::PeerMatrix;
 use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
 use api_types::summary::Summary;
@@ -31,8 +31,7 @@ use super::operation::{Body, Operation};
 use super::policy::Auth::{Key, Public};
 use super::policy::Restriction::{AllMonitors, CheckedByHandler, MonitorInPath};
 use super::{
-    agents, backup, contract, enrolment, evidence, health, history, maintenance, openapi, peers,
-    probes, summary,
+    agents, backup, contract, enrolment, evidence, health, history, openapi, peers, probes, summary,
 };
 use crate::access::keys::Scope::{Admin, Agents, Probe, Read, Write};
 use crate::diagnostics::on_demand;
@@ -65,7 +64,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(monitors::states());
     all.extend(monitors::batches_and_pauses());
     all.extend(results());
-    all.extend(maintenance());
+    all.extend(maintenance::operations());
     all.extend([probe(), monitor_probe(), monitor_reports()]);
     all.extend(contracts());
     all.extend(resources::operations());
@@ -150,26 +149,6 @@ fn results() -> [Operation; 2] {
         .query_param("after", "The `next` value of the previous page", text())
         .response::<EvidencePage>(OK)
         .errors(&[INVALID]),
-    ]
-}
-
-fn maintenance() -> [Operation; 2] {
-    let path = "/api/v1/monitors/{id}/maintenance";
-    [
-        Operation::put(path, Key(Write, MonitorInPath), maintenance::put)
-            .named(
-                "putMaintenance",
-                "Start maintenance now. The monitor does not page until it ends.",
-            )
-            .request_body::<MaintenanceRequest>()
-            .response::<Maintenance>(OK),
-        Operation::delete(path, Key(Write, MonitorInPath), maintenance::delete)
-            .named(
-                "endMaintenance",
-                "End maintenance that was started through the API.",
-            )
-            .response_with(NO_CONTENT, Body::Empty)
-            .errors(&[StatusCode::CONFLICT, INVALID]),
     ]
 }
 

@@ -95,13 +95,18 @@ fn why_unpublished(state: &AppState, incident: &Incident) -> Option<&'static str
     if incident.monitors.is_empty() {
         return Some("the incident has no monitor; open one that names a monitor on a page");
     }
+    why_not_shown(state, &incident.monitors)
+}
+
+/// Returns why no page shows any of these monitors, if none does.
+pub(super) fn why_not_shown(state: &AppState, names: &[String]) -> Option<&'static str> {
     let resources = state.resources.snapshot();
     let page = resources.status_pages.values().find(|page| {
         let mut monitors = page.spec.components.iter().flat_map(|it| &it.monitors);
-        monitors.any(|id| incident.monitors.iter().any(|name| name == id.as_str()))
+        monitors.any(|id| names.iter().any(|name| name == id.as_str()))
     });
     match page.map(|page| state.features.status_pages.url(&page.name)) {
-        None => Some("no page has one of the incident's monitors; add one to a component"),
+        None => Some("no page has one of its monitors; add one to a component"),
         Some(None) => Some("the coordinator has no public listener; start it with --public-listen"),
         Some(Some(_)) => None,
     }

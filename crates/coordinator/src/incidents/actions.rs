@@ -31,6 +31,10 @@ pub(crate) enum ActionError {
     UnknownMonitor(String),
     #[error("There is no incident {0}.")]
     Unknown(u64),
+    #[error(
+        "incident {0} has no public note with this number; `parallax incident show {0}` shows them"
+    )]
+    UnknownNote(u64),
     #[error("incident {0} is resolved, so it cannot be acknowledged; add a note instead")]
     Resolved(u64),
     #[error("the incident has reached its limit of {0} notes; repeat the request without a note")]
@@ -183,6 +187,26 @@ impl Incidents {
             engine.add_note(id, note.clone(), actor, now).map(|()| id)
         })
         .await
+    }
+
+    /// Corrects a public note, or withdraws it if `text` is `None`.
+    pub(crate) async fn revise_note(
+        &self,
+        id: u64,
+        number: usize,
+        actor: &str,
+        text: Option<&str>,
+    ) -> Result<Incident, ActionError> {
+        let text = text.map(|it| clean("/text", it, MAX_NOTE)).transpose()?;
+        let result = self.act(Some(id), |engine, now| {
+            let revised =
+                incident::internal::revise_note(engine, id, number, text.as_deref(), actor, now);
+            revised.map(|()| id).ok_or(incident::ActionError::Unknown)
+        });
+        match result.await {
+            Err(ActionError::Unknown(_)) => Err(ActionError::UnknownNote(id)),
+            result => result,
+        }
     }
 
     /// Resolves an incident. A problem that continues reopens it at the end of the snooze.

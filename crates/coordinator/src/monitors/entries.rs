@@ -7,6 +7,7 @@ use std::time::Duration;
 use model::MonitorId;
 use store::{Collection, DynStore, Kind, Store as _, StoreError, Transaction};
 
+use super::maintenance::plans::PLANS;
 use super::ownership::OWNERSHIP;
 use super::registry::Registry;
 use crate::base::monitor_options::OPTIONS;
@@ -14,7 +15,7 @@ use crate::base::table::Entries;
 
 /// The collections whose entries have a monitor's name as their ID. A collection that is listed
 /// here is cleared when the monitor is deleted, and is swept at start-up.
-const COLLECTIONS: [Collection; 9] = [
+const COLLECTIONS: [Collection; 10] = [
     Collection::Builtin(Kind::Assignment),
     Collection::Builtin(Kind::Contract),
     Collection::Builtin(Kind::Credential),
@@ -24,6 +25,7 @@ const COLLECTIONS: [Collection; 9] = [
     Collection::Builtin(Kind::Wall),
     OPTIONS.collection(),
     OWNERSHIP.collection(),
+    PLANS.collection(),
 ];
 /// The collections that also have IDs of the form `MONITOR SUFFIX`. Monitor names have no spaces.
 const SUFFIXED: [Kind; 2] = [Kind::Assignment, Kind::Surface];

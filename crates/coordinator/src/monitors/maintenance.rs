@@ -2,6 +2,7 @@
 //! ends. Probing continues during maintenance.
 
 mod calendar;
+pub(crate) mod plans;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use crate::monitors::registry::RegistryError;
 use crate::scheduling::assignment::Assignments;
 use crate::scheduling::placement::{Placement, Update};
 use calendar::{Span, Window};
+use plans::Plan;
 
 pub(crate) use calendar::problems;
 
@@ -109,6 +111,7 @@ struct State {
 struct MonitorMaintenance {
     windows: Vec<Window>,
     manual: Option<Span>,
+    plans: Vec<Plan>,
     due: Option<Timestamp>,
 }
 
@@ -116,7 +119,14 @@ impl MonitorMaintenance {
     /// Returns the maintenance that is active at `now`, and the next time at which that may change.
     /// Manually declared maintenance takes precedence over windows.
     fn at(&self, now: Timestamp) -> (Option<ActiveMaintenance>, Option<Timestamp>) {
-        let manual = self.manual.clone().map(Window::Once);
+        let planned = self.plans.iter().map(Plan::span);
+        let manual = Vec::from_iter(
+            self.manual
+                .clone()
+                .into_iter()
+                .chain(planned)
+                .map(Window::Once),
+        );
         let manual = manual.iter().map(|window| (window, DeclaredBy::Api));
         let windows = self.windows.iter();
         let windows = windows.map(|window| (window, DeclaredBy::Monitor));
@@ -171,22 +181,6 @@ impl MaintenanceSchedule {
         self.lock().monitors.get(id)?.at(now).0
     }
 
-    /// Returns the start and end of the active or next period of each of a monitor's windows.
-    pub(crate) fn periods(&self, id: &MonitorId, now: Timestamp) -> Vec<(Timestamp, Timestamp)> {
-        let windows: Vec<Window> = match self.lock().monitors.get(id) {
-            Some(known) => {
-                let manual = known.manual.clone().map(Window::Once);
-                known.windows.iter().cloned().chain(manual).collect()
-            }
-            None => Vec::new(),
-        };
-        let spans = windows.iter().filter_map(|window| {
-            let (active, next) = window.at(now);
-            active.or_else(|| window.at(next?).0)
-        });
-        spans.map(|span| (span.from, span.until)).collect()
-    }
-
     fn set_manual(&self, id: &MonitorId, span: Option<Span>) {
         self.change(id, |known| known.manual = span);
     }
@@ -221,7 +215,8 @@ impl MaintenanceSchedule {
             let (active, next) = known.at(now);
             known.due = next;
             checked.push((id.clone(), active.is_some()));
-            let is_over = known.windows.is_empty() && known.manual.is_none();
+            let is_over =
+                known.windows.is_empty() && known.manual.is_none() && known.plans.is_empty();
             if let Some(next) = next {
                 state.due.insert((next, id));
             } else if is_over {
@@ -267,10 +262,12 @@ impl Maintenance {
         let row = serde_json::to_vec(&row).map_err(|error| StoreError::Io(error.to_string()))?;
         write(&self.store, id, Some(row)).await?;
         self.schedule.set_manual(id, Some(span.clone()));
+        self.edit_plans([id], |plans| plans.retain(|it| span.from < it.from.0))
+            .await?;
         Ok(active_maintenance(span, DeclaredBy::Api))
     }
 
-    /// Ends manually declared maintenance. Returns the maintenance that is still active because of
+    /// Ends active maintenance from the API. Returns the maintenance that is still active because of
     /// a window in the monitor's spec, if any.
     pub(crate) async fn end(
         &self,
@@ -281,6 +278,9 @@ impl Maintenance {
         known.ok_or_else(|| RegistryError::Unknown(id.clone()))?;
         write(&self.store, id, None).await?;
         self.schedule.set_manual(id, None);
+        let now = telemetry::clock::wall();
+        self.edit_plans([id], |plans| plans.retain(|it| now < it.span().from))
+            .await?;
         Ok(self.schedule.view(id, telemetry::clock::wall()))
     }
 
@@ -309,6 +309,7 @@ impl Maintenance {
             };
             self.schedule.set_manual(&id, Some(span));
         }
+        self.restore_plans().await?;
         self.apply_due();
         Ok(())
     }

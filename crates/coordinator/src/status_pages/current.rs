@@ -1,11 +1,13 @@
-//! Reads the parts of a page that the recorder does not have: regions and maintenance.
+//! Reads the parts of a page that the recorder does not have: regions, maintenance and options.
 
 use std::collections::BTreeMap;
 
 use model::{MonitorId, RegionState};
 use resource::StatusPageSpec;
-use status_page::internal::region_state;
+use resource::internal::Options;
+use status_page::internal::{Extras, region_state};
 use status_page::{Maintenance, Page, Region, State, Text};
+use url::Url;
 
 use super::Sources;
 use crate::status::detail::DetailRequest;
@@ -15,17 +17,29 @@ const MAX_MAINTENANCE: usize = 20;
 /// Number of monitors whose regions are read at once.
 const BATCH_SIZE: usize = 256;
 
-/// Returns the active and planned maintenance of a page's components.
+/// Returns the active and planned maintenance of a page's components, and adds its texts to `extras`.
 pub(super) async fn maintenance(
     sources: &Sources,
     spec: &StatusPageSpec,
     page: &Page,
+    extras: &mut Extras,
 ) -> Vec<Maintenance> {
     let mut periods = BTreeMap::<_, Vec<String>>::new();
     for (spec, component) in spec.components.iter().zip(&page.components) {
         for monitor in &spec.monitors {
             for period in sources.maintenance.periods(monitor, page.updated) {
-                let affected = periods.entry(period).or_default();
+                let times = (period.from.0, period.until.0);
+                let planned_at = extras.planned_at.entry(times).or_default();
+                *planned_at = period.planned_at.unwrap_or_default().0.max(*planned_at);
+                let texts = extras.announcements.entry(times).or_default();
+                texts.extend(
+                    period
+                        .public_text
+                        .as_deref()
+                        .map(Text::new)
+                        .filter(|it| !texts.contains(it)),
+                );
+                let affected = periods.entry(times).or_default();
                 if affected.last() != Some(&component.id) {
                     affected.push(component.id.clone());
                 }
@@ -45,8 +59,33 @@ pub(super) async fn maintenance(
     maintenance.collect()
 }
 
+/// Returns the parts of a page that follow from its options and those of its monitors.
+pub(super) fn extras(
+    sources: &Sources,
+    spec: &StatusPageSpec,
+    options: &Options,
+    page: &Page,
+) -> Extras {
+    let link = options.link.as_deref().and_then(|it| Url::parse(it).ok());
+    let mut extras = Extras {
+        description: options.description.as_deref().map(Text::new),
+        link: link.map(|it| (it.to_string(), it.authority().to_owned())),
+        has_logo: options.logo.is_some(),
+        login_only: login_only(sources, spec, page),
+        ..Extras::default()
+    };
+    for (component, own) in page.components.iter().zip(&options.components) {
+        let entry = |text: &String| (component.id.clone(), Text::new(text));
+        extras
+            .descriptions
+            .extend(own.description.iter().map(entry));
+        extras.groups.extend(own.group.iter().map(entry));
+    }
+    extras
+}
+
 /// Returns the IDs of the components whose monitors all check only a login.
-pub(super) fn login_only(sources: &Sources, spec: &StatusPageSpec, page: &Page) -> Vec<String> {
+fn login_only(sources: &Sources, spec: &StatusPageSpec, page: &Page) -> Vec<String> {
     let components = spec
         .components
         .iter()

@@ -6,9 +6,9 @@ use std::io::Write as _;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use resource::internal::Logo;
 use status_page::Page;
-use status_page::internal::fingerprint;
-use status_page::internal::html_with_logins;
+use status_page::internal::{Extras, feed_with, fingerprint, html_with, summary_json_with};
 use tokio::time::Instant;
 
 /// Smaller files fit into one packet without compression.
@@ -29,17 +29,18 @@ pub(crate) struct File {
 }
 
 impl File {
-    fn new(content_type: &'static str, body: String) -> Self {
+    fn new(content_type: &'static str, body: impl Into<Bytes>) -> Self {
+        let body: Bytes = body.into();
         let compress = || {
             let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-            encoder.write_all(body.as_bytes()).ok()?;
+            encoder.write_all(&body).ok()?;
             encoder.finish().ok().map(Bytes::from)
         };
         Self {
             content_type,
-            etag: format!("W/\"{}\"", fingerprint(body.as_bytes())),
+            etag: format!("W/\"{}\"", fingerprint(&body)),
             gzip: (body.len() >= MIN_GZIP_BYTES).then(compress).flatten(),
-            body: body.into(),
+            body,
         }
     }
 }
@@ -59,20 +60,21 @@ pub(crate) struct Files {
 impl Files {
     pub(super) fn render(
         page: Page,
-        login_only: &[String],
+        extras: &Extras,
+        logo: Option<Logo>,
         built_at: Instant,
     ) -> Result<Self, status_page::Error> {
         let files = [
-            ("", HTML, html_with_logins(&page, "", login_only)?),
+            ("", HTML, html_with(&page, "", extras)?),
             (
                 "feed.atom",
                 "application/atom+xml; charset=utf-8",
-                status_page::feed(&page)?,
+                feed_with(&page, extras)?,
             ),
             (
                 "api/v2/summary.json",
                 JSON,
-                status_page::summary_json(&page),
+                summary_json_with(&page, extras),
             ),
             ("api/v2/status.json", JSON, status_page::status_json(&page)),
             (
@@ -95,6 +97,7 @@ impl Files {
         let files = files
             .map(|(path, content_type, body)| (path.to_owned(), File::new(content_type, body)));
         let mut below = BTreeMap::from(files);
+        below.extend(logo.map(|it| ("logo".to_owned(), File::new(it.media_type, it.bytes))));
         for component in &page.components {
             let badge = File::new(SVG, status_page::badge(&component.name, component.state)?);
             below
@@ -105,7 +108,7 @@ impl Files {
         Ok(Self {
             html: File::new(
                 HTML,
-                html_with_logins(&page, &format!("./{}/", page.name), login_only)?,
+                html_with(&page, &format!("./{}/", page.name), extras)?,
             ),
             page,
             built_at,

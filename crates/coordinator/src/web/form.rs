@@ -97,6 +97,19 @@ impl<'a> Form<'a> {
         self.content.rows.push(fields.into_iter().collect());
     }
 
+    /// Adds the fields `monitors` and `labels`, of which one is needed.
+    pub(super) fn select_monitors(&mut self) {
+        self.row([
+            field(
+                "monitors",
+                "Monitors",
+                Input::Text,
+                "Names, separated by commas.",
+            ),
+            field("labels", "Or labels", Input::Text, "Such as team=docs."),
+        ]);
+    }
+
     /// Shows the errors below `pointer` at a field. The first match applies.
     pub(super) fn blame(&mut self, pointer: &str, name: &'static str) {
         self.pointers.push((pointer.to_owned(), name));
@@ -127,14 +140,19 @@ impl<'a> Form<'a> {
 
     /// Parses labels such as `team=docs, env=prod`. The API validates their names and values.
     pub(super) fn labels(&self) -> Result<Value, Failure> {
+        self.pairs("labels")
+    }
+
+    /// Parses a field that has pairs of a name and a value.
+    pub(super) fn pairs(&self, field: &str) -> Result<Value, Failure> {
         let invalid = |label: &str, problem: &str| {
             Failure::field(
-                "/labels",
+                &format!("/{field}"),
                 format!("`{}` {problem}", model::text::line(label, 40)),
             )
         };
         let mut labels = Map::new();
-        for label in self.list("labels") {
+        for label in self.list(field) {
             let (name, value) = label
                 .split_once('=')
                 .ok_or_else(|| invalid(label, "has no value; write NAME=VALUE"))?;
@@ -142,7 +160,7 @@ impl<'a> Form<'a> {
                 .insert(name.trim().to_owned(), value.trim().into())
                 .is_some()
             {
-                return Err(invalid(name, "is repeated; give each label once"));
+                return Err(invalid(name, "is repeated; give each name once"));
             }
         }
         Ok(labels.into())
@@ -167,6 +185,9 @@ impl<'a> Form<'a> {
     /// Fails if a resource differs from the one that the user saw. A channel or route that is created
     /// again has its first generation again, so that alone does not show it.
     pub(super) fn check_unchanged(&mut self, resource: &Value) -> Result<(), Failure> {
+        if resource.is_null() {
+            return Ok(());
+        }
         let current =
             model::internal::response::fingerprint(&resource["spec"].to_string(), "").to_string();
         let seen = Some(self.get("seen"))
@@ -201,7 +222,10 @@ impl<'a> Form<'a> {
         let directory = self.visit.state().monitors.directory();
         if let Some(directory) = directory.filter(|_| resource["managed_by"] == "file") {
             let file = directory
-                .file_of(plural, resource["id"].as_str().unwrap_or_default())
+                .file_of(
+                    &plural.replace('-', "_"),
+                    resource["id"].as_str().unwrap_or_default(),
+                )
                 .await;
             self.content.warnings.push(format!(
                 "This is defined in `{file}`, so change that file instead."

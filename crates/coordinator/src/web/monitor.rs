@@ -7,6 +7,7 @@ use api_types::deploys::DeployList;
 use api_types::history::History;
 use api_types::incidents::IncidentList;
 use api_types::internal::ReviewedContract;
+use api_types::maintenance::MaintenanceList;
 use api_types::monitors::Monitor;
 use api_types::probes::{MonitorProbe, RegionalProbe};
 use api_types::recipients::Recipients;
@@ -78,7 +79,9 @@ async fn page(visit: Visit, name: &str) -> Page {
         deploys: &deploys.deploys,
         slos: &slos,
     };
+    let maintenance: MaintenanceList = api.get(&format!("/maintenance?monitor={id}")).await?;
     visit.render(&MonitorView {
+        maintenance: &maintenance.periods,
         page,
         reviews: &reviews,
         period,

@@ -1,4 +1,4 @@
-//! The forms that lead from an empty coordinator to a delivered alert. Each handler both shows its form
+//! The forms that create and change things. Each handler both shows its form
 //! and receives it.
 
 mod agent;
@@ -7,8 +7,12 @@ mod channel;
 mod credential;
 mod delete;
 mod keys;
+mod maintenance;
 mod monitor;
+mod note;
 mod route;
+mod slo;
+mod status_page;
 mod trial;
 mod yaml;
 
@@ -25,11 +29,15 @@ use serde_json::Value;
 use super::Web;
 use super::client::{decode, encode};
 use super::failure::Failure;
+use super::fields::Fields;
+use super::form::Form;
 use super::visit::Visit;
 use crate::access::keys::Scope;
 
 /// The page above the forms for channels and routes.
 const ALERTS: (&str, &str) = ("/ui/alerts", "Channels and routes");
+const SLOS: (&str, &str) = ("/ui/slos", "SLOs");
+const PAGES: (&str, &str) = ("/ui/status-pages", "Status pages");
 /// A coordinator that has had this many incidents is no longer new.
 const MANY_INCIDENTS: usize = 10;
 
@@ -52,6 +60,17 @@ pub(super) fn routes() -> Router<Arc<Web>> {
         .route("/ui/keys/new", form(keys::add))
         .route("/ui/keys/{id}/rotate", form(keys::rotate))
         .route("/ui/keys/{id}/delete", form(keys::delete))
+        .route("/ui/maintenance", get(maintenance::list))
+        .route("/ui/maintenance/new", form(maintenance::add))
+        .route("/ui/maintenance/{id}/cancel", form(maintenance::cancel))
+        .route("/ui/incidents/{id}/notes/{number}", form(note::edit))
+        .route("/ui/add-slo", form(slo::add))
+        .route("/ui/slos/{name}/edit", form(slo::edit))
+        .route("/ui/slos/{name}/delete", form(delete::slo))
+        .route("/ui/status-pages", get(status_page::list))
+        .route("/ui/status-pages/new", form(status_page::add))
+        .route("/ui/status-pages/{name}/edit", form(status_page::edit))
+        .route("/ui/status-pages/{name}/delete", form(delete::status_page))
         .route("/ui/agents/new", form(agent::add))
         .route("/ui/agents/{name}/setup", get(agent::wait))
 }
@@ -89,7 +108,7 @@ pub(super) async fn checklist(visit: &Visit) -> Result<Option<[bool; 4]>, Failur
     Ok(done[1..].contains(&false).then_some(done))
 }
 
-/// Stores a channel or a route if it has `generation`, or does not exist if that is `None`.
+/// Stores a resource if it has `generation`, or does not exist if that is `None`.
 async fn put(
     visit: &Visit,
     plural: &str,
@@ -109,6 +128,60 @@ async fn put(
         None => request.header(header::IF_NONE_MATCH, "*"),
     };
     decode(visit.api.send(request, Some(&spec)).await?).await
+}
+
+/// Stores the resource that a form adds or edits. `stored` is null for a new one.
+async fn save(
+    form: &Form<'_>,
+    plural: &str,
+    stored: &Value,
+    spec: Value,
+) -> Result<Value, Failure> {
+    let name = stored["id"].as_str();
+    put(
+        form.visit,
+        plural,
+        name.unwrap_or(form.get("name")),
+        spec,
+        name.map(|_| form.generation()),
+    )
+    .await
+}
+
+/// Starts the form that edits a resource, and returns the resource too. `values` converts its spec.
+async fn open<'a>(
+    visit: &'a Visit,
+    scope: Scope,
+    (plural, name): (&str, &str),
+    parent: (&str, &str),
+    values: fn(&Value) -> Fields,
+) -> Result<(Form<'a>, Value), Failure> {
+    let path = format!("/{plural}/{}", encode(name));
+    let mut form = Form::new(
+        visit,
+        scope,
+        &format!("/ui{path}/edit"),
+        &format!("Edit {name}"),
+        parent,
+    )?;
+    let stored: Value = visit.api.get(&path).await?;
+    form.check_owner(plural, &stored).await;
+    form.start_with(
+        values(&stored["spec"]),
+        stored["generation"].as_u64().unwrap_or_default(),
+    );
+    form.content.links = vec![(format!("/ui{path}/delete"), "Delete")];
+    Ok((form, stored))
+}
+
+/// Returns the fields of a spec as they are typed into a form.
+fn typed_fields(spec: &Value, names: &[&str]) -> Fields {
+    Fields(
+        names
+            .iter()
+            .map(|name| ((*name).to_owned(), typed(&spec[name])))
+            .collect(),
+    )
 }
 
 /// Returns the items of a JSON array, or none.

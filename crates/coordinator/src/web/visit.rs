@@ -18,7 +18,14 @@ use crate::state::AppState;
 pub(super) type Page = Result<Response, Failure>;
 
 /// The notice for each value of the `done` parameter. A link cannot put other text on a page.
-const NOTICES: [(&str, &str); 15] = [
+const NOTICES: [(&str, &str); 19] = [
+    ("withdrawn", "The note was removed from status pages."),
+    ("planned", "The maintenance was planned."),
+    (
+        "unannounced",
+        "The maintenance was planned, but no status page shows its text.",
+    ),
+    ("cancelled", "The maintenance was cancelled."),
     ("saved", "The change was saved."),
     ("deleted", "It was deleted."),
     (

@@ -204,6 +204,7 @@ impl Site {
             sample::regions(self.decoder, page.histograms),
         );
         let view = internal::MonitorView {
+            maintenance: &[],
             reviews: &[],
             page,
             period: internal::Period::last(page.range.as_str(), page.frame.now).unwrap(),

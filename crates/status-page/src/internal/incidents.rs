@@ -11,8 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{
     Incident as Internal, IncidentKind, IncidentMember, IncidentSeverity, MemberState,
-    TimelineEvent,
+    TimelineEntry, TimelineEvent,
 };
+use api_types::internal::NOTE_REVISION;
 use verdict::Ms;
 
 use super::{MINUTE, View, fingerprint, ms, time};
@@ -168,6 +169,32 @@ fn key(incident: &Internal) -> String {
     format!("{} {}", incident.id, incident.opened_at)
 }
 
+fn is_revision(entry: &TimelineEntry) -> bool {
+    entry.event == TimelineEvent::Note && entry.text.starts_with(NOTE_REVISION)
+}
+
+/// Returns when a note of each public incident was last corrected or withdrawn.
+#[must_use]
+pub fn revised(public: &[Incident], internal: &[Internal]) -> BTreeMap<String, jiff::Timestamp> {
+    let mut times = BTreeMap::new();
+    for incident in internal {
+        let entries = &incident.timeline;
+        let Some(revision) = entries.iter().rfind(|it| is_revision(it)) else {
+            continue;
+        };
+        let id = fingerprint(key(incident).as_bytes());
+        let is_own = |update: &Update| entries.iter().any(|it| it.at.0 == update.at);
+        for shown in public
+            .iter()
+            .filter(|it| it.id == id || it.updates.iter().any(is_own))
+        {
+            let time = times.entry(shown.id.clone()).or_default();
+            *time = revision.at.0.max(*time);
+        }
+    }
+    times
+}
+
 /// Returns the update for an end that is not known to be a recovery.
 fn closed() -> UpdateKind {
     UpdateKind::Note(Text::new(wording::CLOSED))
@@ -211,7 +238,10 @@ fn annotate(published: &mut [Published], incident: &Internal, parts: &[Part<'_>]
 
 /// Returns the public form of an incident without an outage, if a person has made it public.
 fn announce(incident: &Internal, parts: &[Part<'_>], ids: &[String]) -> Option<Published> {
-    actions(incident, parts).find(|it| it.kind != UpdateKind::Acknowledged)?;
+    // Withdrawing its last note must not hide a reported problem that continues.
+    if !(incident.manual && !incident.is_resolved() && incident.timeline.iter().any(is_revision)) {
+        actions(incident, parts).find(|it| it.kind != UpdateKind::Acknowledged)?;
+    }
     // Other critical incidents, such as an expiring certificate, have not stopped the service.
     let is_about_service = incident.manual || incident.kind == IncidentKind::Availability;
     let impact = if is_about_service && incident.severity == IncidentSeverity::Critical {

@@ -80,8 +80,15 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
         out += &format!("\n{}", members(&incident.members));
     }
     // `Notified` sums up the deliveries, which would hide the notes and changes.
-    let changes = (incident.timeline.iter()).filter(|it| it.event != TimelineEvent::Delivery);
-    let entries: Vec<_> = changes.map(entry).collect();
+    let mut changes = api_types::internal::with_note_numbers(&incident.timeline);
+    changes.retain(|(_, it)| it.event != TimelineEvent::Delivery);
+    let entries = Vec::from_iter(changes.into_iter().map(|(number, it)| {
+        let mut row = entry(it);
+        if let ([.., text], Some(number)) = (&mut row, number) {
+            *text += &format!(" (note {number})");
+        }
+        row
+    }));
     out += &format!("\n{}", table(&entries));
     if incident.timeline_dropped > 0 {
         let dropped = incident.timeline_dropped;

@@ -4,7 +4,7 @@ use api_types::failures::IncidentDetail;
 use api_types::incidents::{
     IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
-use api_types::status_pages::ChangedIncident;
+use api_types::status_pages::{ChangedIncident, NoteCorrection};
 use http::StatusCode;
 use serde_json::json;
 
@@ -40,6 +40,13 @@ pub(super) fn operations() -> Vec<Operation> {
             .request_body::<NewNote>()
             .response::<ChangedIncident>(OK)
             .errors(&[StatusCode::CONFLICT]),
+        Operation::put("/api/v1/incidents/{id}/notes/{number}", respond, incidents::correct_note)
+            .named("correctIncidentNote", "Correct a public note. All notes are numbered from 1.")
+            .request_body::<NoteCorrection>()
+            .response::<ChangedIncident>(OK),
+        Operation::delete("/api/v1/incidents/{id}/notes/{number}", respond, incidents::withdraw_note)
+            .named("withdrawIncidentNote", "Make a public note private")
+            .response::<ChangedIncident>(OK),
         Operation::post("/api/v1/incidents/{id}/resolve", respond, incidents::resolve)
             .named(
                 "resolveIncident",

@@ -7,9 +7,9 @@ use http::StatusCode;
 use pages::internal::{Field, Input};
 use serde_json::{Value, json};
 
-use super::{ALERTS, items, put, typed};
+use super::{ALERTS, items, typed, typed_fields};
 use crate::access::keys::Scope;
-use crate::web::client::{decode, encode};
+use crate::web::client::decode;
 use crate::web::failure::Failure;
 use crate::web::fields::Fields;
 use crate::web::form::{Form, field, options};
@@ -100,31 +100,21 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
 }
 
 async fn open<'a>(visit: &'a Visit, name: &str) -> Result<(Form<'a>, Value), Failure> {
-    let path = format!("/channels/{}", encode(name));
-    let mut form = Form::new(
-        visit,
-        Scope::Admin,
-        &format!("/ui{path}/edit"),
-        &format!("Edit {name}"),
-        ALERTS,
-    )?;
+    let values = |spec: &Value| {
+        typed_fields(
+            spec,
+            &["type", "channel", "chat_id", "from", "to", "ack_links"],
+        )
+    };
+    let (mut form, stored) =
+        super::open(visit, Scope::Admin, ("channels", name), ALERTS, values).await?;
     form.content.intro = "Leave a URL, key or token empty to keep the stored one.";
-    let stored: Value = visit.api.get(&path).await?;
-    form.check_owner("channels", &stored).await;
-    let mut values = Fields::default();
-    for name in ["type", "channel", "chat_id", "from", "to", "ack_links"] {
-        values.add(name, typed(&stored["spec"][name]));
-    }
-    form.start_with(values, stored["generation"].as_u64().unwrap_or_default());
     Ok((form, stored))
 }
 
 async fn run(mut form: Form<'_>, stored: &Value) -> Page {
     let visit = form.visit;
-    let stale = stored
-        .is_object()
-        .then(|| form.check_unchanged(stored).err())
-        .flatten();
+    let stale = form.check_unchanged(stored).err();
     if !visit.is_submission() || stale.is_some() {
         return show(form, stored, stale).await;
     }
@@ -206,15 +196,7 @@ async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
         }
     }
     spec["ack_links"] = (is_read_by_people(kind) && form.get("ack_links") == "true").into();
-    let name = stored["id"].as_str();
-    put(
-        form.visit,
-        "channels",
-        name.unwrap_or(form.get("name")),
-        spec,
-        name.map(|_| form.generation()),
-    )
-    .await
+    super::save(form, "channels", stored, spec).await
 }
 
 async fn test(visit: &Visit, name: &str) -> Result<(), String> {

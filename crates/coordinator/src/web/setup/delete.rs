@@ -5,7 +5,7 @@ use axum::extract::Path;
 use http::Request;
 use serde_json::Value;
 
-use super::ALERTS;
+use super::{ALERTS, PAGES, SLOS};
 use crate::access::keys::Scope;
 use crate::web::client::encode;
 use crate::web::fields::Fields;
@@ -42,6 +42,33 @@ pub(super) async fn route(Extension(visit): Extension<Visit>, Path(name): Path<S
     confirm(&visit, Scope::Admin, "routes", &name, ALERTS, intro).await
 }
 
+pub(super) async fn slo(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    confirm(
+        &visit,
+        Scope::Write,
+        "slos",
+        &name,
+        SLOS,
+        "This also deletes its counts and reports.",
+    )
+    .await
+}
+
+pub(super) async fn status_page(
+    Extension(visit): Extension<Visit>,
+    Path(name): Path<String>,
+) -> Page {
+    confirm(
+        &visit,
+        Scope::Admin,
+        "status-pages",
+        &name,
+        PAGES,
+        "Its address, feed and badges stop working, and its history is deleted.",
+    )
+    .await
+}
+
 async fn confirm(
     visit: &Visit,
     scope: Scope,
@@ -55,7 +82,13 @@ async fn confirm(
         visit,
         scope,
         &format!("/ui{path}/delete"),
-        &format!("Delete the {} {name}?", plural.trim_end_matches('s')),
+        &format!(
+            "Delete the {} {name}?",
+            plural
+                .trim_end_matches('s')
+                .replace('-', " ")
+                .replace("slo", "SLO")
+        ),
         parent,
     )?;
     let resource: Value = visit.api.get(&path).await?;

@@ -1,0 +1,78 @@
+//! The form that adds or edits an SLO.
+
+use axum::Extension;
+use axum::extract::Path;
+use pages::internal::Input;
+use serde_json::Value;
+
+use super::{SLOS, open, typed_fields};
+use crate::access::keys::Scope;
+use crate::web::failure::Failure;
+use crate::web::form::{Form, field, options};
+use crate::web::visit::{Page, Visit, done};
+
+pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
+    let mut form = Form::new(&visit, Scope::Write, "/ui/add-slo", "Add an SLO", SLOS)?;
+    form.row([field("name", "Name", Input::Text, "Such as docs.")]);
+    if !visit.is_submission() {
+        form.values.add("objective", "99.9");
+    }
+    run(form, &Value::Null).await
+}
+
+pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    let values = |spec: &Value| {
+        typed_fields(
+            spec,
+            &["monitors", "labels", "objective", "window", "latency"],
+        )
+    };
+    let (form, stored) = open(&visit, Scope::Write, ("slos", &name), SLOS, values).await?;
+    run(form, &stored).await
+}
+
+async fn run(mut form: Form<'_>, stored: &Value) -> Page {
+    form.content.intro = "An SLO alerts when failed probes spend its error budget too quickly.";
+    form.select_monitors();
+    form.row([
+        field(
+            "objective",
+            "Objective",
+            Input::Text,
+            "The percentage of probes that must succeed.",
+        ),
+        field(
+            "window",
+            "Window",
+            Input::Select(options([("30d", "30 days"), ("28d", "28 days")])),
+            "",
+        ),
+        field(
+            "latency",
+            "Latency limit",
+            Input::Text,
+            "Optional, such as 800ms. A slower probe counts as failed.",
+        ),
+    ]);
+    form.content.buttons = vec![("save", "Save SLO")];
+    let stale = form.check_unchanged(stored).err();
+    if !form.visit.is_submission() || stale.is_some() {
+        return form.show(stale).await;
+    }
+    match save(&form, stored).await {
+        Ok(_) => done(SLOS.0, "saved"),
+        Err(failure) => form.show(Some(failure)).await,
+    }
+}
+
+async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
+    let mut spec = stored["spec"].as_object().cloned().unwrap_or_default();
+    form.copy(&["window", "latency"], &mut spec);
+    let mut spec = Value::from(spec);
+    let objective = form.get("objective").trim_end_matches(['%', ' ']).parse();
+    spec["objective"] = Value::Number(
+        objective.map_err(|_| Failure::field("/objective", "Use a percentage such as 99.9."))?,
+    );
+    (spec["monitors"], spec["labels"]) = (form.list("monitors").into(), form.labels()?);
+    super::save(form, "slos", stored, spec).await
+}
