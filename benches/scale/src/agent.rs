@@ -9,21 +9,25 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::value_parser;
+use futures_util::future::try_join_all;
 
 use crate::deployment::Deployment;
-use crate::process::resident_bytes;
-use crate::table::{Row, Table, megabytes, phase};
+use crate::process::Memory;
+use crate::table::{Row, Table, phase};
 use exporters::Exporter;
 use nginx::Nginx;
 
 const HTTPS: Row = (
     "One-request HTTPS probes per CPU-second",
-    "2.5 × blackbox_exporter, or 0.8 of the bare loop",
+    "2.6 × blackbox_exporter",
 );
-const HTTP: Row = ("The same over HTTP", "4 × blackbox_exporter");
-const IDLE_MEMORY: Row = ("Idle memory", "13 MB in each");
-const SCHEDULED_MEMORY: Row = ("Memory with monitors", "45 MB with 10,000");
-const SCHEDULED_CPU: Row = ("CPU per scheduled two-request HTTP probe", "400 µs");
+const HTTP: Row = ("The same over HTTP", "4.5 × blackbox_exporter");
+const IDLE_MEMORY: Row = ("Idle memory", "13 MB as an exporter");
+const SCHEDULED_MEMORY: Row = ("Memory with monitors", "40 MB with 10,000");
+const SCHEDULED_CPU: Row = (
+    "CPU per scheduled two-request HTTP probe",
+    "0.6 of the baseline",
+);
 pub(crate) const ROWS: &[Row] = &[HTTPS, HTTP, IDLE_MEMORY, SCHEDULED_MEMORY, SCHEDULED_CPU];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -43,6 +47,9 @@ pub(crate) struct Options {
         default_value = "idle,https,http,scheduled"
     )]
     phases: Vec<Phase>,
+    /// Another build of the agent, which is measured in the same run
+    #[arg(long, value_name = "FILE")]
+    baseline_agent: Option<PathBuf>,
     /// A static build of the agent, whose idle memory is measured too
     #[arg(long, value_name = "FILE")]
     static_agent: Option<PathBuf>,
@@ -75,13 +82,16 @@ pub(crate) async fn run(
 ) -> anyhow::Result<()> {
     table.add_column("Measured".to_owned());
     let nginx = Nginx::start(dir).await?;
-    let agent = Exporter::agent(&bin.join("parallax-agent"), dir, "exporter", &nginx).await?;
-    let blackbox = Exporter::blackbox(dir, &nginx).await?;
-    let exporters = [&agent, &blackbox];
+    let mut programs = vec![("agent", bin.join("parallax-agent"))];
+    programs.extend(options.baseline_agent.clone().map(|it| ("baseline", it)));
+    let mut exporters = vec![("blackbox_exporter", Exporter::blackbox(dir, &nginx).await?)];
+    for (name, program) in &programs {
+        exporters.push((name, Exporter::agent(program, dir, name, &nginx).await?));
+    }
     if options.phases.contains(&Phase::Idle) {
         table.set(
             IDLE_MEMORY,
-            idle_memory(bin, dir, exporters, options).await?,
+            idle_memory(bin, dir, &exporters, options).await?,
         );
     }
     let length = Duration::from_secs(options.probe_seconds);
@@ -89,12 +99,18 @@ pub(crate) async fn run(
         if options.phases.contains(&phase) {
             table.set(
                 row,
-                exporters::compare(exporters, &nginx, is_tls, length).await?,
+                exporters::compare(&exporters, &nginx, is_tls, length).await?,
             );
         }
     }
     if options.phases.contains(&Phase::Scheduled) {
-        mesh::measure_scheduled(bin, &dir.join("scheduled"), &nginx, options, table).await?;
+        // The builds run at the same time, so that the machine's load affects both.
+        let runs = programs
+            .iter()
+            .map(|(name, program)| mesh::measure_scheduled(bin, (name, program), dir, options));
+        let (memory, cpu): (Vec<_>, Vec<_>) = try_join_all(runs).await?.into_iter().unzip();
+        table.set(SCHEDULED_MEMORY, memory.join(", "));
+        table.set(SCHEDULED_CPU, cpu.join(", "));
     }
     Ok(())
 }
@@ -103,13 +119,13 @@ pub(crate) async fn run(
 async fn idle_memory(
     bin: &Path,
     dir: &Path,
-    [agent, blackbox]: [&Exporter; 2],
+    exporters: &[(&str, Exporter)],
     options: &Options,
 ) -> anyhow::Result<String> {
     let mut programs = vec![("in a mesh", bin.join("parallax-agent"))];
     let static_agent = options.static_agent.clone();
     programs.extend(static_agent.map(|program| ("in a mesh with the static build", program)));
-    let mut pids = vec![("as an exporter", agent.process.pid())];
+    let mut pids = Vec::from_iter(exporters.iter().map(|(name, it)| (*name, it.process.pid())));
     let mut meshes = Vec::new();
     for (name, program) in programs {
         let dir = dir.join(format!("idle-{}", meshes.len()));
@@ -118,14 +134,13 @@ async fn idle_memory(
         pids.push((name, agent.pid()));
         meshes.push((deployment, agent));
     }
-    pids.push(("for blackbox_exporter", blackbox.process.pid()));
     for (name, pid) in &pids {
         phase(format_args!("idle {name}"), *pid);
     }
     tokio::time::sleep(Duration::from_secs(options.idle_seconds)).await;
     let mut figures = Vec::new();
     for (name, pid) in pids {
-        figures.push(format!("{} {name}", megabytes(resident_bytes(pid)?)));
+        figures.push(format!("{name}: {}", Memory::of(pid)?));
     }
     Ok(figures.join(", "))
 }

@@ -101,8 +101,35 @@ fn stat(pid: u32) -> anyhow::Result<(u32, Duration)> {
 
 /// Returns the resident memory of a process in bytes.
 pub(crate) fn resident_bytes(pid: u32) -> anyhow::Result<u64> {
+    status_bytes(pid, "VmRSS:")
+}
+
+/// The resident set, and the part of it that the kernel cannot read again from a file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Memory {
+    resident: u64,
+    anonymous: u64,
+}
+
+impl Memory {
+    pub(crate) fn of(pid: u32) -> anyhow::Result<Self> {
+        Ok(Self {
+            resident: resident_bytes(pid)?,
+            anonymous: status_bytes(pid, "RssAnon:")?,
+        })
+    }
+}
+
+impl std::fmt::Display for Memory {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let [resident, anonymous] = [self.resident, self.anonymous].map(crate::table::megabytes);
+        write!(f, "{resident} ({anonymous} anonymous)")
+    }
+}
+
+fn status_bytes(pid: u32, field: &str) -> anyhow::Result<u64> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = text.lines().find_map(|line| line.strip_prefix(field));
     let line = line.with_context(|| format!("process {pid} has ended"))?;
     Ok(line.trim_end_matches("kB").trim().parse::<u64>()? * 1024)
 }

@@ -22,7 +22,7 @@ use crate::table::{count, phase};
 /// Number of concurrent probes.
 const IN_FLIGHT: usize = 32;
 /// The probers take turns, so that a change of the machine's load affects all of them.
-const ROUNDS: u32 = 3;
+const ROUNDS: u32 = 9;
 const WARM_UP: Duration = Duration::from_millis(500);
 
 /// A process that serves `/probe` and has a module named `bench`.
@@ -146,22 +146,24 @@ impl Prober<'_> {
 }
 
 /// Runs each prober for `length` in total, and returns their probes per CPU-second as a table cell.
+/// The ratios are to the first exporter.
 pub(super) async fn compare(
-    [agent, blackbox]: [&Exporter; 2],
+    exporters: &[(&str, Exporter)],
     nginx: &Nginx,
     is_tls: bool,
     length: Duration,
 ) -> anyhow::Result<String> {
-    let probers = [
-        ("agent", Prober::Exporter(agent)),
-        ("blackbox_exporter", Prober::Exporter(blackbox)),
-        ("bare loop", Prober::Bare(BareClient::new(&nginx.ca_file)?)),
-    ];
+    let mut probers = Vec::from_iter(
+        exporters
+            .iter()
+            .map(|(name, it)| (*name, Prober::Exporter(it))),
+    );
+    probers.push(("bare loop", Prober::Bare(BareClient::new(&nginx.ca_file)?)));
     let scheme = if is_tls { "https" } else { "http" };
     for (_, prober) in &probers {
         prober.run(nginx, is_tls, WARM_UP).await?;
     }
-    let mut totals = [(0, Duration::ZERO); 3];
+    let mut totals = vec![(0, Duration::ZERO); probers.len()];
     for _ in 0..ROUNDS {
         for ((name, prober), total) in probers.iter().zip(&mut totals) {
             phase(format_args!("{scheme}: {name}"), prober.pid());
@@ -169,13 +171,13 @@ pub(super) async fn compare(
             *total = (total.0 + probes, total.1 + cpu);
         }
     }
-    let [agent, blackbox, bare] = totals.map(|(probes, cpu)| probes as f64 / cpu.as_secs_f64());
-    Ok(format!(
-        "{}: {:.2} × blackbox_exporter ({}), {:.2} of the bare loop ({})",
-        count(agent as u64),
-        agent / blackbox,
-        count(blackbox as u64),
-        agent / bare,
-        count(bare as u64),
-    ))
+    let rates = Vec::from_iter(
+        totals
+            .iter()
+            .map(|(probes, cpu)| *probes as f64 / cpu.as_secs_f64()),
+    );
+    let cells = probers.iter().zip(&rates).map(|((name, _), rate)| {
+        format!("{name}: {} ({:.2} ×)", count(*rate as u64), rate / rates[0])
+    });
+    Ok(Vec::from_iter(cells).join(", "))
 }

@@ -8,11 +8,11 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::Options;
 use super::nginx::Nginx;
-use super::{Options, SCHEDULED_CPU, SCHEDULED_MEMORY};
 use crate::deployment::{Deployment, write_private};
-use crate::process::{Process, START_TIMEOUT, cpu_time, resident_bytes, wait_until};
-use crate::table::{Table, count, megabytes, phase, time};
+use crate::process::{Memory, Process, START_TIMEOUT, cpu_time, wait_until};
+use crate::table::{count, phase, time};
 use crate::workload::{monitor_name, monitor_path};
 
 /// The most monitors that one request to `/api/v1/apply` may have.
@@ -41,30 +41,32 @@ pub(super) async fn join(
     Ok(agent)
 }
 
-/// Measures the CPU time and memory of an agent that probes nginx on a schedule.
+/// Returns the peak memory and the CPU time of an agent that probes nginx on a schedule.
 pub(super) async fn measure_scheduled(
     bin: &Path,
+    (name, program): (&str, &Path),
     dir: &Path,
-    nginx: &Nginx,
     options: &Options,
-    table: &mut Table,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<(String, String)> {
+    let dir = &dir.join(format!("scheduled-{name}"));
+    std::fs::create_dir_all(dir)?;
+    let nginx = &Nginx::start(dir).await?;
     let deployment = Deployment::start(bin, dir, None).await?;
     phase("scheduled: register", deployment.pid());
     let registering = tokio::time::timeout(REGISTER_TIMEOUT, register(&deployment, nginx, options));
     let stopped = || format!("registering stopped after {}", time(REGISTER_TIMEOUT));
     registering.await.with_context(stopped)??;
-    let mut agent = join(&bin.join("parallax-agent"), dir, &deployment).await?;
+    let mut agent = join(program, dir, &deployment).await?;
     phase("scheduled: warm-up", agent.pid());
     sleep(Duration::from_secs(options.warm_up_seconds)).await;
 
-    phase("scheduled: steady", agent.pid());
+    phase(format_args!("scheduled: steady {name}"), agent.pid());
     let (requests, cpu) = (nginx.requests().await?, cpu_time(agent.pid())?);
-    let mut memory = 0;
+    let mut memory = Memory::default();
     for _ in 0..options.scheduled_seconds {
         sleep(Duration::from_secs(1)).await;
         agent.check()?;
-        memory = memory.max(resident_bytes(agent.pid())?);
+        memory = memory.max(Memory::of(agent.pid())?);
     }
     let cpu = cpu_time(agent.pid())?.saturating_sub(cpu);
     let probes = (nginx.requests().await? - requests) / 2;
@@ -73,11 +75,11 @@ pub(super) async fn measure_scheduled(
         "the agent did not probe; increase --scheduled-seconds"
     );
     check_verdicts(&deployment, options.monitors).await?;
-    let (memory, monitors) = (megabytes(memory), count(options.monitors.into()));
-    table.set(SCHEDULED_MEMORY, format!("{memory} with {monitors}"));
-    let each = time(cpu.div_f64(probes as f64));
-    table.set(SCHEDULED_CPU, format!("{each} ({} probes)", count(probes)));
-    Ok(())
+    let each = cpu.div_f64(probes as f64).as_micros();
+    Ok((
+        format!("{name}: {memory}"),
+        format!("{name}: {each} µs ({} probes)", count(probes)),
+    ))
 }
 
 /// Checks that a sample of the monitors is up, because failed probes would be cheaper.
@@ -98,7 +100,9 @@ async fn register(deployment: &Deployment, nginx: &Nginx, options: &Options) -> 
     let origin = nginx.addresses(false)[0];
     let interval = format!("{}s", options.interval_seconds);
     let monitor = |number| {
-        let spec = json!({"url": format!("http://{origin}/two/{number}"), "interval": interval});
+        // nginx serves only one era, and a check of the other would be a third request.
+        let url = format!("http://{origin}/two/{number}");
+        let spec = json!({"url": url, "interval": interval, "era": "modern"});
         json!({"name": monitor_name(number), "spec": spec})
     };
     let monitors: Vec<Value> = (0..options.monitors).map(monitor).collect();
