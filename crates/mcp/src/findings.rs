@@ -104,6 +104,13 @@ impl Findings {
         }
     }
 
+    /// Returns whether every evaluated check has passed.
+    pub(crate) fn all_passed(&self) -> bool {
+        self.checks
+            .values()
+            .all(|it| it.violation.is_none() && it.broken.is_empty())
+    }
+
     /// Records that the check was evaluated. This does not clear an earlier violation.
     pub fn pass(&mut self, id: CheckId) {
         self.checks.entry(id).or_default();

@@ -44,6 +44,7 @@ mod retry_after;
 mod sequence;
 mod sse;
 mod timing;
+mod valid_schemas;
 
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]

@@ -10,6 +10,9 @@
 /// bidirectional and zero-width characters from Unicode TR 36. `…` marks a truncation.
 #[must_use]
 pub fn line(text: &str, max: usize) -> String {
+    if text.len() <= max && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        return text.to_owned();
+    }
     let mut out = String::with_capacity(text.len().min(max) + 3);
     let mut shown = 0;
     for c in text.chars() {

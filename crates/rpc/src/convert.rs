@@ -1,6 +1,8 @@
 //! Converts between protobuf messages and model types. Conversions from protobuf validate their
 //! input.
 
+use std::sync::LazyLock;
+
 use model::{Failure, Outcome};
 
 use crate::v1;
@@ -34,8 +36,13 @@ macro_rules! enum_conversions {
             /// A test checks that every model value has one.
             #[must_use]
             pub fn $to(value: $model) -> v1::$wire {
-                let name = format!(concat!($field, "_{}"), value.as_str()).to_ascii_uppercase();
-                v1::$wire::from_str_name(&name).unwrap_or_default()
+                static TABLE: LazyLock<Vec<($model, v1::$wire)>> = LazyLock::new(|| {
+                    Vec::from_iter(<$model>::ALL.iter().filter_map(|it| {
+                        let name = format!(concat!($field, "_{}"), it.as_str());
+                        Some((*it, v1::$wire::from_str_name(&name.to_ascii_uppercase())?))
+                    }))
+                });
+                TABLE.iter().find(|it| it.0 == value).map(|it| it.1).unwrap_or_default()
             }
 
             /// Converts a protobuf enum number to its model value.

@@ -12,6 +12,7 @@ use crate::findings::Findings;
 use crate::limits::{MAX_BODY_BYTES, MAX_READ_ONLY_CALLS, MAX_TOOLS};
 use crate::param::{self, HeaderMirror};
 use crate::reply::Fault;
+use crate::valid_schemas::Schemas;
 
 /// The state of a tool list whose pages are being read.
 #[derive(Debug, Default)]
@@ -197,10 +198,16 @@ fn requires_task(tool: &Value) -> bool {
 }
 
 fn check_schemas(tool: &Value, shown: &str, era: Era, findings: &mut Findings) {
+    let schemas = Schemas::of(tool);
+    if schemas.are_known_valid() {
+        return findings.pass(CheckId::ListSchemaValid);
+    }
+    let mut is_valid = tool.get("inputSchema").is_some();
     // TypeScript 1.x compiles every output schema when it lists the tools, so one schema that it
     // cannot compile costs the whole list.
     let output = &tool["outputSchema"];
     if let Some(problem) = json_schema::compile_error(output, Client::TypeScript, Era::Legacy) {
+        is_valid = false;
         let cause = format!("the outputSchema of tool {shown} {problem}");
         let (id, step) = (CheckId::ListSchemaValid, Step::ToolsList);
         match era {
@@ -221,5 +228,9 @@ fn check_schemas(tool: &Value, shown: &str, era: Era, findings: &mut Findings) {
         let detail = format!("the {member} of tool {shown} {what}");
         let id = CheckId::ListSchemaValid;
         findings.demand(problem.is_none(), id, Step::ToolsList, detail);
+        is_valid &= problem.is_none();
+    }
+    if is_valid {
+        schemas.record_valid();
     }
 }

@@ -12,6 +12,9 @@ pub(super) fn outcome(findings: &Findings, overrides: &BTreeMap<CheckId, Severit
     if let Some(failure) = findings.failure {
         return Outcome::of_failure(failure);
     }
+    if findings.all_passed() {
+        return Outcome::Ok;
+    }
     let mut degraded = Vec::new();
     for (check, step) in findings.examined(overrides) {
         match (check.passed, check.severity) {
