@@ -32,6 +32,7 @@ struct LatestProbe {
 #[derive(Debug, Default)]
 pub(crate) struct OtherMonitors {
     latest: BTreeMap<String, LatestProbe>,
+    /// The most recent probes. The surplus stands in for monitors that are removed.
     order: BTreeSet<(Instant, String)>,
 }
 
@@ -64,6 +65,9 @@ impl OtherMonitors {
             self.order.remove(&(known.began, monitor.to_owned()));
         }
         self.order.insert((began, monitor.to_owned()));
+        if self.order.len() > 2 * MAX_PROBES_CONSIDERED {
+            self.order.pop_first();
+        }
         let latest = LatestProbe {
             hosting: hosting.to_owned(),
             network,

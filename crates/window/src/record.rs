@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use hdrhistogram::serialization::{Serializer as _, V2Serializer};
@@ -59,17 +59,20 @@ const SAMPLES_GROWTH: usize = 12;
 struct OpenWindow {
     key: Key,
     /// Number of samples, at most [`MAX_SAMPLES`].
-    count: u16,
+    count: u8,
     first_seq: u64,
-    end_seq: u64,
-    /// The time at which the window closes if it has not filled up.
-    due: Instant,
+    /// The number of sequence numbers that it covers.
+    seqs: u32,
+    /// When the window closes if it has not filled up, in nanoseconds after the monitor's `base`.
+    due_ns: u64,
 }
 
 /// The open windows of one monitor. An agent has about a dozen for each monitor, so they share two
 /// allocations.
 #[derive(Debug, Default)]
 struct MonitorWindows {
+    /// The time of the first sample.
+    base: Option<Instant>,
     /// The windows, sorted by key.
     open: Vec<OpenWindow>,
     /// The samples of all windows in microseconds, in the order of `open`.
@@ -81,7 +84,11 @@ struct MonitorWindows {
 impl MonitorWindows {
     /// Returns the earliest time at which a window is due.
     fn due(&self) -> Option<Instant> {
-        self.open.iter().map(|open| open.due).min()
+        self.due_of(self.open.iter().min_by_key(|open| open.due_ns)?)
+    }
+
+    fn due_of(&self, open: &OpenWindow) -> Option<Instant> {
+        Some(self.base? + Duration::from_nanos(open.due_ns))
     }
 
     /// Returns the position in `samples` at which the window at `index` starts.
@@ -99,12 +106,13 @@ impl MonitorWindows {
             } else {
                 FIRST_AGE
             };
+            let due = (now + age).saturating_duration_since(*self.base.get_or_insert(now));
             let open = OpenWindow {
                 key,
                 count: 0,
                 first_seq: seq,
-                end_seq: 0,
-                due: now + age,
+                seqs: 0,
+                due_ns: due.as_nanos().try_into().unwrap_or(u64::MAX),
             };
             self.open.reserve_exact(1);
             self.open.insert(index, open);
@@ -116,7 +124,8 @@ impl MonitorWindows {
         self.samples.insert(self.start(index + 1), us);
         let open = &mut self.open[index];
         open.count += 1;
-        open.end_seq = open.end_seq.max(seq + 1);
+        let seqs = (seq + 1).saturating_sub(open.first_seq);
+        open.seqs = open.seqs.max(seqs.try_into().unwrap_or(u32::MAX));
         index
     }
 
@@ -134,7 +143,7 @@ impl MonitorWindows {
                 warm,
             },
             first_seq: open.first_seq,
-            end_seq: open.end_seq,
+            end_seq: open.first_seq + u64::from(open.seqs),
             sum_us: values.iter().sum(),
             count: values.len() as u64,
             latencies: encode(values),
@@ -232,7 +241,11 @@ impl Recorder {
         let Some(windows) = self.monitors.get_mut(&monitor) else {
             return;
         };
-        while let Some(index) = windows.open.iter().position(|open| open.due == due) {
+        while let Some(index) = windows
+            .open
+            .iter()
+            .position(|open| windows.due_of(open) == Some(due))
+        {
             self.closed.push_back(windows.close(&monitor, index));
         }
         if let Some(next) = windows.due() {
