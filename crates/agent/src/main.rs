@@ -183,7 +183,15 @@ struct Cli {
     log_format: Format,
 }
 
+/// A probe takes less CPU time than with glibc's allocator. `telemetry` sets this for musl.
+#[cfg(not(target_env = "musl"))]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
+    // Some hosts use huge pages unasked. A failure costs only memory.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
     telemetry::build::set_revision(option_env!("PARALLAX_REVISION"));
     telemetry::panics::to_log();
     if let Some(status) = settings::pages::<Cli>(std::env::args_os()) {
