@@ -17,7 +17,8 @@ use vault::{Key, Keyring};
 use crate::control::{self, RESTART_COUNTER_JUMP, Row, counter, scan_prefix};
 use crate::error::{corrupt, db_error};
 use crate::feed::{self, FeedState};
-use crate::open::{self, FORMAT, OpenError};
+use crate::journal::{self, Journal};
+use crate::open::{self, DATA_KEY_FORMAT, OpenError};
 use crate::store::APPEND_COUNTER_BITS;
 use crate::{keys, rows, sealing};
 
@@ -32,6 +33,7 @@ type Item<T> = Result<(T, usize), StoreError>;
 /// A store that is open for reading. No coordinator can open it until this is dropped.
 pub struct Export {
     db: DB,
+    journal: Journal,
     keyring: Keyring,
     key_file: PathBuf,
     format: u64,
@@ -56,7 +58,7 @@ impl Export {
         let keyring = Keyring::new(Key::open_given(&key_file)?);
         let needed = control::key_id(&db).map_err(failed)?;
         let is_rotating = secrets_key.is_none() && sealing::next_key(folder).exists();
-        if is_rotating || (needed.is_none() && format == FORMAT) {
+        if is_rotating || (needed.is_none() && format >= DATA_KEY_FORMAT) {
             let problem =
                 "a key rotation was interrupted; run `rotate-key` again with the same files";
             return Err(OpenError::io(folder, &problem));
@@ -69,6 +71,7 @@ impl Export {
             });
         }
         let export = Self {
+            journal: Journal::load(&db, 0).map_err(failed)?,
             db,
             keyring,
             key_file,
@@ -110,7 +113,7 @@ impl Export {
         })
     }
 
-    /// Passes the store's contents to `sink`, page by page. Returns the number of corrupt batches
+    /// Passes the store's contents to `sink`, page by page. Returns the number of corrupt rows
     /// of evidence, which are skipped as in every other read.
     ///
     /// # Errors
@@ -165,7 +168,7 @@ impl Export {
     }
 
     fn decrypt(&self, key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, StoreError> {
-        let plain = if self.format < FORMAT {
+        let plain = if self.format < DATA_KEY_FORMAT {
             self.keyring.open_direct(key, sealed)
         } else {
             self.keyring.open(key, sealed)
@@ -253,14 +256,8 @@ impl Export {
             let (key, mark) = row?;
             let parsed = split_name(&key).zip(keys::trailing_number(&key));
             let ((agent, _), epoch) = parsed.ok_or_else(|| corrupt("a spool's key"))?;
-            let (mut applied, mut bytes) = (Vec::new(), mark.len());
-            for row in self.rows(keys::APPLIED, key.clone()) {
-                let (key, value) = row?;
-                let lane = keys::trailing_lane(&key);
-                let lane = lane.ok_or_else(|| corrupt("a lane's delivery state"))?;
-                applied.push((lane, rows::decode_applied(&value)?));
-                bytes += key.len() + value.len();
-            }
+            let applied = journal::applied(&self.db, &self.journal, &key)?;
+            let bytes = mark.len() + size_of_val(&applied[..]);
             let spool = Spool {
                 agent: agent.to_owned(),
                 epoch,

@@ -12,7 +12,10 @@ pub(crate) const ORDINALS: &str = "ordinals";
 pub(crate) const SPOOLS: &str = "spools";
 /// Agent, 0, spool epoch, lane → applied sequence numbers.
 pub(crate) const APPLIED: &str = "applied";
-/// Hour, [`SEGMENTED`], segment, lane, position → batch. Release 0.1.0 wrote hour, lane, position.
+/// Position → the appends that end there. They are newer than [`EVIDENCE`] and [`APPLIED`].
+pub(crate) const JOURNAL: &str = "journal";
+/// Hour, [`SEGMENTED`], segment, lane, position → the block of batches that ends there. Release
+/// 0.1.0 wrote hour, lane, position.
 pub(crate) const EVIDENCE: &str = "evidence";
 /// Kind, ID → encrypted value. In a named collection: [`NAMED_COLLECTION`], name, 0, ID.
 pub(crate) const ENTRIES: &str = "entries";
@@ -24,7 +27,7 @@ pub(crate) const ROLLUPS: &str = "rollups";
 pub(crate) const FEED: &str = "feed";
 
 /// All column families. Opening a store from an older release creates the missing ones.
-pub(crate) const ALL: [&str; 10] = [
+pub(crate) const ALL: [&str; 11] = [
     CONTROL,
     MONITORS,
     ORDINALS,
@@ -35,6 +38,7 @@ pub(crate) const ALL: [&str; 10] = [
     TRANSITIONS,
     ROLLUPS,
     FEED,
+    JOURNAL,
 ];
 
 /// In [`CONTROL`]: the format version of the store.
@@ -130,14 +134,8 @@ pub(crate) fn spool(agent: &str, epoch: u64) -> Vec<u8> {
 }
 
 /// Returns the key of one lane of a spool.
-pub(crate) fn lane(agent: &str, epoch: u64, lane: u16) -> Vec<u8> {
-    [
-        agent.as_bytes(),
-        &[0],
-        &epoch.to_be_bytes(),
-        &lane.to_be_bytes(),
-    ]
-    .concat()
+pub(crate) fn lane(spool: &[u8], lane: u16) -> Vec<u8> {
+    [spool, &lane.to_be_bytes()].concat()
 }
 
 /// Decodes the lane at the end of a key.
@@ -159,7 +157,7 @@ pub(crate) fn trailing_number(key: &[u8]) -> Option<u64> {
 const SEGMENTED: [u8; 2] = [u8::MAX; 2];
 
 /// A run of consecutive appends, named by its first position. `None` stands for all batches that
-/// release 0.1.0 wrote. See [`crate::writer`] for the purpose of segments.
+/// release 0.1.0 wrote. See [`crate::journal`] for the purpose of segments.
 pub(crate) type Segment = Option<Position>;
 
 /// Returns the database key of a batch.
@@ -234,7 +232,7 @@ mod tests {
             let encoded = |parts| evidence(segment, key(parts));
             prop_assert_eq!(encoded(a).cmp(&encoded(b)), key(a).cmp(&key(b)));
             prop_assert_eq!(parse_evidence(&encoded(a)), Some((segment, key(a))));
-            prop_assert_eq!(trailing_lane(&lane("eu-1", a.2, a.1)), Some(a.1));
+            prop_assert_eq!(trailing_lane(&lane(&spool("eu-1", a.2), a.1)), Some(a.1));
         }
 
         /// This holds even if one monitor's name is a prefix of another's.

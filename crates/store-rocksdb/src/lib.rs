@@ -15,11 +15,13 @@
 //! - RocksDB's lock file ensures that only one process uses a data directory.
 
 mod backup;
+mod block;
 mod cache;
 mod control;
 mod error;
 mod export;
 mod feed;
+mod journal;
 mod keys;
 mod open;
 mod rollups;

@@ -15,15 +15,17 @@ use crate::{keys, sealing};
 /// |---|---|
 /// | 1 | Initial format |
 /// | 2 | Each encrypted value has its own data key and carries the ID of its master key |
-pub(crate) const FORMAT: u64 = 2;
+/// | 3 | Evidence is in a journal and in blocks. Rows with a single batch stay readable |
+pub(crate) const FORMAT: u64 = 3;
+/// The first format that has data keys.
+pub(crate) const DATA_KEY_FORMAT: u64 = 2;
 /// The oldest format version that this release can read.
 const OLDEST_FORMAT: u64 = 1;
 /// Ends the errors about a store that a newer release has opened.
 pub(crate) const DOWNGRADE_HINT: &str = "a newer release wrote it; run that release, or downgrade by running `restore` with a backup from before the upgrade";
 /// Maximum total size of all memtables.
 const MAX_MEMTABLE_BYTES: usize = 64 << 20;
-/// Size of the memtable for applied sequence numbers. Every append overwrites one of its few keys,
-/// which is faster in a small memtable.
+/// Size of the memtable for applied sequence numbers. Each segment overwrites its few keys.
 const APPLIED_MEMTABLE_BYTES: usize = 4 << 20;
 /// Size of the memtable for rollups, which leaves room for two segments of evidence.
 const ROLLUP_MEMTABLE_BYTES: usize = 16 << 20;
@@ -239,8 +241,6 @@ fn family_options(name: &str, cache: &Cache) -> rocksdb::Options {
         keys::EVIDENCE => {
             // A file is moved to the next level unchanged only if both use the same compression.
             options.set_compression_type(DBCompressionType::Zstd);
-            // The second argument selects the fastest level. The others are RocksDB's defaults.
-            options.set_compression_options(-14, 1, 0, 0);
             table.set_block_size(HISTORY_BLOCK_BYTES);
         }
         keys::ROLLUPS => {

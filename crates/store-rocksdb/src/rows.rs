@@ -12,31 +12,31 @@ use crate::error::corrupt;
 
 /// A batch of evidence.
 #[derive(Clone, PartialEq, prost::Message)]
-struct BatchRow {
+pub(crate) struct BatchRow {
     #[prost(string, tag = "1")]
-    agent: String,
+    pub(crate) agent: String,
     #[prost(string, tag = "2")]
-    region: String,
+    pub(crate) region: String,
     #[prost(string, tag = "3")]
-    provider: String,
+    pub(crate) provider: String,
     #[prost(uint64, tag = "4")]
-    spool_epoch: u64,
+    pub(crate) spool_epoch: u64,
     #[prost(string, tag = "5")]
-    boot_id: String,
+    pub(crate) boot_id: String,
     #[prost(uint64, tag = "6")]
-    sent_at_us: u64,
+    pub(crate) sent_at_us: u64,
     #[prost(uint64, tag = "7")]
-    received_at_ms: u64,
+    pub(crate) received_at_ms: u64,
     #[prost(message, repeated, tag = "8")]
-    records: Vec<RecordRow>,
+    pub(crate) records: Vec<RecordRow>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct RecordRow {
+pub(crate) struct RecordRow {
     #[prost(uint64, tag = "1")]
-    seq: u64,
+    pub(crate) seq: u64,
     #[prost(bytes = "vec", tag = "2")]
-    record: Vec<u8>,
+    pub(crate) record: Vec<u8>,
 }
 
 /// A lane's applied sequence numbers. `runs` holds the `first` and `end` of each run in turn.
@@ -57,10 +57,9 @@ struct MonitorRow {
     spec: serde_json::Value,
 }
 
-/// Encodes a batch of evidence.
-pub(crate) fn encode_batch(from: Provenance, records: Vec<(u64, Vec<u8>)>) -> Vec<u8> {
+pub(crate) fn batch_row(from: Provenance, records: Vec<(u64, Vec<u8>)>) -> BatchRow {
     let records = records.into_iter();
-    let row = BatchRow {
+    BatchRow {
         agent: from.agent,
         region: from.region,
         provider: from.provider,
@@ -71,11 +70,10 @@ pub(crate) fn encode_batch(from: Provenance, records: Vec<(u64, Vec<u8>)>) -> Ve
         records: records
             .map(|(seq, record)| RecordRow { seq, record })
             .collect(),
-    };
-    row.encode_to_vec()
+    }
 }
 
-/// Decodes the output of [`encode_batch`].
+/// Decodes a row of evidence in format 1 or 2.
 pub(crate) fn decode_batch(key: EvidenceKey, bytes: &[u8]) -> Result<Kept, StoreError> {
     let row = BatchRow::decode(bytes).map_err(|_| corrupt("a batch of evidence"))?;
     let records = row.records.into_iter();

@@ -14,10 +14,10 @@ use rocksdb::{
 use store::StoreError;
 use vault::{Key, KeyId, Keyring};
 
-use crate::control::{family, key_id};
+use crate::control::{family, key_id, write_batch};
 use crate::error::db_error;
 use crate::keys;
-use crate::open::{FORMAT, OpenError, checked_format, open_database};
+use crate::open::{DATA_KEY_FORMAT, FORMAT, OpenError, checked_format, open_database};
 
 /// The column families whose values are encrypted.
 const ENCRYPTED_FAMILIES: [&str; 2] = [keys::MONITORS, keys::ENTRIES];
@@ -116,6 +116,15 @@ fn ensure_current_key(folder: &Path, db: &DB, ring: &Keyring) -> Result<(), Open
     let (format, current_id) = (checked_format(folder, db)?, key_id(db).map_err(io)?);
     if format == FORMAT && current_id == Some(ring.id()) {
         return Ok(());
+    }
+    if format >= DATA_KEY_FORMAT && current_id == Some(ring.id()) {
+        let mut batch = WriteBatch::default();
+        batch.put_cf(
+            family(db, keys::CONTROL).map_err(io)?,
+            keys::FORMAT,
+            FORMAT.to_be_bytes(),
+        );
+        return write_batch(db, batch, true).map_err(io);
     }
     if let Some(other) = current_id.filter(|other| !ring.has(*other)) {
         return Err(OpenError::OtherKey {

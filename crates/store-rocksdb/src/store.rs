@@ -17,17 +17,18 @@ use std::time::Duration;
 
 use delivery::Applied;
 use model::{Monitor, MonitorId, MonitorSpec};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use rocksdb::{DB, WriteBatch};
 use store::{
     Batch, Collection, CommitOutcome, DEFAULT_FEED_CAPACITY, EvidenceKey, FeedPage, FeedPosition,
     Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, Snapshot, Store,
     StoreError, Transaction,
 };
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use vault::Keyring;
 
 use crate::control::{self, Control, family};
+use crate::journal::{self, Journal};
 use crate::open::{self, Durability, OpenError, Options};
 use crate::writer::{QUEUE_CAPACITY, Work, Writer};
 use crate::{backup, feed, keys};
@@ -35,8 +36,6 @@ use crate::{backup, feed, keys};
 /// The low bits of an evidence position count the appends since the store was opened. The high bits
 /// count how often it has been opened.
 pub(crate) const APPEND_COUNTER_BITS: u32 = 40;
-/// How long to wait for the writer thread before reporting that the disk is too slow.
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for the writer thread when the data that is already written is sufficient.
 const OPTIONAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a closing store checks whether the writes in progress have finished.
@@ -57,6 +56,7 @@ pub struct RocksStore {
     /// Serialises writes of rollups, and holds the number of the latest one.
     rollup_writes: Arc<tokio::sync::Mutex<u64>>,
     position: Mutex<Position>,
+    journal: Arc<RwLock<Journal>>,
     work: Option<mpsc::Sender<Work>>,
     durable: watch::Receiver<Position>,
     writer: Option<JoinHandle<()>>,
@@ -81,6 +81,7 @@ impl RocksStore {
         let mut control = Control::load(&db, &keyring).map_err(failed)?;
         let start = control.record_start(&db).map_err(failed)? << APPEND_COUNTER_BITS;
         open::skip_evidence_rewrites(&db).map_err(failed)?;
+        let journal = Arc::new(RwLock::new(Journal::load(&db, start).map_err(failed)?));
         let db = Arc::new(db);
         let (work, queue) = mpsc::channel(QUEUE_CAPACITY);
         let (durable, durable_receiver) = watch::channel(start);
@@ -89,7 +90,7 @@ impl RocksStore {
             durability: options.durability,
             work: queue,
             durable,
-            segment: (start, 0),
+            journal: Arc::clone(&journal),
         };
         let writer = std::thread::Builder::new()
             .name("store-writer".to_owned())
@@ -107,6 +108,7 @@ impl RocksStore {
             spool_lock: Arc::default(),
             rollup_writes: Arc::new(tokio::sync::Mutex::new(start)),
             position: Mutex::new(start),
+            journal,
             work: Some(work),
             durable: durable_receiver,
             writer: Some(writer),
@@ -123,21 +125,6 @@ impl RocksStore {
 
     fn control(&self) -> MutexGuard<'_, Control> {
         self.control.lock()
-    }
-
-    /// Waits until the writer thread has written all evidence that was appended so far.
-    async fn flush_appends(&self) -> Result<(), StoreError> {
-        let work = self.work.as_ref().ok_or(StoreError::Closed)?;
-        let flushed = async {
-            let (done, wait) = oneshot::channel();
-            let sent = work.send(Work::Barrier(done)).await;
-            sent.map_err(|_| StoreError::Closed)?;
-            wait.await.map_err(|_| StoreError::Closed)
-        };
-        let timed_out = |_| StoreError::retryable("timed out waiting for writes to reach the disk");
-        tokio::time::timeout(FLUSH_TIMEOUT, flushed)
-            .await
-            .map_err(timed_out)?
     }
 }
 
@@ -257,7 +244,8 @@ impl Store for RocksStore {
         // Evidence that is stuck behind a full disk was never acknowledged, so a reconnecting agent
         // does not have to wait for it.
         let _ = tokio::time::timeout(OPTIONAL_FLUSH_TIMEOUT, self.flush_appends()).await;
-        spools::applied(&self.db, agent, spool_epoch)
+        let spool = keys::spool(agent, spool_epoch);
+        journal::applied(&self.db, &self.journal.read(), &spool)
     }
 
     async fn take_shard(&self, shard: u16) -> Result<u64, StoreError> {
@@ -322,12 +310,11 @@ impl Store for RocksStore {
         after: Option<EvidenceKey>,
         limit: usize,
     ) -> Result<Vec<Kept>, StoreError> {
-        evidence::page(&self.db, since_ms, after, limit)
+        evidence::page(self, since_ms, after, limit)
     }
 
     async fn forget_evidence(&self, before_ms: u64) -> Result<(), StoreError> {
-        let forget = move |db: &DB| evidence::delete_before(db, before_ms);
-        self.run_blocking(forget).await
+        evidence::delete_before(self, before_ms).await
     }
 
     fn durable(&self) -> watch::Receiver<Position> {
@@ -335,7 +322,7 @@ impl Store for RocksStore {
     }
 
     async fn snapshot(&self) -> Result<Option<Snapshot>, StoreError> {
-        self.flush_appends().await?;
+        self.end_segment().await?;
         backup::snapshot(&self.folder, &self.db, &self.keyring).await
     }
 
@@ -398,6 +385,8 @@ impl Store for RocksStore {
 mod disk_usage_tests;
 #[cfg(test)]
 mod feed_tests;
+#[cfg(test)]
+mod journal_tests;
 #[cfg(test)]
 mod layout_tests;
 #[cfg(test)]

@@ -1,22 +1,20 @@
 //! The thread that writes evidence. It combines queued appends into one write (group commit).
-//!
-//! Evidence is read by lane, but arrives for all lanes at once. If keys sorted only by lane, every
-//! new file would overlap the hour's other files, and compaction would rewrite each batch about ten
-//! times. Keys therefore sort by *segment* first, and each segment is flushed to its own file.
-//! These files do not overlap, so RocksDB moves them between levels without rewriting them.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::RwLock;
+use prost::Message as _;
 use rocksdb::{DB, FlushOptions, WriteBatch, WriteOptions};
-use store::{Batch, EvidenceKey, Position, StoreError};
+use store::{Batch, Position, StoreError};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::control::family;
 use crate::error::db_error;
+use crate::journal::{Append, Group, Journal};
+use crate::keys;
 use crate::open::Durability;
 use crate::write_retry::{RetryState, has_free_space};
-use crate::{keys, rows};
 
 /// Maximum number of queued appends. When the queue is full, `append` waits.
 pub(crate) const QUEUE_CAPACITY: usize = 1024;
@@ -25,9 +23,6 @@ const MAX_GROUP_SIZE: usize = 512;
 /// How long the thread lets further appends queue up after it was idle. A frame has up to 256
 /// batches, and waking the thread costs more than writing one of them.
 const GROUP_DELAY: Duration = Duration::from_millis(1);
-/// The uncompressed size at which a segment ends. Larger segments need more memory, and smaller
-/// ones need more files and more seeks to read a lane.
-const SEGMENT_BYTES: usize = 24 << 20;
 /// How long to wait before retrying a failed write.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -37,6 +32,8 @@ pub(crate) enum Work {
     Append { position: Position, batch: Batch },
     /// Signals when all earlier batches have been written.
     Barrier(oneshot::Sender<()>),
+    /// Like a barrier, and also ends the segment.
+    EndSegment(oneshot::Sender<()>),
 }
 
 /// The state of the writer thread.
@@ -45,28 +42,34 @@ pub(crate) struct Writer {
     pub(crate) durability: Durability,
     pub(crate) work: mpsc::Receiver<Work>,
     pub(crate) durable: watch::Sender<Position>,
-    /// The current segment: its first position, and the bytes that were written to it.
-    pub(crate) segment: (Position, usize),
+    pub(crate) journal: Arc<RwLock<Journal>>,
 }
 
 impl Writer {
     /// Processes requests until the queue closes or a write fails for good.
     pub(crate) fn run(mut self) {
-        let mut options = WriteOptions::default();
-        options.set_sync(self.durability == Durability::Power);
         while let Some(first) = self.next_work() {
-            let mut barriers = Vec::new();
+            let (mut barriers, mut ends_segment) = (Vec::new(), false);
             let mut appends = Vec::new();
             let mut next = Some(first);
             while let Some(work) = next {
                 match work {
-                    Work::Append { position, batch } => appends.push((position, batch)),
+                    Work::Append { position, batch } => appends.push(Append::new(position, batch)),
                     Work::Barrier(done) => barriers.push(done),
+                    Work::EndSegment(done) => {
+                        barriers.push(done);
+                        ends_segment = true;
+                    }
                 }
                 let has_capacity = appends.len() < MAX_GROUP_SIZE;
                 next = has_capacity.then(|| self.work.try_recv().ok()).flatten();
             }
-            if !self.write(appends, &options) {
+            let mut result = self.append(Group { appends });
+            if ends_segment || self.journal.read().is_full() {
+                result = result.and_then(|()| self.end_segment());
+            }
+            if let Err(error) = result {
+                tracing::error!(%error, "cannot write probe results to the store");
                 return;
             }
             for done in barriers {
@@ -88,42 +91,46 @@ impl Writer {
         Some(work)
     }
 
-    /// Starts a new segment at `first`, and flushes the previous one in the background.
-    fn start_segment(&mut self, first: Position) {
-        self.segment = (first, 0);
-        let mut options = FlushOptions::default();
-        options.set_wait(false);
-        let flush = |evidence| self.db.flush_cf_opt(evidence, &options).map_err(db_error);
-        // The segment is in the write-ahead log, and RocksDB flushes it later by itself.
-        if let Err(error) = family(&self.db, keys::EVIDENCE).and_then(flush) {
-            tracing::debug!(%error, "cannot flush a segment of probe results");
-        }
+    fn append(&self, group: Group) -> Result<(), StoreError> {
+        let Some(last) = group.appends.last().map(|append| append.position) else {
+            return Ok(());
+        };
+        let row = group.encode_to_vec();
+        self.write(|| {
+            let mut write = WriteBatch::default();
+            write.put_cf(family(&self.db, keys::JOURNAL)?, last.to_be_bytes(), &row);
+            Ok(write)
+        })?;
+        self.journal.write().add(group, row.len());
+        self.durable.send_replace(last);
+        Ok(())
     }
 
-    /// Writes a group of appends, and retries while the disk is full. A group cannot be skipped,
-    /// because later ones depend on it. Returns `false` after giving up, which stops the writer.
-    fn write(&mut self, appends: Vec<(Position, Batch)>, options: &WriteOptions) -> bool {
-        let Some(last) = appends.last().map(|(position, _)| *position) else {
-            return true;
-        };
-        let group = match self.group(appends) {
-            Ok(group) => group,
-            Err(error) => {
-                tracing::error!(%error, "cannot write probe results to the store");
-                return false;
+    /// Replaces the journal with blocks, and flushes those to their own file in the background.
+    fn end_segment(&self) -> Result<(), StoreError> {
+        if self.journal.read().is_empty() {
+            return Ok(());
+        }
+        self.write(|| self.journal.read().segment_write(&self.db))?;
+        self.journal.write().clear();
+        let mut options = FlushOptions::default();
+        options.set_wait(false);
+        for name in [keys::EVIDENCE, keys::JOURNAL] {
+            // The segment is in the write-ahead log, and RocksDB flushes it later by itself.
+            if let Err(error) = self.db.flush_cf_opt(family(&self.db, name)?, &options) {
+                tracing::debug!(%error, "cannot flush a segment of probe results");
             }
-        };
-        let group = group.data().to_vec();
+        }
+        Ok(())
+    }
+
+    /// Writes what `build` returns, and retries while the disk is full. A write cannot be skipped,
+    /// because later ones depend on it.
+    fn write(&self, build: impl Fn() -> Result<WriteBatch, StoreError>) -> Result<(), StoreError> {
+        let mut options = WriteOptions::default();
+        options.set_sync(self.durability == Durability::Power);
         let (mut attempts, mut retries) = (0_u64, RetryState::default());
-        loop {
-            let Err(error) = self.db.write_opt(WriteBatch::from_data(&group), options) else {
-                self.durable.send_replace(last);
-                if self.segment.1 >= SEGMENT_BYTES {
-                    self.start_segment(last + 1);
-                }
-                return true;
-            };
-            let error = db_error(error);
+        while let Err(error) = self.db.write_opt(build()?, &options).map_err(db_error) {
             if attempts.is_multiple_of(60) {
                 tracing::error!(%error, "cannot write probe results to the store; they are not acknowledged, so agents keep them");
             }
@@ -131,31 +138,10 @@ impl Writer {
             let should_retry =
                 retries.should_retry(&error.to_string(), || has_free_space(self.db.path()));
             if self.work.is_closed() || !should_retry {
-                return false;
+                return Err(error);
             }
             std::thread::sleep(RETRY_DELAY);
         }
-    }
-
-    fn group(&mut self, appends: Vec<(Position, Batch)>) -> Result<WriteBatch, StoreError> {
-        let evidence = family(&self.db, keys::EVIDENCE)?;
-        let applied = family(&self.db, keys::APPLIED)?;
-        let mut group = WriteBatch::default();
-        for (position, batch) in appends {
-            let from = batch.provenance;
-            let lane = keys::lane(&from.agent, from.spool_epoch, batch.lane);
-            group.put_cf(applied, lane, rows::encode_applied(&batch.applied));
-            if !batch.records.is_empty() {
-                let key = EvidenceKey {
-                    hour: EvidenceKey::hour_of(from.received_at_ms),
-                    lane: batch.lane,
-                    position,
-                };
-                let row = rows::encode_batch(from, batch.records);
-                self.segment.1 += row.len();
-                group.put_cf(evidence, keys::evidence(Some(self.segment.0), key), row);
-            }
-        }
-        Ok(group)
+        Ok(())
     }
 }

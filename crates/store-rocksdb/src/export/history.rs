@@ -8,19 +8,29 @@ use window::{Level, Rollup};
 use super::{Export, Item, paginate};
 use crate::control::Row;
 use crate::error::corrupt;
-use crate::{keys, rollups, rows};
+use crate::{block, keys, rollups};
 
 impl Export {
-    /// Returns the batches, and counts the corrupt ones in `skipped`.
+    /// Returns the batches, and counts the corrupt rows in `skipped`.
     pub(super) fn evidence(&self, skipped: &mut u64) -> impl Iterator<Item = Item<Kept>> {
-        let mut decode = move |(key, value): Row| -> Result<_, StoreError> {
+        let mut decode = move |(key, value): Row| -> Result<Vec<_>, StoreError> {
             let (_, key) = keys::parse_evidence(&key).ok_or_else(|| corrupt("a batch's key"))?;
-            let batch = rows::decode_batch(key, &value).ok();
-            *skipped += u64::from(batch.is_none());
-            Ok(batch.map(|batch| (batch, value.len())))
+            let batches = block::decode(key, &value, 0, usize::MAX);
+            *skipped += u64::from(batches.is_err());
+            let batches = batches.unwrap_or_default();
+            let bytes = value.len() / batches.len().max(1);
+            Ok(batches
+                .into_iter()
+                .map(|batch| Ok((batch, bytes)))
+                .collect())
         };
-        let rows = self.rows_from(keys::EVIDENCE, &[]);
-        rows.filter_map(move |row| row.and_then(&mut decode).transpose())
+        let rows = self
+            .rows_from(keys::EVIDENCE, &[])
+            .chain(self.journal.rows().map(Ok));
+        rows.flat_map(move |row| {
+            row.and_then(&mut decode)
+                .unwrap_or_else(|error| vec![Err(error)])
+        })
     }
 
     pub(super) fn rollup_progress(&self) -> impl Iterator<Item = Item<(Level, EvidenceKey)>> {

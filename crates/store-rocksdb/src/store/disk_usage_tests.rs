@@ -153,7 +153,7 @@ async fn evidence_size_matches_the_docs() {
             }
         }
     }
-    store.flush_appends().await.unwrap();
+    store.end_segment().await.unwrap();
     let results = minutes * MONITORS * REGIONS.len() as u64;
     compare(
         "retention-hours",

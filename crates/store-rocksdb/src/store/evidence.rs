@@ -5,23 +5,24 @@ use std::cmp::Ordering;
 use rocksdb::{DB, DBRawIterator, Direction, IteratorMode, ReadOptions};
 use store::{EvidenceKey, Kept, Position, StoreError};
 
+use super::RocksStore;
 use crate::control::family;
 use crate::error::{corrupt, db_error};
 use crate::keys::Segment;
-use crate::{keys, rollups, rows};
+use crate::{block, keys, rollups};
 
 /// How far the arrival times of a lane's batches may be out of order, in milliseconds. A frame is
 /// timestamped before it waits for its lanes.
 const DISORDER_MS: u64 = 5000;
 
-/// Reads the evidence of one hour, lane by lane.
-pub(super) struct HourReader<'a> {
+/// Reads the blocks of one hour.
+struct HourReader<'a> {
     rows: DBRawIterator<'a>,
     hour: u32,
 }
 
 impl<'a> HourReader<'a> {
-    pub(super) fn new(db: &'a DB, hour: u32) -> Result<Self, StoreError> {
+    fn new(db: &'a DB, hour: u32) -> Result<Self, StoreError> {
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(hour.to_be_bytes());
         if let Some(next) = hour.checked_add(1) {
@@ -31,12 +32,13 @@ impl<'a> HourReader<'a> {
         Ok(Self { rows, hour })
     }
 
-    /// Adds the batches of `lane` with positions above `after` to `found`, until it holds `limit`.
-    /// A corrupt batch is logged and skipped, so that the others stay readable.
-    pub(super) fn read(
+    /// Adds the batches of `lane` with positions above `after` and up to `end` to `found`, until it
+    /// holds `limit`. A corrupt block is logged and skipped, so that the others stay readable.
+    fn read(
         &mut self,
         lane: u16,
         after: Position,
+        end: Position,
         limit: usize,
         found: &mut Vec<Kept>,
     ) -> Result<(), StoreError> {
@@ -53,12 +55,18 @@ impl<'a> HourReader<'a> {
             match key.lane.cmp(&lane) {
                 Ordering::Less => self.seek(segment, lane, first),
                 Ordering::Greater => self.skip_segment(segment),
+                Ordering::Equal if key.position > end => break,
                 Ordering::Equal => {
-                    match rows::decode_batch(key, self.rows.value().unwrap_or_default()) {
-                        Ok(batch) => found.push(batch),
+                    let row = self.rows.value().unwrap_or_default();
+                    match block::decode(key, row, after, limit - found.len()) {
+                        Ok(batches) => found.extend(batches),
                         Err(error) => {
-                            tracing::error!(%error, ?key, "skipping a corrupt batch of probe results");
+                            tracing::error!(%error, ?key, "skipping a corrupt block of probe results");
                         }
+                    }
+                    // Moving on would decompress the next block.
+                    if key.position == end || found.len() == limit {
+                        break;
                     }
                     self.rows.next();
                 }
@@ -82,29 +90,6 @@ impl<'a> HourReader<'a> {
             }
         }
         Ok(lowest)
-    }
-
-    /// Finds by bisection a position up to which the batches of `lane` arrived before `since_ms`.
-    /// No batch is above `last`.
-    fn position_before(
-        &mut self,
-        lane: u16,
-        since_ms: u64,
-        last: Position,
-    ) -> Result<Position, StoreError> {
-        let is_old =
-            |batch: &Kept| batch.provenance.received_at_ms < since_ms.saturating_sub(DISORDER_MS);
-        let (mut low, mut high, mut middle) = (0, last, 0);
-        while low < high {
-            let mut next = Vec::new();
-            self.read(lane, middle, 1, &mut next)?;
-            match next.pop().filter(is_old) {
-                Some(batch) => low = batch.key.position,
-                None => high = middle,
-            }
-            middle = low.midpoint(high);
-        }
-        Ok(low)
     }
 
     fn key(&self, segment: Segment, lane: u16, position: Position) -> Vec<u8> {
@@ -136,18 +121,93 @@ impl<'a> HourReader<'a> {
     }
 }
 
+/// Adds the batches of an hour and lane with positions above `after` to `found`, until it holds
+/// `limit`.
+pub(super) fn read(
+    store: &RocksStore,
+    (hour, lane): (u32, u16),
+    mut after: Position,
+    limit: usize,
+    found: &mut Vec<Kept>,
+) -> Result<(), StoreError> {
+    // A segment can end while blocks are read, which moves the start of the journal.
+    while found.len() < limit {
+        let journal = store.journal.read();
+        let start = journal.start_of((hour, lane));
+        if after >= start {
+            journal.read(
+                EvidenceKey {
+                    hour,
+                    lane,
+                    position: after,
+                },
+                limit,
+                found,
+            );
+            break;
+        }
+        drop(journal);
+        HourReader::new(&store.db, hour)?.read(lane, after, start, limit, found)?;
+        after = start;
+    }
+    Ok(())
+}
+
+/// Returns the lowest lane from `from` on that has evidence in `hour`.
+fn next_lane(store: &RocksStore, hour: u32, from: u16) -> Result<Option<u16>, StoreError> {
+    let recent = store.journal.read().next_place((hour, from));
+    let recent = recent.filter(|place| place.0 == hour).map(|place| place.1);
+    let stored = HourReader::new(&store.db, hour)?.next_lane(from)?;
+    Ok(recent.into_iter().chain(stored).min())
+}
+
+/// Finds by bisection a position up to which the batches of an hour and lane arrived before
+/// `since_ms`. No batch is above `last`.
+fn position_before(
+    store: &RocksStore,
+    place: (u32, u16),
+    since_ms: u64,
+    last: Position,
+) -> Result<Position, StoreError> {
+    let is_old =
+        |batch: &Kept| batch.provenance.received_at_ms < since_ms.saturating_sub(DISORDER_MS);
+    let (mut low, mut high, mut middle) = (0, last, 0);
+    while low < high {
+        let mut next = Vec::new();
+        read(store, place, middle, 1, &mut next)?;
+        match next.pop().filter(is_old) {
+            Some(batch) => low = batch.key.position,
+            None => high = middle,
+        }
+        middle = low.midpoint(high);
+    }
+    Ok(low)
+}
+
 fn parse_key(key: &[u8]) -> Result<(Segment, EvidenceKey), StoreError> {
     keys::parse_evidence(key).ok_or_else(|| corrupt("a batch's key"))
 }
 
 /// Returns the hours from `first` on that have evidence. It seeks to each one, because a wrong
 /// clock can leave a gap of years.
-pub(super) fn hours(db: &DB, first: u32) -> impl Iterator<Item = Result<u32, StoreError>> {
+pub(super) fn hours(
+    store: &RocksStore,
+    first: u32,
+) -> impl Iterator<Item = Result<u32, StoreError>> {
     let seek = move |from: u32| {
-        let mut rows = db.raw_iterator_cf(family(db, keys::EVIDENCE)?);
+        let recent = store
+            .journal
+            .read()
+            .next_place((from, 0))
+            .map(|place| place.0);
+        let mut rows = store.db.raw_iterator_cf(family(&store.db, keys::EVIDENCE)?);
         rows.seek(from.to_be_bytes());
         rows.status().map_err(db_error)?;
-        rows.key().map(|key| Ok(parse_key(key)?.1.hour)).transpose()
+        let stored = rows.key().map(parse_key).transpose()?;
+        Ok(recent
+            .into_iter()
+            .chain(stored.map(|(_, key)| key.hour))
+            .min())
     };
     let mut next = Some(first);
     std::iter::from_fn(move || {
@@ -159,7 +219,7 @@ pub(super) fn hours(db: &DB, first: u32) -> impl Iterator<Item = Result<u32, Sto
 
 /// Implements [`store::Store::evidence`].
 pub(super) fn page(
-    db: &DB,
+    store: &RocksStore,
     since_ms: u64,
     after: Option<EvidenceKey>,
     limit: usize,
@@ -167,19 +227,19 @@ pub(super) fn page(
     let first = first_key_of(EvidenceKey::hour_of(since_ms));
     let after = after.map_or(first, |after| after.max(first));
     let mut found = Vec::new();
-    for hour in hours(db, after.hour) {
-        let mut reader = HourReader::new(db, hour?)?;
-        let after = after.max(first_key_of(reader.hour));
+    for hour in hours(store, after.hour) {
+        let hour = hour?;
+        let after = after.max(first_key_of(hour));
         let mut next = Some((after.lane, after.position));
         while let Some((lane, position)) = next {
-            reader.read(lane, position, limit, &mut found)?;
+            read(store, (hour, lane), position, limit, &mut found)?;
             if found.len() == limit {
                 return Ok(found);
             }
             let Some(from) = lane.checked_add(1) else {
                 break;
             };
-            next = reader.next_lane(from)?.map(|lane| (lane, 0));
+            next = next_lane(store, hour, from)?.map(|lane| (lane, 0));
         }
     }
     Ok(found)
@@ -187,7 +247,7 @@ pub(super) fn page(
 
 /// Implements [`store::History::lane_evidence_since`]. No batch is above the position `last`.
 pub(super) fn lane_page(
-    db: &DB,
+    store: &RocksStore,
     lane: u16,
     since_ms: u64,
     after: Option<EvidenceKey>,
@@ -196,18 +256,24 @@ pub(super) fn lane_page(
 ) -> Result<Vec<Kept>, StoreError> {
     let first = EvidenceKey::hour_of(since_ms).max(after.map_or(0, |after| after.hour));
     let mut found = Vec::new();
-    for hour in hours(db, first) {
-        let mut reader = HourReader::new(db, hour?)?;
-        let mut position = match after.filter(|after| after.hour == reader.hour) {
+    for hour in hours(store, first) {
+        let hour = hour?;
+        let mut position = match after.filter(|after| after.hour == hour) {
             Some(after) => after.position,
-            None => reader.position_before(lane, since_ms, last)?,
+            None => position_before(store, (hour, lane), since_ms, last)?,
         };
         loop {
             if found.len() == limit {
                 return Ok(found);
             }
             let mut page = Vec::new();
-            reader.read(lane, position, limit - found.len(), &mut page)?;
+            read(
+                store,
+                (hour, lane),
+                position,
+                limit - found.len(),
+                &mut page,
+            )?;
             let Some(newest) = page.last() else { break };
             position = newest.key.position;
             page.retain(|batch| batch.provenance.received_at_ms >= since_ms);
@@ -218,16 +284,27 @@ pub(super) fn lane_page(
 }
 
 /// Deletes the evidence of the hours that ended by `before_ms`.
-pub(super) fn delete_before(db: &DB, before_ms: u64) -> Result<(), StoreError> {
+pub(super) async fn delete_before(store: &RocksStore, before_ms: u64) -> Result<(), StoreError> {
     let hour = EvidenceKey::hour_of(before_ms);
     let key = |hour| keys::evidence(None, first_key_of(hour));
-    delete_range(db, keys::EVIDENCE, &key(0), &key(hour))?;
+    let delete = move |db: &DB| delete_range(db, keys::EVIDENCE, &key(0), &key(hour));
+    // This comes first, because it frees a full disk without the writer.
+    store.run_blocking(delete).await?;
+    let oldest = store.journal.read().next_place((0, 0));
+    if oldest.is_some_and(|place| place.0 < hour) {
+        store.end_segment().await?;
+    }
+    // A segment may also have ended by itself.
+    store.run_blocking(delete).await?;
+    store.journal.write().forget(hour);
     // Delete the rollup progress last. Otherwise the evidence could be rolled up a second time.
     let (first, last) = (
         rollups::progress_hour_prefix(0),
         rollups::progress_hour_prefix(hour),
     );
-    delete_range(db, keys::ROLLUPS, &first, &last)
+    store
+        .run_blocking(move |db| delete_range(db, keys::ROLLUPS, &first, &last))
+        .await
 }
 
 /// Deletes the keys in `begin..end`. Files that lie entirely in the range are removed immediately,

@@ -9,7 +9,7 @@ use store::{EvidenceKey, History, Kept, Position, RollupKey, StoreError};
 use window::{Level, Rollup};
 
 use super::RocksStore;
-use super::evidence::{self, HourReader, delete_range};
+use super::evidence::{self, delete_range};
 use crate::control::{family, scan_prefix, write_batch};
 use crate::error::{corrupt, db_error};
 use crate::{keys, rollups};
@@ -23,7 +23,7 @@ impl History for RocksStore {
         limit: usize,
     ) -> Result<Vec<Kept>, StoreError> {
         let mut found = Vec::new();
-        HourReader::new(&self.db, hour)?.read(lane, after, limit, &mut found)?;
+        evidence::read(self, (hour, lane), after, limit, &mut found)?;
         Ok(found)
     }
 
@@ -35,7 +35,7 @@ impl History for RocksStore {
         limit: usize,
     ) -> Result<Vec<Kept>, StoreError> {
         let last = *self.position.lock();
-        evidence::lane_page(&self.db, lane, since_ms, after, limit, last)
+        evidence::lane_page(self, lane, since_ms, after, limit, last)
     }
 
     async fn rolled_up(&self, level: Level, hour: u32) -> Result<Vec<(u16, Position)>, StoreError> {
@@ -116,7 +116,7 @@ impl History for RocksStore {
             let sizes = self.db.get_approximate_sizes_cf(family, &range);
             (hour, sizes.first().copied().unwrap_or_default())
         };
-        let hours = evidence::hours(&self.db, 0);
+        let hours = evidence::hours(self, 0);
         hours.map(|hour| hour.map(with_size)).collect()
     }
 }

@@ -50,7 +50,7 @@ async fn reads_evidence_in_key_order_across_segments() {
             &position.to_be_bytes(),
         ];
         let old = batch(lane, PIECE_MS, 1);
-        let row = rows::encode_batch(old.provenance, old.records);
+        let row = prost::Message::encode_to_vec(&rows::batch_row(old.provenance, old.records));
         let evidence = family(&store.db, keys::EVIDENCE).unwrap();
         store.db.put_cf(evidence, key.concat(), row).unwrap();
         all.push(EvidenceKey {
@@ -60,9 +60,10 @@ async fn reads_evidence_in_key_order_across_segments() {
         });
     }
     drop(store);
-    // Each start begins a segment.
+    // The last lanes stay in the journal.
     for lanes in [&[9, 4, 0, 4][..], &[7], &[255, 4, 2]] {
         let store = open();
+        store.end_segment().await.unwrap();
         for hour in [1, 3] {
             for lane in lanes {
                 all.push(append(&store, batch(*lane, hour * PIECE_MS, 1)).await);
@@ -96,10 +97,13 @@ async fn a_full_segment_ends() {
         appended.push(append(&store, batch(4, 0, bytes)).await);
         store.flush_appends().await.unwrap();
     }
-    let stored = control::scan_prefix(&store.db, keys::EVIDENCE, &[]).unwrap();
-    let segment = |index: usize| keys::parse_evidence(&stored[index].0).unwrap().0;
-    assert_eq!(segment(0), segment(1));
-    assert_eq!(segment(2), Some(appended[2].position));
+    for name in [keys::EVIDENCE, keys::JOURNAL] {
+        assert_eq!(
+            control::scan_prefix(&store.db, name, &[]).unwrap().len(),
+            1,
+            "{name}"
+        );
+    }
     assert_eq!(keys_of(store.lane_evidence(0, 4, 0, 9).await), appended);
 }
 
@@ -139,4 +143,19 @@ async fn adds_increments_to_a_plain_minute_rollup() {
         stored.unwrap(),
         [(key("eu"), probes(4)), (key("us"), probes(7))]
     );
+}
+
+/// An older release would overlook the journal and discard the blocks.
+#[test]
+fn opening_raises_format_2() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || RocksStore::open(folder.path(), &tests::options()).unwrap();
+    let store = open();
+    let counters = family(&store.db, keys::CONTROL).unwrap();
+    store
+        .db
+        .put_cf(counters, keys::FORMAT, 2_u64.to_be_bytes())
+        .unwrap();
+    drop(store);
+    assert_eq!(control::counter(&open().db, keys::FORMAT), Ok(Some(3)));
 }

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use delivery::Applied;
 use rocksdb::{DB, WriteBatch};
 use store::StoreError;
 
 use super::RocksStore;
 use crate::control::{Control, family, scan_prefix, write_batch};
-use crate::error::{corrupt, db_error};
-use crate::{keys, rows};
+use crate::error::db_error;
+use crate::keys;
 
 /// Number of earlier spools that are retained per agent. An agent without a working disk gets a new
 /// spool on every start, and those must not quickly evict the spool on its failed disk.
@@ -27,8 +26,7 @@ pub(super) async fn epoch(
     }
     let exclusive = Arc::clone(&store.spool_lock).write_owned().await;
     let epoch = store.control().last_spool_epoch + 1;
-    let mut batch = WriteBatch::default();
-    prune(&store.db, agent, &mut batch)?;
+    let mut batch = prune(store, agent).await?;
     let spools = family(&store.db, keys::SPOOLS)?;
     batch.put_cf(spools, keys::spool(agent, epoch), []);
     let counters = family(&store.db, keys::CONTROL)?;
@@ -77,31 +75,25 @@ pub(super) async fn set_mark(
     store.run_blocking(change).await
 }
 
-/// Adds the deletion of all but an agent's newest [`MAX_SPOOLS`] spools to `batch`.
-fn prune(db: &DB, agent: &str, batch: &mut WriteBatch) -> Result<(), StoreError> {
-    let spools = family(db, keys::SPOOLS)?;
-    let applied = family(db, keys::APPLIED)?;
-    let known = scan_prefix(db, keys::SPOOLS, &keys::scoped(agent, &[]))?;
-    for (spool, _) in known.iter().rev().skip(MAX_SPOOLS) {
+/// Returns the deletion of all but an agent's newest [`MAX_SPOOLS`] spools.
+async fn prune(store: &RocksStore, agent: &str) -> Result<WriteBatch, StoreError> {
+    let mut old = scan_prefix(&store.db, keys::SPOOLS, &keys::scoped(agent, &[]))?;
+    old.truncate(old.len().saturating_sub(MAX_SPOOLS));
+    // The journal would bring their applied sequence numbers back.
+    if old
+        .iter()
+        .any(|(spool, _)| store.journal.read().has_spool(spool))
+    {
+        store.end_segment().await?;
+    }
+    let spools = family(&store.db, keys::SPOOLS)?;
+    let applied = family(&store.db, keys::APPLIED)?;
+    let mut batch = WriteBatch::default();
+    for (spool, _) in &old {
         batch.delete_cf(spools, spool);
         let mut end = spool.clone();
         end.extend([0xff; 3]);
         batch.delete_range_cf(applied, spool, &end);
     }
-    Ok(())
-}
-
-/// Returns the applied sequence numbers of each lane of a spool.
-pub(super) fn applied(
-    db: &DB,
-    agent: &str,
-    spool_epoch: u64,
-) -> Result<Vec<(u16, Applied)>, StoreError> {
-    let rows = scan_prefix(db, keys::APPLIED, &keys::spool(agent, spool_epoch))?;
-    let lanes = rows.iter().map(|(key, row)| {
-        let lane = keys::trailing_lane(key);
-        let lane = lane.ok_or_else(|| corrupt("a lane's delivery state"))?;
-        Ok((lane, rows::decode_applied(row)?))
-    });
-    lanes.collect()
+    Ok(batch)
 }

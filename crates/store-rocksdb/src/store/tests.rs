@@ -257,7 +257,7 @@ async fn writes_do_not_block_the_runtime() {
 
 /// A corrupt batch does not make its neighbours unreadable.
 #[tokio::test]
-async fn skips_a_corrupt_batch() {
+async fn skips_a_corrupt_block() {
     let folder = tempfile::tempdir().unwrap();
     let store = RocksStore::open(folder.path(), &options()).unwrap();
     let epoch = store.spool_epoch("eu-1", 0).await.unwrap();
@@ -271,11 +271,11 @@ async fn skips_a_corrupt_batch() {
         };
         let batch = batch("eu-1", epoch, lane, span, &mut applied);
         store.append(fence, batch).await.unwrap();
+        store.end_segment().await.unwrap();
     }
-    store.flush_appends().await.unwrap();
     let all = store.evidence(0, None, 10).await.unwrap();
     let evidence = family(&store.db, keys::EVIDENCE).unwrap();
-    let corrupt_key = keys::evidence(Some(all[0].key.position - 1), all[1].key);
+    let corrupt_key = keys::evidence(Some(all[1].key.position), all[1].key);
     store.db.put_cf(evidence, corrupt_key, b"rubbish").unwrap();
     let remaining = [all[0].clone(), all[2].clone()];
     assert_eq!(store.evidence(0, None, 10).await.unwrap(), remaining);

@@ -1,14 +1,19 @@
 //! Serialised writes. Each one goes to the database first and then to the in-memory cache.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rocksdb::{DB, WriteBatch};
 use store::StoreError;
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::RocksStore;
 use crate::control::{Control, write_batch};
 use crate::open::Durability;
+use crate::writer::Work;
+
+/// How long to wait for the writer thread before reporting that the disk is too slow.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The held write lock. What its holder reads stays valid until the holder's own write completes.
 pub(super) type WriteGuard = OwnedMutexGuard<()>;
@@ -52,6 +57,31 @@ impl RocksStore {
             Ok(())
         })
         .await
+    }
+
+    /// Waits until the writer thread has written all evidence that was appended so far.
+    pub(super) async fn flush_appends(&self) -> Result<(), StoreError> {
+        self.ask_writer(Work::Barrier).await
+    }
+
+    /// Like [`Self::flush_appends`], and also moves that evidence out of the journal.
+    pub(super) async fn end_segment(&self) -> Result<(), StoreError> {
+        self.ask_writer(Work::EndSegment).await
+    }
+
+    async fn ask_writer(&self, request: fn(oneshot::Sender<()>) -> Work) -> Result<(), StoreError> {
+        let work = self.work.as_ref().ok_or(StoreError::Closed)?;
+        let flushed = async {
+            let (done, wait) = oneshot::channel();
+            work.send(request(done))
+                .await
+                .map_err(|_| StoreError::Closed)?;
+            wait.await.map_err(|_| StoreError::Closed)
+        };
+        let timed_out = |_| StoreError::retryable("timed out waiting for writes to reach the disk");
+        tokio::time::timeout(FLUSH_TIMEOUT, flushed)
+            .await
+            .map_err(timed_out)?
     }
 
     /// Runs `work` on a blocking thread, so that it cannot stall the async runtime. A sync takes
