@@ -246,7 +246,7 @@ fn decode_latencies(row: Option<LatencyRow>) -> Result<Distribution, StoreError>
         return Ok(Distribution::default());
     };
     let mut at = 0_u64;
-    let mut steps = Vec::new();
+    let mut steps = Vec::with_capacity(row.steps.len() / 2);
     for pair in row.steps.chunks(2) {
         let [distance, count] = *pair else {
             return Err(corrupt_rollup());

@@ -1,7 +1,5 @@
 //! Latency histograms with two significant digits, compact enough to be stored for years.
 
-use std::collections::BTreeMap;
-
 use crate::fold::nearest_rank;
 
 /// Maximum relative error of a [`Distribution`]'s quantiles. A value is within 1/256 of its
@@ -19,8 +17,9 @@ const BUCKETS_PER_DOUBLING: u16 = EXACT_BELOW / 2;
 /// maximum. The API calls its buckets *steps*. Merging is associative and commutative.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Distribution {
-    /// Counts by bucket index.
-    counts: BTreeMap<u16, u64>,
+    /// Bucket indices in ascending order, with their counts. A chart of a month decodes a million
+    /// of these, which is several times slower with a tree.
+    counts: Vec<(u16, u64)>,
     count: u64,
     sum_us: u64,
     max_us: u64,
@@ -41,19 +40,22 @@ impl Distribution {
         sum_us: u64,
         max_us: u64,
     ) -> Result<Self, MalformedDistribution> {
-        let mut decoded = Self {
+        let mut counts = Vec::from_iter(steps);
+        counts.sort_unstable_by_key(|(step, _)| *step);
+        let is_valid = |&(step, count): &(u16, u64)| step <= bucket_index(u64::MAX) && count > 0;
+        if !counts.iter().all(is_valid) || !counts.is_sorted_by(|a, b| a.0 < b.0) {
+            return Err(MalformedDistribution);
+        }
+        let count = counts
+            .iter()
+            .map(|(_, count)| *count)
+            .fold(0, u64::saturating_add);
+        Ok(Self {
+            counts,
+            count,
             sum_us,
             max_us,
-            ..Self::default()
-        };
-        for (step, count) in steps {
-            let is_valid = step <= bucket_index(u64::MAX) && count > 0;
-            if !is_valid || decoded.counts.insert(step, count).is_some() {
-                return Err(MalformedDistribution);
-            }
-            decoded.count = decoded.count.saturating_add(count);
-        }
-        Ok(decoded)
+        })
     }
 
     /// Adds one latency in microseconds.
@@ -72,17 +74,27 @@ impl Distribution {
 
     fn add_rounded(&mut self, us: u64, count: u64) {
         if count > 0 {
-            let total = self.counts.entry(bucket_index(us)).or_default();
+            let total = self.bucket(bucket_index(us));
             *total = total.saturating_add(count);
             self.count = self.count.saturating_add(count);
             self.max_us = self.max_us.max(us);
         }
     }
 
+    /// Returns the count of a bucket, which it creates if necessary.
+    fn bucket(&mut self, step: u16) -> &mut u64 {
+        let found = self.counts.binary_search_by_key(&step, |(step, _)| *step);
+        let at = found.unwrap_or_else(|at| {
+            self.counts.insert(at, (step, 0));
+            at
+        });
+        &mut self.counts[at].1
+    }
+
     /// Adds all latencies of `other`.
     pub fn merge(&mut self, other: &Self) {
         for (step, count) in &other.counts {
-            let total = self.counts.entry(*step).or_default();
+            let total = self.bucket(*step);
             *total = total.saturating_add(*count);
         }
         self.count = self.count.saturating_add(other.count);
@@ -112,14 +124,13 @@ impl Distribution {
     /// [`QUANTILE_ERROR`]. Returns `None` if there are no latencies.
     #[must_use]
     pub fn quantile(&self, q: f64) -> Option<u64> {
-        let steps = self.counts.iter().map(|(step, count)| (*step, *count));
-        let step = nearest_rank(steps, self.count, q)?;
+        let step = nearest_rank(self.steps(), self.count, q)?;
         Some(bucket_midpoint(step).min(self.max_us))
     }
 
     /// Iterates over the indices and counts of the non-empty buckets in ascending order.
     pub fn steps(&self) -> impl Iterator<Item = (u16, u64)> {
-        self.counts.iter().map(|(step, count)| (*step, *count))
+        self.counts.iter().copied()
     }
 }
 
