@@ -135,11 +135,11 @@ impl Export {
             after = last.position;
             sink(Page::Feed(entries))?;
         }
-        let mut corrupt_batches = 0;
-        paginate(self.evidence(&mut corrupt_batches), Page::Evidence, sink)?;
+        let mut corrupt_rows = self.journal.corrupt_rows;
+        paginate(self.evidence(&mut corrupt_rows), Page::Evidence, sink)?;
         paginate(self.rollup_progress(), Page::RollupProgress, sink)?;
         self.read_rollups(sink)?;
-        Ok(corrupt_batches)
+        Ok(corrupt_rows)
     }
 
     /// Returns the rows from the key `start` on. An older store lacks some column families.

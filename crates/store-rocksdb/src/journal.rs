@@ -21,9 +21,11 @@ use crate::rows::{self, BatchRow};
 /// The size of the journal at which a segment ends. Larger segments need more memory, and smaller
 /// ones need more files and more seeks to read a lane.
 const SEGMENT_BYTES: usize = 16 << 20;
+/// A segment also ends with this many pairs of an hour and a lane. Each takes a few kilobytes of
+/// memory, and a slow mesh would collect those of days.
+const MAX_HOUR_LANES: usize = 1024;
 
-/// An hour and a lane.
-type Place = (u32, u16);
+type HourLane = (u32, u16);
 
 /// A row of the journal.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -61,13 +63,15 @@ pub(crate) struct Journal {
     /// The position of the first append, which names the segment.
     first: Option<Position>,
     bytes: usize,
-    blocks: BTreeMap<Place, Vec<Block>>,
+    blocks: BTreeMap<HourLane, Vec<Block>>,
     /// The rows of [`keys::APPLIED`], by the spool's key and by lane.
     applied: BTreeMap<Vec<u8>, BTreeMap<u16, Vec<u8>>>,
-    /// The end of the newest block that this process has stored in each place.
-    stored: BTreeMap<Place, Position>,
+    /// The end of the newest block that this process has stored in each hour and lane.
+    stored: BTreeMap<HourLane, Position>,
     /// No block from an earlier process ends above this position.
     inherited: Position,
+    /// Number of rows that [`Self::load`] skipped.
+    pub(crate) corrupt_rows: u64,
 }
 
 impl Journal {
@@ -82,7 +86,10 @@ impl Journal {
             let (_, row) = row.map_err(db_error)?;
             match Group::decode(&*row) {
                 Ok(group) => journal.add(group, row.len()),
-                Err(error) => tracing::error!(%error, "skipping a corrupt group of probe results"),
+                Err(error) => {
+                    journal.corrupt_rows += 1;
+                    tracing::error!(%error, "skipping a corrupt group of probe results");
+                }
             }
         }
         journal.inherited = journal.first.map_or(start, |first| first.saturating_sub(1));
@@ -100,10 +107,10 @@ impl Journal {
                 .entry(keys::spool(&batch.agent, batch.spool_epoch));
             spool.or_default().insert(lane, append.applied);
             if !batch.records.is_empty() {
-                let place = (EvidenceKey::hour_of(batch.received_at_ms), lane);
+                let hour_lane = (EvidenceKey::hour_of(batch.received_at_ms), lane);
                 let blocks = self
                     .blocks
-                    .entry(place)
+                    .entry(hour_lane)
                     .or_insert_with(|| vec![Block::default()]);
                 if blocks.last().is_some_and(Block::is_full) {
                     blocks.push(Block::default());
@@ -118,8 +125,8 @@ impl Journal {
         self.first.is_none()
     }
 
-    pub(crate) const fn is_full(&self) -> bool {
-        self.bytes >= SEGMENT_BYTES
+    pub(crate) fn is_full(&self) -> bool {
+        self.bytes >= SEGMENT_BYTES || self.blocks.len() >= MAX_HOUR_LANES
     }
 
     /// Returns the rows of evidence that the segment becomes.
@@ -153,26 +160,32 @@ impl Journal {
     }
 
     pub(crate) fn clear(&mut self) {
-        for (place, blocks) in std::mem::take(&mut self.blocks) {
+        for (hour_lane, blocks) in std::mem::take(&mut self.blocks) {
             self.stored
-                .extend(blocks.last().map(|block| (place, block.end())));
+                .extend(blocks.last().map(|block| (hour_lane, block.end())));
         }
         (self.first, self.bytes, self.applied) = (None, 0, BTreeMap::new());
     }
 
     /// Records that the blocks of the hours before `hour` are being deleted.
-    pub(crate) fn forget(&mut self, hour: u32) {
+    pub(crate) fn evict_before(&mut self, hour: u32) {
         self.stored = self.stored.split_off(&(hour, 0));
     }
 
-    /// Returns the position above which the batches of a place are in the journal.
-    pub(crate) fn start_of(&self, place: Place) -> Position {
-        self.stored.get(&place).copied().unwrap_or(self.inherited)
+    /// Returns the position above which the batches of an hour and lane are in the journal.
+    pub(crate) fn start_of(&self, hour_lane: HourLane) -> Position {
+        self.stored
+            .get(&hour_lane)
+            .copied()
+            .unwrap_or(self.inherited)
     }
 
-    /// Returns the first place from `from` on that has evidence.
-    pub(crate) fn next_place(&self, from: Place) -> Option<Place> {
-        self.blocks.range(from..).next().map(|(place, _)| *place)
+    /// Returns the first hour and lane from `from` on that has evidence.
+    pub(crate) fn next_lane(&self, from: HourLane) -> Option<HourLane> {
+        self.blocks
+            .range(from..)
+            .next()
+            .map(|(hour_lane, _)| *hour_lane)
     }
 
     /// Adds the batches that follow `after` in its hour and lane to `found`, until it holds `limit`.

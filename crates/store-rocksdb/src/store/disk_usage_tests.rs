@@ -1,6 +1,7 @@
 //! Compares actual disk usage with the sizing formula in the documentation.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use ::store::{Batch, EvidenceKey, History as _, PIECE_MS, Provenance, RollupKey};
 use delivery::Applied;
@@ -51,14 +52,21 @@ fn latency(n: u64) -> u64 {
     20_000 + spread % 15_000 + if is_slow { spread % 400_000 } else { 0 }
 }
 
+/// Returns another latency with each call. Repeated ones would compress better than real ones.
+fn next_latency() -> u64 {
+    static CALLS: AtomicU64 = AtomicU64::new(0);
+    let n = CALLS.fetch_add(1, Ordering::Relaxed);
+    latency(n * n)
+}
+
 fn outcome(monitor: &MonitorId, n: u64) -> v1::Record {
     let mut record = v1::ProbeOutcome {
         monitor_id: monitor.to_string(),
         generation: 1_789_000_000_000_007,
         slot: 29_800_000 + n,
-        started_at_us: n * 60_000_000 + latency(n),
+        started_at_us: n * 60_000_000 + next_latency(),
         depth: v1::Step::Close.into(),
-        total_us: latency(n),
+        total_us: next_latency(),
         era: "modern".into(),
         protocol_version: "2026-07-28".into(),
         ..Default::default()
@@ -76,7 +84,7 @@ fn windows(monitor: &MonitorId, n: u64) -> Vec<v1::Record> {
     let phases = PHASES.map(|(step, phase)| (convert::step(step), convert::phase(phase)));
     let series = [whole].into_iter().chain(phases);
     let window = series.map(|(step, phase)| {
-        let values: Vec<u64> = (n - 5..n).map(|n| latency(n) / 9).collect();
+        let values: Vec<u64> = (n - 5..n).map(|_| next_latency() / 9).collect();
         let window = v1::LatencyWindow {
             monitor_id: monitor.to_string(),
             step: step.into(),
@@ -139,7 +147,7 @@ async fn evidence_size_matches_the_docs() {
                         provider: "some-cloud".to_owned(),
                         spool_epoch: 1_789_000_000_000_001,
                         boot_id: "0b7e61e2-7a43-4c7e-9a55-6b1f4de2a9c3".to_owned(),
-                        sent_at_us: n * 60_000_000 + 2 * latency(n),
+                        sent_at_us: n * 60_000_000 + 2 * next_latency(),
                         received_at_ms: 20_000 * 24 * PIECE_MS + n * 60_000,
                     },
                     lane: monitor.lane(),

@@ -155,8 +155,8 @@ pub(super) fn read(
 
 /// Returns the lowest lane from `from` on that has evidence in `hour`.
 fn next_lane(store: &RocksStore, hour: u32, from: u16) -> Result<Option<u16>, StoreError> {
-    let recent = store.journal.read().next_place((hour, from));
-    let recent = recent.filter(|place| place.0 == hour).map(|place| place.1);
+    let recent = store.journal.read().next_lane((hour, from));
+    let recent = recent.filter(|it| it.0 == hour).map(|it| it.1);
     let stored = HourReader::new(&store.db, hour)?.next_lane(from)?;
     Ok(recent.into_iter().chain(stored).min())
 }
@@ -165,7 +165,7 @@ fn next_lane(store: &RocksStore, hour: u32, from: u16) -> Result<Option<u16>, St
 /// `since_ms`. No batch is above `last`.
 fn position_before(
     store: &RocksStore,
-    place: (u32, u16),
+    hour_lane: (u32, u16),
     since_ms: u64,
     last: Position,
 ) -> Result<Position, StoreError> {
@@ -174,7 +174,7 @@ fn position_before(
     let (mut low, mut high, mut middle) = (0, last, 0);
     while low < high {
         let mut next = Vec::new();
-        read(store, place, middle, 1, &mut next)?;
+        read(store, hour_lane, middle, 1, &mut next)?;
         match next.pop().filter(is_old) {
             Some(batch) => low = batch.key.position,
             None => high = middle,
@@ -195,11 +195,7 @@ pub(super) fn hours(
     first: u32,
 ) -> impl Iterator<Item = Result<u32, StoreError>> {
     let seek = move |from: u32| {
-        let recent = store
-            .journal
-            .read()
-            .next_place((from, 0))
-            .map(|place| place.0);
+        let recent = store.journal.read().next_lane((from, 0)).map(|it| it.0);
         let mut rows = store.db.raw_iterator_cf(family(&store.db, keys::EVIDENCE)?);
         rows.seek(from.to_be_bytes());
         rows.status().map_err(db_error)?;
@@ -290,13 +286,13 @@ pub(super) async fn delete_before(store: &RocksStore, before_ms: u64) -> Result<
     let delete = move |db: &DB| delete_range(db, keys::EVIDENCE, &key(0), &key(hour));
     // This comes first, because it frees a full disk without the writer.
     store.run_blocking(delete).await?;
-    let oldest = store.journal.read().next_place((0, 0));
-    if oldest.is_some_and(|place| place.0 < hour) {
+    let oldest = store.journal.read().next_lane((0, 0));
+    if oldest.is_some_and(|it| it.0 < hour) {
         store.end_segment().await?;
     }
     // A segment may also have ended by itself.
     store.run_blocking(delete).await?;
-    store.journal.write().forget(hour);
+    store.journal.write().evict_before(hour);
     // Delete the rollup progress last. Otherwise the evidence could be rolled up a second time.
     let (first, last) = (
         rollups::progress_hour_prefix(0),

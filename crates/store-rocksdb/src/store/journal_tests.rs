@@ -102,22 +102,22 @@ async fn compare_with_a_list(actions: Vec<Action>) {
         }
     }
     drop(store);
+    assert_eq!(export(folder.path()), (expected, Vec::from_iter(lanes)));
+}
+
+fn export(folder: &Path) -> (Vec<Kept>, Vec<(u16, Applied)>) {
     let (mut evidence, mut applied) = (Vec::new(), Vec::new());
-    let corrupt = crate::Export::open(folder.path(), None)
-        .unwrap()
-        .read(|page| {
-            if let Page::Evidence(batches) = page {
-                evidence.extend(batches);
-            } else if let Page::Spools(spools) = page {
-                applied.extend(spools.into_iter().flat_map(|it| it.applied));
-            }
-            Ok::<_, StoreError>(())
-        });
+    let corrupt = crate::Export::open(folder, None).unwrap().read(|page| {
+        if let Page::Evidence(batches) = page {
+            evidence.extend(batches);
+        } else if let Page::Spools(spools) = page {
+            applied.extend(spools.into_iter().flat_map(|it| it.applied));
+        }
+        Ok::<_, StoreError>(())
+    });
     evidence.sort_by_key(|it| it.key);
-    assert_eq!(
-        (corrupt, evidence, applied),
-        (Ok(0), expected, Vec::from_iter(lanes))
-    );
+    assert_eq!(corrupt, Ok(0));
+    (evidence, applied)
 }
 
 proptest! {
@@ -155,4 +155,20 @@ async fn a_reader_sees_each_batch_once_while_segments_end() {
             appended
         );
     }
+}
+
+#[tokio::test]
+async fn a_slow_mesh_does_not_keep_days_in_memory() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = RocksStore::open(folder.path(), &tests::options()).unwrap();
+    for (hour, lane) in (0..12).flat_map(|hour| (0..100).map(move |lane| (hour, lane))) {
+        let fence = store.take_shard(lane).await.unwrap();
+        store
+            .append(fence, batch(lane, String::new(), 0, hour * PIECE_MS))
+            .await
+            .unwrap();
+    }
+    store.flush_appends().await.unwrap();
+    assert_ne!(store.journal.read().next_lane((0, 0)), Some((0, 0)));
+    assert_eq!(store.evidence(0, None, 2000).await.unwrap().len(), 1200);
 }

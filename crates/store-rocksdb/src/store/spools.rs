@@ -20,13 +20,17 @@ pub(super) async fn epoch(
     agent: &str,
     claimed: u64,
 ) -> Result<u64, StoreError> {
+    // This can wait for a full disk, so it holds no lock.
+    if mark(store, agent, claimed)?.is_none() && !surplus(store, agent)?[0].is_empty() {
+        store.end_segment().await?;
+    }
     let guard = store.lock_writes().await;
     if mark(store, agent, claimed)?.is_some() {
         return Ok(claimed);
     }
     let exclusive = Arc::clone(&store.spool_lock).write_owned().await;
     let epoch = store.control().last_spool_epoch + 1;
-    let mut batch = prune(store, agent).await?;
+    let mut batch = prune(store, agent)?;
     let spools = family(&store.db, keys::SPOOLS)?;
     batch.put_cf(spools, keys::spool(agent, epoch), []);
     let counters = family(&store.db, keys::CONTROL)?;
@@ -75,21 +79,27 @@ pub(super) async fn set_mark(
     store.run_blocking(change).await
 }
 
-/// Returns the deletion of all but an agent's newest [`MAX_SPOOLS`] spools.
-async fn prune(store: &RocksStore, agent: &str) -> Result<WriteBatch, StoreError> {
-    let mut old = scan_prefix(&store.db, keys::SPOOLS, &keys::scoped(agent, &[]))?;
-    old.truncate(old.len().saturating_sub(MAX_SPOOLS));
-    // The journal would bring their applied sequence numbers back.
-    if old
-        .iter()
-        .any(|(spool, _)| store.journal.read().has_spool(spool))
-    {
-        store.end_segment().await?;
-    }
+/// Returns the keys of all but an agent's newest [`MAX_SPOOLS`] spools: those in the journal, and the
+/// others. Only the others can be deleted, because the journal would restore its rows.
+fn surplus(store: &RocksStore, agent: &str) -> Result<[Vec<Vec<u8>>; 2], StoreError> {
+    let known = scan_prefix(&store.db, keys::SPOOLS, &keys::scoped(agent, &[]))?;
+    let old = known
+        .into_iter()
+        .rev()
+        .skip(MAX_SPOOLS)
+        .map(|(spool, _)| spool);
+    Ok(old
+        .partition(|spool| store.journal.read().has_spool(spool))
+        .into())
+}
+
+/// Returns the deletion of an agent's surplus spools.
+fn prune(store: &RocksStore, agent: &str) -> Result<WriteBatch, StoreError> {
+    let [_, old] = surplus(store, agent)?;
     let spools = family(&store.db, keys::SPOOLS)?;
     let applied = family(&store.db, keys::APPLIED)?;
     let mut batch = WriteBatch::default();
-    for (spool, _) in &old {
+    for spool in &old {
         batch.delete_cf(spools, spool);
         let mut end = spool.clone();
         end.extend([0xff; 3]);

@@ -255,7 +255,7 @@ async fn writes_do_not_block_the_runtime() {
     }
 }
 
-/// A corrupt batch does not make its neighbours unreadable.
+/// A corrupt block does not make its neighbours unreadable.
 #[tokio::test]
 async fn skips_a_corrupt_block() {
     let folder = tempfile::tempdir().unwrap();

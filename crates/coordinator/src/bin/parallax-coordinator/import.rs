@@ -72,7 +72,9 @@ pub(super) fn run(folder: &Path, key: Option<&Path>, url: &DatabaseUrl) -> anyho
         .block_on(import.finish(&counters))
         .map_err(interrupted)?;
     if skipped > 0 {
-        eprintln!("Skipped {skipped} corrupt batches of probe results.");
+        eprintln!(
+            "Skipped {skipped} corrupt blocks, each with up to 512 batches of probe results."
+        );
     }
     Ok(format!(
         "Imported {} into {url} ({totals}).\n\
