@@ -79,9 +79,10 @@ async fn prometheus_computes_the_same_latency_quantiles() {
         ..config()
     };
     let (agent, address) = Agent::start_serving(settings).await;
-    let prometheus = start_prometheus(folder.path(), &coordinator, address).await;
     let seen = latencies(3000, 1);
     upload(&member, "docs", &seen, 0).await;
+    // A scrape during that upload would add the rest of it to the increase after the restart.
+    let prometheus = start_prometheus(folder.path(), &coordinator, address).await;
 
     let counted =
         "histogram_count(parallax_probe_duration_seconds{monitor=\"docs\",region=\"eu\"})";
