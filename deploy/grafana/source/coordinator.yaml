@@ -23,8 +23,8 @@ panels:
     unit: share
     colours: [[0, red], [0.5, yellow], [1, green]]
     queries: [{ expr: 'avg(parallax_agent_connected{agent!=""})' }]
-  - title: Monitors without metrics
-    description: Monitors whose series are omitted because max-exported-series was reached. At the standard detail level they can still raise the paging alerts, and at the full level none.
+  - title: Monitors over the limit
+    description: Monitors whose series are omitted because max-exported-series was reached. They can still raise the paging alerts.
     kind: stat
     at: [12, 0, 4, 4]
     unit: count

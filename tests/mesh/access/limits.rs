@@ -103,7 +103,7 @@ async fn metrics_limit_the_number_of_series() {
     let series = metrics.lines().filter(|line| !line.starts_with('#'));
     let monitor_series = series.filter(|line| line.contains("monitor=\""));
     assert!(monitor_series.count() <= 1000);
-    let prefix = "parallax_coordinator_unexported_monitors{series=\"all\"} ";
+    let prefix = "parallax_coordinator_unexported_monitors{series=\"non_paging\"} ";
     let hidden = metrics
         .split_once(prefix)
         .unwrap()
@@ -113,9 +113,11 @@ async fn metrics_limit_the_number_of_series() {
         .unwrap();
     let hidden: usize = hidden.parse().unwrap();
     assert!((5..=15).contains(&hidden), "{metrics}");
-    // Monitors are exported in name order, each completely or not at all.
+    // Monitors are exported in name order, and those beyond the limit keep their verdict.
     for number in 0..20 {
-        let shown = metrics.contains(&format!("monitor=\"m{number:02}\""));
+        let has = |name| metrics.contains(&format!("{name}{{monitor=\"m{number:02}\""));
+        assert!(has("parallax_monitor_state"), "m{number:02}");
+        let shown = has("parallax_monitor_regions");
         assert_eq!(
             shown,
             number < 20 - hidden,

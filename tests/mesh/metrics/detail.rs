@@ -21,15 +21,15 @@ async fn crowded() -> Coordinator {
 }
 
 #[tokio::test]
-async fn smaller_levels_export_the_verdicts_of_monitors_beyond_the_series_limit() {
+async fn all_levels_export_the_verdicts_of_monitors_beyond_the_series_limit() {
     let coordinator = crowded().await;
     let table = [
-        ("", false, true),
-        ("?detail=full", false, true),
-        ("?detail=standard", true, true),
-        ("?detail=minimal", true, false),
+        ("", true),
+        ("?detail=full", true),
+        ("?detail=standard", true),
+        ("?detail=minimal", false),
     ];
-    for (query, has_last_verdict, has_region_states) in table {
+    for (query, has_region_states) in table {
         let response = coordinator
             .call("GET", &format!("/metrics{query}"), "")
             .await;
@@ -37,7 +37,7 @@ async fn smaller_levels_export_the_verdicts_of_monitors_beyond_the_series_limit(
         assert!(response.body.ends_with("# EOF\n"), "{query}");
         assert!(has("parallax_monitor_state{monitor=\"m00\""), "{query}");
         let last = "parallax_monitor_state{monitor=\"m39\",state=\"unknown\"} 1";
-        assert_eq!(has(last), has_last_verdict, "{query}");
+        assert!(has(last), "{query}");
         assert_eq!(
             has("parallax_monitor_region_state{"),
             has_region_states,

@@ -66,27 +66,24 @@ impl<'a> Page<'a> {
                 let phases = if fits { row.size.phases } else { 0 };
                 page.phase_budget.take(&row.name, phases * series_per_phase);
             }
-            if fits || !is_full {
-                page.verdicts.extend(row.verdict.map(|it| (row.name, it)));
-            }
+            page.verdicts.extend(row.verdict.map(|it| (row.name, it)));
         }
         page
     }
 
     /// Returns the number of monitors that lack series because of the limit, by what they lack.
     pub(super) fn unexported(&self) -> Vec<(&'static str, usize)> {
-        let omitted = self.budget.omitted();
+        // Rules that were written for earlier releases may select `all`.
+        let mut counts = vec![("all", 0), ("non_paging", self.budget.omitted())];
         if self.detail == MetricsDetail::Full {
-            vec![("all", omitted), ("phases", self.phase_budget.omitted())]
-        } else {
-            vec![("all", 0), ("non_paging", omitted)]
+            counts.push(("phases", self.phase_budget.omitted()));
         }
+        counts
     }
 
     /// Returns `true` if a monitor is exported at `level` or at a larger one.
     pub(super) fn reaches(&self, monitor: &str, level: MetricsDetail) -> bool {
-        let falls_back = self.detail != MetricsDetail::Full && level == MetricsDetail::Minimal;
-        falls_back || (level <= self.detail && self.budget.has(monitor))
+        level == MetricsDetail::Minimal || (level <= self.detail && self.budget.has(monitor))
     }
 
     /// Returns the verdict of an exported monitor.

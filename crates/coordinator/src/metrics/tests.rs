@@ -234,7 +234,7 @@ fn the_reference_gives_the_size_of_each_level() {
 }
 
 #[test]
-fn the_series_limit_keeps_paging_series_below_full() {
+fn the_series_limit_keeps_paging_series_at_every_level() {
     let size = Size {
         regions: 10,
         results: 10,
@@ -247,7 +247,7 @@ fn the_series_limit_keeps_paging_series_below_full() {
     let table = [
         (Minimal, 5, 0, "{series=\"non_paging\"} 0"),
         (Standard, 5, 3, "{series=\"non_paging\"} 2"),
-        (Full, 1, 1, "{series=\"all\"} 4"),
+        (Full, 5, 1, "{series=\"non_paging\"} 4"),
     ];
     for (detail, paging, detailed, unexported) in table {
         let mut scrape = example::scrape(detail).unwrap();

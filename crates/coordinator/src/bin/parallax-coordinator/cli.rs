@@ -201,8 +201,7 @@ pub(super) struct Cli {
     )]
     pub(super) audit_file: Option<OsString>,
     /// Maximum number of per-monitor series in /metrics. Monitors are exported in name order, and
-    /// those beyond the limit are omitted. At the standard detail level they keep the series of the
-    /// paging alerts, and the minimal level has no limit
+    /// those beyond the limit keep only the series of the minimal detail level, which has no limit
     #[arg(long, env = "PARALLAX_MAX_EXPORTED_SERIES", value_name = "N",
         default_value_t = Config::MAX_EXPORTED_SERIES)]
     #[arg(help_heading = "Metrics")]
