@@ -365,7 +365,7 @@ containers:
 
 # Selects one part, such as `coordinator --monitors 10000`. Without it, every part runs.
 BENCH_ARGS ?=
-bench: PROFILE = optimised
+bench: PROFILE = release
 bench: rocksdb
 	@deploy/prepare.sh nginx:nginx-light \
 	  prometheus-blackbox-exporter:prometheus-blackbox-exporter \
@@ -401,7 +401,7 @@ simulate:
 PAGING_HISTORIES ?= 5000
 PAGING_FIRST_SEED ?= 0
 simulate-paging:
-	$(CARGO) run --locked --profile optimised -p paging-simulation -- $(PAGING_HISTORIES) $(PAGING_FIRST_SEED)
+	$(CARGO) run --locked --release -p paging-simulation -- $(PAGING_HISTORIES) $(PAGING_FIRST_SEED)
 
 # Runs on one thread. The totals are stored in SOAK_DIR.
 SOAK_DIR ?= $(CACHE)/soak-verdict

@@ -73,7 +73,7 @@ for architecture in $architectures; do
   triple=$architecture-unknown-linux-musl
   rustup target add "$triple"
   # mimalloc would otherwise use transparent huge pages, which add over 10 MB to an idle agent.
-  CFLAGS="$CFLAGS -DMI_DEFAULT_ALLOW_THP=0" PATH=$zig/bin:$PATH \
+  CFLAGS="$CFLAGS -DMI_DEFAULT_ALLOW_THP=0" CARGO_PROFILE_RELEASE_LTO=thin PATH=$zig/bin:$PATH \
     cargo-zigbuild zigbuild --locked --profile "$profile" --target "$triple" \
     --package parallax-agent --package parallax-cli --bins
   binaries=$built/binaries-$architecture

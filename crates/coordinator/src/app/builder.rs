@@ -6,6 +6,7 @@
 
 use std::ops::Deref;
 
+use futures_util::future::BoxFuture;
 use notify::NotificationProxy;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -185,6 +186,17 @@ impl Coordinator {
     /// fails later, cancels `shutdown`, shuts down in the usual order and then returns an error. A
     /// replica that loses its database does not fail: it joins again when the database is back.
     pub async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
+        self.boxed(shutdown).await
+    }
+
+    /// A future is compiled in each crate that polls it, together with all that it calls. Erasing
+    /// its type compiles the coordinator once, here.
+    #[inline(never)]
+    fn boxed(self, shutdown: CancellationToken) -> BoxFuture<'static, anyhow::Result<()>> {
+        Box::pin(self.serve(shutdown))
+    }
+
+    async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         self.check_combination().map_err(anyhow::Error::msg)?;
         let bound = self.bound.unwrap_or_else(|| oneshot::channel().0);
         if let Some(cluster) = self.cluster {
