@@ -160,6 +160,7 @@ impl Selection {
                 monitor,
                 twin: definition.as_ref().and_then(|it| it.spec.twin.clone()),
                 with_failures: false,
+                is_brief: !self.with_detail,
             });
             definitions.push(definition);
         }

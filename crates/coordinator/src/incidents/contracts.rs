@@ -74,6 +74,7 @@ impl Incidents {
             monitor,
             twin: None,
             with_failures: false,
+            is_brief: false,
         });
         let requests: Vec<_> = requests.collect();
         let mut contracts = self.tracked_contracts(&requests).await;

@@ -203,6 +203,7 @@ impl Incidents {
                     monitor: id,
                     twin: None,
                     with_failures: true,
+                    is_brief: true,
                 });
             }
         }

@@ -19,6 +19,7 @@ use super::tally::Selection;
 use super::votes::VoteHistory;
 use crate::base::gate_slots;
 use crate::history::rollups::TimestampResolver;
+use crate::ingest::ledger::is_window;
 
 /// Number of evidence batches read at a time. It is also how far past its range a scan looks for
 /// the self-test of a failed probe.
@@ -122,7 +123,7 @@ impl LaneScan<'_> {
         }
         let from = &batch.provenance;
         let key = |seq| (from.agent.clone(), from.spool_epoch, seq);
-        for (seq, bytes) in &batch.records {
+        for (seq, bytes) in batch.records.iter().filter(|it| !is_window(&it.1)) {
             let Ok(record) = v1::Record::decode(&bytes[..]) else {
                 continue;
             };

@@ -26,6 +26,10 @@ pub(crate) struct DetailRequest {
     /// Whether the reader needs [`MonitorDetail::failures`], which can be large.
     #[serde(default)]
     pub(crate) with_failures: bool,
+    /// Whether to omit the costly parts: latencies, probes, witnesses, the contract and the present
+    /// evidence. Replicas up to release 0.3.0 send them anyway.
+    #[serde(default)]
+    pub(crate) is_brief: bool,
 }
 
 /// A snapshot of one monitor.
@@ -84,11 +88,11 @@ impl MonitorDetail {
     /// Reads a monitor that this process evaluates. Returns `None` if there is no such monitor.
     pub(crate) fn read(
         states: &MonitorStates,
-        monitor: &str,
-        twin: Option<&MonitorId>,
+        request: &DetailRequest,
         now: Instant,
     ) -> Option<Self> {
-        let mut view = states.view(monitor, now)?;
+        let (monitor, twin) = (request.monitor.as_str(), request.twin.as_ref());
+        let mut view = states.snapshot(monitor, request.is_brief, now)?;
         let twin = twin.map(|twin| states.twin(twin, &view.verdict, now));
         states.clock.export_verdict(&mut view.verdict);
         let regions = view.regions.iter_mut().flat_map(|it| &mut it.since);
@@ -100,13 +104,13 @@ impl MonitorDetail {
         // An agent that was enrolled again in another region also has an older probe.
         probes.sort_by_key(|(_, probe)| probe.observed);
         let probes = probes.into_iter();
-        Some(Self {
+        let mut detail = Self {
             last_probes: probes
                 .map(|(agent, probe)| (agent.clone(), LatestProbe::of(probe)))
                 .collect(),
-            witnesses: states.witnesses(monitor)?,
-            contract: states.contract(monitor),
-            tool_violation: states.tool_violation(monitor),
+            witnesses: Vec::new(),
+            contract: None,
+            tool_violation: None,
             twin,
             share: view.share,
             suspicion: view
@@ -118,7 +122,16 @@ impl MonitorDetail {
             failures: Vec::new(),
             regions: view.regions.into_iter().map(region).collect(),
             verdict: view.verdict,
-        })
+        };
+        if !request.is_brief {
+            detail.witnesses = states.witnesses(monitor)?;
+            detail.contract = states.contract(monitor);
+            detail.tool_violation = states.tool_violation(monitor);
+        }
+        if request.with_failures {
+            detail.failures = states.failures(monitor);
+        }
+        Some(detail)
     }
 }
 
@@ -133,12 +146,7 @@ pub(crate) async fn answer(
             tokio::task::yield_now().await;
         }
         let now = tokio::time::Instant::now().into_std();
-        let monitor = request.monitor.as_str();
-        let mut detail = MonitorDetail::read(states, monitor, request.twin.as_ref(), now);
-        if let Some(detail) = detail.as_mut().filter(|_| request.with_failures) {
-            detail.failures = states.failures(monitor);
-        }
-        details.push(detail);
+        details.push(MonitorDetail::read(states, request, now));
     }
     details
 }

@@ -103,6 +103,7 @@ impl StatusReader {
             monitor: monitor.clone(),
             twin: twin.cloned(),
             with_failures: false,
+            is_brief: false,
         };
         let mut results = self.details(&[request]).await;
         results.pop().unwrap_or(Err(Unavailable))
@@ -167,6 +168,7 @@ impl StatusReader {
                     monitor: twin.monitor.clone(),
                     twin: None,
                     with_failures: false,
+                    is_brief: false,
                 });
                 incomplete.push(detail);
             }

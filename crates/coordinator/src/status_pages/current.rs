@@ -116,6 +116,7 @@ pub(super) async fn regions(
             monitor: monitor.clone(),
             twin: None,
             with_failures: false,
+            is_brief: true,
         });
         let requests: Vec<_> = requests.collect();
         let details = sources.status.details(&requests).await;

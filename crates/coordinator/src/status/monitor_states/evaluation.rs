@@ -124,8 +124,19 @@ impl MonitorStates {
         self.lock().agent_changes.pop_front()
     }
 
-    /// Returns a snapshot of a monitor, or `None` if it does not exist.
+    #[cfg(test)]
     pub(crate) fn view(&self, monitor: &str, now: Instant) -> Option<MonitorView> {
+        self.snapshot(monitor, false, now)
+    }
+
+    /// Returns a snapshot of a monitor, or `None` if it does not exist. A brief one has no latencies
+    /// or probes, and its evidence is that of the last transition.
+    pub(crate) fn snapshot(
+        &self,
+        monitor: &str,
+        is_brief: bool,
+        now: Instant,
+    ) -> Option<MonitorView> {
         let at = self.clock.ms(now);
         let state = self.lock();
         let entry = state.monitors.get(monitor)?;
@@ -146,11 +157,18 @@ impl MonitorStates {
         let empty = super::Region::default();
         let view = |evaluated: verdict::RegionView| {
             let counted = entry.regions.get(evaluated.region.as_str());
-            counted.unwrap_or(&empty).view(evaluated, now)
+            counted
+                .filter(|_| !is_brief)
+                .unwrap_or(&empty)
+                .view(evaluated, now)
         };
         let panel = evaluator.panel();
         let view = MonitorView {
-            verdict: evaluator.view(&state.mesh, at),
+            verdict: if is_brief {
+                evaluator.standing().clone()
+            } else {
+                evaluator.view(&state.mesh, at)
+            },
             share: evaluator.failing_share(),
             suspicion: evaluator.suspicion(),
             regions: views.into_iter().map(view).collect(),

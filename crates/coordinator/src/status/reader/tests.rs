@@ -219,10 +219,9 @@ struct Owners(Vec<Arc<MonitorStates>>);
 
 impl RemoteDetails for Owners {
     fn details<'a>(&'a self, requests: &'a [DetailRequest]) -> BoxFuture<'a, Vec<DetailResult>> {
-        let detail = |DetailRequest { monitor, twin, .. }: &DetailRequest| {
+        let detail = |request: &DetailRequest| {
             let mut owners = self.0.iter();
-            let found = owners
-                .find_map(|it| MonitorDetail::read(it, monitor.as_str(), twin.as_ref(), now()));
+            let found = owners.find_map(|it| MonitorDetail::read(it, request, now()));
             found.map(Some).ok_or(Unavailable)
         };
         std::future::ready(Vec::from_iter(requests.iter().map(detail))).boxed()
@@ -288,6 +287,7 @@ async fn frozen_replica_does_not_cost_the_replies_of_the_others() {
             monitor: monitor(name).id,
             twin: None,
             with_failures: false,
+            is_brief: false,
         }
     });
     assert_ne!(requests[0].monitor.lane(), requests[1].monitor.lane());
