@@ -20,6 +20,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Client {
     address: SocketAddr,
     key: Option<String>,
+    cookie: Option<String>,
     sender: Option<SendRequest<Full<Bytes>>>,
 }
 
@@ -29,6 +30,7 @@ impl Client {
         Self {
             address,
             key,
+            cookie: None,
             sender: None,
         }
     }
@@ -46,6 +48,9 @@ impl Client {
         if let Some(key) = &self.key {
             request = request.header(header::AUTHORIZATION, format!("Bearer {key}"));
         }
+        if let Some(cookie) = &self.cookie {
+            request = request.header(header::COOKIE, cookie);
+        }
         if body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
@@ -61,6 +66,21 @@ impl Client {
         let body = response.collect().await?.to_bytes();
         let body = String::from_utf8_lossy(&body);
         anyhow::bail!("{method} {path}: {status}: {}", body.trim());
+    }
+
+    /// Starts a session of the web UI.
+    pub(crate) async fn log_in(&mut self) -> anyhow::Result<()> {
+        let request = Request::post("/ui/login")
+            .header(header::HOST, self.address.to_string())
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .body(format!("key={}", self.key.as_deref().unwrap_or_default()).into())?;
+        let response = self.connection().await?.send_request(request).await?;
+        let cookie = response
+            .headers()
+            .get(header::SET_COOKIE)
+            .context("the login failed")?;
+        self.cookie = cookie.to_str()?.split(';').next().map(str::to_owned);
+        Ok(())
     }
 
     async fn connection(&mut self) -> anyhow::Result<SendRequest<Full<Bytes>>> {

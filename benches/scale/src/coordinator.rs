@@ -1,5 +1,6 @@
 //! The coordinator benchmark: runs the phases for one size, and names their figures.
 
+mod aged;
 mod load;
 mod outage;
 mod reads;
@@ -29,6 +30,13 @@ const REPLICA_MEMORY: Row = ("Memory of each replica", "follows its shards");
 const STATUS: Row = ("Status request", "p99 5 ms");
 const STATUS_IN_SCRAPE: Row = ("Status request during a scrape", "p99 5 ms");
 const STATUS_PAGE: Row = ("Page of statuses", "the same at any size");
+const ALL_STATUSES: Row = ("Pages of 500 statuses", "20 ms; 10 s at 100,000");
+const DISK: Row = ("Disk per result", "80 bytes");
+const PAGES: Row = ("Pages that are not cached", "");
+const OUTAGE_DISK: Row = (
+    "Outage of 10%: stored for each monitor, without results",
+    "20 KB",
+);
 const RESTART: Row = ("Restart", "30 s at 100,000");
 const FAILOVER: Row = ("Crash of the leader", "15 s");
 const MINIMAL: Row = ("`/metrics` as text, `minimal`", "16 MiB at 10,000 × 4");
@@ -48,6 +56,10 @@ pub(crate) const ROWS: &[Row] = &[
     STATUS,
     STATUS_IN_SCRAPE,
     STATUS_PAGE,
+    ALL_STATUSES,
+    DISK,
+    PAGES,
+    OUTAGE_DISK,
     RESTART,
     FAILOVER,
     MINIMAL,
@@ -71,6 +83,7 @@ enum Phase {
     Outage,
     Count,
     Restart,
+    LargeOutage,
 }
 
 #[derive(Debug, clap::Args)]
@@ -87,6 +100,10 @@ pub(crate) struct Options {
     /// Run this many coordinators on PostgreSQL instead of one with the embedded store
     #[arg(long, value_parser = value_parser!(u8).range(1..))]
     replicas: Option<u8>,
+    /// Add 100 SLOs, 10 status pages, 10,000 past incidents, a scraper, an hour of results and 30
+    /// days of rollups. Only 100 monitors get those of hours and minutes
+    #[arg(long, conflicts_with_all = ["replicas", "interval_seconds"])]
+    aged: bool,
     /// Phases to run after registration and warm-up, separated by commas
     #[arg(
         long,
@@ -121,11 +138,27 @@ impl Options {
         if let Some(replicas) = self.replicas {
             heading += &format!(", {replicas} on PostgreSQL");
         }
+        if self.aged {
+            heading += ", aged";
+        }
         heading
     }
 
-    /// Returns the workload, or an error if the request cap would throttle it.
+    /// Returns the workload, or an error if the options do not fit together.
     fn workload(&self) -> anyhow::Result<Workload> {
+        let least = aged::MIN_MONITORS;
+        ensure!(
+            !self.aged || self.monitors >= least,
+            "--monitors: --aged needs at least {least}"
+        );
+        ensure!(
+            self.replicas.is_none() || !self.phases.contains(&Phase::LargeOutage),
+            "--phases: large-outage reads the embedded store; omit --replicas"
+        );
+        ensure!(
+            !self.phases.contains(&Phase::Outage) || !self.phases.contains(&Phase::LargeOutage),
+            "--phases: large-outage needs healthy monitors; omit outage"
+        );
         let each = u64::from(self.agents) * REQUESTS_PER_PROBE * 60;
         let most = u64::from(MAX_REQUESTS_PER_MINUTE) * self.interval_seconds / each;
         let least = u64::from(self.monitors).div_ceil(most);
@@ -191,7 +224,11 @@ pub(crate) async fn run(
     let has = |phase| options.phases.contains(&phase);
     let mut mesh = Mesh::start(bin, dir, options.replicas, &workload).await?;
     let empty_bytes = mesh.deployment.resident_bytes()?;
+    mesh.generator.set_paused(options.aged);
     load::register(&mesh, Duration::from_secs(options.register_seconds), table).await?;
+    if options.aged {
+        aged::prepare(&mut mesh, bin, dir, table).await?;
+    }
     let mut idle = None;
     if has(Phase::Outage) {
         idle = Some(outage::start_idle(bin, &dir.join("idle"), &workload).await?);
@@ -199,13 +236,18 @@ pub(crate) async fn run(
     let pairs = mesh.pairs();
     load::warm_up(&mut mesh, pairs).await?;
     if has(Phase::Steady) {
-        load::steady(
-            &mut mesh,
+        let (scraper, length) = (
+            mesh.deployment.client(),
             Duration::from_secs(options.steady_seconds),
-            table,
-        )
-        .await?;
+        );
+        tokio::select! {
+            result = load::steady(&mut mesh, length, table) => result?,
+            result = aged::scrape(scraper), if options.aged => result?,
+        }
         load::memory(&mesh, empty_bytes, table).await?;
+    }
+    if options.aged {
+        aged::pages(&mesh, table).await?;
     }
     if has(Phase::Reads) {
         reads::measure(&mesh, table).await?;
@@ -228,6 +270,9 @@ pub(crate) async fn run(
             Some(1) => Ok(()),
             Some(_) => recovery::failover(&mut mesh, table).await,
         });
+    }
+    if has(Phase::LargeOutage) {
+        result = result.and(outage::measure_growth(&mesh, dir, table).await);
     }
     drop(mesh);
     if let Some((loaded, idle)) = loaded.zip(idle) {

@@ -23,6 +23,7 @@ const MAX_EXPORTED_SERIES: u32 = 100_000_000;
 pub(crate) struct Replica {
     pub(crate) process: Process,
     pub(crate) grpc: SocketAddr,
+    pub(crate) public: SocketAddr,
     http: SocketAddr,
     command: Command,
     log: PathBuf,
@@ -58,11 +59,12 @@ impl Deployment {
             deployment.postgres = Some(Postgres::start(dir).await?);
         }
         for number in 0..replicas.unwrap_or(1) {
-            let [grpc, http, cluster] = free_addresses();
+            let [grpc, http, public, cluster] = free_addresses();
             let mut command = Command::new(bin.join("parallax-coordinator"));
             command.args([
                 format!("--grpc-listen={grpc}"),
                 format!("--http-listen={http}"),
+                format!("--public-listen={public}"),
                 format!("--admin-key-file={}", key_file.display()),
                 format!("--secrets-key-file={}", secrets_file.display()),
                 format!("--max-requests-per-minute={MAX_REQUESTS_PER_MINUTE}"),
@@ -80,6 +82,7 @@ impl Deployment {
             let mut replica = Replica {
                 process: Process::spawn(&mut command, &log)?,
                 grpc,
+                public,
                 http,
                 command,
                 log,

@@ -2,7 +2,7 @@
 
 mod agent;
 mod link;
-mod records;
+pub(crate) mod records;
 mod spool;
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::deployment::Deployment;
-use crate::workload::Workload;
+use crate::workload::{Outage, Workload};
 use agent::Agent;
 use link::Link;
 
@@ -106,10 +106,10 @@ impl Generator {
         }
     }
 
-    /// Makes every later probe of the workload's failing monitors fail.
-    pub(crate) fn start_outage(&self) {
+    /// Makes every later probe of the affected monitors fail.
+    pub(crate) fn start_outage(&self, outage: Outage) {
         for agent in &self.agents {
-            agent.lock().has_outage = true;
+            agent.lock().outage = Some(outage);
         }
     }
 

@@ -11,8 +11,10 @@ mod agent;
 mod client;
 mod coordinator;
 mod deployment;
+mod disk;
 mod fixture;
 mod generator;
+mod history;
 mod postgres;
 mod process;
 mod table;
@@ -45,6 +47,9 @@ enum Part {
     Coordinator(coordinator::Options),
     /// Measure the agent against nginx, beside blackbox_exporter and a bare rustls and hyper loop
     Agent(agent::Options),
+    /// Add a past to a stopped coordinator's store. `coordinator --aged` runs this
+    #[command(hide = true)]
+    History(history::Options),
 }
 
 // The bare loop runs on this runtime, and is cheapest on one thread.
@@ -60,6 +65,9 @@ async fn main() -> ExitCode {
 }
 
 async fn run(cli: Cli) -> anyhow::Result<()> {
+    if let Some(Part::History(options)) = &cli.part {
+        return history::generate(options).await;
+    }
     let bin = binaries_dir(cli.bin.as_deref())?;
     let parts = cli.part.map_or_else(all_parts, |part| vec![part]);
     let shutdown = telemetry::signal::shutdown()?;
@@ -76,6 +84,7 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
                     coordinator::run(&bin, dir.path(), options, &mut coordinators).await
                 }
                 Part::Agent(options) => agent::run(&bin, dir.path(), options, &mut agents).await,
+                Part::History(_) => unreachable!("it is not a measurement"),
             }
         };
         // Dropping the future stops the processes that it started.
@@ -102,7 +111,9 @@ fn all_parts() -> Vec<Part> {
         "coordinator --monitors=10000",
         "coordinator --monitors=10000 --origins=1",
         "coordinator --monitors=10000 --agents=4 --phases=reads",
+        "coordinator --monitors=10000 --agents=4 --aged --phases=steady,restart",
         "coordinator --monitors=100000",
+        "coordinator --monitors=100000 --agents=4 --phases=steady,reads,large-outage",
         "agent",
     ];
     let arguments = commands.map(|command| ["scale-bench"].into_iter().chain(command.split(' ')));

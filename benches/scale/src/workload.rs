@@ -8,8 +8,23 @@ use serde_json::{Value, json};
 
 use crate::fixture;
 
-/// One monitor in this many fails in the outage test.
-const FAILING_ONE_IN: u32 = 100;
+/// A failure of some monitors for every agent.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Outage {
+    /// One monitor in 100 refuses connections.
+    Small,
+    /// One in 10 returns an error page of the largest size that is stored.
+    Large,
+}
+
+impl Outage {
+    pub(crate) const fn affects(self, monitor: u32) -> bool {
+        monitor.is_multiple_of(match self {
+            Self::Small => 100,
+            Self::Large => 10,
+        })
+    }
+}
 
 pub(crate) struct Workload {
     pub(crate) monitors: u32,
@@ -65,12 +80,8 @@ impl Workload {
 
     /// Returns the monitors that fail in the outage test.
     pub(crate) fn failing(&self) -> impl Iterator<Item = u32> + use<> {
-        (0..self.monitors).filter(|monitor| is_failing(*monitor))
+        (0..self.monitors).filter(|monitor| Outage::Small.affects(*monitor))
     }
-}
-
-pub(crate) const fn is_failing(monitor: u32) -> bool {
-    monitor.is_multiple_of(FAILING_ONE_IN)
 }
 
 pub(crate) fn monitor_name(monitor: u32) -> String {

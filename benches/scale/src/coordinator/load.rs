@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::{CHANGE, LOAD, MEMORY, Mesh, REGISTER, REPLICA_MEMORY, RESULT_CPU};
 use crate::process::{cpu_time, resident_bytes, wait_until};
 use crate::table::{Table, count, megabytes, phase, progress, time};
-use crate::workload::{is_failing, monitor_path};
+use crate::workload::{Outage, monitor_path};
 
 /// Time limit for the coordinator to deliver schedules, or to acknowledge a backlog.
 pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -151,7 +151,8 @@ pub(super) async fn change(mesh: &Mesh, table: &mut Table) -> anyhow::Result<()>
     catch_up(mesh).await?;
     phase("change", deployment.pid());
     let mut client = deployment.client();
-    let mut monitors = (0..mesh.workload.monitors).filter(|monitor| !is_failing(*monitor));
+    let mut monitors =
+        (0..mesh.workload.monitors).filter(|monitor| !Outage::Small.affects(*monitor));
     let (mut costs, mut total) = (Vec::new(), 0_u32);
     for _ in 0..CHANGE_ROUNDS {
         let (started, cpu, mut changes) = (Instant::now(), deployment.cpu_time()?, 0);

@@ -10,15 +10,18 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::load::warm_up;
-use super::{DECIDING_TO_VERDICT, DECIDING_TO_WEBHOOK, FIRST_TO_VERDICT, Mesh};
+use super::{DECIDING_TO_VERDICT, DECIDING_TO_WEBHOOK, FIRST_TO_VERDICT, Mesh, OUTAGE_DISK};
 use crate::deployment::agent_name;
+use crate::disk::alert_bytes;
 use crate::process::wait_until;
 use crate::table::{Row, Table, percentiles, phase, progress, time};
-use crate::workload::{Workload, monitor_path};
+use crate::workload::{Outage, Workload, monitor_path};
 
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(120);
 /// A webhook channel sends at most 100 notifications per second.
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a large outage continues after its verdicts, so that its responses are stored.
+const SETTLE_TIME: Duration = Duration::from_secs(45);
 /// Transitions are timed in milliseconds, so shorter delays are rounded up to this.
 const RESOLUTION: SignedDuration = SignedDuration::from_millis(1);
 const ROWS: [Row; 3] = [FIRST_TO_VERDICT, DECIDING_TO_VERDICT, DECIDING_TO_WEBHOOK];
@@ -68,7 +71,7 @@ pub(super) async fn compare(
 /// Starts the outage, which does not end, and waits for its pages.
 pub(super) async fn measure(mesh: &Mesh, name: &str) -> anyhow::Result<Figures> {
     phase(name, mesh.deployment.pid());
-    mesh.generator.start_outage();
+    mesh.generator.start_outage(Outage::Small);
     let failing: Vec<u32> = mesh.workload.failing().collect();
     let (mut client, mut pages) = (mesh.deployment.client(), Vec::new());
     // Polls one monitor at a time, which adds little load. The times come from the transitions.
@@ -112,6 +115,35 @@ pub(super) async fn measure(mesh: &Mesh, name: &str) -> anyhow::Result<Figures> 
         progress(format_args!("  {}: {figure}", row.0));
     }
     Ok(Figures(figures))
+}
+
+/// Starts a large outage, and measures what it adds to the embedded store in `dir`.
+pub(super) async fn measure_growth(
+    mesh: &Mesh,
+    dir: &Path,
+    table: &mut Table,
+) -> anyhow::Result<()> {
+    phase("large outage", mesh.deployment.pid());
+    let before = alert_bytes(dir)?;
+    let failing = (0..mesh.workload.monitors)
+        .filter(|it| Outage::Large.affects(*it))
+        .count();
+    mesh.generator.start_outage(Outage::Large);
+    let is_declared = wait_until(2 * VERDICT_TIMEOUT, async || {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        Ok(super::reads::all_statuses(mesh, "&verdict=outage").await?.0 == failing)
+    });
+    anyhow::ensure!(
+        is_declared.await?,
+        "not every failing monitor has an outage"
+    );
+    tokio::time::sleep(SETTLE_TIME).await;
+    let added = alert_bytes(dir)?.saturating_sub(before);
+    table.set(
+        OUTAGE_DISK,
+        format!("{:.1} KB", added as f64 / 1e3 / failing as f64),
+    );
+    Ok(())
 }
 
 /// Reads a paging transition. The deciding result is the latest failure that its evidence counts.

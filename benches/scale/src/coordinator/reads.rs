@@ -10,7 +10,9 @@ use http_body_util::BodyExt as _;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::load::catch_up;
-use super::{COUNT, FULL, MINIMAL, Mesh, STANDARD, STATUS, STATUS_IN_SCRAPE, STATUS_PAGE};
+use super::{
+    ALL_STATUSES, COUNT, FULL, MINIMAL, Mesh, STANDARD, STATUS, STATUS_IN_SCRAPE, STATUS_PAGE,
+};
 use crate::table::{Row, Table, count, megabytes, percentiles, phase, progress, time};
 use crate::workload::monitor_path;
 
@@ -48,6 +50,16 @@ pub(super) async fn measure(mesh: &Mesh, table: &mut Table) -> anyhow::Result<()
     let latencies = request_status(mesh, || Instant::now() >= end).await?;
     table.set(STATUS, percentiles(latencies));
     table.set(STATUS_PAGE, measure_pages(mesh).await?);
+    let (listed, times) = all_statuses(mesh, "").await?;
+    ensure!(
+        listed == mesh.workload.monitors as usize,
+        "only {listed} statuses are listed"
+    );
+    let total = time(times.iter().sum());
+    table.set(
+        ALL_STATUSES,
+        format!("{}; {total} in all", percentiles(times)),
+    );
     let is_done = Cell::new(false);
     let scraping = async {
         for (level, row, _) in LEVELS.iter().filter(|level| mesh.pairs() <= level.2) {
@@ -99,6 +111,27 @@ async fn measure_pages(mesh: &Mesh) -> anyhow::Result<String> {
         cells.push(format!("`{query}` {:.1} ×", ratios[PAGE_REQUESTS / 2]));
     }
     Ok(cells.join(", "))
+}
+
+/// Lists the statuses that match `filter`. Returns their number and the time of each page.
+pub(super) async fn all_statuses(
+    mesh: &Mesh,
+    filter: &str,
+) -> anyhow::Result<(usize, Vec<Duration>)> {
+    let (mut client, mut listed, mut times) = (mesh.deployment.client(), 0, Vec::new());
+    let mut next = Some(String::new());
+    while let Some(cursor) = next {
+        let (path, started) = (
+            format!("/api/v1/statuses?limit=500{filter}{cursor}"),
+            Instant::now(),
+        );
+        let page = client.text(Method::GET, &path, None).await?;
+        times.push(started.elapsed());
+        let page: api_types::statuses::StatusList = serde_json::from_str(&page)?;
+        listed += page.statuses.len();
+        next = page.next_cursor.map(|cursor| format!("&cursor={cursor}"));
+    }
+    Ok((listed, times))
 }
 
 /// Returns the size of a page and the time to scrape it, as a table cell.

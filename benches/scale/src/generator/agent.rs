@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::Counts;
 use super::records::{CANARY_MASK, Cause, Content, Entry, Outcome, SERIES};
 use super::spool::Spool;
-use crate::workload::{Workload, is_failing, monitor_number};
+use crate::workload::{Outage, Workload, monitor_number};
 
 struct Monitor {
     generation: u64,
@@ -49,7 +49,7 @@ pub(super) struct Agent {
     /// Holds the counts that the spool does not.
     counts: Counts,
     pub(super) is_paused: bool,
-    pub(super) has_outage: bool,
+    pub(super) outage: Option<Outage>,
     pub(super) failures: HashMap<u32, Vec<Timestamp>>,
 }
 
@@ -68,7 +68,7 @@ impl Agent {
             is_in_snapshot: false,
             counts: Counts::default(),
             is_paused: false,
-            has_outage: false,
+            outage: None,
             failures: HashMap::new(),
         }
     }
@@ -216,8 +216,8 @@ impl Agent {
         has_responder: bool,
         now: Instant,
     ) -> Option<u64> {
-        let is_failure = self.has_outage && is_failing(number);
-        let is_urgent = is_failure || matches!(cause, Cause::Confirmation(_));
+        let failure = self.outage.filter(|outage| outage.affects(number));
+        let is_urgent = failure.is_some() || matches!(cause, Cause::Confirmation(_));
         let due = if is_urgent {
             now
         } else {
@@ -226,11 +226,11 @@ impl Agent {
         let outcome = Outcome {
             cause,
             ended_at_us: self.micros(now),
-            is_failure,
+            failure,
             has_responder,
         };
         let seq = self.push(number, Content::Outcome(outcome), due)?;
-        if !is_failure {
+        if failure.is_none() {
             return Some(seq);
         }
         let failures = self.failures.entry(number).or_default();

@@ -5,11 +5,11 @@ use rpc::v1::record::Kind;
 use rpc::v1::{self, Phase, Step};
 
 use crate::fixture::{PROTOCOL_VERSION, SERVER_NAME, SERVER_VERSION};
-use crate::workload::{Workload, monitor_name};
+use crate::workload::{Outage, Workload, monitor_name};
 
 /// Number of canaries, which all respond. It equals the real agent's default.
-pub(super) const CANARIES: usize = 5;
-pub(super) const CANARY_MASK: u64 = (1 << CANARIES) - 1;
+pub(crate) const CANARIES: usize = 5;
+pub(crate) const CANARY_MASK: u64 = (1 << CANARIES) - 1;
 const SERVER_ADDRESS: &str = "192.0.2.1";
 /// The start of the year 2100, so that no certificate is about to expire.
 const CERTIFICATE_EXPIRY: i64 = 4_102_444_800;
@@ -19,7 +19,7 @@ const CERTIFICATE_EXPIRY: i64 = 4_102_444_800;
 type Series = (Step, Phase, bool, u64);
 
 /// The series of one probe.
-pub(super) static SERIES: [Series; 12] = [
+pub(crate) static SERIES: [Series; 12] = [
     (Step::Probe, Phase::Unspecified, false, 150_000),
     (Step::Discover, Phase::Dns, false, 5000),
     (Step::Discover, Phase::Connect, false, 25_000),
@@ -35,13 +35,13 @@ pub(super) static SERIES: [Series; 12] = [
 ];
 
 /// A record in a compact form, so that a large backlog fits into memory.
-pub(super) struct Entry {
-    pub(super) monitor: u32,
-    pub(super) generation: u64,
-    pub(super) content: Content,
+pub(crate) struct Entry {
+    pub(crate) monitor: u32,
+    pub(crate) generation: u64,
+    pub(crate) content: Content,
 }
 
-pub(super) enum Content {
+pub(crate) enum Content {
     Outcome(Outcome),
     Attestation {
         of_seq: u64,
@@ -57,25 +57,25 @@ pub(super) enum Content {
     ToolList,
 }
 
-pub(super) struct Outcome {
-    pub(super) cause: Cause,
-    pub(super) ended_at_us: u64,
-    pub(super) is_failure: bool,
-    pub(super) has_responder: bool,
+pub(crate) struct Outcome {
+    pub(crate) cause: Cause,
+    pub(crate) ended_at_us: u64,
+    pub(crate) failure: Option<Outage>,
+    pub(crate) has_responder: bool,
 }
 
-pub(super) enum Cause {
+pub(crate) enum Cause {
     Slot(u64),
     Confirmation(Box<v1::ConfirmationRequest>),
 }
 
 impl Entry {
     /// Returns `true` for the outcome of a scheduled probe.
-    pub(super) const fn is_result(&self) -> bool {
+    pub(crate) const fn is_result(&self) -> bool {
         matches!(&self.content, Content::Outcome(outcome) if matches!(outcome.cause, Cause::Slot(_)))
     }
 
-    pub(super) fn record(&self, workload: &Workload) -> v1::Record {
+    pub(crate) fn record(&self, workload: &Workload) -> v1::Record {
         let monitor_id = monitor_name(self.monitor);
         let kind = match &self.content {
             Content::Outcome(outcome) => {
@@ -137,10 +137,10 @@ impl Entry {
 
 impl Outcome {
     fn message(&self, monitor_id: String, generation: u64) -> v1::ProbeOutcome {
-        let mut message = if self.is_failure {
-            refused()
-        } else {
-            succeeded(self.has_responder)
+        let mut message = match self.failure {
+            Some(Outage::Small) => refused(),
+            Some(Outage::Large) => error_page(),
+            None => succeeded(self.has_responder),
         };
         (message.monitor_id, message.generation) = (monitor_id, generation);
         message.started_at_us = self.ended_at_us.saturating_sub(message.total_us);
@@ -197,7 +197,23 @@ fn refused() -> v1::ProbeOutcome {
     }
 }
 
+fn error_page() -> v1::ProbeOutcome {
+    let body = "The service is unavailable now. ".repeat(128);
+    let response = serde_json::json!({"headers": {}, "excerpt": body[..200], "body": body});
+    v1::ProbeOutcome {
+        reason: v1::Reason::Upstream5xx.into(),
+        failed_phase: Phase::Wait.into(),
+        detail: Some(v1::OutcomeDetail {
+            edge: response.to_string(),
+            http_status: 503,
+            text: "the server returned HTTP 503".to_owned(),
+            ..Default::default()
+        }),
+        ..refused()
+    }
+}
+
 /// Returns a latency between `lowest` and twice that, so that samples fill many histogram buckets.
-fn latency(lowest: u64) -> u64 {
+pub(crate) fn latency(lowest: u64) -> u64 {
     fastrand::u64(lowest..2 * lowest)
 }

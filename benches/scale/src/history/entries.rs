@@ -1,0 +1,130 @@
+//! Generates the counts of SLOs and past incidents, in the coordinator's stored formats. The
+//! benchmark reads both back through the API.
+
+use api_types::Time;
+use api_types::incidents::IncidentEvidence;
+use incident::{Engine, MINUTE, MonitorInfo, VerdictChange, Write};
+use model::verdict::Verdict;
+use serde_json::{Value, json};
+use store::{Collection, Store as _, Transaction};
+use store_rocksdb::RocksStore;
+
+use super::{DAY, DAYS, INCIDENTS, SLOS, now};
+use crate::workload::monitor_name;
+
+/// A collection, an ID and a value.
+type Row = (&'static str, String, Value);
+
+async fn commit(store: &RocksStore, rows: impl IntoIterator<Item = Row>) -> anyhow::Result<()> {
+    let transaction = rows
+        .into_iter()
+        .fold(Transaction::new(), |all, (name, id, value)| {
+            all.put(Collection::named(name), id, value.to_string().into_bytes())
+        });
+    anyhow::ensure!(store.commit(transaction).await?.is_committed());
+    Ok(())
+}
+
+/// Gives each SLO its share of `per_minute` good probes, until the evidence begins.
+pub(super) async fn slo_buckets(store: &RocksStore, per_minute: u64) -> anyhow::Result<()> {
+    let counts = serde_json::from_value(json!({"good": per_minute.div_ceil(SLOS.into())}))?;
+    let mut series = slo::Series::default();
+    for at in (now() - DAYS * DAY..now() - 3600).step_by(60) {
+        series.add(at, &counts);
+    }
+    series.evict();
+    for slo in 0..SLOS {
+        let rows = series.keys().map(|key| {
+            let id = format!("slo-{slo} {} {}", key.0.seconds(), key.1);
+            ("slo-buckets", id, json!(series.bucket(key)))
+        });
+        commit(store, rows).await?;
+    }
+    Ok(())
+}
+
+/// Writes outages of ten minutes, each of a random monitor.
+pub(super) async fn incidents(store: &RocksStore, monitors: u32) -> anyhow::Result<()> {
+    let mut all = Vec::new();
+    for last_id in 0..INCIDENTS {
+        let since = (now() - DAYS * DAY + last_id * (DAYS - 1) * DAY / INCIDENTS) * 1000;
+        let (mut engine, monitor) = (
+            Engine::new(last_id),
+            monitor_name(fastrand::u32(..monitors)),
+        );
+        let until = since + 10 * MINUTE;
+        for (verdict, at, end) in [
+            (Verdict::Outage, since, until),
+            (Verdict::Up, until, until + DAY * 1000),
+        ] {
+            for observation in change(&monitor, verdict, at).observations() {
+                engine.handle_observation(observation, at);
+            }
+            while let Some(due) = engine.poll_timeout().filter(|due| *due < end) {
+                engine.handle_timeout(due);
+                all.extend(engine.take_writes().into_iter().flat_map(rows));
+            }
+        }
+        if all.len() > 1000 {
+            commit(store, std::mem::take(&mut all)).await?;
+        }
+    }
+    commit(store, all).await
+}
+
+fn change(monitor: &str, verdict: Verdict, at: u64) -> VerdictChange {
+    let page = verdict == Verdict::Outage;
+    VerdictChange {
+        monitor: MonitorInfo::default(),
+        at,
+        since: at,
+        verdict,
+        scope: None,
+        reason: page.then(|| "tcp_refused".to_owned()),
+        page,
+        is_hosting_failing: false,
+        evidence: IncidentEvidence {
+            monitor: monitor.to_owned(),
+            at: Time::from_unix_ms(at),
+            verdict: verdict.into(),
+            why: "All independent witnesses agree".to_owned(),
+            independent: 4,
+            independent_failing: 4 * u32::from(page),
+            independent_ok: 4 * u32::from(!page),
+            witnesses: Vec::new(),
+        },
+    }
+}
+
+fn rows(write: Write) -> Vec<Row> {
+    let descending = |id: u64| format!("{:020}", u64::MAX - id);
+    match write {
+        Write::Header { header, .. } => {
+            let summary = json!({
+                "id": header.id,
+                "kind": header.kind,
+                "state": header.state(),
+                "since": header.began_at(),
+                "resolved_at": header.resolved_at,
+            });
+            vec![
+                ("incident-summaries", descending(header.id), summary),
+                ("incidents", format!("{:020} h", header.id), json!(header)),
+            ]
+        }
+        Write::Member(id, name, member) => vec![
+            (
+                "incident-monitors",
+                format!("{name} {}", descending(id)),
+                Value::Null,
+            ),
+            ("incidents", format!("{id:020} m {name}"), json!(member)),
+        ],
+        Write::Entry(id, number, Some(entry)) => vec![(
+            "incidents",
+            format!("{id:020} t {number:020}"),
+            json!(entry),
+        )],
+        Write::Entry(_, _, None) | Write::Track(..) => Vec::new(),
+    }
+}
