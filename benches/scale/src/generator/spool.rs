@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use prost::Message as _;
 use rpc::{limits, v1};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -170,16 +171,20 @@ impl Spool {
         let is_due = self.due.is_some_and(|due| due <= now);
         let least = if is_due { 1 } else { limits::FRAME_RECORDS };
         while self.unsent >= least
-            && let Some(stream) = &mut self.stream
+            && let Some(stream) = &self.stream
             && stream.credit >= limits::FRAME_RECORDS
             && stream.requests.capacity() > 0
         {
-            let records = self.unsent.min(limits::FRAME_RECORDS);
-            stream.credit -= records;
-            stream.in_flight.push_back(records);
+            let session = stream.session;
+            let slices = self.take_slices(workload);
+            let records = slices.iter().map(|slice| slice.records.len()).sum();
+            if let Some(stream) = &mut self.stream {
+                stream.credit -= records;
+                stream.in_flight.push_back(records);
+            }
             let frame = v1::EvidenceFrame {
-                session: stream.session,
-                slices: self.take_slices(workload, records),
+                session,
+                slices,
                 sent_at_us,
             };
             // If the stream has just closed, the next one sends these records again.
@@ -190,20 +195,26 @@ impl Spool {
         }
     }
 
-    /// Returns slices with `records` unsent records in total, and marks those as sent.
-    fn take_slices(&mut self, workload: &Workload, mut records: usize) -> Vec<v1::Slice> {
-        self.unsent -= records;
-        let mut slices = Vec::new();
-        while records > 0 {
+    /// Returns as many unsent records as fit into a frame, and marks them as sent.
+    fn take_slices(&mut self, workload: &Workload) -> Vec<v1::Slice> {
+        let mut records = self.unsent.min(limits::FRAME_RECORDS);
+        let (mut slices, mut bytes) = (Vec::new(), 0);
+        while records > 0 && bytes < limits::FRAME_BYTES {
             let lane = &mut self.lanes[self.cursor];
             let unsent = lane.entries.range((lane.next - lane.released) as usize..);
             let unsent = unsent.take(records.min(limits::SLICE_RECORDS));
+            let fitting = unsent.map_while(|entry| {
+                let record = (bytes < limits::FRAME_BYTES).then(|| entry.record(workload))?;
+                bytes += record.encoded_len();
+                Some(record)
+            });
             let slice = v1::Slice {
                 lane: self.cursor as u32,
                 first_seq: lane.next,
-                records: unsent.map(|entry| entry.record(workload)).collect(),
+                records: fitting.collect(),
             };
             records -= slice.records.len();
+            self.unsent -= slice.records.len();
             lane.next += slice.records.len() as u64;
             lane.never_sent = lane.never_sent.max(lane.next);
             if !slice.records.is_empty() {
@@ -235,6 +246,24 @@ mod tests {
             prefix_end: 1,
             ..Default::default()
         }]);
+    }
+
+    #[test]
+    fn frames_of_large_records_stay_within_the_limit() {
+        let workload = Workload::new(1, 1, 1, std::time::Duration::from_secs(60));
+        let mut spool = Spool::new();
+        for n in 0..1000 {
+            push(&mut spool, n % 3);
+        }
+        let mut sent = 0;
+        while spool.unsent > 0 {
+            let slices = spool.take_slices(&workload);
+            let records = slices.iter().flat_map(|slice| &slice.records);
+            let sizes: Vec<usize> = records.map(|it| it.encoded_len()).collect();
+            assert!(sizes[1..].iter().sum::<usize>() < limits::FRAME_BYTES);
+            sent += sizes.len();
+        }
+        assert_eq!(sent, 1000);
     }
 
     #[test]
