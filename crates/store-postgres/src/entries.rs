@@ -72,6 +72,28 @@ pub(crate) async fn read(
     value.transpose()
 }
 
+/// Implements [`store::Store::read_entries`].
+pub(crate) async fn read_all(
+    store: &PostgresStore,
+    collection: Collection,
+    ids: &[String],
+) -> Result<Vec<Option<Vec<u8>>>, StoreError> {
+    let select = sql(
+        "SELECT (SELECT value FROM parallax.entries WHERE collection = $1 AND id = given.id)
+         FROM unnest($2) WITH ORDINALITY AS given (id, n) ORDER BY n",
+    );
+    let select = select
+        .bind(name(collection))
+        .bind_all(ids.iter().map(String::as_bytes));
+    let mut values = Vec::with_capacity(ids.len());
+    for (id, row) in ids.iter().zip(store.read(select).await?) {
+        let sealed: Option<&[u8]> = row.column(0)?;
+        let value = sealed.map(|it| decrypt(store.shared.keys.ring(), collection, id, it));
+        values.push(value.transpose()?);
+    }
+    Ok(values)
+}
+
 /// Implements [`store::Store::entries_page`] in one statement.
 pub(crate) async fn page(
     store: &PostgresStore,

@@ -1,6 +1,6 @@
 //! Monitors, whose specs are stored as encrypted JSON.
 
-use model::{Monitor, MonitorId};
+use model::{Monitor, MonitorId, MonitorSpec};
 use store::{MonitorCommit, MonitorWrite, StoreError, Transaction};
 use tokio_postgres::Row;
 use vault::Keyring;
@@ -52,6 +52,28 @@ pub(crate) async fn commit(
         Some(put) => MonitorCommit::Put(Box::new(put)),
         None => MonitorCommit::Deleted(existed),
     })
+}
+
+/// Implements [`store::Store::put_monitors`], with the locks in the order of [`commit`].
+pub(crate) async fn put_all(
+    store: &PostgresStore,
+    specs: Vec<(MonitorId, MonitorSpec)>,
+    writes: Transaction,
+) -> Result<Vec<Monitor>, StoreError> {
+    let mut open = entries::begin(store, &writes).await?;
+    let allocate = sql("SELECT parallax.allocate('generation', $1)").bind(specs.len());
+    let first: u64 = open.run(vec![allocate]).await?.number(0)?;
+    let numbered = specs.into_iter().zip(first..);
+    let monitors = Vec::from_iter(numbered.map(|((id, spec), generation)| Monitor {
+        id,
+        generation,
+        spec,
+    }));
+    let mut statements = vec![upsert(store.shared.keys.ring(), &monitors)?];
+    let prepared = entries::prepare(store, &mut open, &writes).await?;
+    statements.extend(prepared.map_err(|_| StoreError::permanent("plain writes had a conflict"))?);
+    open.commit(statements).await?;
+    Ok(monitors)
 }
 
 /// Locks a monitor. Returns it if it exists, and an unused generation.
@@ -117,6 +139,29 @@ pub(crate) async fn read(
     rows.first()
         .map(|row| decode(store.shared.keys.ring(), row))
         .transpose()
+}
+
+/// Implements [`store::Store::read_monitors`].
+pub(crate) async fn read_all(
+    store: &PostgresStore,
+    ids: &[MonitorId],
+) -> Result<Vec<Option<Monitor>>, StoreError> {
+    // `LIMIT` rules out a join that reads the whole table.
+    let select = sql("SELECT id, generation, spec FROM unnest($1) WITH ORDINALITY AS given (name, n)
+         LEFT JOIN LATERAL (SELECT * FROM parallax.monitors WHERE id = name LIMIT 1) AS found ON true ORDER BY n");
+    let mut monitors = Vec::with_capacity(ids.len());
+    for row in store
+        .read(select.bind_all(ids.iter().map(MonitorId::as_str)))
+        .await?
+    {
+        let id: Option<&str> = row.column(0)?;
+        monitors.push(
+            id.map(|_| decode(store.shared.keys.ring(), &row))
+                .transpose()?,
+        );
+        tokio::task::consume_budget().await;
+    }
+    Ok(monitors)
 }
 
 /// Implements [`store::Store::monitors_page`].

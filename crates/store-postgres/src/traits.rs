@@ -5,9 +5,9 @@ use std::slice::from_ref;
 use delivery::Applied;
 use model::{Monitor, MonitorId, MonitorSpec};
 use store::{
-    Batch, Collection, CommitOutcome, EvidenceKey, FeedPage, FeedPosition, History, Kept, Kind,
-    MonitorCommit, MonitorWrite, NewTransition, Position, Put, RollupKey, Snapshot, Store,
-    StoreError, Transaction,
+    Batch, Collection, CommitOutcome, EntryValue, EvidenceKey, FeedPage, FeedPosition, History,
+    Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, RollupKey, Snapshot,
+    Store, StoreError, Transaction,
 };
 use tokio::sync::watch;
 use window::{Level, Rollup};
@@ -44,6 +44,14 @@ impl Store for PostgresStore {
         written.await?.deleted()
     }
 
+    async fn put_monitors(
+        &self,
+        specs: Vec<(MonitorId, MonitorSpec)>,
+        entries: Vec<EntryValue>,
+    ) -> Result<Vec<Monitor>, StoreError> {
+        monitors::put_all(self, specs, entries.into()).await
+    }
+
     async fn commit_monitor(
         &self,
         id: &MonitorId,
@@ -51,6 +59,18 @@ impl Store for PostgresStore {
         transaction: Transaction,
     ) -> Result<MonitorCommit, StoreError> {
         monitors::commit(self, id, write, transaction).await
+    }
+
+    async fn read_monitors(&self, ids: &[MonitorId]) -> Result<Vec<Option<Monitor>>, StoreError> {
+        monitors::read_all(self, ids).await
+    }
+
+    async fn read_entries(
+        &self,
+        collection: Collection,
+        ids: &[String],
+    ) -> Result<Vec<Option<Vec<u8>>>, StoreError> {
+        entries::read_all(self, collection, ids).await
     }
 
     async fn entry(&self, kind: Kind, id: &str) -> Result<Option<Vec<u8>>, StoreError> {

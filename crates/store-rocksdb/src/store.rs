@@ -20,9 +20,9 @@ use model::{Monitor, MonitorId, MonitorSpec};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use rocksdb::{DB, WriteBatch};
 use store::{
-    Batch, Collection, CommitOutcome, DEFAULT_FEED_CAPACITY, EvidenceKey, FeedPage, FeedPosition,
-    Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, Snapshot, Store,
-    StoreError, Transaction,
+    Batch, Collection, CommitOutcome, DEFAULT_FEED_CAPACITY, EntryValue, EvidenceKey, FeedPage,
+    FeedPosition, Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, Snapshot,
+    Store, StoreError, Transaction,
 };
 use tokio::sync::{mpsc, watch};
 use vault::Keyring;
@@ -162,6 +162,14 @@ impl Store for RocksStore {
     async fn delete_monitor(&self, id: &MonitorId) -> Result<bool, StoreError> {
         let written = self.write_monitor(id, MonitorWrite::delete(), Transaction::new());
         written.await?.deleted()
+    }
+
+    async fn put_monitors(
+        &self,
+        specs: Vec<(MonitorId, MonitorSpec)>,
+        entries: Vec<EntryValue>,
+    ) -> Result<Vec<Monitor>, StoreError> {
+        self.write_monitors(specs, entries.into()).await
     }
 
     async fn commit_monitor(

@@ -75,6 +75,14 @@ pub async fn atomic_monitors<S: Store>(fresh: impl Fn() -> S) {
     monitor_commits::are_never_seen_in_part(&fresh()).await;
 }
 
+/// Tests [`Store::put_monitors`] and the reads of many rows. `fresh` returns an empty store.
+///
+/// # Panics
+/// If the store does not conform.
+pub async fn batches<S: Store>(fresh: impl Fn() -> S) {
+    monitor_commits::keep_the_order_of_a_batch(&fresh()).await;
+}
+
 fn spec(url: &str) -> MonitorSpec {
     MonitorSpec::new(url.parse().expect("a valid test literal"))
 }

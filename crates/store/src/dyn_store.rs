@@ -10,9 +10,9 @@ use tokio::sync::watch;
 use window::{Level, Rollup};
 
 use crate::{
-    Batch, Collection, CommitOutcome, EvidenceKey, FeedPage, FeedPosition, History, Kept, Kind,
-    MonitorCommit, MonitorWrite, NewTransition, Position, Put, RollupKey, Snapshot, Store,
-    StoreError, Transaction,
+    Batch, Collection, CommitOutcome, EntryValue, EvidenceKey, FeedPage, FeedPosition, History,
+    Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, RollupKey, Snapshot,
+    Store, StoreError, Transaction,
 };
 
 /// A shared handle to any [`Store`] backend.
@@ -150,6 +150,15 @@ erase! {
             write: MonitorWrite,
             transaction: Transaction
         ) -> MonitorCommit;
+        async fn put_monitors(
+            specs: Vec<(MonitorId, MonitorSpec)>,
+            entries: Vec<EntryValue>
+        ) -> Vec<Monitor>;
+        async fn read_monitors(ids: &'a [MonitorId] => &[MonitorId]) -> Vec<Option<Monitor>>;
+        async fn read_entries(
+            collection: Collection,
+            ids: &'a [String] => &[String]
+        ) -> Vec<Option<Vec<u8>>>;
         async fn feed(after: FeedPosition, limit: usize) -> FeedPage;
         async fn register_consumer(
             name: &'a str => &str,
@@ -198,6 +207,7 @@ mod tests {
         let with_capacity = |capacity| MemoryStore::new(7).with_feed_capacity(capacity);
         crate::conformance::extended(|capacity| DynStore::new(with_capacity(capacity))).await;
         crate::conformance::atomic_monitors(|| DynStore::new(MemoryStore::new(7))).await;
+        crate::conformance::batches(|| DynStore::new(MemoryStore::new(7))).await;
     }
 
     #[test]

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use self::feed::Feed;
 use self::state::State;
 use crate::{
-    Batch, Collection, CommitOutcome, EvidenceKey, FeedPage, FeedPosition, Kept, Kind,
+    Batch, Collection, CommitOutcome, EntryValue, EvidenceKey, FeedPage, FeedPosition, Kept, Kind,
     MAX_TRANSITIONS, MonitorCommit, MonitorWrite, Position, Put, Snapshot, Store, StoreError,
     Transaction,
 };
@@ -92,6 +92,14 @@ impl Store for MemoryStore {
     async fn delete_monitor(&self, id: &MonitorId) -> Result<bool, StoreError> {
         let (write, nothing) = (MonitorWrite::delete(), Transaction::new());
         self.lock().commit_monitor(id, write, nothing)?.deleted()
+    }
+
+    async fn put_monitors(
+        &self,
+        specs: Vec<(MonitorId, MonitorSpec)>,
+        entries: Vec<EntryValue>,
+    ) -> Result<Vec<Monitor>, StoreError> {
+        self.lock().put_monitors(specs, entries.into())
     }
 
     async fn commit_monitor(
@@ -392,6 +400,7 @@ mod tests {
     async fn passes_the_conformance_suite() {
         crate::conformance::all(|| MemoryStore::new(7)).await;
         crate::conformance::atomic_monitors(|| MemoryStore::new(7)).await;
+        crate::conformance::batches(|| MemoryStore::new(7)).await;
         crate::conformance::extended(|capacity| MemoryStore::new(7).with_feed_capacity(capacity))
             .await;
     }

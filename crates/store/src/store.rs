@@ -1,5 +1,7 @@
 //! The trait that storage backends implement.
 
+mod defaults;
+
 use std::future::ready;
 
 use delivery::Applied;
@@ -7,10 +9,11 @@ use model::{Monitor, MonitorId, MonitorSpec};
 use tokio::sync::watch;
 
 use crate::{
-    Batch, Collection, CommitOutcome, EvidenceKey, FeedPage, FeedPosition, History, Kept, Kind,
-    MonitorCommit, MonitorWrite, NewTransition, Position, Put, Snapshot, StoreError, Transaction,
-    Transitions,
+    Batch, Collection, CommitOutcome, EntryValue, EvidenceKey, FeedPage, FeedPosition, History,
+    Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, Snapshot, StoreError,
+    Transaction, Transitions,
 };
+use defaults::{builtin, in_turn, no_feed};
 
 /// The coordinator's persistent state. Every method is atomic.
 ///
@@ -211,13 +214,7 @@ pub trait Store: History {
         &self,
         pairs: &[(MonitorId, String)],
     ) -> impl Future<Output = Result<Vec<u32>, StoreError>> + Send {
-        async move {
-            let mut ordinals = Vec::with_capacity(pairs.len());
-            for (monitor, agent) in pairs {
-                ordinals.push(self.ordinal(monitor, agent).await?);
-            }
-            Ok(ordinals)
-        }
+        in_turn(pairs, |(monitor, agent)| self.ordinal(monitor, agent))
     }
 
     /// Does [`Self::transition`] for each row, in order, and returns the results. The monitors must
@@ -243,13 +240,7 @@ pub trait Store: History {
         monitors: &[MonitorId],
         limit: usize,
     ) -> impl Future<Output = Result<Vec<Transitions>, StoreError>> + Send {
-        async move {
-            let mut found = Vec::with_capacity(monitors.len());
-            for monitor in monitors {
-                found.push(self.transitions(monitor, limit).await?);
-            }
-            Ok(found)
-        }
+        in_turn(monitors, move |monitor| self.transitions(monitor, limit))
     }
 
     /// Returns the value of an entry in any collection, or `None` if it does not exist.
@@ -308,6 +299,34 @@ pub trait Store: History {
         transaction: Transaction,
     ) -> impl Future<Output = Result<MonitorCommit, StoreError>> + Send {
         write.commit_separately(self, id, transaction)
+    }
+
+    /// Stores monitors with distinct IDs together with `entries`, completely or not at all. Each
+    /// receives a new generation, even if its spec is equal. Returns them in order. A backend that
+    /// implements this must pass [`conformance::batches`](crate::conformance::batches).
+    fn put_monitors(
+        &self,
+        _specs: Vec<(MonitorId, MonitorSpec)>,
+        _entries: Vec<EntryValue>,
+    ) -> impl Future<Output = Result<Vec<Monitor>, StoreError>> + Send {
+        ready(Err(StoreError::unsupported("batches of monitors")))
+    }
+
+    /// Returns [`Self::monitor`] for each of `ids`, in order.
+    fn read_monitors(
+        &self,
+        ids: &[MonitorId],
+    ) -> impl Future<Output = Result<Vec<Option<Monitor>>, StoreError>> + Send {
+        in_turn(ids, |id| self.monitor(id))
+    }
+
+    /// Returns [`Self::read_entry`] for each of `ids`, in order.
+    fn read_entries(
+        &self,
+        collection: Collection,
+        ids: &[String],
+    ) -> impl Future<Output = Result<Vec<Option<Vec<u8>>>, StoreError>> + Send {
+        in_turn(ids, move |id| self.read_entry(collection, id))
     }
 
     /// Returns up to `limit` entries of the transition feed with positions above `after`.
@@ -369,17 +388,6 @@ pub trait Store: History {
     ) -> impl Future<Output = Result<Vec<(String, FeedPosition)>, StoreError>> + Send {
         ready(Err(no_feed()))
     }
-}
-
-fn builtin(collection: Collection) -> Result<Kind, StoreError> {
-    match collection {
-        Collection::Builtin(kind) => Ok(kind),
-        Collection::Named(_) => Err(StoreError::unsupported("named collections")),
-    }
-}
-
-fn no_feed() -> StoreError {
-    StoreError::unsupported("the transition feed")
 }
 
 #[cfg(test)]

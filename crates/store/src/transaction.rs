@@ -118,6 +118,16 @@ impl CommitOutcome {
     }
 }
 
+impl From<Vec<EntryValue>> for Transaction {
+    /// Creates a transaction that only writes, and so cannot conflict.
+    fn from(writes: Vec<EntryValue>) -> Self {
+        Self {
+            writes,
+            ..Self::default()
+        }
+    }
+}
+
 impl Transaction {
     /// Creates an empty transaction.
     pub fn new() -> Self {

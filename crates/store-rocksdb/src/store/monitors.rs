@@ -1,6 +1,6 @@
 //! Creates, updates and deletes monitors.
 
-use model::{Monitor, MonitorId};
+use model::{Monitor, MonitorId, MonitorSpec};
 use rocksdb::WriteBatch;
 use store::{MonitorCommit, MonitorWrite, StoreError, Transaction};
 
@@ -54,6 +54,37 @@ impl RocksStore {
         Ok(put.map_or(MonitorCommit::Deleted(existed), |put| {
             MonitorCommit::Put(Box::new(put))
         }))
+    }
+
+    /// Implements [`store::Store::put_monitors`].
+    pub(super) async fn write_monitors(
+        &self,
+        specs: Vec<(MonitorId, MonitorSpec)>,
+        writes: Transaction,
+    ) -> Result<Vec<Monitor>, StoreError> {
+        let guard = self.lock_writes().await;
+        let first = self.control().last_generation + 1;
+        let numbered = specs.into_iter().zip(first..);
+        let monitors = Vec::from_iter(numbered.map(|((id, spec), generation)| Monitor {
+            id,
+            generation,
+            spec,
+        }));
+        let (mut batch, sync, update_entries) = self.prepare(writes).await?;
+        for monitor in &monitors {
+            self.add_put(&mut batch, monitor)?;
+        }
+        let cached = monitors.clone();
+        let update_cache = move |control: &mut Control| {
+            update_entries(control);
+            for monitor in cached {
+                control.last_generation = monitor.generation;
+                control.monitors.insert(monitor);
+            }
+        };
+        self.write_with_sync(guard, batch, sync, update_cache)
+            .await?;
+        Ok(monitors)
     }
 
     fn add_put(&self, batch: &mut WriteBatch, monitor: &Monitor) -> Result<(), StoreError> {

@@ -49,6 +49,7 @@ async fn passes_the_conformance_suite() {
             |capacity| store::DynStore::new(fresh(durability).with_feed_capacity(capacity));
         ::store::conformance::extended(erased).await;
         ::store::conformance::atomic_monitors(|| fresh(durability)).await;
+        ::store::conformance::batches(|| fresh(durability)).await;
     }
 }
 

@@ -123,3 +123,31 @@ pub(super) async fn are_never_seen_in_part<S: Store>(store: &S) {
     let ((), seen) = tokio::join!(write, read);
     assert!(seen.is_sorted(), "{seen:?}");
 }
+
+pub(super) async fn keep_the_order_of_a_batch<S: Store>(store: &S) {
+    let old = store.put_monitor(&id("docs"), spec("https://a/")).await;
+    let specs = vec![
+        (id("shop"), spec("https://b/")),
+        (id("docs"), spec("https://a/")),
+    ];
+    let stored = store.put_monitors(specs.clone(), set_note(1).writes).await;
+    let [shop, docs]: [_; 2] = stored.expect("put").try_into().expect("two monitors");
+    assert_eq!(
+        specs,
+        [&shop, &docs].map(|it| (it.id.clone(), it.spec.clone()))
+    );
+    let new = store.put_monitor(&id("wiki"), spec("https://c/")).await;
+    let [old, new] = [old, new].map(|put| put.expect("put").monitor.generation);
+    assert!([old, shop.generation, docs.generation, new].is_sorted_by(|a, b| a < b));
+
+    let found = store.read_monitors(&["shop", "none", "docs"].map(id)).await;
+    assert_eq!(found, Ok(vec![Some(shop), None, Some(docs)]));
+    let only_entries = store.put_monitors(
+        Vec::new(),
+        Transaction::new().put(NOTES, "shop", vec![2]).writes,
+    );
+    assert_eq!(only_entries.await, Ok(Vec::new()));
+    let ids = ["shop", "none", "docs"].map(str::to_owned);
+    let notes = store.read_entries(NOTES, &ids).await;
+    assert_eq!(notes, Ok(vec![Some(vec![2]), None, Some(vec![1])]));
+}

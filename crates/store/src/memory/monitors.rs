@@ -1,11 +1,32 @@
 //! In-memory monitors.
 
-use model::MonitorId;
+use model::{Monitor, MonitorId, MonitorSpec};
 
 use super::State;
 use crate::{MonitorCommit, MonitorWrite, StoreError, Transaction};
 
 impl State {
+    pub(super) fn put_monitors(
+        &mut self,
+        specs: Vec<(MonitorId, MonitorSpec)>,
+        writes: Transaction,
+    ) -> Result<Vec<Monitor>, StoreError> {
+        self.check_writable()?;
+        let _ = self.commit(writes)?;
+        let first = self.last_generation + 1;
+        let numbered = specs.into_iter().zip(first..);
+        let monitors = Vec::from_iter(numbered.map(|((id, spec), generation)| Monitor {
+            id,
+            generation,
+            spec,
+        }));
+        for monitor in &monitors {
+            self.last_generation = monitor.generation;
+            self.monitors.insert(monitor.id.clone(), monitor.clone());
+        }
+        Ok(monitors)
+    }
+
     pub(super) fn commit_monitor(
         &mut self,
         id: &MonitorId,
