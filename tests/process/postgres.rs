@@ -1,5 +1,6 @@
 //! The coordinator with PostgreSQL as it is hosted: proxies, publications, certificates and backups.
 
+mod large;
 mod libpq;
 mod replicas;
 

@@ -119,8 +119,7 @@ async fn run_supervised(
     let incoming = sockets.accept(&certificates, &shutdown, &mut listener_tasks);
     restore(&state).await?;
     let mut tasks = supervisor.group();
-    let consumers = features::add_consumers(&state, consumers);
-    consumers.start(&state.store, &mut tasks).await?;
+    features::start_paging(&state, consumers, &mut tasks).await?;
     let is_new =
         state.monitors.states.len() == 0 && roster::members(&state.store).await?.is_empty();
     let has_local_agent = local_agent.is_some();
@@ -159,7 +158,7 @@ async fn run_supervised(
     served.and_then(|()| supervisor.result())
 }
 
-/// Builds the control plane of a single coordinator, and loads the monitors into its data plane.
+/// Builds the control plane of a single coordinator.
 async fn build_state(
     config: &Settings,
     data: &DataPlane,
@@ -175,10 +174,7 @@ async fn build_state(
         grpc: addresses.grpc,
         shutdown: data.shutdown.clone(),
     };
-    let state = wiring::build(inputs).await?;
-    let restored = contracts::restore(&data.store, &data.states).await;
-    restored.context("reading the contracts")?;
-    Ok(Arc::new(state))
+    Ok(Arc::new(wiring::build(inputs).await?))
 }
 
 /// Opens the store of a single coordinator.
@@ -208,16 +204,21 @@ fn open_store(config: &Config) -> anyhow::Result<DynStore> {
     }
 }
 
-/// Restores assignments, recent evidence and maintenance, so that evaluation can start.
+/// Restores the monitors, their recent evidence and maintenance, so that evaluation can start.
 async fn restore(state: &AppState) -> anyhow::Result<()> {
     let monitors = &state.monitors;
     let assigner = &state.scheduling.assigner;
     assigner
-        .restore()
+        .restore(|monitor| {
+            monitors.registry.publish(monitor);
+            monitors.credentials.expect_stored_token(monitor);
+        })
         .await
-        .context("restoring agent assignments")?;
+        .context("reading the monitors")?;
     // A replica replays each shard when it takes it over.
     if !state.options.is_replica {
+        let restored = contracts::restore(&state.store, &monitors.states).await;
+        restored.context("reading the contracts")?;
         replay::replay(&state.store, &monitors.states, &state.evidence.admission)
             .await
             .context("replaying recent evidence")?;
@@ -227,10 +228,11 @@ async fn restore(state: &AppState) -> anyhow::Result<()> {
         .restore()
         .await
         .context("restoring declared maintenance")?;
-    // Before agents connect, so that their first schedule includes the monitors from files.
+    // The first schedule of each agent must include the monitors from files.
     if let Some(directory_sync) = &monitors.directory_sync {
         directory_sync.sync().await;
     }
+    assigner.assignments.loaded.open();
     Ok(())
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod client_addr;
 pub(crate) mod clock;
 pub(crate) mod gate_slots;
 pub(crate) mod latencies;
+pub(crate) mod limits;
 pub(crate) mod log_cap;
 pub(crate) mod monitor_options;
 pub(crate) mod retry;

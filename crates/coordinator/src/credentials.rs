@@ -127,6 +127,8 @@ struct State {
 struct MonitorCredential {
     generation: u64,
     has_credential: bool,
+    /// Whether the store may have a token that the renewer has not loaded since startup.
+    is_restoring: bool,
     /// The expiry times that can be derived from the spec.
     expiries: Vec<Expiry>,
     /// The renewer's latest status, if the credential is renewable.
@@ -179,6 +181,14 @@ impl Credentials {
         state.changed.insert(monitor.id.clone());
         drop(state);
         self.wake.notify_one();
+    }
+
+    /// Holds back the item of a monitor that was loaded at startup, until the renewer has read its
+    /// stored token. An agent would otherwise replace its working token with none.
+    pub(crate) fn expect_stored_token(&self, monitor: &Monitor) {
+        if let Some(known) = self.lock().known.get_mut(&monitor.id) {
+            known.is_restoring = monitor.spec.authorization.is_some();
+        }
     }
 
     /// Removes a deleted monitor.
@@ -244,7 +254,7 @@ impl Credentials {
 
     /// Adds a monitor's access token to its schedule item. Returns `None` if the monitor has changed
     /// since the item was built, because the token may then belong to another URL. The assigner
-    /// queues the new version for the agent in that case.
+    /// queues the new version for the agent in that case. See also [`Self::expect_stored_token`].
     pub(crate) fn add_token(&self, id: &MonitorId, mut item: ScheduleItem) -> Option<ScheduleItem> {
         let state = self.lock();
         let Some(known) = state.known.get(id) else {
@@ -253,7 +263,7 @@ impl Credentials {
         if let (Some(token), Some(probe)) = (known.token(), item.probe.as_mut()) {
             probe.access_token = token.expose().as_bytes().to_vec();
         }
-        (known.generation <= item.generation).then_some(item)
+        (known.generation <= item.generation && !known.is_restoring).then_some(item)
     }
 
     /// Returns the status of a monitor's credential, if it is renewable or has a known expiry.
@@ -308,7 +318,7 @@ impl Credentials {
         };
         let before = known.token().cloned();
         known.status = status;
-        if known.token() == before.as_ref() {
+        if !std::mem::take(&mut known.is_restoring) && known.token() == before.as_ref() {
             return;
         }
         let number = *self.renewed.borrow() + 1;
@@ -352,4 +362,28 @@ async fn delete_entry(store: &DynStore, kind: Kind, id: &MonitorId) -> Result<()
         gone.await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restored_monitor_is_sent_only_after_its_token_was_read() {
+        let login = serde_json::json!({ "grant": "client_credentials", "client_id": "a", "client_secret": "b" });
+        let spec = serde_json::json!({ "url": "https://a.example/mcp", "authorization": login });
+        let monitor = Monitor {
+            id: "docs".parse().unwrap(),
+            generation: 0,
+            spec: serde_json::from_value(spec).unwrap(),
+        };
+        let credentials = Credentials::default();
+        credentials.set(&monitor);
+        credentials.expect_stored_token(&monitor);
+        let item = || credentials.add_token(&monitor.id, ScheduleItem::default());
+        assert!(item().is_none());
+        credentials.publish(&monitor.id, None);
+        assert!(item().is_some());
+        assert_eq!(credentials.renewed_since(0), [monitor.id]);
+    }
 }

@@ -29,7 +29,7 @@ const PUBLISHED_SCHEMA_1: [&str; 3] = [
 /// The shortest interval that the coordinator accepts, and a margin.
 const HEARTBEAT_WAIT: Duration = Duration::from_secs(11);
 
-async fn start(folder: &Path, postgres: &testing::Server, args: &[&str]) -> Cluster {
+pub(super) async fn start(folder: &Path, postgres: &testing::Server, args: &[&str]) -> Cluster {
     let (urls, key_file) = (std::array::from_fn(|_| postgres.url()), postgres.key_file());
     Cluster::start(folder, &Binaries::default(), urls, &key_file, args).await
 }

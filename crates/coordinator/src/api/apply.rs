@@ -11,11 +11,12 @@ use model::MonitorId;
 use model::monitor::{FieldError, is_id};
 
 use super::keys::{Caller, restricted_key};
-use super::monitors::{check_twin, load_and_warnings};
+use super::monitors::check_twin;
 use super::problem::{Json, Problem, parse_spec};
+use super::warnings::loads_and_warnings;
 use super::{Shared, convert};
 use crate::access::audit::{Call, Calls};
-use crate::monitors::registry::{Applied, PutOptions};
+use crate::monitors::registry::{Applied, PutItem, PutOptions};
 use crate::state::AppState;
 
 /// Maximum size of the body: a monitor of the maximum size, and the fields around it.
@@ -96,10 +97,11 @@ impl Batch<'_> {
         monitors: Vec<ApplyItem>,
         prune: Vec<MonitorId>,
     ) -> Result<(), Box<ApplyFailure>> {
-        for item in monitors {
-            let id = item.name.clone();
-            let result = self.put(item).await;
-            result.map_err(|problem| self.fail(PUT, id, &problem))?;
+        let names = Vec::from_iter(monitors.iter().map(|item| item.name.clone()));
+        if let Err(problem) = self.put(monitors).await
+            && let Some(id) = names.into_iter().nth(self.outcome.monitors.len())
+        {
+            return Err(self.fail(PUT, id, &problem));
         }
         let (registry, options) = (&self.state.monitors.registry, self.options);
         let source = options.source.unwrap_or_default();
@@ -116,34 +118,53 @@ impl Batch<'_> {
         Ok(())
     }
 
-    async fn put(&mut self, item: ApplyItem) -> Result<(), Problem> {
-        let (state, spec) = (self.state, parse_spec(item.spec)?);
-        check_twin(state, self.caller, &item.name, &spec).await?;
-        let options = PutOptions {
-            if_generation: item.if_generation,
-            ..self.options
-        };
-        let applied = state
+    /// Applies the monitors up to the first that fails, and adds them to the outcome.
+    async fn put(&mut self, monitors: Vec<ApplyItem>) -> Result<(), Problem> {
+        let (state, options) = (self.state, self.options);
+        let (mut items, mut applied) = (Vec::new(), Vec::new());
+        let parsed = self.parse(monitors, &mut items).await;
+        let stored = state
             .monitors
             .registry
-            .put(item.name, spec, options)
-            .await?;
-        let id = applied.monitor.id.clone();
-        match applied.change {
-            PutChange::Created => self.record(PUT, &id, StatusCode::CREATED.as_u16()),
-            PutChange::Changed => self.record(PUT, &id, StatusCode::OK.as_u16()),
-            PutChange::Unchanged => {}
+            .put_all(items, options, &mut applied)
+            .await;
+        let monitors = Vec::from_iter(applied.iter().map(|it| (&it.monitor, &it.options)));
+        let findings = loads_and_warnings(state, &monitors, options.dry_run).await?;
+        for (applied, (load, mut warnings)) in applied.into_iter().zip(findings) {
+            warnings.extend(ownership_warnings(&applied, options.source));
+            let id = applied.monitor.id;
+            match applied.change {
+                PutChange::Created => self.record(PUT, &id, StatusCode::CREATED.as_u16()),
+                PutChange::Changed => self.record(PUT, &id, StatusCode::OK.as_u16()),
+                PutChange::Unchanged => {}
+            }
+            self.outcome.monitors.push(AppliedMonitor {
+                id,
+                result: applied.change.into(),
+                changes: applied.fields,
+                load,
+                warnings: convert::field_errors(warnings),
+            });
         }
-        let (load, mut warnings) =
-            load_and_warnings(state, &applied.monitor, &applied.options, options.dry_run).await?;
-        warnings.extend(ownership_warnings(&applied, options.source));
-        self.outcome.monitors.push(AppliedMonitor {
-            id,
-            result: applied.change.into(),
-            changes: applied.fields,
-            load,
-            warnings: convert::field_errors(warnings),
-        });
+        stored?;
+        parsed
+    }
+
+    /// Adds the monitors to `items`, up to the first that is malformed or forbidden.
+    async fn parse(
+        &self,
+        monitors: Vec<ApplyItem>,
+        items: &mut Vec<PutItem>,
+    ) -> Result<(), Problem> {
+        for item in monitors {
+            let spec = parse_spec(item.spec)?;
+            check_twin(self.state, self.caller, &item.name, &spec).await?;
+            items.push(PutItem {
+                id: item.name,
+                spec,
+                if_generation: item.if_generation,
+            });
+        }
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! Handlers that list, register, pause and delete monitors.
 
 use api_types::Lenient;
-use api_types::monitors::{self as wire, Load, ManagedBy, MonitorList, MonitorRequest, PutChange};
+use api_types::monitors::{self as wire, ManagedBy, MonitorList, MonitorRequest, PutChange};
 use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -14,7 +14,7 @@ use super::keys::Caller;
 use super::listing::Listing;
 use super::problem::{Id, Json, Problem, parse_spec};
 use super::query::Query;
-use super::warnings::{preview, warnings};
+use super::warnings::loads_and_warnings;
 use super::{Shared, convert};
 use crate::access::audit::{Target, Unchanged};
 use crate::base::monitor_options;
@@ -240,28 +240,6 @@ async fn upsert(
     Ok(response)
 }
 
-/// Returns a monitor's load and warnings, or those that it would have after a dry run.
-pub(super) async fn load_and_warnings(
-    state: &AppState,
-    monitor: &Monitor,
-    options: &MonitorOptions,
-    dry_run: bool,
-) -> Result<(Option<Load>, Vec<FieldError>), Problem> {
-    let budgets = &state.scheduling.budgets;
-    let definition = || MonitorDefinition::from_parts(monitor.spec.clone(), options.clone());
-    if monitor.spec.is_paused() {
-        let load = budgets.preview(&monitor.id, &definition(), 0);
-        return Ok((Some(load), Vec::new()));
-    }
-    if !dry_run {
-        return Ok((budgets.load(&monitor.id), warnings(state, monitor).await));
-    }
-    let agents = state.scheduling.assigner.preview(monitor).await?;
-    let load = budgets.preview(&monitor.id, &definition(), agents.len());
-    let warnings = preview(state, monitor, agents);
-    Ok((Some(load), warnings))
-}
-
 async fn monitor_response(
     state: &AppState,
     status: StatusCode,
@@ -272,7 +250,10 @@ async fn monitor_response(
     let tag = HeaderValue::from_str(&format!("\"{}\"", monitor.generation));
     let managed_by = registry::managed_by(&state.store, &monitor.id).await?;
     let source = Ownership::read(&state.store, &monitor.id).await?.source;
-    let (load, warnings) = load_and_warnings(state, &monitor, &options, dry_run.is_some()).await?;
+    let (load, warnings) = loads_and_warnings(state, &[(&monitor, &options)], dry_run.is_some())
+        .await?
+        .pop()
+        .unwrap_or_default();
     let body = wire::Monitor {
         load,
         warnings: convert::field_errors(warnings),

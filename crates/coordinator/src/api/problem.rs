@@ -108,7 +108,7 @@ impl From<RegistryError> for Problem {
         match error {
             RegistryError::Fields(errors) => Self::fields(errors),
             RegistryError::InFile(_) => Self::new(StatusCode::CONFLICT, "in-file", detail),
-            RegistryError::Full => {
+            RegistryError::Full(_) => {
                 let status = StatusCode::INSUFFICIENT_STORAGE;
                 Self::new(status, "too-many-monitors", detail)
             }

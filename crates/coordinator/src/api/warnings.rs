@@ -1,8 +1,10 @@
 //! Collects the warnings about a monitor that the current agents cannot watch as it specifies, or
 //! that no route covers.
 
+use api_types::monitors::Load;
 use model::monitor::FieldError;
-use model::{Monitor, Reason};
+use model::{Monitor, MonitorDefinition, MonitorOptions, Reason};
+use store::StoreError;
 use verdict::{Panel, Witness};
 
 use crate::identity::roster::Location;
@@ -10,19 +12,54 @@ use crate::monitors::warnings::agents::{self, Watcher};
 use crate::monitors::warnings::{for_spec, selection, unwatched};
 use crate::resources::warnings::for_monitor;
 use crate::state::AppState;
-use crate::status::detail::MonitorDetail;
+use crate::status::detail::{DetailRequest, MonitorDetail};
 
-/// Returns the warnings for a registered monitor, based on the agents assigned to it.
-pub(super) async fn warnings(state: &AppState, monitor: &Monitor) -> Vec<FieldError> {
-    if let Ok(Some(detail)) = state.monitors.status.detail(&monitor.id, None).await {
-        return from_detail(state, monitor, &detail);
-    }
-    // The caller may have stored a change already, so an unavailable replica must not fail it.
-    let witnesses = state.scheduling.assignments.witnesses(&monitor.id);
-    preview(state, monitor, witnesses)
+/// Returns the load and the warnings of each monitor, or those that it would have after a dry run.
+/// Only a dry run can fail.
+pub(super) async fn loads_and_warnings(
+    state: &AppState,
+    monitors: &[(&Monitor, &MonitorOptions)],
+    dry_run: bool,
+) -> Result<Vec<(Option<Load>, Vec<FieldError>)>, StoreError> {
+    let (assigner, budgets) = (&state.scheduling.assigner, &state.scheduling.budgets);
+    let members = if dry_run {
+        Some(assigner.members().await?)
+    } else {
+        None
+    };
+    let running = monitors
+        .iter()
+        .filter(|(it, _)| !dry_run && !it.spec.is_paused());
+    let requests = Vec::from_iter(running.map(|(it, _)| DetailRequest {
+        monitor: it.id.clone(),
+        twin: None,
+        with_failures: false,
+        is_brief: false,
+    }));
+    let mut details = state.monitors.status.details(&requests).await.into_iter();
+    let examined = monitors.iter().map(|&(monitor, options)| {
+        let load_with = |agents| {
+            let definition = MonitorDefinition::from_parts(monitor.spec.clone(), options.clone());
+            Some(budgets.preview(&monitor.id, &definition, agents))
+        };
+        if monitor.spec.is_paused() {
+            return (load_with(0), Vec::new());
+        }
+        if let Some(members) = &members {
+            let agents = assigner.preview(monitor, members);
+            return (load_with(agents.len()), preview(state, monitor, agents));
+        }
+        // The caller may have stored a change already, so an unavailable replica must not fail it.
+        let warnings = match details.next().and_then(Result::ok).flatten() {
+            Some(detail) => from_detail(state, monitor, &detail),
+            None => preview(state, monitor, assigner.assignments.witnesses(&monitor.id)),
+        };
+        (budgets.load(&monitor.id), warnings)
+    });
+    Ok(examined.collect())
 }
 
-/// Like [`warnings`], for a caller that has the monitor's detail.
+/// Returns the warnings for a registered monitor, based on the agents assigned to it.
 pub(super) fn from_detail(
     state: &AppState,
     monitor: &Monitor,
@@ -43,11 +80,7 @@ pub(super) fn from_detail(
 }
 
 /// Returns the warnings for a monitor that would be assigned `witnesses`, for a dry run.
-pub(super) fn preview(
-    state: &AppState,
-    monitor: &Monitor,
-    witnesses: Vec<Witness>,
-) -> Vec<FieldError> {
+fn preview(state: &AppState, monitor: &Monitor, witnesses: Vec<Witness>) -> Vec<FieldError> {
     let watchers = watchers(state, &witnesses);
     collect(state, monitor, witnesses, &watchers)
 }

@@ -47,14 +47,22 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Features> {
     })
 }
 
-/// Adds the services' consumers of the transition feed to `consumers`.
-pub(super) fn add_consumers(state: &AppState, consumers: FeedConsumers) -> FeedConsumers {
+/// Starts `consumers` and the tasks between a stored transition and its notification. They read
+/// single monitors from the store, so they can run before all are loaded.
+pub(super) async fn start_paging(
+    state: &AppState,
+    consumers: FeedConsumers,
+    tasks: &mut TaskGroup,
+) -> anyhow::Result<()> {
     incidents::add_consumer(state, consumers)
+        .start(&state.store, tasks)
+        .await?;
+    notifications::spawn(state, tasks);
+    Ok(())
 }
 
-/// Starts the background tasks of the services. They can be aborted at any await point.
+/// Starts the other background tasks of the services. They can be aborted at any await point.
 pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
-    notifications::spawn(state, tasks);
     deploys::spawn(state, tasks);
     slos::spawn(state, tasks);
     incidents::spawn(state, tasks);

@@ -4,6 +4,7 @@
 //! while the replica holds its leases. After a term, the replica rebuilds its state from the
 //! database, as it does after a restart.
 
+mod endpoints;
 mod leader;
 mod leases;
 mod routing;
@@ -25,6 +26,7 @@ use super::builder::{Coordinator, Settings};
 use super::config::Config;
 use super::listeners::{self, Bound, Listeners};
 use crate::base::clock::unix_ms;
+use crate::base::limits::MAX_CLUSTER_MONITORS;
 use crate::base::tasks::{Supervisor, TaskGroup};
 use crate::cluster::peers::{Inbound, Peers, Purpose};
 use crate::cluster::tls::ReplicaTls;
@@ -203,6 +205,7 @@ async fn run_terms(process: &Arc<Process>, mut store: PostgresStore) -> anyhow::
 async fn connect(config: &Config, cluster: &Cluster) -> Result<PostgresStore, OpenError> {
     let mut options = store_postgres::Options::default();
     options.migrate = cluster.migrate;
+    options.feed_capacity = MAX_CLUSTER_MONITORS;
     (options.next_key_file).clone_from(&cluster.next_secrets_key_file);
     let key_file = config.secrets_key_file.clone().unwrap_or_default();
     PostgresStore::connect(&cluster.database, &key_file, options).await

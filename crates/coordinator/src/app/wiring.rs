@@ -15,6 +15,7 @@ use super::features::{self, Parts};
 use crate::access::audit::AuditLog;
 use crate::access::callers::Access;
 use crate::access::keys::{self, ApiKeys};
+use crate::base::limits::{MAX_CLUSTER_MONITORS, MAX_MONITORS};
 use crate::base::log_cap::AgentLogCaps;
 use crate::base::sync::{ChangeSignal, WriteLock};
 use crate::control::ca_rotation::CaRotation;
@@ -32,8 +33,8 @@ use crate::identity::ca::CaManager;
 use crate::metrics::ControlPlane;
 use crate::monitors::contracts::Approvals;
 use crate::monitors::directory::{DirectorySync, MonitorDirectory};
-use crate::monitors::maintenance::{Maintenance, MaintenanceSchedule};
-use crate::monitors::registry::{self, Registry};
+use crate::monitors::maintenance::Maintenance;
+use crate::monitors::registry::Registry;
 use crate::replica::owners::Owners;
 use crate::resources::Resources;
 use crate::scheduling::assignment::{Assigner, Assignments};
@@ -60,14 +61,16 @@ pub(super) struct Inputs<'a> {
     pub(super) shutdown: CancellationToken,
 }
 
-/// Builds the control plane, and loads the stored monitors, resources and incidents.
+/// Builds the control plane, and loads everything but the monitors.
 pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
     let (config, data, grpc, ca) = (inputs.config, inputs.data, inputs.grpc, inputs.ca.clone());
     let wiring = Wiring::new(inputs);
     let scheduling = wiring.scheduling();
     let resources = Resources::open(&wiring.store, config.monitors_dir.is_some()).await;
     let resources = Arc::new(resources.context("reading the channels, routes, SLOs and pages")?);
-    let monitors = wiring.monitors(&scheduling, &resources).await?;
+    let monitors = wiring.monitors(&scheduling, &resources);
+    let prepared = scheduling.assigner.restore_agents().await;
+    prepared.context("reading the agents and the options of monitors")?;
     let clients = wiring.clients().await?;
     let diagnostics = wiring.diagnostics();
     let agents = wiring.agents(ca, &clients, &scheduling, &diagnostics);
@@ -187,20 +190,12 @@ impl<'a> Wiring<'a> {
         }
     }
 
-    /// Creates the monitor services, and loads the stored monitors into them.
-    async fn monitors(
-        &self,
-        scheduling: &Scheduling,
-        resources: &Arc<Resources>,
-    ) -> anyhow::Result<Monitors> {
+    /// Creates the monitor services.
+    fn monitors(&self, scheduling: &Scheduling, resources: &Arc<Resources>) -> Monitors {
         let credentials = Arc::new(Credentials::default());
-        let schedule = MaintenanceSchedule::default();
-        registry::load(&self.store, &scheduling.placement, &credentials, &schedule)
-            .await
-            .context("reading the monitors")?;
         let maintenance = Arc::new(Maintenance {
             store: self.store.clone(),
-            schedule: Arc::new(schedule),
+            schedule: Arc::default(),
             assignments: self.assignments.clone(),
             placement: scheduling.placement.clone(),
             writes: self.writes.clone(),
@@ -212,6 +207,11 @@ impl<'a> Wiring<'a> {
             assigner: scheduling.assigner.clone(),
             writes: self.writes.clone(),
             has_directory: self.config.monitors_dir.is_some(),
+            max_monitors: if self.owners.is_some() {
+                MAX_CLUSTER_MONITORS
+            } else {
+                MAX_MONITORS
+            },
         });
         let approvals: Arc<dyn Approvals> = match &self.owners {
             Some(owners) => owners.clone(),
@@ -231,7 +231,7 @@ impl<'a> Wiring<'a> {
                 resources: resources.clone(),
             })
         });
-        Ok(Monitors {
+        Monitors {
             status: self.status.clone(),
             states: self.states.clone(),
             registry,
@@ -241,7 +241,7 @@ impl<'a> Wiring<'a> {
             approvals,
             credentials,
             auth_checks,
-        })
+        }
     }
 
     /// Opens the audit log, loads the admin key and creates the API's access control.

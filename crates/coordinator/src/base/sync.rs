@@ -38,6 +38,25 @@ impl ChangeSignal {
     }
 }
 
+/// A gate that opens once and then stays open.
+#[derive(Debug, Default)]
+pub(crate) struct Latch(tokio::sync::SetOnce<()>);
+
+impl Latch {
+    pub(crate) fn open(&self) {
+        let _ = self.0.set(());
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.0.initialized()
+    }
+
+    /// Waits until the latch is open. It is safe to cancel.
+    pub(crate) async fn wait(&self) {
+        self.0.wait().await;
+    }
+}
+
 /// Returns the result of `copy` for every entry of the map that `select` returns, in key order.
 ///
 /// The lock is released after each small batch, so that a large map does not block writers. Two

@@ -134,6 +134,18 @@ impl<T: DeserializeOwned> Table<T> {
         Ok(None)
     }
 
+    /// Returns [`Self::get`] for each of `ids`, in order, with one store call.
+    pub(crate) async fn get_all(
+        self,
+        store: &DynStore,
+        ids: &[String],
+    ) -> Result<Vec<Option<T>>, StoreError> {
+        let values = store.read_entries(self.collection, ids).await?;
+        let rows = ids.iter().zip(values);
+        rows.map(|(id, value)| value.map_or(Ok(None), |it| self.decode(id, &it)))
+            .collect()
+    }
+
     /// Returns a row, or `None` if it does not exist.
     pub(crate) async fn get(self, store: &DynStore, id: &str) -> Result<Option<T>, StoreError> {
         let stored = store.read_entry(self.collection, id).await?;

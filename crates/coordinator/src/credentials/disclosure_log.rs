@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use crate::base::clock::unix_ms;
+use crate::base::limits::MAX_CLUSTER_MONITORS;
 use crate::base::table::{OnCorrupt, Table};
 use crate::scheduling::planner::WithheldMonitors;
 
@@ -21,9 +22,9 @@ const BY_AGENT: Table<Monitors> = Table::builtin(Kind::SecretsSent, OnCorrupt::F
 const EVICTION_BATCH: usize = 1000;
 /// Resolution of `last_ms`. It avoids a write every time an agent reconnects or gets a new token.
 const RESOLUTION_MS: u64 = 3600 * 1000;
-/// Maximum number of monitors recorded per agent, which is twice the limit of a coordinator. The
+/// Maximum number of monitors recorded per agent, which is twice the limit of a cluster. The
 /// least recently sent are evicted.
-const MAX_MONITORS: usize = 200_000;
+const MAX_MONITORS: usize = 2 * MAX_CLUSTER_MONITORS;
 /// Maximum number of write attempts when another stream of the same agent writes concurrently.
 const MAX_WRITE_ATTEMPTS: usize = 8;
 

@@ -85,27 +85,25 @@ impl ScheduleService for Schedule {
                 hello.peer_port,
                 now.into_std(),
             );
-            let sent = SentSchedule::new(
-                &state.scheduling.assigner,
-                &state.monitors.credentials,
-                &identity.agent,
-                hello::unsupported_fields(&hello),
-            );
+            let served = async {
+                let (mut inbound, mut commands) = (inbound, commands);
+                relay_until_loaded(&state, &mut inbound, &mut commands, &sender).await?;
+                let sent = SentSchedule::new(
+                    &state.scheduling.assigner,
+                    &state.monitors.credentials,
+                    &identity.agent,
+                    hello::unsupported_fields(&hello),
+                );
+                run_stream(
+                    &state, sent, &identity, &boot_id, inbound, commands, &sender,
+                )
+                .await
+            };
             let result = tokio::select! {
-                result = run_stream(&state, sent, &identity, &boot_id, inbound, commands, &sender) => result,
+                result = served => result,
                 status = wait_until_unauthorized(&state, &certificate) => Err(status),
             };
-            state.agents.commands.close(&identity.agent, stream);
-            state
-                .diagnostics
-                .on_demand
-                .stream_closed(&identity.agent, stream);
-            state
-                .diagnostics
-                .traceroutes
-                .stream_closed(&identity.agent, stream);
-            let now = Instant::now().into_std();
-            state.agents.peering.stream_closed(&identity.agent, now);
+            close_stream(&state, &identity.agent, stream);
             if let Err(status) = result {
                 capped!(warn, state.agents.log_caps, identity.agent, "watch stream failed", %status);
                 // Report the reason to the agent, if it is still reading.
@@ -114,6 +112,41 @@ impl ScheduleService for Schedule {
             drop(presence);
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+    }
+}
+
+fn close_stream(state: &AppState, agent: &str, stream: u64) {
+    state.agents.commands.close(agent, stream);
+    state.diagnostics.on_demand.stream_closed(agent, stream);
+    state.diagnostics.traceroutes.stream_closed(agent, stream);
+    let now = Instant::now().into_std();
+    state.agents.peering.stream_closed(agent, now);
+}
+
+/// The command queue closes when a newer stream of the same agent replaces this one.
+fn superseded() -> Status {
+    Status::aborted("a newer stream of this agent has taken over")
+}
+
+/// Sends only commands while a new leader loads the monitors. The agent keeps its schedule, uploads
+/// results and confirms failures. A snapshot would remove the monitors that are not loaded yet.
+async fn relay_until_loaded(
+    state: &AppState,
+    inbound: &mut Streaming<v1::WatchRequest>,
+    commands: &mut mpsc::Receiver<v1::watch_response::Message>,
+    sender: &EncryptingSender,
+) -> Result<(), Status> {
+    loop {
+        tokio::select! {
+            biased;
+            () = state.scheduling.assignments.loaded.wait() => return Ok(()),
+            () = state.shutdown.cancelled() => return Err(Status::unavailable("shutting down")),
+            command = commands.recv() => sender.send(command.ok_or_else(superseded)?).await?,
+            // Every message of the agent concerns a loaded monitor.
+            message = inbound.message() => {
+                message?.ok_or_else(|| Status::cancelled("the agent closed the stream"))?;
+            }
+        }
     }
 }
 
@@ -147,8 +180,6 @@ async fn run_stream(
                 return sender.send(v1::watch_response::Message::GoAway(go_away)).await;
             }
             command = commands.recv() => {
-                // The queue closes when a newer stream of the same agent replaces this one.
-                let superseded = || Status::aborted("a newer stream of this agent has taken over");
                 sender.send(command.ok_or_else(superseded)?).await?;
             }
             Ok(()) = endpoints.changed() => send_endpoints(&mut endpoints, sender).await?,

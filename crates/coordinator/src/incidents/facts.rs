@@ -51,6 +51,10 @@ impl Facts<StoreError> for Incidents {
         let Some(monitor) = self.monitor(name).await? else {
             return Ok(None);
         };
+        if !self.sources.assignments.loaded.is_open() {
+            // An expired credential must not look like a lockout.
+            self.sources.credentials.set(&monitor);
+        }
         let deploys = &self.sources.deploys;
         let mut access = deploys.access(&monitor, transition, known).await?;
         access.pages_on_refusal = self.sources.assignments.options.get(name).page_on_refusal;

@@ -24,6 +24,10 @@ impl BatchConsumer for Consumer {
         cursor: Transaction,
     ) -> Result<CommitOutcome, StoreError> {
         let service = &self.0;
+        if has_gap {
+            // Closing a gap takes the list of all monitors.
+            service.sources.assignments.loaded.wait().await;
+        }
         let mut edit = service.edit().await?;
         if has_gap {
             service.synchronise(&mut edit).await?;

@@ -49,17 +49,22 @@ pub(super) async fn deletion(store: &DynStore, id: &MonitorId) -> Result<Transac
     Ok(transaction)
 }
 
-/// Returns a transaction that deletes the contract of an earlier monitor with this name, which
-/// another replica may have stored after the deletion. It is usually empty.
-pub(super) async fn clear_contract(
+/// Returns a transaction that deletes the contracts of earlier monitors with these names, which
+/// another replica may have stored after their deletion. It is usually empty.
+pub(super) async fn clear_contracts(
     store: &DynStore,
-    id: &MonitorId,
+    names: &[String],
 ) -> Result<Transaction, StoreError> {
     let mut transaction = Transaction::new();
-    if store.entry(Kind::Contract, id.as_str()).await?.is_some() {
-        transaction = transaction.delete(Kind::Contract, id.as_str());
-        for entry in ids(store, Kind::Surface.into(), &format!("{id} "), |_| true).await? {
-            transaction = transaction.delete(Kind::Surface, entry);
+    for (name, contract) in names
+        .iter()
+        .zip(store.read_entries(Kind::Contract.into(), names).await?)
+    {
+        if contract.is_some() {
+            transaction = transaction.delete(Kind::Contract, name);
+            for entry in ids(store, Kind::Surface.into(), &format!("{name} "), |_| true).await? {
+                transaction = transaction.delete(Kind::Surface, entry);
+            }
         }
     }
     Ok(transaction)

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use api_types::monitors::ManagedBy;
 use model::{Monitor, MonitorId, MonitorOptions};
 use serde::{Deserialize, Serialize};
-use store::{Collection, DynStore, Kind, Store as _, StoreError, Transaction};
+use store::{Collection, DynStore, Kind, Store as _, StoreError};
 
 use crate::base::monitor_options::OPTIONS;
 use crate::base::table::{Entries, OnCorrupt, Table};
@@ -27,20 +27,6 @@ pub(crate) struct Ownership {
 impl Ownership {
     pub(crate) async fn read(store: &DynStore, id: &MonitorId) -> Result<Self, StoreError> {
         Ok(OWNERSHIP.get(store, id.as_str()).await?.unwrap_or_default())
-    }
-
-    /// Adds the record to `entries`, unless the stored one is equal.
-    pub(super) async fn stage(
-        &self,
-        store: &DynStore,
-        id: &MonitorId,
-        entries: Transaction,
-    ) -> Result<Transaction, StoreError> {
-        if Self::read(store, id).await? == *self {
-            return Ok(entries);
-        }
-        let row = (*self != Self::default()).then_some(self);
-        OWNERSHIP.write(entries, id.as_str(), row)
     }
 }
 

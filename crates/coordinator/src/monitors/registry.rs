@@ -1,29 +1,28 @@
 //! The registry of monitors. A monitor is managed either through the API or by a file in the
 //! monitors directory, and all changes from both sources go through this module.
 
+mod batch;
 mod changes;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api_types::monitors::ManagedBy;
 use model::monitor::FieldError;
 use model::{Monitor, MonitorDefinition, MonitorId};
-use store::{DynStore, Kind, MonitorWrite, Put, Store as _, StoreError, Transaction};
+use store::{DynStore, Kind, MonitorWrite, Store as _, StoreError};
 
-use crate::base::monitor_options::{self, OPTIONS};
+use crate::base::limits::MAX_CLUSTER_MONITORS;
 use crate::base::sync::WriteLock;
 use crate::credentials::{self, Credentials};
-use crate::monitors::maintenance::{Maintenance, MaintenanceSchedule};
+use crate::monitors::maintenance::Maintenance;
 use crate::monitors::ownership::Ownership;
 use crate::monitors::{contracts, entries, warnings};
-use crate::scheduling::assignment::{Assigner, BATCH_SIZE, PAGE_SIZE, next_position};
-use crate::scheduling::placement::{Placement, Update};
+use crate::scheduling::assignment::{Assigner, BATCH_SIZE, PAGE_SIZE};
+use batch::{Stored, Write};
 
-pub(crate) use changes::{Applied, PutOptions};
+pub(crate) use changes::{Applied, PutItem, PutOptions};
 
-/// Maximum number of monitors per coordinator, which bounds its memory use.
-pub(crate) const MAX_MONITORS: usize = 100_000;
 /// The stored value that marks a monitor as managed by a file.
 const FILE_MARKER: &[u8] = b"file";
 
@@ -40,8 +39,8 @@ pub(crate) enum RegistryError {
     )]
     InFile(MonitorId),
     /// The maximum number of monitors has been reached.
-    #[error("this coordinator has reached its limit of {MAX_MONITORS} monitors; delete some first")]
-    Full,
+    #[error("another monitor would exceed {}", describe_limit(*.0))]
+    Full(usize),
     /// The monitor does not exist.
     #[error("There is no monitor named \"{0}\".")]
     Unknown(MonitorId),
@@ -71,29 +70,6 @@ pub(crate) async fn file_managed(store: &DynStore) -> Result<BTreeSet<String>, S
     Ok(marks.into_iter().map(|(id, _)| id).collect())
 }
 
-/// Passes every stored monitor to the components that hold a part of its spec, at startup.
-pub(crate) async fn load(
-    store: &DynStore,
-    placement: &Placement,
-    credentials: &Credentials,
-    maintenance: &MaintenanceSchedule,
-) -> Result<(), StoreError> {
-    let mut after = None;
-    loop {
-        let page = store.monitors_page(after.as_ref(), PAGE_SIZE).await?;
-        after = next_position(&page);
-        for monitor in page {
-            credentials.set(&monitor);
-            maintenance.set(&monitor);
-            placement.send(Update::Spec(Box::new(monitor)));
-        }
-        if after.is_none() {
-            return Ok(());
-        }
-        tokio::task::yield_now().await;
-    }
-}
-
 /// Creates, changes and deletes monitors, together with all state that belongs to them.
 #[derive(Debug)]
 pub(crate) struct Registry {
@@ -104,6 +80,7 @@ pub(crate) struct Registry {
     pub(crate) writes: WriteLock,
     /// Whether a monitors directory is configured.
     pub(crate) has_directory: bool,
+    pub(crate) max_monitors: usize,
 }
 
 impl Registry {
@@ -154,20 +131,17 @@ impl Registry {
             .filter(|name| !names.contains(name.as_str()))
             .filter_map(|name| name.parse().ok())
             .collect();
-        if (self.assigner.assignments.len() + new).saturating_sub(obsolete.len()) > MAX_MONITORS {
-            return Err(SyncError::Full);
+        if (self.assigner.assignments.len() + new).saturating_sub(obsolete.len())
+            > self.max_monitors
+        {
+            return Err(SyncError::Full(self.max_monitors));
         }
         let mut summary = SyncSummary::default();
         for id in &obsolete {
             summary.removed += usize::from(self.delete(id).await?);
         }
         for batch in self.outdated(wanted).await?.chunks(BATCH_SIZE) {
-            let mut changed = Vec::new();
-            let stored = self
-                .store_files(batch, &marked, &mut changed, &mut summary)
-                .await;
-            // The monitors that were stored before an error must be scheduled too.
-            stored.and(self.assigner.assign(&changed).await)?;
+            self.store_files(batch, &mut summary).await?;
         }
         Ok(summary)
     }
@@ -177,53 +151,40 @@ impl Registry {
         &self,
         wanted: &'a [(MonitorId, MonitorDefinition)],
     ) -> Result<Vec<&'a (MonitorId, MonitorDefinition)>, StoreError> {
-        let mut outdated: BTreeMap<_, _> = wanted.iter().map(|(id, spec)| (id, spec)).collect();
-        let mut after = None;
-        loop {
-            let page = self.store.monitors_page(after.as_ref(), PAGE_SIZE).await?;
-            for monitor in page.iter().filter(|it| self.is_applied(it)) {
-                let (id, options) = (&monitor.id, &self.assigner.assignments.options);
-                if outdated
-                    .get(id)
-                    .is_some_and(|wanted| normalised(wanted) == options.definition(monitor))
-                {
-                    outdated.remove(id);
+        let (mut outdated, options) = (Vec::new(), &self.assigner.assignments.options);
+        for page in wanted.chunks(PAGE_SIZE) {
+            let ids = Vec::from_iter(page.iter().map(|(id, _)| id.clone()));
+            for (entry, stored) in page.iter().zip(self.store.read_monitors(&ids).await?) {
+                let applied = stored.filter(|it| self.is_applied(it));
+                if applied.is_none_or(|it| options.definition(&it) != normalised(&entry.1)) {
+                    outdated.push(entry);
                 }
-            }
-            after = next_position(&page);
-            if after.is_none() {
-                return Ok(wanted
-                    .iter()
-                    .filter(|(id, _)| outdated.contains_key(id))
-                    .collect());
             }
             tokio::task::yield_now().await;
         }
+        Ok(outdated)
     }
 
-    /// Stores monitors from files, and adds those that changed to `changed`.
+    /// Stores and schedules monitors from files.
     async fn store_files(
         &self,
         monitors: &[&(MonitorId, MonitorDefinition)],
-        marked: &BTreeSet<String>,
-        changed: &mut Vec<Monitor>,
         summary: &mut SyncSummary,
     ) -> Result<(), StoreError> {
-        for (id, spec) in monitors {
-            let mut entries = Transaction::new();
-            if !marked.contains(id.as_str()) {
-                entries = entries::clear_contract(&self.store, id).await?;
-                entries = Ownership::default().stage(&self.store, id, entries).await?;
-                entries = entries.put(Kind::Managed, id.as_str(), FILE_MARKER.to_vec());
-            }
-            let put = self.commit(id, normalised(spec), entries).await?;
-            if !self.is_applied(&put.monitor) {
-                summary.created += usize::from(put.created);
-                summary.changed += usize::from(!put.created);
-                changed.push(put.monitor);
-            }
+        let ids = Vec::from_iter(monitors.iter().map(|(id, _)| id.clone()));
+        let mut writes = Vec::new();
+        for ((id, spec), before) in monitors.iter().zip(Stored::read(&self.store, &ids).await?) {
+            summary.created += usize::from(before.monitor.is_none());
+            summary.changed += usize::from(before.monitor.is_some());
+            writes.push(Write {
+                id: id.clone(),
+                before,
+                definition: normalised(spec),
+                ownership: Ownership::default(),
+                is_from_file: true,
+            });
         }
-        Ok(())
+        self.save(writes).await.map(drop)
     }
 
     /// Fails if the API may not change the monitor. The API may change a file-managed monitor only
@@ -236,45 +197,9 @@ impl Registry {
     }
 
     /// Returns whether the in-memory state has this version of a stored monitor. A write that timed
-    /// out may still have been stored, and the store then reports its retry as unchanged.
+    /// out may still have been stored, and its retry then finds nothing to change.
     fn is_applied(&self, monitor: &Monitor) -> bool {
         self.assigner.assignments.is_current(monitor)
-    }
-
-    /// Stores a definition together with `entries`, and updates the in-memory state. The caller then
-    /// assigns the monitor, unless [`Self::is_applied`].
-    async fn commit(
-        &self,
-        id: &MonitorId,
-        definition: MonitorDefinition,
-        mut entries: Transaction,
-    ) -> Result<Put, StoreError> {
-        let (spec, options) = definition.into_parts();
-        let write = if monitor_options::read(&self.store, id).await? == options {
-            MonitorWrite::put(spec)
-        } else {
-            let row = (!options.is_default()).then_some(&options);
-            entries = OPTIONS.write(entries, id.as_str(), row)?;
-            MonitorWrite::put_new_generation(spec)
-        };
-        let put = self
-            .store
-            .commit_monitor(id, write, entries)
-            .await?
-            .stored()?;
-        let (monitor, assigner) = (&put.monitor, &self.assigner);
-        if !self.is_applied(monitor) {
-            if assigner.assignments.options.get(id.as_str()).for_probe() != options.for_probe() {
-                self.credentials.record_access_edit(id);
-            }
-            assigner.assignments.options.set(id, options);
-            assigner
-                .placement
-                .send(Update::Spec(Box::new(monitor.clone())));
-            self.credentials.set(monitor);
-            self.maintenance.schedule.set(monitor);
-        }
-        Ok(put)
     }
 
     /// Deletes a monitor and all its state. Returns whether it existed.
@@ -309,8 +234,8 @@ pub(crate) enum SyncError {
     #[error("monitor {0}: {pointer}: {detail}", pointer = .1.pointer, detail = .1.detail)]
     Invalid(MonitorId, FieldError),
     /// The maximum number of monitors would be exceeded.
-    #[error("these files would exceed the coordinator's limit of {MAX_MONITORS} monitors")]
-    Full,
+    #[error("these files would exceed {}", describe_limit(*.0))]
+    Full(usize),
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -321,6 +246,15 @@ fn normalised(spec: &MonitorDefinition) -> MonitorDefinition {
     let mut spec = spec.clone();
     spec.paused = spec.is_paused().then_some(true);
     spec
+}
+
+fn describe_limit(limit: usize) -> String {
+    let (holder, alternative) = if limit < MAX_CLUSTER_MONITORS {
+        ("coordinator", "move to a cluster")
+    } else {
+        ("cluster", "start another mesh")
+    };
+    format!("this {holder}'s limit of {limit} monitors; delete some first, or {alternative}")
 }
 
 fn describe_conflicts(names: &[MonitorId]) -> String {

@@ -179,11 +179,14 @@ impl LeaderLink {
         let mut shard_changes = self.shards.changes.subscribe();
         let mut changes = self.states.summaries().subscribe();
         let mut serving = self.shards.serving();
-        for number in 0.. {
+        for round in 0.. {
             shard_changes.mark_unchanged();
-            let shards = self.shards.subscribe(number);
-            if !shards.is_empty() {
-                send(sender, &[ToLeader::Subscribe { number, shards }]).await?;
+            // The shards that no replica evaluates come first.
+            for (number, is_served) in [(2 * round, false), (2 * round + 1, true)] {
+                let shards = self.shards.subscribe(number, is_served);
+                if !shards.is_empty() {
+                    send(sender, &[ToLeader::Subscribe { number, shards }]).await?;
+                }
             }
             let before = std::mem::replace(&mut serving, self.shards.serving());
             if serving

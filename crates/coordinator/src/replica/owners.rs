@@ -4,8 +4,8 @@ mod broadcast;
 mod link;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
@@ -50,7 +50,8 @@ struct Route {
 pub(crate) struct Owners {
     pub(crate) summaries: Arc<Summaries>,
     clock: MonotonicClock,
-    started: Instant,
+    /// When the leader had loaded all monitors, and began to accept subscriptions.
+    loaded_at: OnceLock<Instant>,
     routes: Mutex<Vec<Route>>,
     /// The open links, by replica.
     links: Mutex<BTreeMap<String, Arc<Link>>>,
@@ -65,7 +66,7 @@ impl Owners {
         Self {
             summaries: Arc::default(),
             clock,
-            started: Instant::now(),
+            loaded_at: OnceLock::new(),
             routes: Mutex::new((0..LANES).map(|_| Route::default()).collect()),
             links: Mutex::default(),
             agents: Mutex::default(),
@@ -73,11 +74,19 @@ impl Owners {
         }
     }
 
+    /// Starts the time within which every shard must be reported.
+    pub(crate) fn expect_reports(&self) {
+        self.loaded_at.get_or_init(Instant::now);
+    }
+
     /// Returns whether the summaries are fit to be shown: every shard has been reported, or those
     /// that have not are overdue.
     pub(crate) fn is_loaded(&self) -> bool {
         let is_reported = |route: &Route| route.reported.is_some();
-        self.started.elapsed() > STALE_AFTER || self.routes.lock().iter().all(is_reported)
+        self.loaded_at
+            .get()
+            .is_some_and(|at| at.elapsed() > STALE_AFTER)
+            || self.routes.lock().iter().all(is_reported)
     }
 
     /// Returns the number of shards whose monitors no replica is known to be evaluating.
@@ -173,7 +182,9 @@ impl RemoteDetails for Owners {
                 requests.iter().map(|_| Err(Unavailable)).collect();
             loop {
                 self.fetch(requests, &mut results).await;
-                if results.iter().all(Result::is_ok) || Instant::now() > deadline {
+                // No shard has a route while the leader loads, and waiting would delay its pages.
+                let is_late = Instant::now() > deadline || self.loaded_at.get().is_none();
+                if is_late || results.iter().all(Result::is_ok) {
                     return results;
                 }
                 sleep(RETRY_DELAY).await;

@@ -132,6 +132,12 @@ impl Shards {
         self.in_phase(|phase| matches!(phase, Phase::Serving))
     }
 
+    /// Returns whether the replica has shards, and evaluates all of them.
+    pub(super) fn are_served(&self) -> bool {
+        let shards = self.shards.lock();
+        !shards.is_empty() && shards.values().all(|it| matches!(it.phase, Phase::Serving))
+    }
+
     fn in_phase(&self, is_wanted: impl Fn(&Phase) -> bool) -> Vec<u16> {
         let shards = self.shards.lock();
         let wanted = shards.iter().filter(|(_, shard)| is_wanted(&shard.phase));
@@ -160,10 +166,12 @@ impl Shards {
         })
     }
 
-    /// Starts subscription `number` for the shards that have none, and returns them.
-    pub(super) fn subscribe(&self, number: u64) -> Vec<u16> {
+    /// Starts subscription `number` for the served or unserved shards that have none, and returns them.
+    pub(super) fn subscribe(&self, number: u64, is_served: bool) -> Vec<u16> {
         let mut shards = self.shards.lock();
-        let new = shards.iter_mut().filter(|(_, shard)| !shard.is_subscribed);
+        let new = shards.iter_mut().filter(|(_, shard)| {
+            !shard.is_subscribed && matches!(shard.phase, Phase::Serving) == is_served
+        });
         let start = |(id, shard): (&u16, &mut Shard)| {
             (shard.is_subscribed, shard.received) = (true, Some((number, BTreeSet::new())));
             *id

@@ -19,6 +19,7 @@ pub(crate) struct ReplicaStatus {
     view: watch::Receiver<Arc<View>>,
     shutdown: CancellationToken,
     is_isolated: AtomicBool,
+    has_served: AtomicBool,
     data_plane: Mutex<Option<(Arc<Shards>, Arc<Exporter>)>>,
 }
 
@@ -34,6 +35,7 @@ impl ReplicaStatus {
             view,
             shutdown,
             is_isolated: AtomicBool::default(),
+            has_served: AtomicBool::default(),
             data_plane: Mutex::default(),
         }
     }
@@ -80,7 +82,7 @@ impl ReplicaStatus {
                 "storage",
                 "this replica cannot reach the database, but other replicas can",
             ))
-        } else if self.data_plane.lock().is_none() {
+        } else if self.is_starting() {
             Some(("cluster-unavailable", "the replica is starting"))
         } else if self.is_backlog_stalled() {
             Some((
@@ -90,6 +92,17 @@ impl ReplicaStatus {
         } else {
             None
         }
+    }
+
+    /// Returns whether the replica has yet to load its first shards. A rollout that did not wait for
+    /// that could leave no replica that evaluates anything.
+    fn is_starting(&self) -> bool {
+        let Some((shards, _)) = self.data_plane.lock().clone() else {
+            return true;
+        };
+        self.has_served
+            .fetch_or(shards.are_served(), Ordering::Relaxed);
+        !self.has_served.load(Ordering::Relaxed) && self.view.borrow().stale_since_ms.is_none()
     }
 
     /// Returns whether the replica holds its leases, but the database rejects its transitions.

@@ -29,7 +29,7 @@ use crate::status::monitor_states::MonitorStates;
 use batch::Pending;
 
 pub(crate) use members::{Members, Selector};
-pub(crate) use restore::{PAGE_SIZE, next_position};
+pub(crate) use restore::PAGE_SIZE;
 pub(crate) use table::{Assignments, Scheduled, Subscription};
 
 /// Number of monitors that are assigned together, with one store write.
@@ -140,12 +140,11 @@ impl Assigner {
     }
 
     /// Returns the agents that `monitor` would be assigned, without changing anything.
-    pub(crate) async fn preview(&self, monitor: &Monitor) -> Result<Vec<Witness>, StoreError> {
-        let members = self.members().await?;
+    pub(crate) fn preview(&self, monitor: &Monitor, members: &Members) -> Vec<Witness> {
         let current = self.assignments.watchers(&monitor.id).unwrap_or_default();
         let limit = usize::try_from(monitor.spec.max_agents).unwrap_or(usize::MAX);
         let pool = members.pool(&Selector::of(&self.assignments.options.definition(monitor)));
-        Ok(members.witnesses(&pool.assign(monitor.id.as_str(), &current, limit)))
+        members.witnesses(&pool.assign(monitor.id.as_str(), &current, limit))
     }
 
     /// Removes a deleted monitor from the schedules and from the monitor states.

@@ -1,18 +1,18 @@
 //! Runs the control plane on the replica that holds the leader's lease.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use alerting::internal::StoreHealth;
 use anyhow::Context as _;
-use rpc::v1;
+use futures_util::future::OptionFuture;
 use store::{DynStore, Kind, Store as _, StoreError};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::Process;
+use super::endpoints::{endpoint_map, follow_endpoints};
 use super::leases::LeasesError;
 use crate::access::keys::FILE_ID;
 use crate::app::background::{self, ControlTasks};
@@ -21,10 +21,9 @@ use crate::app::data_plane::DataPlane;
 use crate::app::listeners::{self, Incoming, Public};
 use crate::app::store_alarm::{CHECK_INTERVAL, StoreWatch};
 use crate::app::{features, wiring};
-use crate::base::tasks::Supervisor;
+use crate::base::tasks::{Supervisor, TaskGroup};
 use crate::cluster::messages;
 use crate::cluster::peers::{Client, Inbound, Port};
-use crate::cluster::view::View;
 use crate::control::feed::FeedConsumers;
 use crate::identity::tls::Accepted;
 use crate::replica::owners::Owners;
@@ -34,6 +33,9 @@ use crate::state::AppState;
 pub(super) const REQUEST_GRACE: Duration = Duration::from_secs(1);
 /// How long the control plane may take to stop. Its later writes are fenced.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long pages wait for the monitors to load. Only then can a page quote the latest probes.
+const LOAD_GRACE: Duration = Duration::from_secs(1);
+
 const PORTS: [Port; 4] = [Port::Agents, Port::Api, Port::Metrics, Port::Public];
 
 /// What the leader offers to the replicas.
@@ -157,7 +159,7 @@ impl ControlPlane {
     async fn run(self, store: DynStore) -> Result<(), LeasesError> {
         let supervisor = Supervisor::new(self.stop.clone());
         let owners = Arc::new(Owners::new(self.data.states.clock));
-        let loaded = self.stop.run_until_cancelled(self.load(store, &owners));
+        let loaded = self.stop.run_until_cancelled(self.build(store, &owners));
         let Some(Some(loaded)) = self.freeze.run_until_cancelled(loaded).await else {
             self.data.exporter.detach();
             return Ok(());
@@ -168,7 +170,7 @@ impl ControlPlane {
         supervisor.result().map_err(LeasesError::Interrupted)
     }
 
-    async fn load(
+    async fn build(
         &self,
         store: DynStore,
         owners: &Arc<Owners>,
@@ -194,10 +196,11 @@ impl ControlPlane {
             shutdown: self.stop.clone(),
         };
         let state = Arc::new(wiring::build(inputs).await?);
-        crate::app::restore(&state).await?;
+
         Ok((state, config))
     }
 
+    /// Loads the monitors, pages in the meantime, and leads until it is stopped.
     async fn serve(
         &self,
         state: Arc<AppState>,
@@ -208,22 +211,80 @@ impl ControlPlane {
         // The links close only after the servers. A request in progress would otherwise wait in vain
         // for its owner's reply, and delay the handover.
         let _close_links = self.freeze.clone().drop_guard();
-        let mut tasks = supervisor.group();
-        let consumers = features::add_consumers(&state, FeedConsumers::default());
-        let started = consumers.start(&state.store, &mut tasks).await;
-        started.context("starting the feed consumers")?;
-        let mut control_tasks = ControlTasks::start(
-            &state,
-            &self.data,
-            Some(Arc::clone(&owners)),
-            config,
-            supervisor,
-        )?;
-        tasks.spawn(
-            "history-retention",
-            self.data.cleanup(&state.store).run_retention(),
-        );
-        tasks.spawn("owner-reports", Arc::clone(&owners).watch_reports());
+        let (mut tasks, mut servers) = (supervisor.group(), supervisor.group());
+        let mut control_tasks = None;
+        let intake = self
+            .process
+            .evidence
+            .borrow()
+            .as_ref()
+            .map(|it| Arc::clone(&it.intake));
+        let leading = async {
+            let paging = async {
+                let _ =
+                    tokio::time::timeout(LOAD_GRACE, state.scheduling.assignments.loaded.wait())
+                        .await;
+                let started = features::start_paging(&state, FeedConsumers::default(), &mut tasks);
+                started.await.context("starting the feed consumers")?;
+                intake
+                    .iter()
+                    .for_each(|it| it.set_control(Some(state.clone())));
+                self.accept_connections(&state, &owners, &mut tasks, &mut servers);
+                anyhow::Ok(())
+            };
+            let loading = async {
+                crate::app::restore(&state).await?;
+                owners.expect_reports();
+                anyhow::Ok(())
+            };
+            tokio::try_join!(loading, paging)?;
+            control_tasks = Some(ControlTasks::start(
+                &state,
+                &self.data,
+                Some(Arc::clone(&owners)),
+                config,
+                supervisor,
+            )?);
+            tasks.spawn(
+                "history-retention",
+                self.data.cleanup(&state.store).run_retention(),
+            );
+            tasks.spawn("owner-reports", Arc::clone(&owners).watch_reports());
+            tracing::info!(
+                monitors = owners.summaries.len(),
+                "this replica is the leader"
+            );
+            std::future::pending::<anyhow::Result<()>>().await
+        };
+        let leading = self.freeze.run_until_cancelled(Box::pin(leading));
+        let result = self.stop.run_until_cancelled(leading).await.flatten();
+
+        intake.iter().for_each(|it| it.set_control(None));
+        self.data.exporter.detach();
+        tasks.abort().await;
+        if let Some(control_tasks) = control_tasks
+            .as_mut()
+            .filter(|_| self.freeze.is_cancelled())
+        {
+            control_tasks.abort().await;
+            owners.summaries.mark_stale(|_| true);
+            self.stop.cancelled().await;
+        }
+        self.stop.cancel();
+        self.process.leader.send_replace(None);
+        let stopped = OptionFuture::from(control_tasks.map(ControlTasks::stop));
+        tokio::join!(listeners::finish(servers, REQUEST_GRACE), stopped);
+        result.unwrap_or(Ok(()))
+    }
+
+    /// Starts the servers, and offers them to the replicas.
+    fn accept_connections(
+        &self,
+        state: &Arc<AppState>,
+        owners: &Arc<Owners>,
+        tasks: &mut TaskGroup,
+        servers: &mut TaskGroup,
+    ) {
         let endpoints = state.agents.endpoints.clone();
         endpoints.send_replace(endpoint_map(&self.process.view.borrow()));
         tasks.spawn(
@@ -231,44 +292,19 @@ impl ControlPlane {
             follow_endpoints(self.process.view.subscribe(), endpoints),
         );
         let (ports, incoming) = self.ports();
-        let mut servers = supervisor.group();
-        background::spawn_access_flush(&state, &mut servers);
-        listeners::spawn_servers(&state, incoming, config.open_metrics, &mut servers);
-        let intake = self
-            .process
-            .evidence
-            .borrow()
-            .as_ref()
-            .map(|it| Arc::clone(&it.intake));
-        intake
-            .iter()
-            .for_each(|it| it.set_control(Some(state.clone())));
+        background::spawn_access_flush(state, servers);
+        listeners::spawn_servers(state, incoming, self.process.config.open_metrics, servers);
         self.process.leader.send_replace(Some(Arc::new(Services {
-            state: Arc::clone(&state),
-            owners: Arc::clone(&owners),
+            state: Arc::clone(state),
+            owners: Arc::clone(owners),
             ports,
             freeze: self.freeze.clone(),
         })));
-        tracing::info!(
-            monitors = owners.summaries.len(),
-            "this replica is the leader"
-        );
-
-        self.stop.run_until_cancelled(self.freeze.cancelled()).await;
-        intake.iter().for_each(|it| it.set_control(None));
-        self.data.exporter.detach();
-        tasks.abort().await;
-        if self.freeze.is_cancelled() {
-            control_tasks.abort().await;
-            owners.summaries.mark_stale(|_| true);
-            self.stop.cancelled().await;
+        if !state.scheduling.assignments.loaded.is_open() {
+            tracing::info!(
+                "this replica is paging as the new leader; the API waits until it has loaded all monitors"
+            );
         }
-        self.process.leader.send_replace(None);
-        tokio::join!(
-            listeners::finish(servers, REQUEST_GRACE),
-            control_tasks.stop()
-        );
-        Ok(())
     }
 
     /// Creates the queues through which the servers receive forwarded connections.
@@ -335,34 +371,5 @@ fn classify(error: anyhow::Error) -> LeasesError {
         LeasesError::Interrupted(error)
     } else {
         LeasesError::Fatal(error)
-    }
-}
-
-/// Keeps the addresses that agents fail over to in line with the members.
-async fn follow_endpoints(
-    mut view: watch::Receiver<Arc<View>>,
-    endpoints: watch::Sender<v1::EndpointMap>,
-) {
-    while view.changed().await.is_ok() {
-        let latest = endpoint_map(&view.borrow_and_update());
-        endpoints.send_if_modified(|map| std::mem::replace(map, latest.clone()) != latest);
-    }
-}
-
-fn endpoint_map(view: &View) -> v1::EndpointMap {
-    let addresses = view
-        .replicas
-        .iter()
-        .filter_map(|it| it.contact.endpoint.clone());
-    let endpoint = |authority| v1::Endpoint {
-        authority,
-        lanes: Vec::new(),
-    };
-    v1::EndpointMap {
-        revision: 0,
-        endpoints: BTreeSet::from_iter(addresses)
-            .into_iter()
-            .map(endpoint)
-            .collect(),
     }
 }

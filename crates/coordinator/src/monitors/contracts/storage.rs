@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use super::Contracts;
-use crate::base::table::{Entries, OnCorrupt, Table};
+use crate::base::table::{OnCorrupt, Table};
 use crate::status::monitor_states::MonitorStates;
 
 /// The contracts, by monitor ID. Agents report their tool lists again, so a corrupt row loses only
@@ -39,15 +39,15 @@ pub(crate) async fn restore_lanes(
     lanes: &[u16],
 ) -> Result<(), StoreError> {
     let now = tokio::time::Instant::now().into_std();
-    let mut entries = Entries::new(store, CONTRACTS.collection(), "").page_size(PAGE_SIZE);
-    while let Some((monitor, bytes)) = entries.next().await? {
-        let id = monitor.parse::<MonitorId>();
-        if id.is_ok_and(|id| lanes.contains(&id.lane()))
-            && states.has(&monitor)
-            && let Some(row) = CONTRACTS.decode(&monitor, &bytes)?
+    for monitors in states.names_in_lanes(lanes).await.chunks(PAGE_SIZE) {
+        for (monitor, row) in monitors
+            .iter()
+            .zip(CONTRACTS.get_all(store, monitors).await?)
         {
-            states.restore_contract(&monitor, row.standing, now);
-            states.request_review(&monitor);
+            if let Some(row) = row {
+                states.restore_contract(monitor, row.standing, now);
+                states.request_review(monitor);
+            }
         }
     }
     super::Reviewer { store, states }.update_required().await

@@ -1,13 +1,12 @@
 //! Creates, replaces, pauses and prunes monitors for the API.
 
-use api_types::monitors::{ManagedBy, PutChange};
+use api_types::monitors::PutChange;
 use model::monitor::FieldChange;
 use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions};
-use store::{Kind, Store as _, Transaction};
+use store::Store as _;
 
-use super::{MAX_MONITORS, Registry, RegistryError, managed_by, validate};
-use crate::base::monitor_options;
-use crate::monitors::entries;
+use super::batch::{Stored, Write};
+use super::{Registry, RegistryError, validate};
 use crate::monitors::ownership::Ownership;
 
 /// How a spec is applied.
@@ -25,6 +24,15 @@ pub(crate) struct PutOptions<'a> {
     pub(crate) adopts: bool,
 }
 
+/// One monitor of a batch.
+#[derive(Debug)]
+pub(crate) struct PutItem {
+    pub(crate) id: MonitorId,
+    pub(crate) spec: MonitorDefinition,
+    /// Takes the place of [`PutOptions::if_generation`].
+    pub(crate) if_generation: Option<u64>,
+}
+
 /// The effect of applying a spec.
 #[derive(Debug)]
 pub(crate) struct Applied {
@@ -38,6 +46,22 @@ pub(crate) struct Applied {
     pub(crate) stays_paused: bool,
 }
 
+impl Applied {
+    fn to_write(&self, before: Stored) -> Write {
+        Write {
+            id: self.monitor.id.clone(),
+            before,
+            definition: MonitorDefinition::from_parts(
+                self.monitor.spec.clone(),
+                self.options.clone(),
+            ),
+            ownership: self.ownership.clone(),
+            // The API takes over a monitor from a directory that is no longer configured.
+            is_from_file: false,
+        }
+    }
+}
+
 impl Registry {
     /// Creates a monitor or replaces its whole spec. An equal spec changes nothing.
     pub(crate) async fn put(
@@ -46,29 +70,63 @@ impl Registry {
         spec: MonitorDefinition,
         options: PutOptions<'_>,
     ) -> Result<Applied, RegistryError> {
-        if options.dry_run {
-            return self.plan(id, spec, options).await;
+        let item = PutItem {
+            id: id.clone(),
+            spec,
+            if_generation: options.if_generation,
+        };
+        let mut applied = Vec::new();
+        self.put_all(vec![item], options, &mut applied).await?;
+        applied.pop().ok_or(RegistryError::Unknown(id))
+    }
+
+    /// Does [`Self::put`] for each item, in order, and adds the effects to `applied`. An error belongs
+    /// to the first item without an effect.
+    pub(crate) async fn put_all(
+        &self,
+        mut items: Vec<PutItem>,
+        options: PutOptions<'_>,
+        applied: &mut Vec<Applied>,
+    ) -> Result<(), RegistryError> {
+        let _writing = if options.dry_run {
+            None
+        } else {
+            Some(self.writes.lock().await)
+        };
+        while !items.is_empty() {
+            // A repeated name starts another transaction, so that it sees its earlier change.
+            let mut ids = Vec::new();
+            while let Some(item) = items.get(ids.len()).filter(|it| !ids.contains(&it.id)) {
+                ids.push(item.id.clone());
+            }
+            let stored = Stored::read(&self.store, &ids).await?;
+            let mut room = self
+                .max_monitors
+                .saturating_sub(self.assigner.assignments.len());
+            let (mut planned, mut writes) = (Vec::new(), Vec::new());
+            let result: Result<(), RegistryError> = items
+                .drain(..ids.len())
+                .zip(stored)
+                .try_for_each(|(item, before)| {
+                    let plan = self.plan(item, &before, options)?;
+                    if plan.change == PutChange::Created {
+                        room = room
+                            .checked_sub(1)
+                            .ok_or(RegistryError::Full(self.max_monitors))?;
+                    }
+                    writes.push(plan.to_write(before));
+                    planned.push(plan);
+                    Ok(())
+                });
+            if !options.dry_run {
+                for (plan, generation) in planned.iter_mut().zip(self.save(writes).await?) {
+                    plan.monitor.generation = generation;
+                }
+            }
+            applied.append(&mut planned);
+            result?;
         }
-        let _writing = self.writes.lock().await;
-        let mut applied = self.plan(id, spec, options).await?;
-        let id = &applied.monitor.id;
-        let mut entries = Transaction::new();
-        if applied.change == PutChange::Created {
-            entries = entries::clear_contract(&self.store, id).await?;
-        }
-        // If the monitor came from a directory that is no longer configured, the API takes it over.
-        if managed_by(&self.store, id).await? == ManagedBy::File {
-            entries = entries.delete(Kind::Managed, id.as_str());
-        }
-        applied.monitor = self
-            .save(
-                applied.monitor,
-                applied.options.clone(),
-                &applied.ownership,
-                entries,
-            )
-            .await?;
-        Ok(applied)
+        Ok(())
     }
 
     /// Pauses or resumes a monitor. Returns the monitor, and whether anything changed.
@@ -79,16 +137,28 @@ impl Registry {
     ) -> Result<(Monitor, bool), RegistryError> {
         let _writing = self.writes.lock().await;
         self.check_api_may_change(id).await?;
-        let monitor = self.store.monitor(id).await?;
-        let mut monitor = monitor.ok_or_else(|| RegistryError::Unknown(id.clone()))?;
-        let mut ownership = Ownership::read(&self.store, id).await?;
+        let before = Stored::read(&self.store, std::slice::from_ref(id))
+            .await?
+            .pop()
+            .unwrap_or_default();
+        let mut monitor = before
+            .monitor
+            .clone()
+            .ok_or_else(|| RegistryError::Unknown(id.clone()))?;
+        let mut ownership = before.ownership.clone();
         let is_changed =
             monitor.spec.is_paused() != is_paused || ownership.is_paused_by_command != is_paused;
         monitor.spec.paused = is_paused.then_some(true);
         ownership.is_paused_by_command = is_paused;
-        let options = monitor_options::read(&self.store, id).await?;
-        let saved = self.save(monitor, options, &ownership, Transaction::new());
-        Ok((saved.await?, is_changed))
+        let write = Write {
+            id: id.clone(),
+            definition: MonitorDefinition::from_parts(monitor.spec.clone(), before.options.clone()),
+            ownership,
+            is_from_file: before.is_from_file,
+            before,
+        };
+        monitor.generation = self.save(vec![write]).await?.pop().unwrap_or_default();
+        Ok((monitor, is_changed))
     }
 
     /// Deletes a monitor if `source` owns it. Returns whether it was, or would be, deleted.
@@ -108,40 +178,29 @@ impl Registry {
     }
 
     /// Validates a change and computes its effect.
-    async fn plan(
+    fn plan(
         &self,
-        id: MonitorId,
-        mut spec: MonitorDefinition,
+        item: PutItem,
+        known: &Stored,
         options: PutOptions<'_>,
     ) -> Result<Applied, RegistryError> {
-        let stored = self.store.monitor(&id).await?;
-        let generation = stored.as_ref().map_or(0, |stored| stored.generation);
-        match options.if_generation {
+        let (id, mut spec, stored) = (item.id, item.spec, known.definition());
+        let generation = known.monitor.as_ref().map_or(0, |it| it.generation);
+        match item.if_generation {
             Some(0) if stored.is_some() => return Err(RegistryError::Exists(id)),
             Some(wanted) if wanted != generation => return Err(RegistryError::Outdated(id)),
             Some(_) | None => {}
         }
-        let stored = match stored {
-            Some(it) => Some(MonitorDefinition::from_parts(
-                it.spec,
-                monitor_options::read(&self.store, &id).await?,
-            )),
-            None => None,
-        };
         let before = stored.as_ref();
         if options.keeps_secrets {
             spec.keep_secrets(stored.as_deref())
                 .map_err(RegistryError::Fields)?;
         }
         validate(&id, &spec)?;
-        self.check_api_may_change(&id).await?;
-        let previous = match before {
-            Some(_) => Ownership::read(&self.store, &id).await?,
-            None if self.assigner.assignments.len() >= MAX_MONITORS => {
-                return Err(RegistryError::Full);
-            }
-            None => Ownership::default(),
-        };
+        if known.is_from_file && self.has_directory {
+            return Err(RegistryError::InFile(id));
+        }
+        let previous = before.map_or_else(Ownership::default, |_| known.ownership.clone());
         let mut ownership = previous.clone();
         if before.is_none() || options.adopts {
             ownership.source = options.source.map(str::to_owned);
@@ -177,25 +236,5 @@ impl Registry {
             ownership,
             stays_paused,
         })
-    }
-
-    /// Stores a monitor together with `entries`, and schedules it. Returns the monitor with its new
-    /// generation.
-    async fn save(
-        &self,
-        monitor: Monitor,
-        options: MonitorOptions,
-        ownership: &Ownership,
-        entries: Transaction,
-    ) -> Result<Monitor, RegistryError> {
-        let entries = ownership.stage(&self.store, &monitor.id, entries).await?;
-        let definition = MonitorDefinition::from_parts(monitor.spec, options);
-        let put = self.commit(&monitor.id, definition, entries).await?;
-        if !self.is_applied(&put.monitor) {
-            self.assigner
-                .assign(std::slice::from_ref(&put.monitor))
-                .await?;
-        }
-        Ok(put.monitor)
     }
 }

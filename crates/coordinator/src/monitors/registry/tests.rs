@@ -1,7 +1,8 @@
-use store::{Collection, MemoryStore};
+use store::{Collection, MemoryStore, Transaction};
 
 use super::*;
 use crate::base::clock::MonotonicClock;
+use crate::scheduling::placement::Placement;
 use crate::scheduling::request_budget::RequestBudgets;
 use crate::status::monitor_states::MonitorStates;
 
@@ -40,6 +41,7 @@ fn registry_on(memory: MemoryStore) -> Registry {
         assigner: Arc::new(assigner),
         writes,
         has_directory: false,
+        max_monitors: 3,
     }
 }
 
@@ -164,4 +166,59 @@ async fn sweep_deletes_only_what_no_monitor_uses() {
         registry.store.entry(Kind::Credential, "plain").await,
         Ok(None)
     );
+}
+
+/// Applies pairs of a name and a host for the source `git`.
+async fn put_all(
+    registry: &Registry,
+    monitors: &[(&str, &str)],
+) -> (Vec<Applied>, Result<(), RegistryError>) {
+    let items = monitors.iter().map(|(name, host)| PutItem {
+        id: name.parse().unwrap(),
+        spec: MonitorDefinition::new(format!("https://{host}/").parse().unwrap()),
+        if_generation: None,
+    });
+    let options = PutOptions {
+        source: Some("git"),
+        ..PutOptions::default()
+    };
+    let mut applied = Vec::new();
+    let result = registry
+        .put_all(items.collect(), options, &mut applied)
+        .await;
+    (applied, result)
+}
+
+#[tokio::test]
+async fn a_batch_has_the_effect_of_its_items_in_order() {
+    use api_types::monitors::PutChange::{Changed, Created, Unchanged};
+    let registry = registry();
+    let batch = [("a", "x"), ("b", "x"), ("a", "x"), ("b", "y"), ("c", "x")];
+    let (applied, result) = put_all(&registry, &batch).await;
+    result.unwrap();
+    let changes = Vec::from_iter(applied.iter().map(|it| it.change));
+    assert_eq!(changes, [Created, Created, Unchanged, Changed, Created]);
+    assert_eq!(applied[0].monitor, applied[2].monitor);
+    let last = Vec::from_iter(applied[2..].iter().map(|it| it.monitor.clone()));
+    assert!(last.iter().all(|it| registry.is_applied(it)));
+    assert_eq!(registry.store.monitors().await, Ok(last));
+}
+
+#[tokio::test]
+async fn a_batch_stops_at_the_limit_and_a_full_registry_accepts_edits() {
+    let registry = registry();
+    let (applied, result) =
+        put_all(&registry, &["a", "b", "c", "d", "e"].map(|it| (it, "x"))).await;
+    assert_eq!(applied.len(), 3);
+    assert!(
+        result
+            .unwrap_err()
+            .to_string()
+            .contains("limit of 3 monitors")
+    );
+    assert_eq!(registry.store.monitors().await.unwrap().len(), 3);
+    assert_eq!(count_entries(&registry, "d").await, 0);
+    put_all(&registry, &[("a", "y")]).await.1.unwrap();
+    let refusal = RegistryError::Full(MAX_CLUSTER_MONITORS).to_string();
+    assert!(refusal.contains("cluster's limit of 1000000 monitors"));
 }

@@ -14,6 +14,7 @@ use verdict::Ms;
 use super::{Owners, Route, STALE_AFTER};
 use crate::cluster::messages::Messages;
 use crate::control::requests::RequestHandler;
+use crate::fleet::requests::Request;
 use crate::identity::roster::{self, Member};
 use crate::replica::protocol::{self, Call, MAX_BATCH, Reply, ToLeader, ToOwner};
 use crate::scheduling::assignment::Assigner;
@@ -21,6 +22,7 @@ use crate::scheduling::placement::Update;
 use crate::status::monitor_states::Digest;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The queue of messages for one replica, and the calls that wait for its reply.
 #[derive(Debug)]
@@ -77,16 +79,44 @@ impl Owners {
         let (link, queued) = Link::new(replica);
         self.add_link(&link);
         let (subscribed, subscriptions) = mpsc::channel(model::monitor::LANES.into());
-        tokio::select! {
-            () = write(queued, sender) => {}
-            () = self.read(&link, receiver, subscribed, requests) => {}
-            () = self.send_state(&link, subscriptions, assigner) => {}
+        let loaded = &assigner.assignments.loaded;
+        if loaded.is_open() {
+            tokio::select! {
+                () = write(queued, &sender) => {}
+                () = self.read(&link, receiver, subscribed, requests) => {}
+                () = self.send_state(&link, subscriptions, assigner, &sender) => {}
+            }
+        } else {
+            // The replica then connects again, and repeats its subscriptions and summaries.
+            tokio::select! {
+                () = write(queued, &sender) => {}
+                () = self.read_while_loading(&link, receiver, requests) => {}
+                () = loaded.wait() => {}
+            }
         }
         for route in self.routes.lock().iter_mut() {
             route.link.take_if(|known| Arc::ptr_eq(known, &link));
         }
         self.remove_link(&link);
         link.calls.lock().clear();
+    }
+
+    /// Handles the messages that verdicts depend on, which need no loaded monitor.
+    async fn read_while_loading(
+        &self,
+        link: &Arc<Link>,
+        mut receiver: mpsc::Receiver<Bytes>,
+        requests: &RequestHandler,
+    ) {
+        while let Some(bytes) = receiver.recv().await {
+            for message in protocol::decode(&bytes) {
+                if let ToLeader::Request(request @ Request::Confirm { .. }) = message {
+                    requests.handle(request);
+                } else if let ToLeader::Digest(digest) = message {
+                    self.set_digest(link, digest);
+                }
+            }
+        }
     }
 
     async fn read(
@@ -153,12 +183,20 @@ impl Owners {
         link: &Link,
         mut subscriptions: mpsc::Receiver<(u64, Vec<u16>)>,
         assigner: &Assigner,
+        connection: &mpsc::Sender<Bytes>,
     ) {
         let sent = async {
             let members = roster::members(&assigner.store).await?;
             self.send_agents(link, members.into_iter().map(agent_update));
             while let Some((number, shards)) = subscriptions.recv().await {
-                assigner.resend(|shard| shards.contains(&shard)).await?;
+                let (mut after, is_wanted) = (None, |shard| shards.contains(&shard));
+                while let Some(next) = assigner.resend(after.as_ref(), is_wanted).await? {
+                    after = Some(next);
+                    // The link's queue has no limit, so go no faster than the replica reads.
+                    while connection.capacity() < connection.max_capacity() {
+                        tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
+                    }
+                }
                 link.send(ToOwner::Complete(number));
             }
             Ok::<(), store::StoreError>(())
@@ -173,7 +211,8 @@ impl Owners {
     fn is_misrouted(&self, link: &Arc<Link>, served: &[u16], now: Instant) -> bool {
         let is_misrouted = |route: &Route| {
             let is_routed = route.link.as_ref().is_some_and(|it| Arc::ptr_eq(it, link));
-            !is_routed && now > route.reported.unwrap_or(self.started) + STALE_AFTER
+            let since = route.reported.or_else(|| self.loaded_at.get().copied());
+            !is_routed && since.is_some_and(|at| now > at + STALE_AFTER)
         };
         let routes = self.routes.lock();
         let route_of = |shard: &u16| routes.get(usize::from(*shard));
@@ -208,7 +247,7 @@ impl Owners {
     }
 }
 
-async fn write(mut queued: mpsc::UnboundedReceiver<ToOwner>, sender: mpsc::Sender<Bytes>) {
+async fn write(mut queued: mpsc::UnboundedReceiver<ToOwner>, sender: &mpsc::Sender<Bytes>) {
     let mut batch = Vec::new();
     while queued.recv_many(&mut batch, MAX_BATCH).await > 0 {
         if sender.send(protocol::encode(&batch)).await.is_err() {
@@ -245,7 +284,8 @@ mod tests {
         let [former, owner] = ["former", "owner"].map(|id| Link::new(id.to_owned()).0);
         owners.routes.lock()[1].link = Some(Arc::clone(&owner));
         owners.routes.lock()[2].link = Some(former);
-        let later = owners.started + 2 * STALE_AFTER;
+        owners.expect_reports();
+        let later = Instant::now() + 2 * STALE_AFTER;
         assert!(
             !owners.is_misrouted(&owner, &[1, 2], now),
             "it may be moving"

@@ -1,15 +1,12 @@
 //! Loads the assignments at startup, and sends the placement of stored monitors again. Both read
 //! the store in pages.
 
-use std::collections::BTreeMap;
-
 use model::{Monitor, MonitorId};
-use serde::de::DeserializeOwned;
 use store::{Store as _, StoreError};
 
 use super::batch::{ASSIGNMENTS, yield_periodically};
 use super::{Assigner, warn_about_shared_networks};
-use crate::base::table::{Entries, Table};
+use crate::base::retry::with_retries;
 use crate::fleet::connections::Identity;
 use crate::identity::roster;
 use crate::ingest::admission::PreviousInterval;
@@ -19,19 +16,13 @@ use crate::scheduling::request_budget::Budgeting;
 /// Number of monitors that are read from the store at a time.
 pub(crate) const PAGE_SIZE: usize = 1000;
 
-/// The stored assignments and earlier intervals, by entry ID.
-struct StoredEntries(BTreeMap<String, Vec<u8>>);
-
-impl StoredEntries {
-    fn take<T: DeserializeOwned>(&mut self, table: Table<T>, id: &str) -> Option<T> {
-        table.decode(id, &self.0.remove(id)?).ok().flatten()
-    }
-}
+/// The ordinals of all agents that a monitor has had, and its earlier interval.
+type History = (Vec<(String, u32)>, Option<PreviousInterval>);
 
 impl Assigner {
-    /// Restores the assignments at startup. Every assignable agent is treated as just seen, so that
-    /// none is marked silent before it has had a chance to reconnect.
-    pub(crate) async fn restore(&self) -> Result<(), StoreError> {
+    /// Loads the agents and the monitors' options at startup. Every assignable agent is treated as
+    /// just seen, so that none is marked silent before it has had a chance to reconnect.
+    pub(crate) async fn restore_agents(&self) -> Result<(), StoreError> {
         self.assignments.options.load(&self.store).await?;
         for location in self.members().await?.locations.values().cloned() {
             self.states.record_activity(&location.agent, self.started);
@@ -53,21 +44,39 @@ impl Assigner {
         self.assignments
             .set_unavailable(members.unavailable.clone());
         *self.applied.lock() = members;
-        let (mut entries, mut after) = (self.stored_entries().await?, None);
+        Ok(())
+    }
+
+    /// Loads the monitors and their assignments, after [`Self::restore_agents`]. Passes each monitor
+    /// to `publish` first.
+    pub(crate) async fn restore(&self, publish: impl Fn(&Monitor)) -> Result<(), StoreError> {
+        let mut after = None;
         loop {
-            let page = self.store.monitors_page(after.as_ref(), PAGE_SIZE).await?;
+            // One slow read must not make a leader resign, because the next would start over.
+            let (page, histories, agents) = with_retries("monitor-loader", || async {
+                let page = self.store.monitors_page(after.as_ref(), PAGE_SIZE).await?;
+                let ids = Vec::from_iter(page.iter().map(|monitor| monitor.id.clone()));
+                let names = Vec::from_iter(ids.iter().map(MonitorId::to_string));
+                let agents = ASSIGNMENTS.get_all(&self.store, &names).await?;
+                Ok((page, self.histories(&ids).await?, agents))
+            })
+            .await?;
             let mut batch = Vec::with_capacity(page.len());
-            for (monitor, ordinals) in page.iter().zip(self.ordinals(&page).await?) {
-                self.send_history(monitor, &ordinals, &mut entries);
-                let current = entries
-                    .take(ASSIGNMENTS, monitor.id.as_str())
-                    .unwrap_or_default();
-                let mut pending = self.pending(monitor, current);
+            for ((monitor, (ordinals, previous)), current) in page.iter().zip(histories).zip(agents)
+            {
+                yield_periodically(batch.len()).await;
+                publish(monitor);
+                self.send_history(monitor, &ordinals, previous);
+                let mut pending = self.pending(monitor, current.unwrap_or_default());
                 pending.ordinals = ordinals;
                 batch.push(pending);
             }
-            self.place(batch, Budgeting::Deferred).await?;
-            after = next_position(&page);
+            match self.place(batch, Budgeting::Deferred).await {
+                // The monitors keep their stored agents, and the assigner's first pass tries again.
+                Err(error) if error.is_retryable() => *self.applied.lock() = Default::default(),
+                result => result?,
+            }
+            after = page.get(PAGE_SIZE - 1).map(|monitor| monitor.id.clone());
             if after.is_none() {
                 break;
             }
@@ -78,66 +87,67 @@ impl Assigner {
         Ok(())
     }
 
-    /// Sends the complete current placement of every monitor in the lanes that `is_wanted` selects.
-    /// The caller must not hold the write lock.
-    pub(crate) async fn resend(&self, is_wanted: impl Fn(u16) -> bool) -> Result<(), StoreError> {
-        let (mut entries, mut after) = (self.stored_entries().await?, None);
-        loop {
-            let _writing = self.writes.lock().await;
-            let mut page = self.store.monitors_page(after.as_ref(), PAGE_SIZE).await?;
-            after = next_position(&page);
-            page.retain(|monitor| is_wanted(monitor.id.lane()));
-            let ordinals = self.ordinals(&page).await?;
-            let members = self.assignments.members();
-            for (n, (monitor, ordinals)) in page.iter().zip(ordinals).enumerate() {
-                let (id, configured) = (&monitor.id, monitor.spec.interval.duration());
-                self.placement.send(Update::Spec(Box::new(monitor.clone())));
-                self.send_history(monitor, &ordinals, &mut entries);
-                let agents = self.assignments.watchers(id).unwrap_or_default();
-                self.placement.send(Update::Agents {
-                    id: id.clone(),
-                    witnesses: members.witnesses(&agents),
-                    interval: self.shortest_interval(id, configured),
-                });
-                self.placement.send(Update::Interval {
-                    id: id.clone(),
-                    interval: self.budgets.interval(id).unwrap_or(configured),
-                });
-                self.placement.resend_maintenance(id.clone());
-                yield_periodically(n).await;
-            }
-            if after.is_none() {
-                return Ok(());
-            }
+    /// Sends the complete current placement of the monitors after `after` whose lanes `is_wanted`
+    /// selects, for one page. Returns the position of the next page. The caller must not hold the
+    /// write lock.
+    pub(crate) async fn resend(
+        &self,
+        after: Option<&MonitorId>,
+        is_wanted: impl Fn(u16) -> bool,
+    ) -> Result<Option<MonitorId>, StoreError> {
+        let _writing = self.writes.lock().await;
+        let mut ids = self.assignments.ids(after, PAGE_SIZE);
+        let next = ids.get(PAGE_SIZE - 1).cloned();
+        ids.retain(|id| is_wanted(id.lane()));
+        let page = self.store.read_monitors(&ids).await?;
+        let histories = self.histories(&ids).await?;
+        let members = self.assignments.members();
+        for (n, (monitor, (ordinals, previous))) in page.iter().zip(histories).enumerate() {
+            let Some(monitor) = monitor else {
+                continue;
+            };
+            let (id, configured) = (&monitor.id, monitor.spec.interval.duration());
+            self.placement.send(Update::Spec(Box::new(monitor.clone())));
+            self.send_history(monitor, &ordinals, previous);
+            let agents = self.assignments.watchers(id).unwrap_or_default();
+            self.placement.send(Update::Agents {
+                id: id.clone(),
+                witnesses: members.witnesses(&agents),
+                interval: self.shortest_interval(id, configured),
+            });
+            self.placement.send(Update::Interval {
+                id: id.clone(),
+                interval: self.budgets.interval(id).unwrap_or(configured),
+            });
+            self.placement.resend_maintenance(id.clone());
+            yield_periodically(n).await;
         }
+        Ok(next)
     }
 
-    async fn stored_entries(&self) -> Result<StoredEntries, StoreError> {
-        let entries = Entries::new(&self.store, ASSIGNMENTS.collection(), "");
-        entries.collect().await.map(StoredEntries)
-    }
-
-    async fn ordinals(&self, monitors: &[Monitor]) -> Result<Vec<Vec<(String, u32)>>, StoreError> {
-        let ids: Vec<MonitorId> = monitors.iter().map(|monitor| monitor.id.clone()).collect();
-        self.store.ordinals(&ids).await
+    async fn histories(&self, ids: &[MonitorId]) -> Result<Vec<History>, StoreError> {
+        let rows = Vec::from_iter(ids.iter().map(PreviousInterval::id));
+        let previous = PreviousInterval::TABLE.get_all(&self.store, &rows).await?;
+        Ok(self
+            .store
+            .ordinals(ids)
+            .await?
+            .into_iter()
+            .zip(previous)
+            .collect())
     }
 
     fn send_history(
         &self,
         monitor: &Monitor,
         ordinals: &[(String, u32)],
-        entries: &mut StoredEntries,
+        previous: Option<PreviousInterval>,
     ) {
         self.placement.send(Update::History {
             id: monitor.id.clone(),
             interval: self.shortest_interval(&monitor.id, monitor.spec.interval.duration()),
             agents: ordinals.iter().map(|(agent, _)| agent.clone()).collect(),
-            previous: entries.take(PreviousInterval::TABLE, &PreviousInterval::id(&monitor.id)),
+            previous,
         });
     }
-}
-
-/// Returns the ID after which the page that follows `page` starts, or `None` if it is the last one.
-pub(crate) fn next_position(page: &[Monitor]) -> Option<MonitorId> {
-    page.get(PAGE_SIZE - 1).map(|monitor| monitor.id.clone())
 }

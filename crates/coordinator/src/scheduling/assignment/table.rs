@@ -12,6 +12,7 @@ use verdict::Witness;
 
 use super::Members;
 use crate::base::monitor_options::AppliedOptions;
+use crate::base::sync::Latch;
 use crate::scheduling::planner::Definition;
 use subscription::Stream;
 
@@ -22,6 +23,8 @@ pub(crate) use subscription::{Scheduled, Subscription};
 pub(crate) struct Assignments {
     index: Mutex<Index>,
     pub(crate) options: AppliedOptions,
+    /// Opens when every stored monitor is in memory. Until then, a missing one may still exist.
+    pub(crate) loaded: Latch,
 }
 
 /// An index into [`Index::agents`].
@@ -140,6 +143,16 @@ impl Assignments {
             (MonitorId::clone(id), definition, index.names(entry))
         });
         page.collect()
+    }
+
+    /// Like [`Self::page`], but returns only the IDs.
+    pub(super) fn ids(&self, after: Option<&MonitorId>, limit: usize) -> Vec<MonitorId> {
+        let index = self.lock();
+        index
+            .after(after)
+            .take(limit)
+            .map(|(id, _)| MonitorId::clone(id))
+            .collect()
     }
 
     /// Sets a monitor's definition and agents, and queues it for the agents whose schedule changes.

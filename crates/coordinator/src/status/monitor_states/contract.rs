@@ -362,7 +362,7 @@ impl MonitorStates {
     /// Restores a contract that was stored before a restart.
     pub(crate) fn restore_contract(&self, monitor: &str, mut standing: Standing, now: Instant) {
         let at = self.clock.ms(now);
-        // A replica that takes over a lane knows the assignment already, and it is not stored.
+        // The assignment was loaded first, and is not stored with the contract.
         let assigned = self.lock().monitors.get(monitor).map(|entry| {
             let witnesses = entry.evaluator.panel().witnesses().iter();
             BTreeSet::from_iter(witnesses.map(|witness| witness.agent.clone()))

@@ -42,9 +42,14 @@ impl MonitorStates {
         }
     }
 
+    /// Returns the names of the monitors in `lanes`, in order.
+    pub(crate) async fn names_in_lanes(&self, lanes: &[u16]) -> Vec<String> {
+        self.in_lanes(lanes, |entry| entry.name.to_string()).await
+    }
+
     /// Deletes the monitors of `lanes` as [`Self::remove`] does. The store is not changed.
     pub(crate) async fn remove_lanes(&self, lanes: &[u16]) {
-        let names = self.in_lanes(lanes, |entry| Arc::clone(&entry.name)).await;
+        let names = self.names_in_lanes(lanes).await;
         for batch in names.chunks(BATCH_SIZE / 4) {
             for name in batch {
                 self.remove(name);

@@ -41,7 +41,8 @@ impl Fixture {
             started,
             applied: Default::default(),
         };
-        assigner.restore().await.unwrap();
+        assigner.restore_agents().await.unwrap();
+        assigner.restore(|_| ()).await.unwrap();
         Self {
             memory,
             assigner,
@@ -306,7 +307,7 @@ async fn resends_the_placement_of_one_lane() {
     let lane = "docs".parse::<MonitorId>().unwrap().lane();
     fixture
         .assigner
-        .resend(|other| other == lane)
+        .resend(None, |other| other == lane)
         .await
         .unwrap();
     assert_eq!(states.witnesses("docs").map(|all| all.len()), Some(2));

@@ -11,11 +11,12 @@ use model::MonitorId;
 use tokio::sync::Notify;
 
 use super::{AgentNumber, Assignments, Entry, Index};
+use crate::base::limits::MAX_CLUSTER_MONITORS;
 use crate::scheduling::planner::Definition;
 
 /// Maximum length of a stream's queue, which is enough to replace all monitors of a full
-/// coordinator. Only an agent that stops reading while monitors keep changing exceeds it.
-const MAX_QUEUED: usize = 250_000;
+/// cluster. Only an agent that stops reading while monitors keep changing exceeds it.
+const MAX_QUEUED: usize = MAX_CLUSTER_MONITORS * 5 / 2;
 
 /// A monitor that is assigned to a stream's agent.
 #[derive(Debug)]
