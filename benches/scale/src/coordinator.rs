@@ -22,7 +22,7 @@ use crate::workload::Workload;
 use webhook::Webhook;
 
 const CHANGE: Row = ("CPU to change one monitor", "2 ms");
-const REGISTER: Row = ("Registering them one by one", "100,000 in 3 minutes");
+const REGISTER: Row = ("Registering with `apply`", "3,000 a second");
 const RESULT_CPU: Row = ("CPU per result", "25 µs from 10,000 on");
 const LOAD: Row = ("Load during that measurement", "");
 const MEMORY: Row = ("Memory per monitor and agent", "3 KB");
@@ -38,7 +38,11 @@ const OUTAGE_DISK: Row = (
     "20 KB",
 );
 const RESTART: Row = ("Restart", "30 s at 100,000");
-const FAILOVER: Row = ("Crash of the leader", "15 s");
+const FAILOVER: Row = ("Crash of the leader", "15 s at 10,000");
+const FAILOVER_PAGES: Row = (
+    "Pages for an outage that starts at that crash",
+    "the first in 20 s",
+);
 const MINIMAL: Row = ("`/metrics` as text, `minimal`", "16 MiB at 10,000 × 4");
 const STANDARD: Row = ("`/metrics` as text, `standard`", "");
 const FULL: Row = ("`/metrics` as text, `full`", "");
@@ -62,6 +66,7 @@ pub(crate) const ROWS: &[Row] = &[
     OUTAGE_DISK,
     RESTART,
     FAILOVER,
+    FAILOVER_PAGES,
     MINIMAL,
     STANDARD,
     FULL,
@@ -224,13 +229,14 @@ pub(crate) async fn run(
     let has = |phase| options.phases.contains(&phase);
     let mut mesh = Mesh::start(bin, dir, options.replicas, &workload).await?;
     let empty_bytes = mesh.deployment.resident_bytes()?;
-    mesh.generator.set_paused(options.aged);
+    mesh.generator.set_paused(true);
     load::register(&mesh, Duration::from_secs(options.register_seconds), table).await?;
     if options.aged {
         aged::prepare(&mut mesh, bin, dir, table).await?;
     }
+    mesh.generator.set_paused(false);
     let mut idle = None;
-    if has(Phase::Outage) {
+    if has(Phase::Outage) && options.replicas.is_none() {
         idle = Some(outage::start_idle(bin, &dir.join("idle"), &workload).await?);
     }
     let pairs = mesh.pairs();
@@ -257,7 +263,9 @@ pub(crate) async fn run(
     }
     let mut loaded = None;
     if has(Phase::Outage) {
-        loaded = Some(outage::measure(&mesh, "outage").await?);
+        loaded
+            .insert(outage::measure(&mesh, "outage").await?)
+            .add_to(table);
     }
     // The outage is still reported if one of the next phases fails.
     let mut result = Ok(());

@@ -44,7 +44,7 @@ impl Table {
 
 impl Column {
     fn cell(&self, row: Row) -> Option<&str> {
-        let cell = self.cells.iter().find(|(other, _)| *other == row);
+        let cell = self.cells.iter().rfind(|(other, _)| *other == row);
         cell.map(|(_, figure)| figure.as_str())
     }
 }

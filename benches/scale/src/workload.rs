@@ -13,6 +13,8 @@ use crate::fixture;
 pub(crate) enum Outage {
     /// One monitor in 100 refuses connections.
     Small,
+    /// As many other monitors refuse connections too.
+    Doubled,
     /// One in 10 returns an error page of the largest size that is stored.
     Large,
 }
@@ -21,6 +23,7 @@ impl Outage {
     pub(crate) const fn affects(self, monitor: u32) -> bool {
         monitor.is_multiple_of(match self {
             Self::Small => 100,
+            Self::Doubled => 50,
             Self::Large => 10,
         })
     }

@@ -9,17 +9,19 @@ use tokio::time::{Instant, sleep};
 use super::{CHANGE, LOAD, MEMORY, Mesh, REGISTER, REPLICA_MEMORY, RESULT_CPU};
 use crate::process::{cpu_time, resident_bytes, wait_until};
 use crate::table::{Table, count, megabytes, phase, progress, time};
-use crate::workload::{Outage, monitor_path};
+use crate::workload::{Outage, monitor_name, monitor_path};
 
 /// Time limit for the coordinator to deliver schedules, or to acknowledge a backlog.
-pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
 /// Monitors are changed in this many rounds, of which the median counts. A pass of the rollups takes
 /// seconds at the largest size, and would otherwise be charged to the changes.
 const CHANGE_ROUNDS: usize = 11;
 const CHANGE_ROUND_TIME: Duration = Duration::from_secs(1);
+/// The most that `POST /api/v1/apply` accepts.
+const BATCH_SIZE: usize = 100;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Creates the monitors one after another, until every agent has all of them.
+/// Creates the monitors in the batches that `parallax apply` sends, until every agent has all of them.
 pub(super) async fn register(
     mesh: &Mesh,
     limit: Duration,
@@ -29,7 +31,7 @@ pub(super) async fn register(
     let mut client = mesh.deployment.client();
     let started = Instant::now();
     let mut next_progress = PROGRESS_INTERVAL;
-    for monitor in 0..mesh.workload.monitors {
+    for monitor in (0..mesh.workload.monitors).step_by(BATCH_SIZE) {
         if started.elapsed() > limit {
             let stopped = format!("stopped after {} at {}", time(limit), count(monitor.into()));
             table.set(REGISTER, stopped);
@@ -39,8 +41,11 @@ pub(super) async fn register(
             next_progress += PROGRESS_INTERVAL;
             progress(format_args!("  {} so far", count(monitor.into())));
         }
-        let spec = mesh.workload.spec(monitor);
-        client.put(&monitor_path(monitor), &spec).await?;
+        let item = |n| json!({"name": monitor_name(n), "spec": mesh.workload.spec(n)});
+        let items = Vec::from_iter((monitor..mesh.workload.monitors).take(BATCH_SIZE).map(item));
+        let request = json!({"source": "bench", "monitors": items});
+        let failure = &client.post("/api/v1/apply", &request).await?["failure"];
+        ensure!(failure.is_null(), "a batch failed: {failure}");
     }
     let scheduled = || mesh.generator.counts().scheduled;
     ensure!(
@@ -49,7 +54,15 @@ pub(super) async fn register(
         scheduled(),
         mesh.pairs()
     );
-    table.set(REGISTER, time(started.elapsed()));
+    let rate = f64::from(mesh.workload.monitors) / started.elapsed().as_secs_f64();
+    table.set(
+        REGISTER,
+        format!(
+            "{} ({} a second)",
+            time(started.elapsed()),
+            count(rate as u64)
+        ),
+    );
     Ok(())
 }
 

@@ -14,7 +14,7 @@ use super::{DECIDING_TO_VERDICT, DECIDING_TO_WEBHOOK, FIRST_TO_VERDICT, Mesh, OU
 use crate::deployment::agent_name;
 use crate::disk::alert_bytes;
 use crate::process::wait_until;
-use crate::table::{Row, Table, percentiles, phase, progress, time};
+use crate::table::{Row, Table, percentiles, phase, time};
 use crate::workload::{Outage, Workload, monitor_path};
 
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -28,6 +28,14 @@ const ROWS: [Row; 3] = [FIRST_TO_VERDICT, DECIDING_TO_VERDICT, DECIDING_TO_WEBHO
 
 /// The figures of one outage, in the order of [`ROWS`].
 pub(super) struct Figures([String; 3]);
+
+impl Figures {
+    pub(super) fn add_to(&self, table: &mut Table) {
+        for (row, figure) in ROWS.into_iter().zip(&self.0) {
+            table.set(row, figure.clone());
+        }
+    }
+}
 
 /// The times at which one monitor's outage passed each stage.
 struct Page {
@@ -75,7 +83,7 @@ pub(super) async fn measure(mesh: &Mesh, name: &str) -> anyhow::Result<Figures> 
     let failing: Vec<u32> = mesh.workload.failing().collect();
     let (mut client, mut pages) = (mesh.deployment.client(), Vec::new());
     // Polls one monitor at a time, which adds little load. The times come from the transitions.
-    wait_until(VERDICT_TIMEOUT, async || {
+    wait_until(VERDICT_TIMEOUT + mesh.workload.interval, async || {
         for monitor in &failing[pages.len()..] {
             let list = client
                 .get(&(monitor_path(*monitor) + "/transitions"))
@@ -111,9 +119,6 @@ pub(super) async fn measure(mesh: &Mesh, name: &str) -> anyhow::Result<Figures> 
         figure(&|page| Some((page.deciding_result, page.verdict))),
         figure(&|page| Some((page.deciding_result, arrival(page)?))),
     ];
-    for (row, figure) in ROWS.iter().zip(&figures) {
-        progress(format_args!("  {}: {figure}", row.0));
-    }
     Ok(Figures(figures))
 }
 

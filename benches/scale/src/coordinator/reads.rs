@@ -192,6 +192,11 @@ pub(super) async fn count_results(mesh: &Mesh, table: &mut Table) -> anyhow::Res
     Ok(())
 }
 
+/// Returns the number of records that the running coordinators acknowledged but did not apply.
+pub(super) async fn dropped_records(mesh: &Mesh) -> anyhow::Result<u64> {
+    Ok(read_totals(mesh).await?.dropped)
+}
+
 #[derive(Default)]
 struct Totals {
     results: u64,

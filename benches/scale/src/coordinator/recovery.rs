@@ -6,13 +6,13 @@ use anyhow::{Context as _, ensure};
 use tokio::time::{Instant, sleep};
 
 use super::load::CATCH_UP_TIMEOUT;
-use super::{FAILOVER, Mesh, RESTART};
+use super::{FAILOVER, FAILOVER_PAGES, Mesh, RESTART, reads};
 use crate::client::Client;
 use crate::process::wait_until;
-use crate::table::{Table, phase, time};
-use crate::workload::monitor_path;
+use crate::table::{Table, count, percentiles, phase, time};
+use crate::workload::{Outage, monitor_path};
 
-const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(300);
 /// Number of monitors whose verdicts are read after a failover. Each replica owns some of them.
 const SAMPLE_SIZE: u32 = 100;
 /// After this time, every agent has records that the killed replica cannot have acknowledged.
@@ -77,14 +77,52 @@ pub(super) async fn failover(mesh: &mut Mesh, table: &mut Table) -> anyhow::Resu
         );
         Ok(time(started.elapsed()))
     };
-    let (verdicts, results) = tokio::try_join!(verdicts, results)?;
+    let (pages, verdicts, results) = tokio::try_join!(time_pages(mesh), verdicts, results)?;
+    table.set(FAILOVER_PAGES, pages);
     table.set(
         FAILOVER,
         format!("verdicts after {verdicts}, acknowledgements after {results}"),
     );
     let lost = mesh.generator.counts().lost_records;
+    let lost = lost + reads::dropped_records(mesh).await?;
     ensure!(lost == 0, "the failover lost {lost} acknowledged records");
     Ok(())
+}
+
+/// Makes another 1% of the monitors fail now, and describes when they are paged.
+async fn time_pages(mesh: &Mesh) -> anyhow::Result<String> {
+    let started = telemetry::clock::wall();
+    mesh.generator.start_outage(Outage::Doubled);
+    let is_new = |it: &u32| Outage::Doubled.affects(*it) && !Outage::Small.affects(*it);
+    let failing = Vec::from_iter((0..mesh.workload.monitors).filter(is_new));
+    let is_paged = async || Ok(failing.iter().all(|it| mesh.webhook.arrival(*it).is_some()));
+    wait_until(RESTART_TIMEOUT + mesh.workload.interval, is_paged).await?;
+    let Some(first) = failing
+        .iter()
+        .filter_map(|it| mesh.webhook.arrival(*it))
+        .min()
+    else {
+        return Ok(format!("none of {}", failing.len()));
+    };
+    let delays = Vec::from_iter(failing.iter().filter_map(|monitor| {
+        let agents = 0..mesh.workload.agents as usize;
+        let failed = agents
+            .flat_map(|agent| mesh.generator.failures(agent, *monitor))
+            .min()?;
+        Some(
+            mesh.webhook
+                .arrival(*monitor)?
+                .duration_since(failed)
+                .unsigned_abs(),
+        )
+    }));
+    Ok(format!(
+        "the first after {}; {} of {}, from their first failure {}",
+        time(first.duration_since(started).unsigned_abs()),
+        count(delays.len() as u64),
+        count(failing.len() as u64),
+        percentiles(delays)
+    ))
 }
 
 /// Returns whether the API has a verdict other than `unknown` for each of the first `monitors`.

@@ -16,7 +16,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio::net::TcpStream;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsConnector;
 use tokio_stream::wrappers::ReceiverStream;
@@ -81,9 +81,15 @@ impl Link {
         let connecting = async {
             for address in self.addresses.iter().cycle() {
                 if let Ok(channel) = connect(*address, self.tls.clone()).await {
+                    // Like a real agent, it uploads nothing until its watch stream is open.
+                    let is_watching = Notify::new();
+                    let reporting = async {
+                        is_watching.notified().await;
+                        report(channel.clone(), &agent).await
+                    };
                     let ended = tokio::select! {
-                        ended = watch(channel.clone(), &agent) => ended,
-                        ended = report(channel, &agent) => ended,
+                        ended = watch(channel.clone(), &agent, &is_watching) => ended,
+                        ended = reporting => ended,
                     };
                     agent.lock().spool.close();
                     if let Err(error) = ended {
@@ -114,7 +120,7 @@ async fn connect(address: SocketAddr, mut tls: ClientConfig) -> anyhow::Result<C
     Ok(endpoint.connect_with_connector(connector).await?)
 }
 
-async fn watch(channel: Channel, agent: &Mutex<Agent>) -> anyhow::Result<()> {
+async fn watch(channel: Channel, agent: &Mutex<Agent>, opened: &Notify) -> anyhow::Result<()> {
     let (requests, queue) = mpsc::channel(QUEUE_CAPACITY);
     let send = async |message| {
         let message = Some(message);
@@ -129,6 +135,7 @@ async fn watch(channel: Channel, agent: &Mutex<Agent>) -> anyhow::Result<()> {
     send(watch_request::Message::Hello(hello)).await?;
     let mut client = ScheduleServiceClient::new(channel);
     let mut responses = client.watch(ReceiverStream::new(queue)).await?.into_inner();
+    opened.notify_one();
     while let Some(message) = responses.message().await?.and_then(|r| r.message) {
         let revision = agent.lock().handle_watch(message)?;
         if let Some(revision) = revision {

@@ -138,7 +138,7 @@ impl Entry {
 impl Outcome {
     fn message(&self, monitor_id: String, generation: u64) -> v1::ProbeOutcome {
         let mut message = match self.failure {
-            Some(Outage::Small) => refused(),
+            Some(Outage::Small | Outage::Doubled) => refused(),
             Some(Outage::Large) => error_page(),
             None => succeeded(self.has_responder),
         };
