@@ -10,6 +10,13 @@ use super::replicas::start;
 
 const MONITORS: usize = 20;
 
+fn messages(pager: &Receiver) -> Vec<Value> {
+    let requests = pager.requests().into_iter();
+    requests
+        .map(|it| serde_json::from_slice(&it.body).unwrap())
+        .collect()
+}
+
 fn batch(spec: &Value) -> Value {
     let monitors = (0..MONITORS).map(|n| json!({ "name": format!("m{n:02}"), "spec": spec }));
     json!({ "source": "git", "monitors": Vec::from_iter(monitors) })
@@ -74,18 +81,10 @@ async fn new_leader_pages_before_it_has_loaded_the_monitors() {
     sql("ALTER TABLE parallax.ordinals RENAME TO hidden");
     cluster.replicas[leader].process = None;
     target.script(|script| script.status = Some(502));
-    let messages = || {
-        Vec::from_iter(
-            pager
-                .requests()
-                .iter()
-                .map(|it| serde_json::from_slice::<Value>(&it.body).unwrap()),
-        )
-    };
     let is_page =
         |it: &Value| it["data"]["severity"] == "critical" && it["data"]["kind"] == "availability";
     until("the outage is paged", async || {
-        messages().iter().any(is_page)
+        messages(&pager).iter().any(is_page)
     })
     .await;
     let others = [1, 2].map(|offset| (leader + offset) % REPLICAS);
@@ -120,7 +119,7 @@ async fn new_leader_pages_before_it_has_loaded_the_monitors() {
     })
     .await;
     assert!(
-        messages()
+        messages(&pager)
             .iter()
             .all(|it| it["type"] != "incident.resolved")
     );
