@@ -12,6 +12,9 @@ use crate::database::Fence;
 
 /// Size of the queued batches at which they are written before the flush interval has passed.
 const FLUSH_BYTES: usize = 4 << 20;
+/// Number of one agent's queued records with the same effect. An agent stops sending at 8,192
+/// unacknowledged records, which are spread over the replicas.
+const FLUSH_AGENT_RECORDS: usize = 1024;
 /// Size of the queued batches at which `append` waits.
 pub(crate) const MAX_QUEUED_BYTES: usize = 16 << 20;
 /// The size that is charged for a batch in addition to its records.
@@ -27,6 +30,8 @@ pub(crate) struct Pending {
     /// Every fence under which one of the batches was appended.
     pub(crate) fences: BTreeSet<Fence>,
     bytes: usize,
+    /// Number of records, by agent.
+    records: HashMap<String, usize>,
 }
 
 struct State {
@@ -79,8 +84,17 @@ impl Queue {
                     if state.pending.fences.is_empty() {
                         self.work.notify_one();
                     }
+                    let records = state
+                        .pending
+                        .records
+                        .entry(batch.provenance.agent.clone())
+                        .or_default();
+                    *records += batch.records.len();
+                    // Starting over avoids a second notification, which would flush an almost empty queue.
+                    let is_agent_waiting = *records >= FLUSH_AGENT_RECORDS;
+                    *records %= FLUSH_AGENT_RECORDS;
                     let position = state.push(fence, guard, batch);
-                    if state.pending.bytes >= FLUSH_BYTES {
+                    if is_agent_waiting || state.pending.bytes >= FLUSH_BYTES {
                         self.urgent.notify_one();
                     }
                     return Ok(position);

@@ -170,3 +170,26 @@ async fn passes_the_extended_conformance_suite() {
         store::conformance::batches(|| fresh(store::DEFAULT_FEED_CAPACITY)).await;
     }
 }
+
+#[tokio::test]
+async fn an_agent_with_a_backlog_does_not_wait_for_the_flush_interval() {
+    let Some(server) = Server::start_or_skip() else {
+        return;
+    };
+    let store = open_lazy(&server, &server.url()).await;
+    let fence = store.take_shard(0).await.unwrap();
+    // The share of an agent's credit that each of three replicas receives.
+    let share = 8192 / 3;
+    let records = Vec::from_iter((0..share).map(|seq| (seq, vec![7; 40])));
+    let position = store
+        .append(
+            fence,
+            Batch {
+                records,
+                ..batch(0, share - 1)
+            },
+        )
+        .await;
+    durable(&store, position.unwrap()).await;
+    assert_eq!(stored(&store).await, Vec::from_iter(0..share));
+}

@@ -23,7 +23,8 @@ const RESEND_DELAY: Duration = Duration::from_millis(100);
 /// A backend is unresponsive if it owes a response and sends none for this long.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same limit while the agent is running out of credit, which would delay the other lanes.
-const BLOCKING_TIMEOUT: Duration = Duration::from_secs(1);
+/// A healthy backend needs up to a second for its next flush, and then the time of that write.
+const BLOCKING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Identifies one backend session.
 pub(super) type BackendId = u64;

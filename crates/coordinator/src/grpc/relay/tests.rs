@@ -379,6 +379,40 @@ async fn a_frozen_replica_does_not_use_up_the_credit() {
     assert_eq!(cluster.stored(2).await, [0, 1, 2, 3]);
 }
 
+#[test]
+fn a_replica_that_waits_for_its_flush_keeps_its_session() {
+    let now = tokio::time::Instant::now();
+    let mut router = super::router::Router::new(1, std::iter::empty(), now);
+    router.add_backend(1, now);
+    let claims = vec![super::messages::Claim {
+        lane: lane(0).into(),
+        fence: 1,
+    }];
+    router.handle_lanes(
+        1,
+        super::messages::Lanes {
+            claims,
+            states: Vec::new(),
+        },
+        now,
+    );
+    let frame = v1::EvidenceFrame {
+        session: router.poll_session(now).unwrap().0,
+        slices: vec![slice(0, 0..1, v1::Reason::Unspecified)],
+        sent_at_us: 0,
+    };
+    router.split(frame, now).unwrap();
+    // The store flushes once a second, and a busy database takes as long for the write.
+    assert_eq!(
+        router.poll_unresponsive(true, now + Duration::from_secs(2)),
+        None
+    );
+    assert_eq!(
+        router.poll_unresponsive(true, now + Duration::from_secs(5)),
+        Some(1)
+    );
+}
+
 #[tokio::test]
 async fn the_store_supplies_the_state_of_an_unreachable_lane() {
     let (cluster, old) = started().await;
