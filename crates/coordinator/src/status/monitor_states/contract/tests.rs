@@ -443,11 +443,11 @@ fn invalid_records_are_rejected_with_the_field_name() {
     assert!(fixture.states.poll_tool_list().is_none());
 }
 
-#[test]
-fn concurrent_uploads_are_limited() {
+/// Creates monitors, and uploads the first `sent_parts` parts of the tool list of each.
+fn upload_for_many(monitors: usize, sent_parts: usize) -> (Fixture, Vec<String>) {
     let mut fixture = fixture();
     let surface = surface("kind");
-    let names: Vec<String> = (0..2 * MAX_UPLOADS).map(|n| format!("docs-{n}")).collect();
+    let names: Vec<String> = (0..monitors).map(|n| format!("docs-{n}")).collect();
     for name in &names {
         let mut one = monitor(1, ContractSpec::default());
         one.id = name.parse().unwrap();
@@ -462,10 +462,24 @@ fn concurrent_uploads_are_limited() {
                 .next_tool_list_request(name, fixture.now)
                 .is_some()
         );
-        let mut first = parts(&surface, 10).remove(0);
-        first.monitor_id.clone_from(name);
-        fixture.states.apply_surface_part("eu-1", first).unwrap();
+        for mut part in parts(&surface, 10).into_iter().take(sent_parts) {
+            part.monitor_id.clone_from(name);
+            fixture.states.apply_surface_part("eu-1", part).unwrap();
+        }
     }
+    (fixture, names)
+}
+
+#[test]
+fn a_burst_of_small_tool_lists_is_kept() {
+    let (fixture, names) = upload_for_many(500, usize::MAX);
+    let received = std::iter::from_fn(|| fixture.states.poll_tool_list());
+    assert_eq!(Vec::from_iter(received.map(|it| it.source.monitor)), names);
+}
+
+#[test]
+fn concurrent_uploads_are_limited() {
+    let (fixture, names) = upload_for_many(2 * MAX_UPLOADS, 1);
     assert_eq!(fixture.states.lock().contracts.partial.len(), MAX_UPLOADS);
     for name in &names {
         fixture.states.remove(name);

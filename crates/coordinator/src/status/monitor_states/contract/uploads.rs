@@ -20,9 +20,14 @@ const REQUEST_INTERVAL_MS: Ms = 60_000;
 /// a server returns a different list to every client.
 pub(super) const MAX_REQUESTS_PER_HOUR: usize = 12;
 const HOUR_MS: Ms = 3_600_000;
-/// Maximum number of uploads in progress, and of completed ones that await processing. At the
-/// limit, the oldest is evicted and requested again later.
+/// Maximum number of uploads in progress. At the limit, the oldest is evicted and requested again
+/// later.
 pub(super) const MAX_UPLOADS: usize = 32;
+/// The same for the total size of the completed uploads that await processing. One frame can hold
+/// hundreds of small lists.
+const MAX_COMPLETE_BYTES: usize = MAX_UPLOADS * limits::MAX_SURFACE_BYTES;
+/// The size that is charged for a completed upload in addition to its list.
+const UPLOAD_OVERHEAD_BYTES: usize = 512;
 
 /// Identifies an upload: the monitor, the tool list and the agent that was asked for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +51,12 @@ pub(crate) struct ReceivedToolList {
     pub(crate) compressed: Vec<u8>,
 }
 
+impl ReceivedToolList {
+    const fn size(&self) -> usize {
+        self.compressed.len() + UPLOAD_OVERHEAD_BYTES
+    }
+}
+
 /// The work that is waiting for the contracts task.
 #[derive(Debug, Default)]
 pub(in crate::status::monitor_states) struct Contracts {
@@ -57,7 +68,8 @@ pub(in crate::status::monitor_states) struct Contracts {
     last: String,
     /// At most one upload per monitor: the one that was requested last.
     pub(super) partial: VecDeque<PartialUpload>,
-    pub(super) complete: VecDeque<ReceivedToolList>,
+    complete: VecDeque<ReceivedToolList>,
+    complete_bytes: usize,
 }
 
 impl Contracts {
@@ -111,24 +123,30 @@ impl Contracts {
         let Some(partial) = self.partial.remove(at) else {
             return false;
         };
-        if self.complete.len() >= MAX_UPLOADS {
-            self.complete.pop_front();
-        }
-        self.complete.push_back(ReceivedToolList {
+        let list = ReceivedToolList {
             source: partial.source,
             compressed: partial.parts.into_iter().flatten().flatten().collect(),
-        });
+        };
+        self.complete_bytes += list.size();
+        self.complete.push_back(list);
+        while self.complete_bytes > MAX_COMPLETE_BYTES {
+            self.pop_complete();
+        }
         true
     }
 
-    /// Discards all work for a monitor.
+    fn pop_complete(&mut self) -> Option<ReceivedToolList> {
+        let list = self.complete.pop_front()?;
+        self.complete_bytes -= list.size();
+        Some(list)
+    }
+
+    /// Discards the work for a monitor. The contracts task ignores its completed uploads.
     pub(in crate::status::monitor_states) fn remove(&mut self, monitor: &str) {
         self.changed.remove(monitor);
         self.incomplete.remove(monitor);
         self.partial
             .retain(|partial| partial.source.monitor != monitor);
-        self.complete
-            .retain(|complete| complete.source.monitor != monitor);
     }
 }
 
@@ -221,6 +239,6 @@ impl MonitorStates {
 
     /// Returns the next tool list that has been uploaded completely.
     pub(crate) fn poll_tool_list(&self) -> Option<ReceivedToolList> {
-        self.lock().contracts.complete.pop_front()
+        self.lock().contracts.pop_complete()
     }
 }
