@@ -20,7 +20,7 @@ mod verdicts;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alerting::internal::{Facts as _, Tracker};
+use alerting::internal::Tracker;
 use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::failures::IncidentDetail;
 use api_types::incidents::{Incident, IncidentDelivery, TimelineEntry, TimelineEvent};
@@ -258,6 +258,10 @@ impl Incidents {
     /// Returns the values of the metrics.
     pub(crate) fn counts(&self) -> Counts {
         self.counter.lock().counts()
+    }
+
+    fn now(&self) -> incident::Ms {
+        self.sources.status.now()
     }
 
     /// Returns the engine for a change, with its incidents grouped by the current routes.

@@ -11,6 +11,7 @@ use incident::{Engine, Manual, Ms, Note};
 use model::monitor::FieldError;
 use store::{StoreError, Transaction};
 
+use super::facts::Lookup;
 use super::{Incidents, rows};
 
 /// Maximum length of a title, in characters.
@@ -124,10 +125,11 @@ impl Incidents {
             note: optional_note(request.note.as_deref(), request.public)?,
         };
         for name in request.monitors {
-            let Some(info) = self.monitor_info(&name).await? else {
+            let facts = Lookup::new(self);
+            let Some(info) = facts.monitor_info(&name).await? else {
                 return Err(ActionError::UnknownMonitor(name));
             };
-            let deploy = self.latest_deploy(&name, self.now()).await?;
+            let deploy = facts.latest_deploy(&name, self.now()).await?;
             manual.deploy = manual.deploy.into_iter().chain(deploy).max_by_key(|d| d.at);
             manual.monitors.insert(name, info);
         }

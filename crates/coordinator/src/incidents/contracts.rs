@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alerting::internal::{Facts as _, warning};
+use alerting::internal::warning;
 use api_types::incidents::IncidentKind;
 use incident::{Condition, MINUTE, Ms, Signal, Subject};
 use model::contract::{ChangeClass, Drift};

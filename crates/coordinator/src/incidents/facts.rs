@@ -1,23 +1,60 @@
 //! Answers the tracker's questions from memory and from the store.
 
+use std::collections::BTreeMap;
+
 use alerting::internal::{Diagnosis, Facts, MonitorState};
 use api_types::incidents::IncidentDeploy;
 use incident::internal::access::Known;
 use incident::{MonitorInfo, Ms};
-use model::Monitor;
-use store::StoreError;
+use model::{Monitor, MonitorId};
+use store::{Store as _, StoreError};
 use verdict::Transition;
 
 use super::Incidents;
 use crate::control::transitions;
 
-impl Facts<StoreError> for Incidents {
+/// The facts for one change of the engine.
+pub(super) struct Lookup<'a> {
+    service: &'a Incidents,
+    prefetched: BTreeMap<String, Option<Monitor>>,
+}
+
+impl<'a> Lookup<'a> {
+    pub(super) const fn new(service: &'a Incidents) -> Self {
+        Self {
+            service,
+            prefetched: BTreeMap::new(),
+        }
+    }
+
+    /// Reads the monitors of many transitions with one query, because a page waits behind them.
+    pub(super) async fn prefetch(
+        service: &'a Incidents,
+        ids: &[MonitorId],
+    ) -> Result<Self, StoreError> {
+        let monitors = service.sources.store.read_monitors(ids).await?;
+        let prefetched = ids.iter().map(MonitorId::to_string).zip(monitors).collect();
+        Ok(Self {
+            service,
+            prefetched,
+        })
+    }
+
+    async fn monitor(&self, name: &str) -> Result<Option<Monitor>, StoreError> {
+        match self.prefetched.get(name) {
+            Some(monitor) => Ok(monitor.clone()),
+            None => self.service.monitor(name).await,
+        }
+    }
+}
+
+impl Facts<StoreError> for Lookup<'_> {
     fn now(&self) -> Ms {
-        self.sources.status.now()
+        self.service.now()
     }
 
     fn state(&self, name: &str) -> Option<MonitorState> {
-        let row = self.sources.status.summaries().get(name)?;
+        let row = self.service.sources.status.summaries().get(name)?;
         Some(MonitorState {
             generation: row.monitor.generation,
             is_paused: row.monitor.is_paused,
@@ -26,11 +63,11 @@ impl Facts<StoreError> for Incidents {
     }
 
     fn has_slo(&self, name: &str) -> bool {
-        self.sources.slos.selects(name)
+        self.service.sources.slos.selects(name)
     }
 
     fn location(&self, agent: &str) -> Option<(String, String)> {
-        let identity = self.sources.fleet.identity(agent)?;
+        let identity = self.service.sources.fleet.identity(agent)?;
         Some((identity.region, identity.provider))
     }
 
@@ -38,7 +75,7 @@ impl Facts<StoreError> for Incidents {
         let Ok(id) = name.parse() else {
             return Ok(None);
         };
-        let mut latest = transitions::recent(&self.sources.store, &id, 1).await?;
+        let mut latest = transitions::recent(&self.service.sources.store, &id, 1).await?;
         Ok(latest.pop().map(|(_, transition)| transition))
     }
 
@@ -51,16 +88,22 @@ impl Facts<StoreError> for Incidents {
         let Some(monitor) = self.monitor(name).await? else {
             return Ok(None);
         };
-        if !self.sources.assignments.loaded.is_open() {
+        if !self.service.sources.assignments.loaded.is_open() {
             // An expired credential must not look like a lockout.
-            self.sources.credentials.set(&monitor);
+            self.service.sources.credentials.set(&monitor);
         }
-        let deploys = &self.sources.deploys;
+        let deploys = &self.service.sources.deploys;
         let mut access = deploys.access(&monitor, transition, known).await?;
-        access.pages_on_refusal = self.sources.assignments.options.get(name).page_on_refusal;
+        access.pages_on_refusal = self
+            .service
+            .sources
+            .assignments
+            .options
+            .get(name)
+            .page_on_refusal;
         Ok(Some(Diagnosis {
             access,
-            cause: self.probe_cause(&monitor.id, transition).await,
+            cause: self.service.probe_cause(&monitor.id, transition).await,
             monitor: describe(monitor),
         }))
     }
@@ -75,7 +118,7 @@ impl Facts<StoreError> for Incidents {
         monitor: &str,
         at: Ms,
     ) -> Result<Option<IncidentDeploy>, StoreError> {
-        let deploy = self.sources.deploys.latest(monitor, at).await?;
+        let deploy = self.service.sources.deploys.latest(monitor, at).await?;
         Ok(deploy.map(|deploy| IncidentDeploy {
             id: deploy.id,
             monitor: monitor.to_owned(),

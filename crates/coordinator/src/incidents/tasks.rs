@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use alerting::internal::Facts as _;
 use incident::internal::access::is_refusal;
 use incident::{MINUTE, Ms, Subject};
 use store::{Store as _, StoreError, Transaction};
@@ -12,6 +11,7 @@ use store::{Store as _, StoreError, Transaction};
 use super::Incidents;
 use super::conditions::Scan;
 use super::contracts::Descriptions;
+use super::facts::Lookup;
 use super::rows::{self, Summary};
 
 /// How often timers are checked.
@@ -80,7 +80,9 @@ impl Incidents {
         }
         let tracker = &mut edit.loaded.tracker;
         if let Some(scan) = scan {
-            tracker.handle_scan(&**self, scan.findings).await?;
+            tracker
+                .handle_scan(&Lookup::new(self), scan.findings)
+                .await?;
         }
         let started_at = self.sources.status.clock().wall_at(started_at);
         tracker.handle_timeout(started_at, self.now());

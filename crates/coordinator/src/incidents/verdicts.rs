@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::MonitorId;
 use store::{CommitOutcome, Store as _, StoreError, Transaction};
 
+use super::facts::Lookup;
 use super::{Edit, Incidents};
 use crate::control::feed::{BatchConsumer, FeedTransition};
 use crate::control::transitions;
@@ -32,12 +33,12 @@ impl BatchConsumer for Consumer {
         if has_gap {
             service.synchronise(&mut edit).await?;
         }
+        let ids = Vec::from_iter(transitions.iter().map(|it| it.monitor.clone()));
+        let facts = Lookup::prefetch(service, &ids).await?;
         let tracker = &mut edit.loaded.tracker;
         for entry in transitions {
             let (name, transition) = (entry.monitor.as_str(), &entry.transition);
-            tracker
-                .handle_transition(&**service, name, transition)
-                .await?;
+            tracker.handle_transition(&facts, name, transition).await?;
         }
         let kept = service.keep_lead_failures(&tracker.engine, transitions, cursor);
         let cursor = kept.await?;
@@ -53,13 +54,14 @@ impl Incidents {
         let rows = self.sources.status.summaries().rows();
         let ids = rows.filter_map(|row| row.monitor.name.parse().ok());
         for page in ids.collect::<Vec<MonitorId>>().chunks(PAGE_SIZE) {
+            let facts = Lookup::prefetch(self, page).await?;
             for (id, latest) in page.iter().zip(store.latest_transitions(page, 1).await?) {
                 tokio::task::coop::consume_budget().await;
                 let latest = latest.first();
                 let latest = latest.and_then(|(seq, row)| transitions::decode(id, *seq, row));
                 if let Some(latest) = latest {
                     let tracker = &mut edit.loaded.tracker;
-                    tracker.handle_latest(self, id.as_str(), &latest).await?;
+                    tracker.handle_latest(&facts, id.as_str(), &latest).await?;
                 }
             }
         }

@@ -196,9 +196,10 @@ impl Contracts {
     /// Brings contracts up to date: compares their tool lists with the pin, stores their state and
     /// requests missing lists. A contract that fails is queued again.
     async fn update_group(&self, monitors: &[String]) {
+        let reviewer = self.reviewer().prefetch(monitors).await;
         let (mut watched, mut failed) = (Vec::new(), Vec::new());
         for monitor in monitors.iter().map(String::as_str) {
-            match self.reconcile(monitor).await {
+            match self.reconcile(&reviewer, monitor).await {
                 Ok(true) => watched.push(monitor),
                 Ok(false) => {}
                 Err(error) => {
@@ -235,7 +236,7 @@ impl Contracts {
 
     /// Compares a contract's available tool lists with the pin. Deletes the stored contract and
     /// returns `false` if the monitor does not watch it.
-    async fn reconcile(&self, monitor: &str) -> Result<bool, StoreError> {
+    async fn reconcile(&self, reviewer: &Reviewer<'_>, monitor: &str) -> Result<bool, StoreError> {
         let Ok(id) = monitor.parse::<MonitorId>() else {
             return Ok(false);
         };
@@ -258,7 +259,7 @@ impl Contracts {
         }) {
             self.store_pinned_tool_list(&id).await?;
         }
-        let revised = self.reviewer().update(monitor).await?;
+        let revised = reviewer.update(monitor).await?;
         self.compare_with_pin(monitor, revised).await?;
         Ok(true)
     }
@@ -332,8 +333,7 @@ impl Contracts {
     }
 
     pub(crate) fn reviewer(&self) -> Reviewer<'_> {
-        let (store, states) = (&self.store, &*self.states);
-        Reviewer { store, states }
+        Reviewer::new(&self.store, &self.states)
     }
 
     /// Returns the changes that are the same for every monitor.

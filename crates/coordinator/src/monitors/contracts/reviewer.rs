@@ -15,20 +15,42 @@ use crate::base::monitor_options::OPTIONS;
 use crate::status::monitor_states::MonitorStates;
 
 pub(crate) struct Reviewer<'a> {
-    pub(super) store: &'a DynStore,
-    pub(super) states: &'a MonitorStates,
+    store: &'a DynStore,
+    states: &'a MonitorStates,
+    prefetched: BTreeMap<String, Option<MonitorOptions>>,
 }
 
-impl Reviewer<'_> {
+impl<'a> Reviewer<'a> {
+    pub(super) const fn new(store: &'a DynStore, states: &'a MonitorStates) -> Self {
+        Self {
+            store,
+            states,
+            prefetched: BTreeMap::new(),
+        }
+    }
+
+    /// Reads the options of `monitors` with one query. If that fails, each is read when it is needed.
+    pub(super) async fn prefetch(mut self, monitors: &[String]) -> Self {
+        if let Ok(options) = OPTIONS.get_all(self.store, monitors).await {
+            self.prefetched = monitors.iter().cloned().zip(options).collect();
+        }
+        self
+    }
+
     /// Updates some of the queued monitors. Returns `true` if more may be waiting.
-    pub(super) async fn update_queued(&self) -> bool {
-        for _ in 0..MAX_GROUP {
-            let Some(monitor) = self.states.poll_review() else {
-                return false;
-            };
-            if let Err(error) = self.update(&monitor).await {
+    pub(super) async fn update_queued(self) -> bool {
+        let states = self.states;
+        let monitors = Vec::from_iter(std::iter::from_fn(|| states.poll_review()).take(MAX_GROUP));
+        if monitors.is_empty() {
+            return false;
+        }
+        let reviewer = self.prefetch(&monitors).await;
+        for (index, monitor) in monitors.iter().enumerate() {
+            if let Err(error) = reviewer.update(monitor).await {
                 tracing::error!(%monitor, %error, "failed to review a tool list; retrying");
-                self.states.request_review(&monitor);
+                monitors[index..]
+                    .iter()
+                    .for_each(|it| states.request_review(it));
                 tokio::time::sleep(RETRY_DELAY).await;
                 break;
             }
@@ -132,7 +154,11 @@ impl Reviewer<'_> {
 
     /// Reads the store, because only the leader has the options in memory.
     async fn options(&self, monitor: &str) -> Result<MonitorOptions, StoreError> {
-        Ok(OPTIONS.get(self.store, monitor).await?.unwrap_or_default())
+        let options = match self.prefetched.get(monitor) {
+            Some(options) => options.clone(),
+            None => OPTIONS.get(self.store, monitor).await?,
+        };
+        Ok(options.unwrap_or_default())
     }
 
     async fn of_list(

@@ -50,7 +50,7 @@ pub(crate) async fn restore_lanes(
             }
         }
     }
-    super::Reviewer { store, states }.update_required().await
+    super::Reviewer::new(store, states).update_required().await
 }
 
 /// A tool list that is about to be stored.
