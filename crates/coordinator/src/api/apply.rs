@@ -129,7 +129,15 @@ impl Batch<'_> {
             .put_all(items, options, &mut applied)
             .await;
         let monitors = Vec::from_iter(applied.iter().map(|it| (&it.monitor, &it.options)));
-        let findings = loads_and_warnings(state, &monitors, options.dry_run).await?;
+        let created = applied.iter().filter(|it| it.change == PutChange::Created);
+        let created = Vec::from_iter(created.map(|it| &it.monitor.id));
+        let findings = loads_and_warnings(
+            state,
+            &monitors,
+            |it| created.contains(&&it.id),
+            options.dry_run,
+        )
+        .await?;
         for (applied, (load, mut warnings)) in applied.into_iter().zip(findings) {
             warnings.extend(ownership_warnings(&applied, options.source));
             let id = applied.monitor.id;

@@ -250,10 +250,11 @@ async fn monitor_response(
     let tag = HeaderValue::from_str(&format!("\"{}\"", monitor.generation));
     let managed_by = registry::managed_by(&state.store, &monitor.id).await?;
     let source = Ownership::read(&state.store, &monitor.id).await?.source;
-    let (load, warnings) = loads_and_warnings(state, &[(&monitor, &options)], dry_run.is_some())
-        .await?
-        .pop()
-        .unwrap_or_default();
+    let (load, warnings) =
+        loads_and_warnings(state, &[(&monitor, &options)], |_| false, dry_run.is_some())
+            .await?
+            .pop()
+            .unwrap_or_default();
     let body = wire::Monitor {
         load,
         warnings: convert::field_errors(warnings),

@@ -15,10 +15,11 @@ use crate::state::AppState;
 use crate::status::detail::{DetailRequest, MonitorDetail};
 
 /// Returns the load and the warnings of each monitor, or those that it would have after a dry run.
-/// Only a dry run can fail.
+/// Only a dry run can fail. A monitor that `is_new` has no probes, so its replica is not asked.
 pub(super) async fn loads_and_warnings(
     state: &AppState,
     monitors: &[(&Monitor, &MonitorOptions)],
+    is_new: impl Fn(&Monitor) -> bool,
     dry_run: bool,
 ) -> Result<Vec<(Option<Load>, Vec<FieldError>)>, StoreError> {
     let (assigner, budgets) = (&state.scheduling.assigner, &state.scheduling.budgets);
@@ -29,7 +30,7 @@ pub(super) async fn loads_and_warnings(
     };
     let running = monitors
         .iter()
-        .filter(|(it, _)| !dry_run && !it.spec.is_paused());
+        .filter(|(it, _)| !dry_run && !it.spec.is_paused() && !is_new(it));
     let requests = Vec::from_iter(running.map(|(it, _)| DetailRequest {
         monitor: it.id.clone(),
         twin: None,
@@ -50,7 +51,12 @@ pub(super) async fn loads_and_warnings(
             return (load_with(agents.len()), preview(state, monitor, agents));
         }
         // The caller may have stored a change already, so an unavailable replica must not fail it.
-        let warnings = match details.next().and_then(Result::ok).flatten() {
+        let detail = if is_new(monitor) {
+            None
+        } else {
+            details.next()
+        };
+        let warnings = match detail.and_then(Result::ok).flatten() {
             Some(detail) => from_detail(state, monitor, &detail),
             None => preview(state, monitor, assigner.assignments.witnesses(&monitor.id)),
         };
@@ -79,7 +85,7 @@ pub(super) fn from_detail(
     warnings
 }
 
-/// Returns the warnings for a monitor that would be assigned `witnesses`, for a dry run.
+/// Returns the warnings for a monitor that would be assigned `witnesses`, before any probe.
 fn preview(state: &AppState, monitor: &Monitor, witnesses: Vec<Witness>) -> Vec<FieldError> {
     let watchers = watchers(state, &witnesses);
     collect(state, monitor, witnesses, &watchers)

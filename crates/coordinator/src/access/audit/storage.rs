@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use store::{DynStore, Kind, Store as _, StoreError};
+use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use super::Entry;
 
@@ -23,6 +23,8 @@ pub(super) struct Log {
     rows: VecDeque<Row>,
     /// How many of the newest rows are not in the store yet.
     unwritten_rows: usize,
+    /// The IDs of the evicted rows that are still in the store.
+    evicted: Vec<String>,
     len: usize,
     next_number: u64,
 }
@@ -60,6 +62,7 @@ impl Log {
             max_entries,
             rows: VecDeque::new(),
             unwritten_rows: 0,
+            evicted: Vec::new(),
             len: 0,
             next_number: 0,
         }
@@ -86,35 +89,37 @@ impl Log {
         let number = self.next_number;
         self.push(Row { number, entries });
         self.unwritten_rows += 1;
-        let mut evicted = Vec::new();
+
         while let Some(oldest) = self.rows.front()
             && self.len - oldest.entries.len() >= self.max_entries
         {
             self.len -= oldest.entries.len();
-            evicted.push(self.id(oldest.number));
+            if self.rows.len() > self.unwritten_rows {
+                self.evicted.push(self.id(oldest.number));
+            }
             self.rows.pop_front();
         }
         self.unwritten_rows = self.unwritten_rows.min(self.rows.len());
-        self.write(store).await?;
-        for id in evicted {
-            if let Some(bytes) = store.entry(Kind::Audit, &id).await? {
-                store.replace(Kind::Audit, &id, Some(&bytes), None).await?;
-            }
-        }
-        Ok(())
+        self.write(store).await
     }
 
-    /// Writes the rows that are not in the store yet.
+    /// Stores the new rows and deletes the evicted ones, with one write.
     pub(super) async fn write(&mut self, store: &DynStore) -> Result<(), StoreError> {
-        while let Some(at) = self.rows.len().checked_sub(self.unwritten_rows)
-            && let Some(row) = self.rows.get(at)
-        {
+        let mut transaction = Transaction::new();
+        for row in self.rows.iter().rev().take(self.unwritten_rows) {
             let entries = serde_json::to_vec(&row.entries);
             let entries = entries.map_err(|error| StoreError::Io(error.to_string()))?;
-            let id = self.id(row.number);
-            store.replace(Kind::Audit, &id, None, Some(entries)).await?;
-            self.unwritten_rows -= 1;
+            transaction = transaction.put(Kind::Audit, self.id(row.number), entries);
         }
+        for id in &self.evicted {
+            transaction = transaction.delete(Kind::Audit, id);
+        }
+        if !transaction.is_empty() {
+            // A transaction without preconditions cannot conflict.
+            let _ = store.commit(transaction).await?;
+        }
+        self.unwritten_rows = 0;
+        self.evicted.clear();
         Ok(())
     }
 

@@ -22,10 +22,12 @@ impl Stored {
     /// Returns one value for each of `ids`, in order.
     pub(super) async fn read(store: &DynStore, ids: &[MonitorId]) -> Result<Vec<Self>, StoreError> {
         let names = Vec::from_iter(ids.iter().map(MonitorId::to_string));
-        let monitors = store.read_monitors(ids).await?;
-        let options = OPTIONS.get_all(store, &names).await?;
-        let owners = OWNERSHIP.get_all(store, &names).await?;
-        let marks = store.read_entries(Kind::Managed.into(), &names).await?;
+        let (monitors, options, owners, marks) = tokio::try_join!(
+            store.read_monitors(ids),
+            OPTIONS.get_all(store, &names),
+            OWNERSHIP.get_all(store, &names),
+            store.read_entries(Kind::Managed.into(), &names),
+        )?;
         let rows = monitors.into_iter().zip(options).zip(owners).zip(marks);
         let stored = rows.map(|(((monitor, options), ownership), mark)| Self {
             monitor,
