@@ -117,7 +117,7 @@ pub(crate) struct Options {
     )]
     phases: Vec<Phase>,
     /// Interval of the monitors. The targets apply to the default
-    #[arg(long, default_value_t = 60, value_parser = value_parser!(u64).range(10..=300))]
+    #[arg(long, default_value_t = 60, value_parser = value_parser!(u64).range(10..=3600))]
     interval_seconds: u64,
     /// Time limit for registering the monitors
     #[arg(long, default_value_t = 900)]

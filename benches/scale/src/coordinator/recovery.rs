@@ -12,7 +12,7 @@ use crate::process::wait_until;
 use crate::table::{Table, count, percentiles, phase, time};
 use crate::workload::{Outage, monitor_path};
 
-const RESTART_TIMEOUT: Duration = Duration::from_secs(300);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
 /// Number of monitors whose verdicts are read after a failover. Each replica owns some of them.
 const SAMPLE_SIZE: u32 = 100;
 /// After this time, every agent has records that the killed replica cannot have acknowledged.
@@ -77,8 +77,9 @@ pub(super) async fn failover(mesh: &mut Mesh, table: &mut Table) -> anyhow::Resu
         );
         Ok(time(started.elapsed()))
     };
-    let (pages, verdicts, results) = tokio::try_join!(time_pages(mesh), verdicts, results)?;
-    table.set(FAILOVER_PAGES, pages);
+    let (pages, verdicts, results) = tokio::join!(time_pages(mesh), verdicts, results);
+    table.set(FAILOVER_PAGES, pages?);
+    let (verdicts, results) = (verdicts?, results?);
     table.set(
         FAILOVER,
         format!("verdicts after {verdicts}, acknowledgements after {results}"),

@@ -151,6 +151,9 @@ impl Spool {
                 self.counts.acknowledged_records += 1;
                 self.counts.acknowledged_results += u64::from(entry.is_result());
             }
+            // An earlier session may have delivered records that this one has yet to resend.
+            self.unsent -= lane.released.saturating_sub(lane.next) as usize;
+            lane.next = lane.next.max(lane.released);
         }
     }
 
