@@ -14,6 +14,9 @@ const SILENCE_DELAY: Ms = 5 * MINUTE;
 /// How long a monitor must be without a live agent. Noticing that takes another minute.
 const UNWATCHED_DELAY: Ms = 4 * MINUTE + 45_000;
 
+/// How long a shard may be without an owner that reports. It allows a large cluster to fail over.
+const UNSERVED_DELAY: Ms = 5 * MINUTE;
+
 /// The result of a scan.
 #[derive(Debug, Default)]
 pub struct Findings {
@@ -129,6 +132,30 @@ impl Findings {
                 .entry(subject)
                 .or_insert_with(|| signal.clone());
         }
+    }
+
+    /// Adds the shards of a cluster that no replica is known to have evaluated `since` that time.
+    pub fn add_unserved(&mut self, since: Option<Ms>, now: Ms) {
+        let title = "Parallax is not evaluating some monitors, so their outages are not detected";
+        let summary = "The cluster has not finished loading them from its database. The logs of the \
+                       replicas have the error. If they have none, give the replicas and the \
+                       database more CPU. A restart makes loading start over";
+        let signal = match since {
+            None => return,
+            // A new leader must not resolve the former one's alert. The engine's own delay would not
+            // end during loading, because its timers do not run yet.
+            Some(since) if now < since + UNSERVED_DELAY => Signal::Unknown,
+            Some(since) => Signal::Failing(Condition {
+                severity: IncidentSeverity::Critical,
+                ..warning(
+                    "shards_unserved",
+                    title.to_owned(),
+                    summary.to_owned(),
+                    since,
+                )
+            }),
+        };
+        self.add(IncidentKind::Mesh, "the cluster", signal);
     }
 
     /// Adds the reasons why channels cannot be paged.

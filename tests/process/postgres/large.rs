@@ -1,5 +1,7 @@
 //! What a large cluster depends on: batches of monitors, and a leader that pages while it loads.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use store_postgres::testing;
 use support::cluster::{REPLICAS, until};
@@ -123,4 +125,36 @@ async fn new_leader_pages_before_it_has_loaded_the_monitors() {
             .iter()
             .all(|it| it["type"] != "incident.resolved")
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_leader_that_cannot_load_says_so() {
+    let Some(postgres) = testing::Server::start_or_skip() else {
+        return;
+    };
+    let (folder, pager) = (tempfile::tempdir().unwrap(), Receiver::start().await);
+    let mut cluster = start(folder.path(), &postgres, &[]).await;
+    let channel = json!({ "type": "webhook", "url": format!("http://{}/", pager.address) });
+    cluster.call(0, "PUT", "channels/pager", &channel).await;
+    let spec = json!({ "url": "http://127.0.0.1:9/mcp" });
+    cluster.call(0, "POST", "apply", &batch(&spec)).await;
+    let alerts = || {
+        let all = messages(&pager).into_iter();
+        Vec::from_iter(all.filter(|it| it["data"]["reason"] == "shards_unserved"))
+    };
+
+    let sql = |text: &str| postgres.sql("parallax", text).unwrap();
+    let leader = cluster.until_balanced().await;
+    sql("ALTER TABLE parallax.ordinals RENAME TO hidden");
+    cluster.replicas[leader].process = None;
+    tokio::time::sleep(Duration::from_secs(290)).await;
+    assert!(alerts().is_empty(), "{:?}", alerts());
+    until("the stuck load is paged", async || !alerts().is_empty()).await;
+    assert_eq!(alerts()[0]["data"]["severity"], "critical");
+
+    sql("ALTER TABLE parallax.hidden RENAME TO ordinals");
+    // A recovery must last before it resolves an incident.
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    until("the alert is resolved", async || alerts().len() > 1).await;
+    assert_eq!(alerts()[1]["type"], "incident.resolved");
 }

@@ -24,6 +24,7 @@ use crate::app::config::ConfigError;
 use crate::control::liveness::Liveness;
 use crate::ingest::ledger::Ledger;
 use crate::replica::owners::Owners;
+use crate::status::reader::RemoteDetails as _;
 
 /// How long appended evidence may take to become durable before a heartbeat is skipped.
 const DURABLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -81,7 +82,11 @@ impl HeartbeatSender {
     /// Returns whether every shard of a cluster is being evaluated. Waits for shards that are moving.
     async fn are_shards_served(&self) -> bool {
         let served = async {
-            while self.owners.as_ref().is_some_and(|it| it.unserved() > 0) {
+            while self
+                .owners
+                .as_ref()
+                .is_some_and(|it| it.unserved_since().is_some())
+            {
                 tokio::time::sleep(DURABLE_TIMEOUT / 20).await;
             }
         };

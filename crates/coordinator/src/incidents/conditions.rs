@@ -31,7 +31,7 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    /// Examines the agents and the channels.
+    /// Examines the agents, the shards and the channels.
     pub(super) fn scan_mesh(&mut self, sources: &Sources, now: Ms) {
         let Sources { fleet, status, .. } = sources;
         let voters = live_voters(fleet, status);
@@ -47,6 +47,7 @@ impl Scan {
         let has_work = classes.iter().any(|(class, _)| !class.is_paused);
         self.findings
             .add_agents(&Vec::from_iter(agents), has_work, now);
+        self.findings.add_unserved(status.unserved_since(), now);
         self.findings.add_alarms(sources.notifier.alarms(), now);
     }
 

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use alerting::internal::Findings;
 use incident::internal::access::is_refusal;
-use incident::{MINUTE, Ms, Subject};
+use incident::{MINUTE, Ms, Observation, Subject};
 use store::{Store as _, StoreError, Transaction};
 
 use super::Incidents;
@@ -47,6 +48,30 @@ impl Incidents {
             tokio::time::sleep(TICK).await;
         }
         Ok(())
+    }
+
+    /// Alerts if a new leader takes too long to load. Scans take over afterwards.
+    pub(crate) async fn watch_loading(&self) {
+        let loaded = &self.sources.assignments.loaded;
+        while tokio::time::timeout(TICK, loaded.wait()).await.is_err() {
+            if let Err(error) = self.observe_unserved().await {
+                tracing::warn!(%error, "cannot update incidents; retrying");
+            }
+        }
+    }
+
+    async fn observe_unserved(&self) -> Result<(), StoreError> {
+        let mut edit = self.edit().await?;
+        let (mut findings, now) = (Findings::default(), self.now());
+        findings.add_unserved(self.sources.status.unserved_since(), now);
+        for (subject, signal) in findings.signals {
+            let observation = Observation::new(subject, signal, now);
+            edit.loaded
+                .tracker
+                .engine
+                .handle_observation(observation, now);
+        }
+        edit.commit(Transaction::new()).await.map(drop)
     }
 
     /// `examine_at` is the tick from which contracts and expiries are due to be examined.

@@ -50,6 +50,7 @@ struct Route {
 pub(crate) struct Owners {
     pub(crate) summaries: Arc<Summaries>,
     clock: MonotonicClock,
+    elected_at: Instant,
     /// When the leader had loaded all monitors, and began to accept subscriptions.
     loaded_at: OnceLock<Instant>,
     routes: Mutex<Vec<Route>>,
@@ -66,6 +67,7 @@ impl Owners {
         Self {
             summaries: Arc::default(),
             clock,
+            elected_at: Instant::now(),
             loaded_at: OnceLock::new(),
             routes: Mutex::new((0..LANES).map(|_| Route::default()).collect()),
             links: Mutex::default(),
@@ -87,12 +89,6 @@ impl Owners {
             .get()
             .is_some_and(|at| at.elapsed() > STALE_AFTER)
             || self.routes.lock().iter().all(is_reported)
-    }
-
-    /// Returns the number of shards whose monitors no replica is known to be evaluating.
-    pub(crate) fn unserved(&self) -> usize {
-        let is_unserved = |route: &&Route| route.is_stale || route.reported.is_none();
-        self.routes.lock().iter().filter(is_unserved).count()
     }
 
     /// Marks the summaries of shards that are no longer reported, until the task is aborted.
@@ -203,6 +199,17 @@ impl RemoteDetails for Owners {
 
     fn is_backlog_stalled(&self) -> bool {
         self.routes.lock().iter().any(|it| it.is_backlog_stalled)
+    }
+
+    fn unserved_since(&self) -> Option<Ms> {
+        let routes = self.routes.lock();
+        let unserved = routes
+            .iter()
+            .filter(|it| it.is_stale || it.reported.is_none());
+        let since = unserved
+            .map(|it| it.reported.unwrap_or(self.elected_at))
+            .min()?;
+        Some(self.clock.wall_at(since.into_std()))
     }
 
     fn last_evidence(&self) -> Option<Ms> {

@@ -43,6 +43,11 @@ pub(crate) trait RemoteDetails: Debug + Send + Sync {
         false
     }
 
+    /// Implements [`StatusReader::unserved_since`].
+    fn unserved_since(&self) -> Option<Ms> {
+        None
+    }
+
     /// Returns when the last outcome arrived at any replica, or `None` if none has.
     fn last_evidence(&self) -> Option<Ms>;
 }
@@ -202,6 +207,11 @@ impl StatusReader {
         let now = self.now();
         let oldest = self.states.oldest_unstored();
         oldest.map_or(now, |oldest| oldest.transition.at)
+    }
+
+    /// Returns since when a shard of the cluster has been without an owner that reports, if one is.
+    pub(crate) fn unserved_since(&self) -> Option<Ms> {
+        self.remote.as_ref()?.unserved_since()
     }
 
     /// Returns whether the store keeps rejecting a transition, on any replica.

@@ -230,6 +230,7 @@ impl ControlPlane {
                     .iter()
                     .for_each(|it| it.set_control(Some(state.clone())));
                 self.accept_connections(&state, &owners, &mut tasks, &mut servers);
+                state.features.incidents.watch_loading().await;
                 anyhow::Ok(())
             };
             let loading = async {
