@@ -27,7 +27,7 @@ pub type Slot = (String, String, u64);
 pub struct Outcome {
     /// How many times the outcome is stored.
     pub count: u64,
-    /// Whether the probe succeeded. The others were cancelled when their agent stopped.
+    /// Whether the probe was `ok` or `degraded`. The others were cancelled when their agent stopped.
     pub is_ok: bool,
     /// When the coordinator received the outcome, in milliseconds since the Unix epoch.
     pub received_ms: u64,
@@ -99,7 +99,11 @@ impl StoredEvidence {
     fn add_record(&mut self, lane: &Lane, seq: u64, record: v1::Record, received_ms: u64) {
         match record.kind.unwrap() {
             v1::record::Kind::Outcome(outcome) => {
-                let is_ok = outcome.kind() == v1::OutcomeKind::Ok;
+                // A probe is degraded if an outage begins between its main steps and its checks.
+                let is_ok = matches!(
+                    outcome.kind(),
+                    v1::OutcomeKind::Ok | v1::OutcomeKind::Degraded
+                );
                 let lane_outcomes = self.sequences.entry(lane.clone()).or_default();
                 let is_in_windows = is_ok && outcome.confirmation_id.is_empty();
                 let previous =
