@@ -68,9 +68,9 @@ prepare() {
   image "parallax-cli:$version" "$bin/parallax"
   image "parallax-agent:$version" "$bin/parallax-agent"
   image "parallax-coordinator:$version" "$bin/parallax-coordinator"
-  # Version 1.5.0 is a server of the official Rust SDK. Version 1.5.1 accepts connections, which
-  # satisfies its readiness probe, but answers every request with an error.
-  image example.com/docs-mcp:1.5.0 "$bin/parallax-testbed" serve sdk --listen 0.0.0.0:8080
+  # Version 1.5.0 is stateless, because its Pods could not share sessions. Version 1.5.1 accepts
+  # connections, which satisfies its readiness probe, but answers every request with an error.
+  image example.com/docs-mcp:1.5.0 "$bin/parallax-testbed" serve modern --listen 0.0.0.0:8080
   image example.com/docs-mcp:1.5.1 /bin/busybox httpd -f -p 8080
   for pid in "${pids[@]}"; do wait "$pid"; done
 
