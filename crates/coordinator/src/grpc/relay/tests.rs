@@ -381,16 +381,16 @@ async fn a_frozen_replica_does_not_use_up_the_credit() {
 
 #[test]
 fn a_replica_that_waits_for_its_flush_keeps_its_session() {
-    let now = tokio::time::Instant::now();
-    let mut router = super::router::Router::new(1, std::iter::empty(), now);
+    let now = Instant::now();
+    let mut router = Router::new(1, std::iter::empty(), now);
     router.add_backend(1, now);
-    let claims = vec![super::messages::Claim {
+    let claims = vec![messages::Claim {
         lane: lane(0).into(),
         fence: 1,
     }];
     router.handle_lanes(
         1,
-        super::messages::Lanes {
+        messages::Lanes {
             claims,
             states: Vec::new(),
         },
