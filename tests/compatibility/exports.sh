@@ -66,6 +66,11 @@ if [ ! -e "$baseline/complete" ]; then
   touch "$baseline/complete"
 fi
 describe "$work/current"
+# The tool takes a trait for sealed if a hidden module exports it again with a glob. Removing that
+# second path leaves every public path to be checked.
+jq -c '[.index[] | select(.inner.use? | .is_glob and .source == "crate::v1") | .id] as $globs
+  | (.index[].inner.module? | values | .items) -= $globs' "$work/current/parallax_rpc.json" > "$work/rpc.json"
+mv "$work/rpc.json" "$work/current/parallax_rpc.json"
 
 checked=0
 broken=()
