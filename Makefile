@@ -270,8 +270,8 @@ doctest: rocksdb
 	  $(cargo) test --locked $(ALL) --doc --profile $(PROFILE); \
 	else echo "skipped: there are no doctests"; fi
 
-# The commit of release 0.3.0. The arguments are those of `doc`, so both use the same dependencies.
-RELEASE := a8e13aa50519
+# The commit of release 0.4.0. The arguments are those of `doc`, so both use the same dependencies.
+RELEASE := c0b31484e285
 semver: rocksdb
 	@deploy/prepare.sh jq:jq
 	@deploy/cargo-tools.sh $(TOOLS) semver-checks
