@@ -138,6 +138,38 @@ impl Buckets {
     }
 }
 
+/// Returns the upper bounds of the fine classic buckets in microseconds: those of
+/// [`Buckets::BOUNDS_SECONDS`], and eight for each doubling from 1 ms to the highest latency.
+#[must_use]
+pub fn fine_bounds_us() -> &'static [u64] {
+    // These are the bounds of the native schema 3, so they need no further cells.
+    static BOUNDS: LazyLock<Vec<u64>> = LazyLock::new(|| {
+        let native = Native::finest_bounds_us().into_iter();
+        let mut bounds: Vec<u64> = native
+            .filter_map(|(end, index)| (index? % 4 == 0).then_some(end))
+            .filter(|end| (976..crate::HIGHEST_US).contains(end))
+            .chain(Buckets::BOUNDS_US)
+            .collect();
+        bounds.sort_unstable();
+        bounds.dedup();
+        bounds
+    });
+    &BOUNDS
+}
+
+/// Like [`Buckets::rows`], with the bounds of [`fine_bounds_us`].
+#[must_use]
+#[expect(clippy::cast_precision_loss, reason = "metric values are floats")]
+pub fn fine_rows(buckets: &Buckets) -> Vec<(f64, u64)> {
+    let bounds = fine_bounds_us();
+    let rows = bounds.iter().map(|us| (*us as f64 / 1e6, 0));
+    let mut rows: Vec<(f64, u64)> = rows.chain([(f64::INFINITY, 0)]).collect();
+    for (cell, count) in buckets.cells() {
+        rows[bounds.partition_point(|end| *end < cell.upper_bound_us)].1 += count;
+    }
+    rows
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -186,7 +218,33 @@ mod tests {
         assert_eq!(buckets.native().buckets().len(), 2);
     }
 
+    /// PromQL places a quantile within its bucket, so the width limits the error.
+    #[test]
+    fn fine_buckets_are_narrow_and_keep_the_coarse_bounds() {
+        let rows = fine_rows(&Buckets::default());
+        assert!(rows[0].0 < 0.001);
+        for pair in rows.windows(2).filter(|pair| pair[0].0 < 120.0) {
+            assert!(pair[1].0 / pair[0].0 * 1.001 < 1.093, "{pair:?}");
+        }
+        for bound in Buckets::BOUNDS_SECONDS {
+            assert!(rows.contains(&(bound, 0)), "{bound}");
+        }
+    }
+
     proptest! {
+        #[test]
+        fn fine_bucket_counts_are_exact(
+            near in proptest::collection::vec((0..fine_bounds_us().len() - 2, 0..2u64), 0..100),
+        ) {
+            let values: Vec<u64> = near.iter().map(|(at, more)| fine_bounds_us()[*at] + more).collect();
+            let mut below = 0;
+            for (bound, count) in fine_rows(&buckets_of(&values)) {
+                below += count;
+                let expected = values.iter().filter(|us| **us as f64 / 1e6 <= bound).count();
+                prop_assert_eq!(below, expected as u64, "{}", bound);
+            }
+        }
+
         /// Sharing cells with the native histogram does not affect the classic counts.
         #[test]
         fn classic_bucket_counts_are_exact(

@@ -34,6 +34,7 @@ pub use rollup::{Counted, MissedReason, Rollup};
 /// Items for other Parallax crates. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::buckets::{fine_bounds_us, fine_rows};
     pub use crate::uptime::uptime;
 }
 
