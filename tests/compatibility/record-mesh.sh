@@ -102,7 +102,13 @@ monitors:
     url: http://$host:19410/mcp
     interval: 10s
     gate: {warmup: 1s, for: 10s, interval: 1s, error_rate: {acceptable: 0.05, limit: 0.25}}
-  paused: {url: "http://$host:19410/mcp", paused: true, policy: {strict: true}}
+  paused:
+    url: http://$host:19410/mcp
+    paused: true
+    policy: {strict: true}
+    page_on_refusal: true
+    max_tool_tokens: 5000
+    read_resources: ["file:///readme"]
   broken:
     url: http://$host:19403/mcp
     interval: 10s
@@ -131,9 +137,12 @@ slos:
 status_pages:
   main:
     title: Example status
+    description: The state of our servers
+    link: https://www.example.com/
     components: [{name: Search, monitors: [docs]}, {name: Payments, monitors: [broken]}]
     regions: {eu: Europe, us: North America}
 END
+post maintenance "$(jq -n '{monitors: ["paused"], from: (now + 86400 | todate), for: "1h", public_text: "New disks"}')" > /dev/null
 post keys '{"name": "grafana", "scope": "read"}' | jq -r .key > read.key
 retry holds monitors/docs/status '.verdict == "up"'
 retry holds monitors/gated/status '.verdict == "up"'
@@ -175,7 +184,7 @@ retry received late true
 
 [ "$backend" = postgres ] || parallax backup --to backup
 paths=(monitors keys agents authority audit channels routes slos slos/docs/status status-pages status-pages/main/status
-  deploys gates incidents deliveries incidents/{1,2,3})
+  deploys gates incidents deliveries incidents/{1,2,3} monitors/paused 'maintenance?monitor=paused')
 for monitor in docs broken; do
   paths+=("monitors/$monitor"{,/status,/transitions,/evidence,/history,/contract})
 done

@@ -51,6 +51,12 @@ const STORED_SINCE_0_3: [(&str, &str); 3] = [
     ("incidents/3", "/failures"),
 ];
 
+/// The same for planned maintenance and monitor options, which are stored since 0.4.0.
+const STORED_SINCE_0_4: [(&str, &str); 2] = [
+    ("maintenance?monitor=paused", "/periods"),
+    ("monitors/paused", "/spec/read_resources"),
+];
+
 /// Fields of keys and agents that describe the running process instead of stored data.
 const VOLATILE: [&str; 15] = [
     "last_used_at",
@@ -76,7 +82,12 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
     let release = RELEASES
         .iter()
         .position(|it| recording.name.starts_with(it));
-    let added: [&[_]; RELEASES.len()] = [&STORED, &STORED_SINCE_0_2, &STORED_SINCE_0_3];
+    let added: [&[_]; RELEASES.len()] = [
+        &STORED,
+        &STORED_SINCE_0_2,
+        &STORED_SINCE_0_3,
+        &STORED_SINCE_0_4,
+    ];
     for (path, pointer) in added[..=release.unwrap()].concat() {
         let current = recording.get("coordinator/admin.key", path).await;
         let current = current.pointer(pointer).unwrap();
