@@ -15,15 +15,17 @@ use crate::network::overrides::assert_connect_to_blocked;
 use crate::trace::routers::Network;
 
 const LINK_LOCAL: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 77, 1));
-const PRIVATE: Ipv4Addr = Ipv4Addr::new(10, 77, 9, 1);
+pub(crate) const PRIVATE: Ipv4Addr = Ipv4Addr::new(10, 77, 9, 1);
+pub(crate) const PUBLIC: Ipv4Addr = Ipv4Addr::new(11, 77, 9, 1);
 
-/// Runs `test` in a new namespace in which [`LINK_LOCAL`] and [`PRIVATE`] are local addresses.
-fn in_namespace(test: impl Future<Output = ()> + Send + 'static) {
+/// Runs `test` in a new namespace in which the addresses above are local.
+pub(crate) fn in_namespace(test: impl Future<Output = ()> + Send + 'static) {
     let Some(network) = Network::new() else {
         return;
     };
     network.add_address("host", LINK_LOCAL);
     network.add_address("host", PRIVATE.into());
+    network.add_address("host", PUBLIC.into());
     // Probe futures are large, and an unoptimised build copies them into every stack frame.
     let test = Box::pin(test);
     network.inside("host", move || {

@@ -20,6 +20,7 @@ mod phases;
 mod pipeline;
 mod proxy;
 mod real_servers;
+mod rebinding;
 mod sequence;
 mod tls;
 mod tool_review;

@@ -11,6 +11,10 @@ use std::str::FromStr;
 
 use ipnet::IpNet;
 
+const LOOPBACK: &str = "loopback";
+const LINK_LOCAL_V4: &str = "link-local (cloud metadata)";
+const LINK_LOCAL_V6: &str = "link-local (fe80::/10)";
+
 /// Where a URL came from, which determines how far it is trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
@@ -149,6 +153,29 @@ impl AddressPolicy {
     }
 }
 
+/// How private an address is, in ascending order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Privacy {
+    Public,
+    /// Any other special-purpose range. One host often has two, such as 100.64.0.0/10 and `fc00::/7`.
+    Private,
+    Loopback,
+    LinkLocal,
+}
+
+impl Privacy {
+    pub(crate) fn of(ip: IpAddr) -> Self {
+        match special_range(ip) {
+            None => Self::Public,
+            Some(LINK_LOCAL_V4 | LINK_LOCAL_V6) => Self::LinkLocal,
+            Some(range) if range == LOOPBACK || ip.to_canonical().is_unspecified() => {
+                Self::Loopback
+            }
+            Some(_) => Self::Private,
+        }
+    }
+}
+
 /// Returns `true` if a target at `target` may supply `ip`, which is in the special-purpose `range`.
 /// Both must be the same kind of address, except that loopback may also lead to private networks.
 fn leads_to(target: IpAddr, ip: IpAddr, range: &str) -> bool {
@@ -191,8 +218,8 @@ fn special_v4(ip: Ipv4Addr) -> Option<&'static str> {
         [10, ..] | [192, 168, ..] => "private (RFC 1918)",
         [172, b, ..] if b & 0xf0 == 16 => "private (RFC 1918)",
         [100, b, ..] if b & 0xc0 == 64 => "carrier-grade NAT (100.64.0.0/10)",
-        [127, ..] => "loopback",
-        [169, 254, ..] => "link-local (cloud metadata)",
+        [127, ..] => LOOPBACK,
+        [169, 254, ..] => LINK_LOCAL_V4,
         [192, 0, 0, _] => "IETF protocol assignments (192.0.0.0/24)",
         [192, 0, 2, _] | [198, 51, 100, _] | [203, 0, 113, _] => "documentation (RFC 5737)",
         [192, 88, 99, _] => "6to4 relay (192.88.99.0/24)",
@@ -213,13 +240,13 @@ fn special_v6(ip: Ipv6Addr) -> Option<&'static str> {
     }
     let range = match s {
         [0, 0, 0, 0, 0, 0, 0, 0] => "unspecified",
-        [0, 0, 0, 0, 0, 0, 0, 1] => "loopback",
+        [0, 0, 0, 0, 0, 0, 0, 1] => LOOPBACK,
         [0x64, 0xff9b, 1, ..] => "local NAT64 (64:ff9b:1::/48)",
         [0x2001, 0xdb8, ..] | [0x3fff, 0..=0xfff, ..] => "documentation (RFC 3849, RFC 9637)",
         [0x2001, 0..=0x1ff, ..] => "IETF protocol assignments, Teredo (2001::/23)",
         [0x2002, ..] => "6to4 (2002::/16)",
         [0xfc00..=0xfdff, ..] => "unique local (fc00::/7)",
-        [0xfe80..=0xfebf, ..] => "link-local (fe80::/10)",
+        [0xfe80..=0xfebf, ..] => LINK_LOCAL_V6,
         [0xff00..=0xffff, ..] => "multicast",
         [0x2000..=0x3fff, ..] => return None,
         _ => "not global unicast (2000::/3)",

@@ -17,6 +17,7 @@ use crate::error::DialError;
 use crate::fallback::Fallback;
 use crate::io::Io;
 use crate::options::{DialerOptions, Family, SetupError};
+use crate::rebinding::RebindingGuard;
 use crate::resolve::{NameResolver, Resolution, Wait};
 use crate::resume::Session;
 use crate::roots::Roots;
@@ -66,6 +67,7 @@ pub struct Dialer {
     pub(crate) policy: AddressPolicy,
     budget: Option<ByteBudget>,
     pub(crate) fallback: Option<Fallback>,
+    pub(crate) rebinding: Option<RebindingGuard>,
 }
 
 impl Dialer {
@@ -80,6 +82,7 @@ impl Dialer {
             policy: options.policy,
             budget: None,
             fallback: None,
+            rebinding: None,
         })
     }
 
@@ -288,7 +291,10 @@ impl Dialer {
             }
         };
         let candidates: Vec<IpAddr> = candidates.into_iter().map(specified).collect();
-        let allowed = self.filter_allowed(&candidates, endpoint, origin)?;
+        let mut allowed = self.filter_allowed(&candidates, endpoint, origin)?;
+        if let Some(guard) = &self.rebinding {
+            guard.filter(endpoint, &mut allowed)?;
+        }
         let resolution = resolution.map(|found| Resolution {
             addresses: allowed.clone(),
             ..found
@@ -322,6 +328,7 @@ impl Dialer {
                 DialError::new(Reason::TcpReset, error.to_string()),
             )
         })?;
+        RebindingGuard::record(self, endpoint, address.ip());
         watch(Progress::Connected(address));
         let to = |error: DialError| DialError {
             address: Some(address),

@@ -30,6 +30,7 @@ mod own;
 mod proxy;
 #[cfg(feature = "http3")]
 mod quic;
+mod rebinding;
 mod resolve;
 mod resume;
 mod roots;
@@ -67,5 +68,6 @@ pub use tls::Alpn;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::fallback::Fallback;
+    pub use crate::rebinding::RebindingGuard;
     pub use crate::verify::Deviation;
 }

@@ -26,6 +26,7 @@ use crate::connect;
 use crate::dialer::{Dialer, Progress, Watch};
 use crate::endpoint::Endpoint;
 use crate::error::DialError;
+use crate::rebinding::RebindingGuard;
 use crate::resolve::{Resolution, Wait};
 use crate::tls::{self, Alpn};
 use crate::verify::Recorder;
@@ -125,6 +126,7 @@ impl Dialer {
             socket,
             address,
         } = first_response.await?;
+        RebindingGuard::record(self, endpoint, address.ip());
         watch(Progress::Connected(address));
         watch(Progress::Phase(Phase::Tls));
         match (&mut connecting).await {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use auth::Authorizer;
+use dial::internal::RebindingGuard;
 use dial::{Dialer, Endpoint};
 use http::header::USER_AGENT;
 use mcp::internal::{Depth, Read};
@@ -44,6 +45,7 @@ pub async fn run(
 
 /// Runs one probe like [`run`], and also returns the tool list.
 pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Survey {
+    let dialer = &RebindingGuard::attach(dialer);
     survey_with_response(dialer, job, &[], cancel).await.0
 }
 
@@ -196,7 +198,7 @@ pub(crate) async fn collect(
 
 /// Returns the endpoint to connect to, or `None` if the URL has no host, which a valid target URL
 /// always has.
-fn endpoint(job: &Job, url: &TargetUrl) -> Option<Endpoint> {
+pub(crate) fn endpoint(job: &Job, url: &TargetUrl) -> Option<Endpoint> {
     let endpoint = Endpoint::of(url)?
         .through(job.proxy.clone())
         .detoured(&job.network.connect_to)

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use auth::internal::{CheckedLogin, LoginCheck, LoginFailure};
 use dial::Dialer;
+use dial::internal::RebindingGuard;
 use mcp::Findings;
 use mcp::internal::Read;
 use model::internal::login::{is_challenge, is_failure};
@@ -28,6 +29,7 @@ pub async fn survey_with_extras(
     extras: &Extras,
     cancel: &CancellationToken,
 ) -> Surveyed {
+    let dialer = &RebindingGuard::attach(dialer);
     let reads = &extras.reads;
     let Some(login) = &extras.login else {
         return driver::survey_with_response(dialer, job, reads, cancel).await;

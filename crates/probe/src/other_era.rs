@@ -4,9 +4,11 @@
 //! era by default. The check calls no tools, because a call must not run twice, and its time is not
 //! part of the probe's.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use dial::Dialer;
+use dial::internal::RebindingGuard;
 use mcp::Plan;
 use mcp::internal::Depth;
 use model::expect::Expect;
@@ -104,6 +106,7 @@ pub async fn survey_both_eras(
     extras: &Extras,
     cancel: &CancellationToken,
 ) -> Survey {
+    let dialer = &RebindingGuard::attach(dialer);
     let began = now();
     let (mut survey, _) = survey_with_extras(dialer, job.clone(), extras, cancel).await;
     let report = &mut survey.report;
@@ -135,6 +138,10 @@ pub async fn check_other_era(
     let era = first
         .era
         .filter(|_| job.plan.era == EraPolicy::Auto && !is_only_login(first))?;
+    // An agent calls this function with a dialer that has not seen the probe's connections.
+    let dialer = &RebindingGuard::attach(dialer);
+    let address: SocketAddr = first.connection.as_ref()?.address.parse().ok()?;
+    RebindingGuard::record(dialer, &driver::endpoint(job, &job.plan.url)?, address.ip());
     let discover = first.steps.iter().rfind(|it| it.step == Step::Discover);
     let took = took.saturating_sub(job.plan.idle.unwrap_or_default());
     let left = job.plan.total_timeout.saturating_sub(took);
