@@ -49,6 +49,7 @@ mod refusal;
 pub mod regional;
 pub mod report;
 mod response;
+mod round_trip;
 pub mod route;
 mod setup;
 pub mod step;
@@ -79,7 +80,9 @@ pub mod internal {
     pub use crate::monitor::minimal::without_defaults;
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};
+    pub use crate::monitor::validation::MAX_CALLS;
     pub use crate::refusal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
+    pub use crate::round_trip::round_trip_us;
     pub use crate::setup::{agent_command, name_read_only_tools, read_only_tools, read_yaml_spec};
     pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
     pub use crate::words::{

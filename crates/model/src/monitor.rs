@@ -18,7 +18,7 @@ pub(crate) mod policy;
 mod secret;
 mod stored_secrets;
 pub(crate) mod usage;
-mod validation;
+pub(crate) mod validation;
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use crate::fields::Node;
+use crate::monitor::validation::MAX_CALLS;
 use crate::{CheckId, MonitorDefinition, Report, fields, file};
 
 /// A report cannot gain a field, so the tools are the detail of a check that passed.
@@ -62,10 +64,21 @@ pub fn agent_command(name: &str, token: &str) -> String {
     format!("PARALLAX_TOKEN={token} parallax-agent --state-dir {folder}")
 }
 
-/// Reads one monitor's fields as a monitor file would, but without variables.
+/// Reads one monitor's fields as a monitor file would, but without variables and within the limits of
+/// a request.
 ///
 /// # Errors
-/// Returns the syntax error or the first invalid field.
+/// Returns the syntax error, the exceeded limit or the first invalid field.
 pub fn read_yaml_spec(text: &str) -> Result<MonitorDefinition, fields::Error> {
-    fields::read_node(file::tree::read(text, file::Format::Yaml)?)
+    let node = file::tree::read_yaml_request(text)?;
+    if let Node::Map(spec) = &node
+        && let Some(Node::List(calls)) = spec.get("calls")
+        && calls.len() > MAX_CALLS
+    {
+        return Err(fields::Error::new(format!(
+            "/calls: has {} entries; the limit is {MAX_CALLS}, so move some to another monitor",
+            calls.len()
+        )));
+    }
+    fields::read_node(node)
 }

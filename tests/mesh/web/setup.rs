@@ -6,17 +6,17 @@ use testbed::receivers::{Receiver, Service};
 
 use super::{Browser, FIELDS, FORMS, add_monitor, api, create_key, read};
 
-const URL: (&str, &str) = ("url", "http://127.0.0.1:9/mcp");
+pub(super) const URL: (&str, &str) = ("url", "http://127.0.0.1:9/mcp");
 const SECRET: &str = "s3cret-7f3a9c";
 
-fn hidden<'a>(page: &'a str, name: &'a str) -> (&'a str, &'a str) {
+pub(super) fn hidden<'a>(page: &'a str, name: &'a str) -> (&'a str, &'a str) {
     let (_, rest) = page
         .split_once(&format!(r#"name="{name}" value=""#))
         .expect(page);
     (name, rest.split('"').next().unwrap())
 }
 
-async fn start() -> (Coordinator, Browser) {
+pub(super) async fn start() -> (Coordinator, Browser) {
     let coordinator = Coordinator::start_with_rate_limit(100_000).await;
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;
     (coordinator, browser)
@@ -295,5 +295,49 @@ async fn a_form_carries_nothing_over_to_another_type_of_channel() {
     ];
     for path in ["/ui/channels/h/edit", "/ui/channels/h/delete"] {
         assert_eq!(browser.post(path, &form).await.status, 412);
+    }
+}
+
+#[tokio::test]
+async fn yaml_may_expand_only_to_about_the_size_of_a_monitor() {
+    let (coordinator, browser) = start().await;
+    add_monitor(&coordinator, "docs").await;
+    let path = "/ui/monitors/docs/yaml";
+    let page = browser.page(path).await;
+    let repeated = |value: &str, times| format!("[&a {value}{}]", ",*a".repeat(times));
+    let call = |value: String| format!("[{{name: t, arguments: {{a: {value}}}}}]");
+    let (text, list) = ("x".repeat(30_000), format!("[{}]", "1,".repeat(200)));
+    let limit = "limit of 128 KiB of text or 32768 values";
+    for (calls, status, expected) in [
+        (call(repeated(&text, 1)), 200, "Saving would change"),
+        (call(repeated(&list, 150)), 200, "Saving would change"),
+        (repeated("{name: t}", 15), 200, "Saving would change"),
+        (call(repeated(&text, 20)), 422, limit),
+        (call(repeated(&text, 2_000)), 422, limit),
+        (
+            call(repeated(&format!("{{? {text} : 1}}"), 2_000)),
+            422,
+            limit,
+        ),
+        (call(repeated(&list, 1_000)), 422, limit),
+        (
+            call(repeated(&format!("!{text} x"), 2_000)),
+            422,
+            "remove the tag",
+        ),
+        (
+            repeated("{name: t}", 4_999),
+            422,
+            "has 5000 entries; the limit is 16",
+        ),
+    ] {
+        let yaml = format!(
+            "url: {}\nheaders: {{X-Key: {SECRET}}}\ncalls: {calls}",
+            URL.1
+        );
+        let form = [hidden(&page, "generation"), ("yaml", &yaml)];
+        let response = browser.post(path, &form).await;
+        assert_eq!(response.status, status, "{calls:.60}");
+        assert!(response.body.contains(expected), "{calls:.60}: {expected}");
     }
 }

@@ -37,8 +37,17 @@ impl From<ParseError> for fields::Error {
     }
 }
 
-/// Parses `text` in the given format.
-pub(crate) fn read(text: &str, format: Format) -> Result<Node, ParseError> {
+/// Parses a file in the given format.
+pub(super) fn read(text: &str, format: Format) -> Result<Node, ParseError> {
+    read_within(text, format, &yaml::FILE_LIMITS)
+}
+
+/// Parses the YAML in a request, which may expand far less than a file.
+pub(crate) fn read_yaml_request(text: &str) -> Result<Node, ParseError> {
+    read_within(text, Format::Yaml, &yaml::REQUEST_LIMITS)
+}
+
+fn read_within(text: &str, format: Format, limits: &yaml::Limits) -> Result<Node, ParseError> {
     let mut text = Cow::from(input::text::without_mark(text));
     if text.contains('\r') {
         // Multi-line strings and line numbers must not depend on the platform that saved the file.
@@ -59,7 +68,7 @@ pub(crate) fn read(text: &str, format: Format) -> Result<Node, ParseError> {
     let result = match format {
         Format::Toml => toml::read(&text, root),
         Format::Json => json::read(&text, Dialect::File),
-        Format::Yaml => yaml::read(&text, root),
+        Format::Yaml => yaml::read(&text, root, limits),
     };
     result.map_err(|error| with_lookalike(error, &text))
 }

@@ -5,30 +5,53 @@ use std::fmt;
 use serde::Deserialize as _;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
-use super::MAX_DEPTH;
 use super::problem::Position;
 use super::tree::{MAX_TREE_BYTES, ParseError, Seed, VALUE_BYTES, sanitize};
+use super::{MAX_DEPTH, MAX_MONITOR_BYTES};
 use crate::fields::Node;
 
-/// Maximum number of values and aliases in a YAML file: as many as fit in the memory budget.
-const MAX_YAML_NODES: usize = MAX_TREE_BYTES / VALUE_BYTES;
 /// Maximum number of events that aliases may replay: about a dozen values per monitor in a file
 /// with the maximum number of monitors.
 const MAX_YAML_REPLAYED: usize = 240_000;
 
-/// Parses `text` within the limits of `root`.
-pub(super) fn read(text: &str, root: Seed<'_>) -> Result<Node, ParseError> {
-    let mut node = deserialize(text, root)?;
+/// How large a document may be with its aliases expanded. The parser stops at the first excess.
+pub(super) struct Limits {
+    /// Maximum number of keys and values.
+    nodes: usize,
+    /// Maximum total size of the scalars.
+    text_bytes: usize,
+    /// Whether to ignore unknown tags. Each alias copies its tags, and no limit counts those copies.
+    allows_unknown_tags: bool,
+}
+
+/// As much as fits in the memory budget.
+pub(super) const FILE_LIMITS: Limits = Limits {
+    nodes: MAX_TREE_BYTES / VALUE_BYTES,
+    text_bytes: MAX_TREE_BYTES,
+    allows_unknown_tags: true,
+};
+
+/// As much as the API accepts as JSON, where a value takes at least two bytes. The text has a margin
+/// for defaults and for merged values that are overridden.
+pub(super) const REQUEST_LIMITS: Limits = Limits {
+    nodes: MAX_MONITOR_BYTES / 2,
+    text_bytes: 2 * MAX_MONITOR_BYTES,
+    allows_unknown_tags: false,
+};
+
+/// Parses `text` within `limits` and those of `root`.
+pub(super) fn read(text: &str, root: Seed<'_>, limits: &Limits) -> Result<Node, ParseError> {
+    let mut node = deserialize(text, root, limits)?;
     // The library gives either the value of a scalar or its spelling, so the spellings need a
     // second pass. That pass fails at a scalar with a tag such as `!!int`. The spellings after it
     // stay unknown, and `Node::written` does not guess them.
     if has_literal(&node) {
-        let _ = deserialize(text, Spelling(&mut node));
+        let _ = deserialize(text, Spelling(&mut node), limits);
     }
     Ok(node)
 }
 
-fn deserialize<T, S>(text: &str, seed: S) -> Result<T, ParseError>
+fn deserialize<T, S>(text: &str, seed: S, limits: &Limits) -> Result<T, ParseError>
 where
     S: for<'de> DeserializeSeed<'de, Value = T>,
 {
@@ -37,9 +60,9 @@ where
             max_depth: MAX_DEPTH,
             flow_nesting_limit: MAX_DEPTH,
             max_documents: 1,
-            max_nodes: MAX_YAML_NODES,
-            max_events: 2 * MAX_YAML_NODES,
-            max_total_scalar_bytes: MAX_TREE_BYTES,
+            max_nodes: limits.nodes,
+            max_events: 2 * FILE_LIMITS.nodes,
+            max_total_scalar_bytes: limits.text_bytes,
             max_recorded_anchor_events: MAX_YAML_REPLAYED,
             // All monitors may share one anchor with defaults. The other limits bound its
             // expansion.
@@ -51,6 +74,7 @@ where
         },
         // In YAML 1.2, `no` is a string and not a boolean.
         strict_booleans: true,
+        reject_unsupported_tags: !limits.allows_unknown_tags,
         with_snippet: false,
     };
     let result = serde_saphyr::with_deserializer_from_str_with_options(text, options, |input| {
@@ -63,14 +87,29 @@ where
                 line: at.line(),
                 column: at.column(),
             }),
-            detail: sanitize(&simplify_yaml_error(&error.to_string())),
+            detail: sanitize(&simplify_yaml_error(&error.to_string(), limits)),
         }
     })
 }
 
 /// Rewrites a `serde_saphyr` error for users. Removes the position, which is reported separately,
 /// and references to the library's options.
-fn simplify_yaml_error(message: &str) -> String {
+fn simplify_yaml_error(message: &str, limits: &Limits) -> String {
+    let breach = message
+        .strip_prefix("budget breached: ")
+        .unwrap_or_default();
+    if breach.starts_with("Nodes") || breach.starts_with("ScalarBytes") {
+        return format!(
+            "exceeds the limit of {} KiB of text or {} values once its YAML aliases are expanded; \
+             use fewer aliases or shorter values",
+            limits.text_bytes >> 10,
+            limits.nodes
+        );
+    }
+    if message.starts_with("unsupported tag") {
+        return "has an unknown YAML tag; remove the tag, or quote the text that starts with `!`"
+            .to_owned();
+    }
     if message.starts_with("budget breached: Documents") {
         return "contains more than one YAML document; use one file per document".to_owned();
     }

@@ -14,6 +14,8 @@ use crate::placeholder::is_placeholder;
 /// Highest configurable request limit per minute for a monitor or origin. It is effectively
 /// unlimited.
 pub const MAX_REQUESTS_PER_MINUTE: u32 = 1_000_000;
+/// Maximum number of tool calls of a monitor.
+pub const MAX_CALLS: usize = 16;
 
 /// Returns whether `text` is a valid ID for a region, agent or hosting provider. Valid IDs are safe
 /// to use in labels, paths and logs.
@@ -172,7 +174,7 @@ impl MonitorSpec {
         }
         let bounds = [
             ("/regions", self.regions.len(), 64),
-            ("/calls", self.calls.len(), 16),
+            ("/calls", self.calls.len(), MAX_CALLS),
             ("/headers", self.headers.len(), 32),
         ];
         for (pointer, count, max) in bounds {
