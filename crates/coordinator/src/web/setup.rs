@@ -3,6 +3,7 @@
 
 mod agent;
 mod alerts;
+mod calls;
 mod channel;
 mod credential;
 mod delete;

@@ -9,7 +9,7 @@ use pages::internal::Input;
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
-use super::{credential, items, trial, typed};
+use super::{calls, credential, trial, typed};
 use crate::access::keys::Scope;
 use crate::web::client::{decode, encode};
 use crate::web::failure::Failure;
@@ -41,9 +41,6 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
     let mut values = Fields::default();
     for name in ["url", "interval", "labels", "login_check"] {
         values.add(name, typed(&stored[name]));
-    }
-    for call in items(&stored["calls"]) {
-        values.add("calls", typed(&call["name"]));
     }
     credential::describe(&stored, &mut values);
     form.start_with(values, generation);
@@ -118,7 +115,7 @@ async fn run(mut form: Form<'_>, name: Option<&str>, stored: &Value) -> Page {
     form.row(basics.into_iter().skip(usize::from(name.is_some())));
     credential::declare(&mut form, stored);
     declare_login(&mut form);
-    declare_calls(&mut form, stored);
+    calls::declare(&mut form, stored);
     form.content.buttons.extend(
         form.visit
             .has_scope(Scope::Probe)
@@ -138,29 +135,6 @@ fn declare_login(form: &mut Form<'_>) {
     let check = Input::Checks(options([("true", "Check the login")]));
     let hint = "For a server with OAuth. Checks that a new user can begin a login, and needs no credential.";
     form.row([field("login_check", "Login", check, hint)]);
-}
-
-fn declare_calls(form: &mut Form<'_>, stored: &Value) {
-    let mut tools = std::collections::BTreeSet::from_iter(form.values.all("offered"));
-    form.content
-        .hidden
-        .extend(tools.iter().map(|it| ("offered".to_owned(), it.clone())));
-    tools.extend(items(&stored["calls"]).iter().map(|it| typed(&it["name"])));
-    let hint = match form.get("with_arguments") {
-        "" => "Optional. Every probe calls it, so it should change nothing.".to_owned(),
-        names => format!("Read-only tools that need arguments: {names}."),
-    };
-    let checks = Input::Checks(options(tools.iter().map(|it| (it, it))));
-    form.row([field("calls", "Tools to call", checks, "A trial probe lists the read-only tools here. Without a call, a failing tool is not noticed.")]);
-    form.row([
-        field("tool", "Another tool", Input::Text, &hint),
-        field(
-            "arguments",
-            "Its arguments",
-            Input::Text,
-            r#"A JSON object, such as {"query": "status"}."#,
-        ),
-    ]);
 }
 
 /// Saves the monitor and returns its name, or runs a trial probe.
@@ -185,7 +159,7 @@ async fn submit(
     if form.get("labels") != typed(&stored["labels"]) {
         spec.insert("labels".to_owned(), form.labels()?);
     }
-    spec.insert("calls".to_owned(), calls(form, stored)?.into());
+    spec.insert("calls".to_owned(), calls::read(form, stored)?.into());
     spec.insert(
         "login_check".to_owned(),
         (form.get("login_check") == "true").into(),
@@ -200,36 +174,6 @@ async fn submit(
         trial::run(form, name, spec).await?;
     }
     Ok((!is_trial).then_some(applied.id))
-}
-
-fn calls(form: &Form<'_>, stored: &Value) -> Result<Vec<Value>, Failure> {
-    let (selected, mut calls) = (form.values.all("calls"), items(&stored["calls"]).to_vec());
-    calls.retain(|it| selected.contains(&typed(&it["name"])));
-    for name in selected {
-        if !calls.iter().any(|it| it["name"] == name) {
-            calls.push(json!({ "name": name, "idempotent": true }));
-        }
-    }
-    match (form.get("tool"), form.get("arguments")) {
-        ("", "") => {}
-        ("", _) => {
-            return Err(Failure::field(
-                "/tool",
-                "Name the tool that gets these arguments.",
-            ));
-        }
-        (name, "") => calls.push(json!({ "name": name })),
-        (name, text) => {
-            let arguments: Map<_, _> = serde_json::from_str(text).map_err(|_| {
-                Failure::field(
-                    "/arguments",
-                    r#"Write a JSON object, such as {"query": "status"}."#,
-                )
-            })?;
-            calls.push(json!({ "name": name, "arguments": arguments }));
-        }
-    }
-    Ok(calls)
 }
 
 /// Stores a monitor if it has `generation`, which is 0 for a new one. The form shows the warnings.

@@ -1,0 +1,79 @@
+//! The tool calls in a monitor's form.
+
+use serde_json::json;
+
+use super::setup::{URL, hidden, start};
+use super::{Browser, api, read};
+
+const PATH: &str = "/ui/monitors/docs/edit";
+
+/// Sends the form's text fields as they are shown, except for `changes`. Returns the status and body.
+async fn edit(browser: &Browser, changes: &[(&str, &str)]) -> (u16, String) {
+    let page = browser.page(PATH).await;
+    let shown = Vec::from_iter(page.split("<input id=\"").skip(1).filter_map(|input| {
+        let (name, rest) = input.split_once('>')?.0.split_once('"')?;
+        let (value, _) = rest.split_once("value=\"")?.1.split_once('"')?;
+        Some((name, value.replace("&#34;", "\"")))
+    }));
+    let mut form = Vec::from_iter(shown.iter().map(|(name, value)| (*name, value.as_str())));
+    for (name, value) in changes {
+        form.iter_mut().find(|it| it.0 == *name).expect(name).1 = value;
+    }
+    form.push(hidden(&page, "generation"));
+    let response = browser.post(PATH, &form).await;
+    (response.status, response.body)
+}
+
+#[tokio::test]
+async fn an_edit_replaces_a_call_and_keeps_its_other_fields() {
+    let (coordinator, browser) = start().await;
+    let calls = json!([
+        { "name": "search", "arguments": { "q": "first" } },
+        { "name": "search", "arguments": { "q": "x" }, "idempotent": false, "expect": { "max": "2s" } },
+        { "name": "large", "arguments": { "list": vec![""; 10_000] } },
+        { "name": "close", "cleanup": true },
+    ]);
+    api(
+        &coordinator,
+        "PUT",
+        "monitors/docs",
+        json!({ "url": URL.1, "calls": calls }),
+    )
+    .await;
+    let stored = || read(&coordinator, "monitors/docs");
+    let before = stored().await;
+    let page = browser.page(PATH).await.replace("&#34;", "\"");
+    assert!(page.contains(r#"{"q":"x"}"#), "the arguments are not shown");
+    assert_eq!(edit(&browser, &[]).await.0, 303);
+    assert_eq!(stored().await["generation"], before["generation"]);
+
+    let (removal, long) = (("calls/0/name", ""), "x".repeat(200));
+    for name in ["calls/1/name", "calls/1/arguments"] {
+        let (status, page) = edit(&browser, &[removal, (name, &long)]).await;
+        let error = format!(r#"id="{name}-hint" role="alert""#);
+        assert!(status == 422 && page.contains(&error), "{page}");
+    }
+
+    edit(
+        &browser,
+        &[removal, ("calls/1/arguments", r#"{"query": "x"}"#)],
+    )
+    .await;
+    let mut expected = before["spec"]["calls"].as_array().unwrap()[1..].to_vec();
+    expected[0]["arguments"] = json!({ "query": "x" });
+    assert_eq!(stored().await["spec"]["calls"], json!(expected));
+
+    assert_eq!(edit(&browser, &[("tool", "new")]).await.0, 303);
+    assert_eq!(stored().await["spec"]["calls"][2]["name"], "new");
+}
+
+#[tokio::test]
+async fn selected_tools_are_counted_first() {
+    let (_coordinator, browser) = start().await;
+    let names = Vec::from_iter((0..5_500).map(|n| n.to_string()));
+    let mut form = vec![URL];
+    form.extend(names.iter().map(|it| ("calls", it.as_str())));
+    let response = browser.post("/ui/add", &form).await;
+    assert_eq!(response.status, 422);
+    assert!(response.body.contains("Select at most 16 tools"));
+}
