@@ -10,12 +10,15 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 4] = [
+const ADDED: [(&str, &str); 5] = [
+    ("ProbeOutcome", "timing"),
     ("ProbeSpec", "options_json"),
     ("ProbeSpec", "uses_oauth"),
     ("ScheduleItem", "is_gated"),
     ("WatchHello", "probe_options"),
 ];
+/// The messages that only those fields use. Each follows the released messages of its file.
+const ADDED_MESSAGES: [&str; 1] = ["ProbeTiming"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?).join("../../proto");
@@ -36,6 +39,10 @@ fn released(mut set: FileDescriptorSet) -> FileDescriptorSet {
             .field
             .retain(|it| !ADDED.contains(&(&name, it.name())));
     }
+    for file in &mut set.file {
+        file.message_type
+            .retain(|it| !ADDED_MESSAGES.contains(&it.name()));
+    }
     set
 }
 
@@ -44,6 +51,7 @@ fn compile_grown(mut set: FileDescriptorSet, out: PathBuf) -> std::io::Result<()
     let path = |name: &str| format!(".parallax.v1.{name}");
     let messages = || set.file.iter().flat_map(|it| &it.message_type);
     let mut grown = BTreeSet::from(ADDED.map(|(message, _)| path(message)));
+    grown.extend(ADDED_MESSAGES.map(path));
     while let Some(parent) = messages().find(|it| {
         !grown.contains(&path(it.name()))
             && it.field.iter().any(|it| grown.contains(it.type_name()))

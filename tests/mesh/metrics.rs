@@ -1,6 +1,7 @@
 //! `/metrics` of the coordinator and the agent: scraping by a real Prometheus, and the reference
 //! page.
 
+mod clock_offset;
 mod detail;
 mod new_monitor;
 mod prometheus;

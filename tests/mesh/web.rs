@@ -1,9 +1,11 @@
 //! The web UI, as an HTTP client sees it.
 
 mod ack_links;
+mod calls;
 mod content;
 mod contract;
 mod forms;
+mod phases;
 mod sessions;
 mod setup;
 

@@ -84,6 +84,21 @@ impl Tsdb {
         address: SocketAddr,
         config: &Value,
     ) -> Self {
+        let features = ["native-histograms", "exemplar-storage"];
+        Self::start_with_features(kind, folder, address, config, &features).await
+    }
+
+    /// Like [`Self::start_scraping`], with only these feature flags of Prometheus.
+    ///
+    /// # Panics
+    /// If the database does not respond within 30 s.
+    pub async fn start_with_features(
+        kind: Kind,
+        folder: &Path,
+        address: SocketAddr,
+        config: &Value,
+        features: &[&str],
+    ) -> Self {
         let path = |name: &str| folder.join(name).to_str().unwrap().to_owned();
         let mut command = Command::new(kind.program());
         match kind {
@@ -95,8 +110,8 @@ impl Tsdb {
                     format!("--storage.tsdb.path={}", path("prometheus")),
                     format!("--web.listen-address={address}"),
                     "--web.enable-remote-write-receiver".to_owned(),
-                    "--enable-feature=native-histograms,exemplar-storage".to_owned(),
                 ]);
+                command.args(features.iter().map(|it| format!("--enable-feature={it}")));
             }
             Kind::VictoriaMetrics => {
                 if config.get("scrape_configs").is_some() {

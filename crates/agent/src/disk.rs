@@ -20,7 +20,7 @@ use std::time::Duration;
 use delivery::Span;
 use prost::Message as _;
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, Table};
-use rpc::v1;
+use rpc::internal::v1;
 use vault::Key;
 
 use crate::frames::LoadId;

@@ -8,7 +8,8 @@ use std::time::Instant;
 
 use delivery::{Applied, LaneSender, Span};
 use prost::Message as _;
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 
 use crate::record;
 use crate::spool::{Lookup, Spool};

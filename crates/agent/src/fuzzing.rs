@@ -12,7 +12,7 @@ use std::time::Duration;
 use delivery::{Applied, Refused, Span};
 use prost::Message as _;
 use rpc::internal::v1;
-use rpc::internal::v1::record::Kind;
+use rpc::v1::record::Kind;
 use schedule::Timetable;
 
 use crate::disk::{Medium, SyncDisk};
@@ -151,7 +151,7 @@ impl FakeCoordinator {
     }
 
     /// Applies a frame. Each record is applied once, and a gap marks its range as lost.
-    fn apply(&mut self, frame: v1::EvidenceFrame) -> Result<v1::ReportAck, Refused> {
+    fn apply(&mut self, frame: rpc::v1::EvidenceFrame) -> Result<v1::ReportAck, Refused> {
         for slice in frame.slices {
             let lane = self.0.entry(slice.lane).or_default();
             let span = Span::of(slice.first_seq, slice.records.len()).expect("sequences exist");

@@ -5,6 +5,7 @@
 
 mod backoff;
 mod channel;
+mod clock_offset;
 mod failover;
 mod proxy;
 mod reconnect;
@@ -17,6 +18,7 @@ use rpc::internal::v1::evidence_service_client::EvidenceServiceClient;
 use rpc::internal::v1::schedule_service_client::ScheduleServiceClient;
 use rpc::{PROTOCOL_VERSION, limits};
 use tokio::sync::{Notify, mpsc, watch};
+use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
@@ -30,6 +32,7 @@ use crate::resolvers;
 use crate::version::version;
 pub(crate) use backoff::reconnect_delay;
 pub(crate) use channel::{Attempt, Route, connect};
+use clock_offset::OneWayDelay;
 pub use proxy::LinkProxy;
 
 /// Maximum number of outgoing messages queued on each stream.
@@ -125,6 +128,7 @@ impl Link {
         // Use a new key for each stream, so that credentials encrypted for earlier streams can no
         // longer be decrypted.
         let recipient = Recipient::new().map_err(|error| Status::internal(error.to_string()))?;
+        let started = tokio::time::Instant::now();
         let watching = self.watch(channel.clone(), recipient.public_key());
         let watching = match watching.await {
             Err(status) if status.code() == Code::Unauthenticated => {
@@ -137,9 +141,10 @@ impl Link {
             watching => watching,
         };
         let (watch_requests, mut schedules) = watching?;
+        let delay = OneWayDelay::estimate(attempt.handshake.get().copied(), started.elapsed());
         let claim = self.claim_receiver.borrow_and_update().clone();
         let spool_id = claim.spool_id;
-        let (report_requests, mut acks) = self.report(channel.clone(), claim).await?;
+        let (report_requests, mut acks) = self.report(channel.clone(), claim, delay).await?;
         tracing::info!(coordinator = %attempt.coordinator, "link up");
         self.up_since = Some(tokio::time::Instant::now());
         let due = tokio::time::sleep(self.next_certificate_check());
@@ -240,6 +245,7 @@ impl Link {
         &self,
         channel: Channel,
         claim: SpoolClaim,
+        delay: OneWayDelay,
     ) -> Result<
         (
             mpsc::Sender<v1::ReportRequest>,
@@ -264,7 +270,7 @@ impl Link {
             .max_decoding_message_size(limits::MAX_MESSAGE_BYTES)
             .max_encoding_message_size(limits::MAX_FRAME_BYTES);
         let stream = client
-            .report(ReceiverStream::new(receiver))
+            .report(ReceiverStream::new(receiver).map(move |request| delay.add_to(request)))
             .await?
             .into_inner();
         Ok((sender, stream))

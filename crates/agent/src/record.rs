@@ -1,11 +1,14 @@
 //! Converts probe results into the records that the agent uploads.
 
+mod timing;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use model::report::Tls;
 use model::{Outcome, Phase, Report, Step, TraceId};
-use rpc::{convert, limits, v1};
+use rpc::internal::{convert, v1};
+use rpc::limits;
 use window::{Closed, Latencies, Series};
 
 use crate::item::Item;
@@ -57,6 +60,7 @@ pub(crate) fn outcome(
             .map(|v| v.to_string())
             .unwrap_or_default(),
         answerer,
+        timing: timing::of(report),
         trace_id: trace.map_or_else(Vec::new, |trace| trace.bytes().to_vec()),
         ..Default::default()
     };

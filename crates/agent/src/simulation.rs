@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use delivery::Span;
+use rpc::internal::recode;
 use rpc::{PROTOCOL_VERSION, v1};
 
 pub use crate::disk::Medium;
@@ -64,7 +65,7 @@ impl Reporter {
 
     /// Adds a record to the spool. Returns its sequence number in `lane`.
     pub fn push(&mut self, lane: u16, record: v1::Record, urgent: bool, now: Instant) -> u64 {
-        let seq = self.spool.push(lane, record, urgent);
+        let seq = self.spool.push(lane, recode(&record), urgent);
         self.spool.enforce_size_limit();
         if !self.spool.has_disk()
             && let Some(frames) = self.frames.as_mut()
@@ -192,7 +193,7 @@ impl Reporter {
         frames.poll_timeout().filter(|due| *due <= now)?;
         let frame = frames.poll_frame(&self.spool, sent_at_us, now)?;
         self.spool.handle_sent(&frame);
-        Some(frame)
+        Some(recode(&frame))
     }
 
     /// Handles the acknowledgement of a frame.

@@ -12,7 +12,8 @@ use std::time::Instant;
 
 use contract::{Surface, ToolListError};
 use mcp::Listing;
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 use tokio::sync::Semaphore;
 
 use cache::Cache;

@@ -44,6 +44,7 @@ pub mod maintenance;
 pub mod monitors;
 mod notes;
 pub mod peers;
+mod phases;
 pub mod probes;
 mod problem;
 pub mod recipients;
@@ -64,6 +65,9 @@ pub mod internal {
     pub use crate::closure::is_closed_without_recovery;
     pub use crate::local_time::{local_time, time_zone};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};
+    pub use crate::phases::{
+        ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases, RegionWithPhases, StatusPhases,
+    };
     pub use crate::reviews::ReviewedContract;
 }
 

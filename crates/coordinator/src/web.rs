@@ -20,6 +20,7 @@ mod login;
 mod mesh;
 mod monitor;
 mod overview;
+mod phases;
 mod probes;
 mod responses;
 mod sealed;

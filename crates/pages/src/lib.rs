@@ -40,7 +40,9 @@ pub mod internal {
     pub use crate::incidents::IncidentDetailPage;
     pub use crate::login::SsoLoginPage;
     pub use crate::maintenance::MaintenancePage;
-    pub use crate::monitor::{MonitorView, Period, Probes, STRIP_INTERVALS, StoredProbe};
+    pub use crate::monitor::{
+        MonitorView, Period, PhaseHistory, Phases, Probes, STRIP_INTERVALS, StoredProbe,
+    };
     pub use crate::overview::internal::FirstRunPage;
     pub use crate::slos::SloPageWithLogins;
 }

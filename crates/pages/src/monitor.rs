@@ -2,6 +2,7 @@
 
 mod breakdown;
 mod period;
+mod phases;
 mod probes;
 
 use api_types::Time;
@@ -9,6 +10,7 @@ use api_types::contract::{Contract, LockFile};
 use api_types::deploys::Deploy;
 use api_types::history::History;
 use api_types::incidents::Incident;
+use api_types::internal::REGION_PHASES;
 use api_types::maintenance::MaintenancePeriod;
 use api_types::monitors::Monitor;
 use api_types::recipients::{Recipient, Recipients};
@@ -28,6 +30,7 @@ use crate::state::{State, Stateful as _, Tone};
 use crate::{Frame, Notice};
 pub(crate) use breakdown::{PHASES, phase_group};
 pub use period::Period;
+pub use phases::{PhaseHistory, Phases};
 pub use probes::{Probes, STRIP_INTERVALS, StoredProbe};
 
 /// The period that a monitor's charts cover.
@@ -123,6 +126,7 @@ pub struct MonitorPage<'a> {
 /// | Parameter | Selects |
 /// |---|---|
 /// | `range=1h\|24h\|7d\|30d`, `incident=ID`, or `from` and `to` | The period |
+/// | `phase=dns\|connect\|tls\|network\|server` | The phase that is charted for each region |
 /// | `probes=failures` | Only the probes that were not OK |
 /// | `until=KEY`, `probe=KEY` | Where the list starts. `probe` also expands that probe. |
 #[derive(Debug, Clone, Copy, Template)]
@@ -134,6 +138,8 @@ pub struct MonitorView<'a> {
     pub period: Period,
     /// The history of each region over the period.
     pub regions: &'a [RegionHistory],
+    /// The time by phase of each region.
+    pub region_phases: Option<Phases<'a>>,
     /// Single probes.
     pub probes: Option<Probes<'a>>,
     /// Who would be told of an outage.
@@ -161,7 +167,24 @@ impl MonitorView<'_> {
     }
 
     fn region_chart(&self) -> Option<Chart> {
-        Some(self.with_events(Chart::by_region(self.history, self.regions)?))
+        let chart = Chart::by_region(
+            "Median latency by region over time",
+            self.history,
+            self.regions,
+        );
+        Some(self.with_events(chart.filter(|_| self.regions.len() > 1)?))
+    }
+
+    fn phase_chart(&self) -> Option<Chart> {
+        let title = "Median time of the chosen phase by region over time";
+        let regions = self.region_phases?.charted();
+        Some(self.with_events(Chart::by_region(title, self.history, regions)?))
+    }
+
+    /// Returns the parameter with which a link keeps the chosen phase.
+    fn phase_query(&self) -> String {
+        let chosen = self.region_phases.and_then(|it| it.chosen);
+        chosen.map_or_else(String::new, |it| format!("&phase={}", REGION_PHASES[it]))
     }
 }
 
@@ -180,6 +203,7 @@ impl MonitorPage<'_> {
             page: *self,
             period: period.unwrap_or_default(),
             regions: &[],
+            region_phases: None,
             probes: None,
             recipients: None,
             reviews: &[],

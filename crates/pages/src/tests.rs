@@ -199,8 +199,16 @@ fn pages_state_the_essential_facts() {
             r#"<td>Incident #42 (<time datetime="2026-11-20T14:00"#,
         ),
         ("monitor", "HTTP 502 from the gateway on initialize"),
-        ("monitor", "Connect 30 ms · TLS 60 ms · Server 90 ms"),
+        (
+            "monitor",
+            "Connect 30 ms · TLS 60 ms · Network and server 90 ms",
+        ),
         ("monitor", "Median latency by region"),
+        ("monitor", "TLS time by region"),
+        (
+            "monitor",
+            r#"data-label="TLS">44 ms<span class="sub">p95 66 ms"#,
+        ),
         ("incident", "/ui/monitors/docs?incident=42"),
         ("monitor", "61 days"),
         (

@@ -7,6 +7,7 @@
 pub mod convert;
 mod lifetime;
 pub mod limits;
+mod outcome;
 mod probe_spec;
 mod response;
 
@@ -18,6 +19,20 @@ pub mod internal {
     pub use crate::response::{
         attach_response, failure_key, finding_of, response_of, without_response,
     };
+
+    /// [`crate::convert`], for the messages in [`v1`].
+    pub mod convert {
+        pub use crate::convert::{
+            ConvertError, id_from, phase, phase_from, reason, reason_from, step, step_from,
+        };
+        pub use crate::outcome::{outcome_from, outcome_into};
+    }
+
+    /// Converts between the released and the grown type of one message, which share an encoding.
+    #[must_use]
+    pub fn recode<T: prost::Message + Default>(message: &impl prost::Message) -> T {
+        T::decode(&*message.encode_to_vec()).unwrap_or_default()
+    }
 
     /// [`crate::v1`], with the fields that its messages have gained since their release.
     #[allow(

@@ -1,7 +1,7 @@
 //! Carries the lifetime of a short-lived certificate. The released messages cannot gain a field, so it
 //! uses one that no release has set or read.
 
-use crate::v1;
+use crate::internal::v1;
 
 const KEY: &str = "certificate_lifetime=";
 /// Longer lifetimes, in seconds, all get the same notice of their expiry.

@@ -5,7 +5,7 @@
 
 use model::internal::response::{self, Captured};
 
-use crate::v1;
+use crate::internal::v1;
 
 /// Maximum size of a response as JSON. The rest of a record fits into the other half of its limit.
 const MAX_JSON_BYTES: usize = crate::limits::MAX_RECORD_BYTES / 2;

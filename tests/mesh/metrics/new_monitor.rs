@@ -50,7 +50,7 @@ async fn new_monitor_exposes_latency_and_certificate_expiry_early() {
     let mut counted = None;
     for _ in 0..200 {
         counted = coordinator.metric(&series).await;
-        if counted.is_some() {
+        if counted >= Some(1.0) {
             break;
         }
         tokio::time::sleep(Duration::from_millis(500)).await;

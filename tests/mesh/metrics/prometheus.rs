@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use support::http_client::client;
 use support::member::Member;
 use support::mesh::{Agent, Coordinator, config};
@@ -128,6 +128,59 @@ async fn prometheus_computes_the_same_latency_quantiles() {
     prometheus.until_value(own, |bytes| bytes > 1e6).await;
     let coordinator = restart_and_check_counter_reset(&prometheus, coordinator, &member).await;
     agent.stop().await;
+    coordinator.stop().await;
+}
+
+/// Returns the query of the panel with the p95 of each region.
+fn p95_panel() -> String {
+    let dashboard = include_str!("../../../deploy/grafana/dashboards/monitor.json");
+    let dashboard: Value = serde_json::from_str(dashboard).unwrap();
+    let mut panels = dashboard["panels"].as_array().unwrap().iter();
+    let panel = panels.find(|panel| panel["title"] == "Probe duration by region (p95)");
+    let expr = panel.unwrap()["targets"][0]["expr"].as_str().unwrap();
+    let variables = ["$job", "$monitor", "$region"].iter();
+    variables.fold(expr.to_owned(), |expr, name| expr.replace(name, ".*"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn p95_panel_is_within_ten_percent_with_the_example_configuration() {
+    if !Kind::Prometheus.is_installed() {
+        return;
+    }
+    // A latency just above a bound, such as 1,002 ms, has the largest error.
+    tokio::join!(check_p95_panel(358), check_p95_panel(1002));
+    tokio::join!(check_p95_panel(1196), check_p95_panel(2754));
+}
+
+/// Uploads equal latencies, and reads the panel with classic and with native histograms.
+async fn check_p95_panel(ms: u32) {
+    let folder = tempfile::tempdir().unwrap();
+    let (coordinator, member) = member(folder.path()).await;
+    let key = folder.path().join("key");
+    std::fs::write(&key, &coordinator.key).unwrap();
+    let example = include_str!("../../../deploy/prometheus/prometheus.yml");
+    let mut example: Value = serde_saphyr::from_str(example).unwrap();
+    let job = &mut example["scrape_configs"][0];
+    job["scrape_interval"] = json!("1s");
+    job["authorization"]["credentials_file"] = json!(key);
+    job["static_configs"][0]["targets"] = json!([coordinator.bound.http]);
+    let config = json!({ "scrape_configs": [job] });
+    let seen = [u64::from(ms) * 1000; 16];
+    upload(&member, "docs", &seen, 0).await;
+    for (first, features) in [(100, &[][..]), (200, &["native-histograms"])] {
+        let (kind, data) = (Kind::Prometheus, tempfile::tempdir().unwrap());
+        let prometheus =
+            Tsdb::start_with_features(kind, data.path(), free_address(), &config, features).await;
+        prometheus.until_value("up", |up| up == 1.0).await;
+        upload(&member, "docs", &seen, first).await;
+        let shown = 1e3 * prometheus.until_value(&p95_panel(), f64::is_finite).await;
+        let status = coordinator.status("docs").await;
+        let api = status["regions"][0]["latency"]["p95_ms"].as_f64().unwrap();
+        for expected in [f64::from(ms), api] {
+            let error = (shown / expected - 1.0).abs();
+            assert!(error < 0.1, "{features:?}: {shown} ms for {expected} ms");
+        }
+    }
     coordinator.stop().await;
 }
 

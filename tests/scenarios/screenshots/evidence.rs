@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use model::{Failure, Monitor, Outcome, Phase, Reason, Step};
 use prost::Message as _;
-use rpc::v1::record::Kind;
-use rpc::{convert, v1};
+use rpc::internal::v1::record::Kind;
+use rpc::internal::{convert, v1};
 use store::{Batch, Provenance, Store as _};
 use support::processes::wall_ms;
 
@@ -76,6 +76,19 @@ fn provenance(agent: &Agent, at_ms: u64) -> Provenance {
     }
 }
 
+fn timing(agent: &Agent, [dns, connect, tls, discover, list]: [u32; 5]) -> v1::ProbeTiming {
+    let round_trip = 2000 * agent.delay_ms as u32;
+    v1::ProbeTiming {
+        dns_us: Some(dns),
+        connect_us: Some(connect),
+        tls_us: Some(tls),
+        round_trip_us: Some(round_trip),
+        network_us: Some(2 * round_trip),
+        server_us: Some(discover + list - 2 * round_trip),
+        retransmits: Some(0),
+    }
+}
+
 impl Generator {
     /// Returns the time between an agent's probes. Older periods are sampled sparsely, because the
     /// full month would be four million results.
@@ -103,6 +116,7 @@ impl Generator {
                 slot: at_ms / MINUTE,
                 started_at_us: at_ms * 1000,
                 total_us: phases.iter().map(|(_, _, us)| us).sum(),
+                timing: Some(timing(agent, phases.map(|(_, _, us)| us as u32))),
                 ..Default::default()
             };
             convert::outcome_into(&outcome, &mut record);

@@ -1,8 +1,8 @@
 //! The records of a simulated agent. They have the fields that a real agent fills in for a modern
 //! server with tools over HTTPS.
 
-use rpc::v1::record::Kind;
-use rpc::v1::{self, Phase, Step};
+use rpc::internal::v1::record::Kind;
+use rpc::internal::v1::{self, Phase, Step};
 
 use crate::fixture::{PROTOCOL_VERSION, SERVER_NAME, SERVER_VERSION};
 use crate::workload::{Outage, Workload, monitor_name};
@@ -156,10 +156,20 @@ impl Outcome {
 }
 
 fn succeeded(has_responder: bool) -> v1::ProbeOutcome {
+    let part = |lowest| latency(lowest).try_into().ok();
     v1::ProbeOutcome {
         kind: v1::OutcomeKind::Ok.into(),
         depth: Step::ToolsList.into(),
         total_us: latency(SERIES[0].3),
+        timing: Some(v1::ProbeTiming {
+            dns_us: part(200),
+            connect_us: part(800),
+            tls_us: part(1500),
+            round_trip_us: part(700),
+            network_us: part(1400),
+            server_us: part(1000),
+            retransmits: Some(0),
+        }),
         era: "modern".to_owned(),
         protocol_version: PROTOCOL_VERSION.to_owned(),
         answerer: has_responder.then(|| v1::Answerer {

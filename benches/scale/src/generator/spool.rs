@@ -4,7 +4,8 @@
 use std::collections::VecDeque;
 
 use prost::Message as _;
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 

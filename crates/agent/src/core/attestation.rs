@@ -128,8 +128,8 @@ mod tests {
     use crate::disk::{Disk, DiskEvent};
     use crate::link::LinkEvent;
     use delivery::Span;
-    use rpc::v1;
-    use rpc::v1::record::Kind;
+    use rpc::internal::v1;
+    use rpc::internal::v1::record::Kind;
     use std::path::{Path, PathBuf};
     use tokio::sync::mpsc;
 

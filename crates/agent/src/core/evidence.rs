@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 
 use super::{Core, DISK_STALL_TIMEOUT, RETRY_DELAY, now};
 use crate::disk::DiskEvent;

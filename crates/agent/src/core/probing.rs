@@ -10,7 +10,7 @@ use mcp::{EraCache, EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Era, EraPolicy, Outcome, Reason, Report, TraceId};
 use probe::internal::{OtherEra, check_other_era, survey_with_extras};
-use rpc::v1;
+use rpc::internal::v1;
 use tokio::task::{Id, JoinError};
 
 use super::{Core, now};

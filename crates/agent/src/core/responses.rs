@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use model::internal::response::Captured;
+use rpc::internal::v1;
 use rpc::internal::{attach_response, failure_key};
-use rpc::v1;
 
 /// The same failure has its response again after this long, because the coordinator holds it only
 /// in memory until an incident takes it.

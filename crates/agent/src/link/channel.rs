@@ -43,6 +43,8 @@ pub(crate) struct Attempt {
     pub(super) keepalive: (Duration, Duration),
     /// The address that accepted the TCP connection. Clones share it.
     pub(super) reached: Arc<OnceLock<SocketAddr>>,
+    /// The duration of the TLS handshake. Clones share it.
+    pub(super) handshake: Arc<OnceLock<Duration>>,
 }
 
 impl Attempt {
@@ -54,6 +56,7 @@ impl Attempt {
             connect_timeout: CONNECT_TIMEOUT,
             keepalive: (limits::KEEPALIVE, limits::KEEPALIVE_TIMEOUT),
             reached: Arc::default(),
+            handshake: Arc::default(),
         }
     }
 }
@@ -86,7 +89,9 @@ pub(crate) async fn connect(
             let stream = stream.map_err(std::io::Error::other)?;
             let name =
                 ServerName::try_from(rpc::COORDINATOR_NAME).map_err(std::io::Error::other)?;
+            let started = tokio::time::Instant::now();
             let handshake = tls.connect(name, stream).await;
+            attempt.handshake.get_or_init(|| started.elapsed());
             handshake
                 .map(TokioIo::new)
                 .map_err(|error| std::io::Error::other(format!("TLS: {error}")))

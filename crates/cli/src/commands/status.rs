@@ -1,5 +1,7 @@
 //! `parallax status`: shows the current verdicts of monitors, once or continuously.
 
+mod phases;
+
 use std::time::Duration;
 
 use api_types::Lenient;
@@ -94,8 +96,12 @@ async fn one_monitor(args: &StatusArgs, monitor: &str) -> Result<String, Error> 
 
 /// Returns a monitor's status and its recent transitions as text.
 pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Error> {
-    let status: Status = fetch(api, monitor).await?.parse()?;
+    let response = fetch(api, monitor).await?;
+    let status: Status = response.parse()?;
     let mut text = render_details(&status);
+    if !status.paused {
+        text += &phases::render(&response.parse()?);
+    }
     if status.contract_drift.is_some() {
         let path = monitor_path(monitor, "/contract");
         text += &tool_changes(&api.call(&Request::get(&path)).await?);

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use model::internal::round_trip_us;
 use model::report::{Connection, StepReport};
 use model::{Outcome, Phase, Report};
 
@@ -174,11 +175,11 @@ fn step_note(report: &Report, step: &StepReport) -> String {
     if let Some(detail) = &step.detail {
         return detail.clone();
     }
-    let rtt = report.connection.as_ref().and_then(round_trip);
+    let rtt = report.connection.as_ref().and_then(round_trip_us);
     let wait = step.phases_us.get(&Phase::Wait).copied();
     match (wait, rtt, step.exchanges) {
         // The server's processing time is the wait minus the network round trip.
-        (Some(wait), Some(rtt), 1) if rtt > 0 && wait > rtt => {
+        (Some(wait), Some(rtt), 1) if wait > rtt => {
             #[expect(clippy::cast_precision_loss, reason = "only used for display")]
             let (server, network) = ((wait - rtt) as f64 / 1000.0, rtt as f64 / 1000.0);
             format!("server {server:.1} + net {network:.1}")
@@ -188,13 +189,6 @@ fn step_note(report: &Report, step: &StepReport) -> String {
             .map(|status| status.to_string())
             .unwrap_or_default(),
     }
-}
-
-/// Returns the minimum round-trip time that the kernel measured. The smoothed value would include
-/// the server's delayed acknowledgements.
-fn round_trip(connection: &Connection) -> Option<u64> {
-    let first = connection.kernel_rtt_us.filter(|rtt| *rtt > 0);
-    first.into_iter().chain(connection.kernel_min_rtt_us).min()
 }
 
 /// Draws a row's bar in a field of `width` columns, with a resolution of one eighth of a column.

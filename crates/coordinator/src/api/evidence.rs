@@ -6,8 +6,8 @@ use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use model::{Monitor, TraceId};
 use prost::Message as _;
-use rpc::v1::record::Kind;
-use rpc::{convert, v1};
+use rpc::internal::v1::record::Kind;
+use rpc::internal::{convert, v1};
 use store::{EvidenceKey, History as _, Kept, PIECE_MS, Store as _};
 
 use super::Shared;

@@ -1,6 +1,7 @@
 //! The handler that returns a monitor's current status.
 
 use api_types::Time;
+use api_types::internal::RegionWithPhases;
 use api_types::maintenance::Maintenance;
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, Witnesses};
 use axum::Json;
@@ -10,7 +11,8 @@ use model::internal::login::ONLY_LOGIN;
 use model::monitor::{FieldError, OutageRule};
 use model::verdict::{Flag, Verdict};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::ser::Error as _;
+use serde::{Serialize, Serializer};
 use store::Store as _;
 use verdict::internal::PAUSED_EXPLANATION;
 use verdict::transition::{Share, sentence_with_share};
@@ -28,13 +30,22 @@ use crate::status::detail::MonitorDetail;
 /// The current status of a monitor.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Status")]
-pub(super) struct StatusWithShare {
-    #[serde(flatten)]
+pub(super) struct FullStatus {
+    #[serde(flatten, serialize_with = "without_regions")]
     pub(super) status: Status,
+    /// Replaces the regions of `status`, whose type cannot gain a field.
+    #[schemars(skip)]
+    regions: Vec<RegionWithPhases>,
     /// The share of probes that fail. Present only while the verdict is about a target that fails
     /// some of its probes.
     #[serde(skip_serializing_if = "Option::is_none")]
     failing_share: Option<Share>,
+}
+
+fn without_regions<S: Serializer>(status: &Status, out: S) -> Result<S::Ok, S::Error> {
+    let value = serde_json::to_value(status).map_err(S::Error::custom)?;
+    let fields = value.as_object().into_iter().flatten();
+    out.collect_map(fields.filter(|(name, _)| *name != "regions"))
 }
 
 /// Returns sentences to append if changed tools or failing clients degrade the monitor. The evaluator
@@ -69,10 +80,7 @@ fn login_note(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> Stri
     String::new()
 }
 
-pub(super) async fn monitor(
-    State(state): Shared,
-    Id(id): Id,
-) -> Result<Json<StatusWithShare>, Problem> {
+pub(super) async fn monitor(State(state): Shared, Id(id): Id) -> Result<Json<FullStatus>, Problem> {
     let monitor = state.store.monitor(&parse_id(&id)?).await?;
     let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
     let twin = monitor.spec.twin.as_ref();
@@ -86,7 +94,7 @@ pub(super) async fn build(
     state: &AppState,
     monitor: &Monitor,
     view: MonitorDetail,
-) -> Result<StatusWithShare, Problem> {
+) -> Result<FullStatus, Problem> {
     let trace = traceroute::current_comparison(&state.store, &monitor.id, &view.verdict).await?;
     let warnings = from_detail(state, monitor, &view);
     let mut explanation = explain_verdict(state, monitor, &view, &warnings);
@@ -142,10 +150,15 @@ pub(super) async fn build(
         warnings: convert::field_errors(warnings),
         maintenance: explanation.maintenance,
         twin: explanation.twin,
-        regions: view.regions,
+        regions: Vec::new(),
     };
-    Ok(StatusWithShare {
+    let regions = view.regions.into_iter().map(|status| RegionWithPhases {
+        phases: view.phases.get(&status.region).copied().unwrap_or_default(),
         status,
+    });
+    Ok(FullStatus {
+        status,
+        regions: regions.collect(),
         failing_share: view.share,
     })
 }

@@ -21,7 +21,7 @@ use super::listing::Listing;
 use super::monitors::parse_id;
 use super::problem::Problem;
 use super::query::{DEFAULT_LIMIT, Query, quoted};
-use super::status::{self, StatusWithShare};
+use super::status::{self, FullStatus};
 use super::{Shared, headers};
 use crate::base::token_hash;
 use crate::fleet::regions::RegionFilter;
@@ -36,8 +36,8 @@ const BATCH_SIZE: usize = 250;
 /// Distinguishes a cursor from other Base64 text.
 const CURSOR_PREFIX: &str = "after:";
 
-pub(super) type Page = StatusList<StatusWithShare>;
-type Item = ListedStatus<StatusWithShare>;
+pub(super) type Page = StatusList<FullStatus>;
+type Item = ListedStatus<FullStatus>;
 
 pub(super) async fn list(
     State(state): Shared,

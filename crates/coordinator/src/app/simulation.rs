@@ -229,6 +229,7 @@ impl Intake {
         };
         let mut ack = v1::ReportAck::default();
         let mut last = 0;
+        let frame: rpc::internal::v1::EvidenceFrame = rpc::internal::recode(&frame);
         for slice in frame.slices {
             let applied =
                 self.ledger

@@ -1,8 +1,9 @@
 //! Parses and validates the latency windows that agents upload, for all code that aggregates them.
 
-use model::{Phase, Step};
+use api_types::internal::ByPhase;
+use model::{Outcome, Phase, Step};
 use rpc::convert::{self, ConvertError};
-use rpc::v1;
+use rpc::internal::v1;
 use window::{Latencies, Samples};
 
 /// A latency window whose count and sum are consistent with its samples.
@@ -55,4 +56,22 @@ pub(crate) fn samples(record: v1::LatencyWindow) -> Result<Samples, ConvertError
         ));
     }
     Ok(samples)
+}
+
+/// Returns whether the durations of a probe with this outcome count as latency.
+pub(crate) const fn has_latency(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Ok | Outcome::Degraded { .. })
+}
+
+/// Returns a probe's time in each phase in microseconds, without values that exceed its total.
+pub(crate) fn phase_times(probe: &v1::ProbeOutcome) -> ByPhase<u64> {
+    let it = probe.timing.unwrap_or_default();
+    let all = [
+        it.dns_us,
+        it.connect_us,
+        it.tls_us,
+        it.network_us,
+        it.server_us,
+    ];
+    all.map(|us| us.map(u64::from).filter(|us| *us <= probe.total_us))
 }

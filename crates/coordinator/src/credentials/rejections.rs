@@ -2,7 +2,8 @@
 
 use auth::renewal::Ms;
 use model::MonitorId;
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 
 use crate::scheduling::assignment::Assignments;
 

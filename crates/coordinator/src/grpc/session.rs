@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 use tokio::sync::watch;
 use tonic::Status;
 

@@ -4,14 +4,19 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use api_types::internal::ByPhase;
 use model::{MonitorId, Outcome};
 use prost::Message as _;
-use rpc::v1::record::Kind;
-use rpc::{convert, v1};
+use rpc::internal::v1::record::Kind;
+use rpc::internal::{convert, v1};
 use serde::{Deserialize, Serialize};
-use store::{DynStore, EvidenceKey, History as _, Kept, Position, Provenance, StoreError};
+use store::{
+    DynStore, EvidenceKey, History as _, Kept, PIECE_MS, Position, Provenance, StoreError,
+};
 
 use super::rollups::by_age;
+use crate::base::latencies::phase_times;
+use crate::ingest::ledger::is_window;
 
 /// Number of evidence batches read at a time.
 const PAGE_SIZE: usize = 256;
@@ -32,6 +37,7 @@ pub(crate) struct StoredProbe<'a> {
     pub(crate) at_ms: u64,
     pub(crate) outcome: Outcome,
     pub(crate) total_us: u64,
+    pub(crate) phases_us: ByPhase<u64>,
 }
 
 /// A stored record of a monitor.
@@ -72,18 +78,7 @@ impl EvidenceCursor {
     ) -> Result<(), StoreError> {
         for hour in self.first_hour..=EvidenceKey::hour_of(until_ms) {
             let after = self.positions.entry(hour).or_default();
-            loop {
-                let page = store.lane_evidence(hour, monitor.lane(), *after, PAGE_SIZE);
-                let page = page.await?;
-                for batch in &page {
-                    visit_batch(batch, monitor.as_str(), &mut visit);
-                    *after = batch.key.position;
-                }
-                if page.is_empty() {
-                    break;
-                }
-                tokio::task::yield_now().await;
-            }
+            read_hour(store, monitor, hour, after, &mut visit).await?;
         }
         let open_hour = EvidenceKey::hour_of(until_ms.saturating_sub(APPEND_DELAY_MS));
         self.first_hour = self.first_hour.max(open_hour);
@@ -108,10 +103,60 @@ pub(crate) async fn read(
     cursor.read(store, monitor, until_ms, visit).await
 }
 
+/// Like [`read`], but starts with the newest hour. Once it has covered an hour of the range, it stops
+/// after `budget` records of any monitor. Returns the time from which it has visited every probe.
+pub(crate) async fn read_newest(
+    store: &DynStore,
+    monitor: &MonitorId,
+    range: Range<u64>,
+    budget: usize,
+    mut visit: impl FnMut(StoredProbe<'_>) + Send,
+) -> Result<u64, StoreError> {
+    let mut visit = |record: Stored<'_>| match record {
+        Stored::Probe(probe) if range.contains(&probe.at_ms) => visit(probe),
+        Stored::Probe(_) | Stored::SelfTest { .. } => {}
+    };
+    let last = EvidenceKey::hour_of(range.end.saturating_add(UPLOAD_DELAY_MS));
+    let mut records = 0;
+    for hour in (EvidenceKey::hour_of(range.start)..=last).rev() {
+        records += read_hour(store, monitor, hour, &mut 0, &mut visit).await?;
+        let start = u64::from(hour) * PIECE_MS;
+        if records >= budget && start + PIECE_MS <= range.end {
+            return Ok(start.max(range.start));
+        }
+    }
+    Ok(range.start)
+}
+
+/// Visits the records of one hour that follow `after`, and advances it. Returns how many records of
+/// any monitor it read.
+async fn read_hour(
+    store: &DynStore,
+    monitor: &MonitorId,
+    hour: u32,
+    after: &mut Position,
+    visit: &mut (impl FnMut(Stored<'_>) + Send),
+) -> Result<usize, StoreError> {
+    let mut records = 0;
+    loop {
+        let page = store.lane_evidence(hour, monitor.lane(), *after, PAGE_SIZE);
+        let page = page.await?;
+        if page.is_empty() {
+            return Ok(records);
+        }
+        for batch in &page {
+            visit_batch(batch, monitor.as_str(), visit);
+            *after = batch.key.position;
+            records += batch.records.len();
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
 /// Skips invalid records, and those of an earlier agent process, whose exact time is unknown.
 fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) {
     let from = &batch.provenance;
-    for (seq, bytes) in &batch.records {
+    for (seq, bytes) in batch.records.iter().filter(|it| !is_window(&it.1)) {
         let Ok(record) = v1::Record::decode(&bytes[..]) else {
             continue;
         };
@@ -128,6 +173,7 @@ fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) 
                 at_ms,
                 outcome,
                 total_us: probe.total_us,
+                phases_us: phase_times(probe),
             }));
         } else if let Some(Kind::Attestation(test)) = &record.kind
             && test.monitor_id == monitor

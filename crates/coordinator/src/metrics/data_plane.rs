@@ -112,7 +112,7 @@ impl DataValues {
 
     fn process(&self, out: &mut DescriptorEncoder<'_>) -> Result {
         let name = "parallax_coordinator_unexported_monitors";
-        let help = "Number of monitors for which the series above the minimal level, or only the phase histograms, are omitted to stay within --max-exported-series.";
+        let help = "Number of monitors for which the series above the minimal level, or only those of the phases, are omitted to stay within --max-exported-series.";
         let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (series, count) in &self.unexported {
             let labels = [("series", *series)];

@@ -171,7 +171,7 @@ fn row() -> anyhow::Result<Row> {
         region.count_missed(reason);
     }
     let now = tokio::time::Instant::now().into_std();
-    region.sample(&Outcome::Ok, 20_000, now, START_MS + 250);
+    region.sample(&Outcome::Ok, 20_000, [Some(4000); 5], now, START_MS + 250);
     let steps = Step::ALL.iter().map(|step| (*step, Phase::Wait));
     let phases = Phase::ALL.iter().map(|phase| (Step::Ping, *phase));
     let samples = Samples::read(&Latencies::Sparse(vec![20_000]))?;
@@ -193,6 +193,7 @@ fn row() -> anyhow::Result<Row> {
         Part::Missed,
         Part::Duration,
         Part::Phases,
+        Part::PhaseMedians,
     ];
     Ok(Row {
         protocols: eras.into_iter().map(protocols).collect(),

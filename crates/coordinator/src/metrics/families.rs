@@ -13,7 +13,7 @@ use prost::Message as _;
 use verdict::Ms;
 use window::{Buckets, Native};
 
-use super::sink::{Exemplar, Family, Kind, Labels, PROBE_AT, Sink, classic_buckets};
+use super::sink::{Bounds, Exemplar, Family, Kind, Labels, PROBE_AT, Sink, classic_buckets};
 use super::{Histograms, Result};
 use crate::base::clock::format_time;
 use crate::status::monitor_states::{Exemplars, ProbeCounter};
@@ -122,6 +122,7 @@ impl Sink for Families<'_> {
         &mut self,
         labels: Labels<'_>,
         latencies: &Buckets,
+        bounds: Bounds,
         since: Ms,
         exemplars: Option<&Exemplars>,
     ) -> Result {
@@ -139,7 +140,7 @@ impl Sink for Families<'_> {
             ..data::Histogram::default()
         };
         if exemplars.is_some() || self.histograms == Histograms::Both {
-            let buckets = classic_buckets(latencies, exemplars);
+            let buckets = classic_buckets(latencies, bounds, exemplars);
             let buckets = buckets.map(|(upper_bound, cumulative_count, probe)| data::Bucket {
                 cumulative_count,
                 upper_bound,

@@ -1,9 +1,12 @@
-//! The latency histograms of whole probes and of their phases.
+//! The latency histograms of whole probes and of their phases, and the phase medians of regions.
+
+use api_types::internal::REGION_PHASES;
+use window::Buckets;
 
 use super::MetricsDetail::{Full, Standard};
 use super::Result;
 use super::page::{Page, region_labels};
-use super::sink::{Family, Kind, Sink};
+use super::sink::{Bounds, Family, Kind, Sink};
 use crate::status::monitor_rows::Part;
 
 const DURATION: Family = Family {
@@ -18,14 +21,41 @@ const PHASES: Family = Family {
     name: "parallax_probe_phase_duration_seconds",
     help: "Duration of one phase, such as dns or tls, of one probe step.",
 };
+const MEDIANS: Family = Family {
+    level: Standard,
+    kind: Kind::Gauge,
+    name: "parallax_region_phase_duration_seconds",
+    help: "Median duration of a phase in the region's successful scheduled probes of the last five minutes, or in the latest one. The phases dns, connect and tls are those of a probe's first connection. The phases network (one round trip per request) and server (the remaining wait) are sums over a probe. A phase that was not measured has no series.",
+};
 
 impl Page<'_> {
-    pub(super) fn latencies(&self, out: &mut dyn Sink) -> Result {
-        self.each_region(out, &DURATION, Part::Duration, |out, labels, row| {
-            if row.duration.count() == 0 {
+    #[expect(clippy::cast_precision_loss, reason = "a metric")]
+    pub(super) fn phase_medians(&self, out: &mut dyn Sink) -> Result {
+        self.each_region(out, &MEDIANS, Part::PhaseMedians, |out, labels, row| {
+            let [monitor, region] = labels;
+            if !self.median_budget.has(monitor.1) {
                 return Ok(());
             }
-            out.histogram(&labels, &row.duration, row.since, Some(&row.exemplars))
+            for (phase, median) in REGION_PHASES.into_iter().zip(row.phase_medians) {
+                if let Some(us) = median {
+                    out.float(&[monitor, region, ("phase", phase)], us as f64 / 1e6)?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    pub(super) fn latencies(&self, out: &mut dyn Sink) -> Result {
+        self.each_region(out, &DURATION, Part::Duration, |out, labels, row| {
+            // An exemplar arrives before its probe's window. The histogram then starts at 0, so
+            // that `rate()` includes the first window.
+            let mut buckets = 0..=Buckets::BOUNDS_SECONDS.len();
+            let has_exemplar = buckets.any(|at| row.exemplars.for_bucket(at).is_some());
+            if row.duration.count() == 0 && !has_exemplar {
+                return Ok(());
+            }
+            let exemplars = Some(&row.exemplars);
+            out.histogram(&labels, &row.duration, self.bounds, row.since, exemplars)
         })?;
         self.family(out, &PHASES, |out| {
             let monitors = self.active_rows(Part::Phases, PHASES.level);
@@ -34,7 +64,8 @@ impl Page<'_> {
                     let [monitor, region] = region_labels(&monitor, row);
                     for ((step, phase), latencies) in &row.phases {
                         let (step, phase) = (("step", step.as_str()), ("phase", phase.as_str()));
-                        out.histogram(&[monitor, region, step, phase], latencies, row.since, None)?;
+                        let labels = [monitor, region, step, phase];
+                        out.histogram(&labels, latencies, Bounds::Coarse, row.since, None)?;
                     }
                 }
             }

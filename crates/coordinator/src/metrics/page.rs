@@ -4,10 +4,11 @@
 //! makes its own pass over the monitors and copies only the values that it needs, a few monitors at
 //! a time. Verdicts are the exception: they are copied once, because alerts join their families.
 
+use api_types::internal::REGION_PHASES;
 use window::Buckets;
 
 use super::series_limits::Budget;
-use super::sink::{Family, Sink};
+use super::sink::{Bounds, Family, Sink};
 use super::{Histograms, MetricsDetail, Result};
 use crate::status::monitor_rows::{MonitorRow, Part, Row, Size, VerdictRow};
 use crate::status::monitor_states::STATES;
@@ -23,6 +24,12 @@ const SERIES_PER_REGION: usize = STATES.len() + 2 + CLASSIC_SERIES;
 const SERIES_PER_MONITOR: usize = 74;
 /// The same estimate at the standard level.
 const STANDARD_SERIES_PER_MONITOR: usize = 26;
+/// The phase medians of a region.
+const MEDIAN_SERIES: usize = REGION_PHASES.len();
+/// A scrape has fine buckets if it then needs at most the series limit divided by this.
+const FINE_LIMIT_DIVISOR: u64 = 10;
+/// Keeps a scrape with fine buckets below 16 MiB, beyond which some scrapers reject all of it.
+const MAX_FINE_SERIES: u64 = 100_000;
 
 /// Returns one part of every monitor, in name order.
 pub(super) type Source<'a> = &'a dyn Fn(Part) -> Box<dyn Iterator<Item = MonitorRow> + 'a>;
@@ -37,6 +44,11 @@ pub(super) struct Page<'a> {
     budget: Budget,
     /// Determines which monitors have phase histograms.
     pub(super) phase_budget: Budget,
+    /// Determines which monitors have phase medians. They get only the series that `budget` leaves,
+    /// so that they never displace those of an alert.
+    pub(super) median_budget: Budget,
+    /// The bounds for whole probes. All monitors have the same, because queries sum them by `le`.
+    pub(super) bounds: Bounds,
 }
 
 impl<'a> Page<'a> {
@@ -55,18 +67,37 @@ impl<'a> Page<'a> {
             verdicts: Vec::new(),
             budget: Budget::new(if is_full { max_series / 2 } else { max_series }),
             phase_budget: Budget::new(max_series / 2),
+            median_budget: Budget::new(0),
+            bounds: Bounds::Coarse,
         };
         let series_per_phase = match histograms {
             Histograms::Native => NATIVE_SERIES,
             Histograms::Classic | Histograms::Both => CLASSIC_SERIES,
         };
+        let fine_series = window::internal::fine_bounds_us().len() - Buckets::BOUNDS_SECONDS.len();
+        let (mut total, mut medians) = (0, Vec::new());
         for row in source(Part::Verdict) {
+            total += cost(row.size, detail) + row.size.regions * (MEDIAN_SERIES + fine_series);
             let fits = page.budget.take(&row.name, cost(row.size, detail));
             if is_full {
                 let phases = if fits { row.size.phases } else { 0 };
                 page.phase_budget.take(&row.name, phases * series_per_phase);
+                total += phases * series_per_phase;
+            }
+            if fits && detail != MetricsDetail::Minimal && row.verdict.is_some() {
+                medians.push(row.size.regions * MEDIAN_SERIES);
             }
             page.verdicts.extend(row.verdict.map(|it| (row.name, it)));
+        }
+        page.median_budget = page.budget.remainder();
+        for ((monitor, _), series) in page.verdicts.iter().zip(medians) {
+            page.median_budget.take(monitor, series);
+        }
+        // Pushed series are queued on disk, and their receiver can take native histograms instead.
+        if histograms != Histograms::Both
+            && total as u64 <= MAX_FINE_SERIES.min(max_series / FINE_LIMIT_DIVISOR)
+        {
+            page.bounds = Bounds::Fine;
         }
         page
     }
@@ -75,8 +106,9 @@ impl<'a> Page<'a> {
     pub(super) fn unexported(&self) -> Vec<(&'static str, usize)> {
         // Rules that were written for earlier releases may select `all`.
         let mut counts = vec![("all", 0), ("non_paging", self.budget.omitted())];
-        if self.detail == MetricsDetail::Full {
-            counts.push(("phases", self.phase_budget.omitted()));
+        if self.detail != MetricsDetail::Minimal {
+            let without_medians = self.median_budget.omitted();
+            counts.push(("phases", self.phase_budget.omitted().max(without_medians)));
         }
         counts
     }
@@ -164,6 +196,7 @@ impl<'a> Page<'a> {
         self.region_states(out)?;
         self.contracts(out)?;
         self.protocols(out)?;
+        self.phase_medians(out)?;
         self.latencies(out)
     }
 }

@@ -71,6 +71,11 @@ impl Budget {
         self.end.as_deref().is_none_or(|end| monitor < end)
     }
 
+    /// Returns a budget of the series that are left.
+    pub(super) const fn remainder(&self) -> Self {
+        Self::new(self.left)
+    }
+
     /// Returns the number of monitors that did not fit.
     pub(super) const fn omitted(&self) -> usize {
         self.omitted

@@ -22,6 +22,15 @@ pub(super) enum Kind {
     Info,
 }
 
+/// The bounds of a classic histogram.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Bounds {
+    /// [`Buckets::BOUNDS_SECONDS`].
+    Coarse,
+    /// The coarse bounds, and eight more for each doubling.
+    Fine,
+}
+
 /// A metric family that has series for each monitor.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Family {
@@ -68,6 +77,7 @@ pub(super) trait Sink {
         &mut self,
         labels: Labels<'_>,
         latencies: &Buckets,
+        bounds: Bounds,
         since: Ms,
         exemplars: Option<&Exemplars>,
     ) -> Result;
@@ -96,11 +106,18 @@ impl Exemplar {
 #[expect(clippy::cast_precision_loss, reason = "a metric")]
 pub(super) fn classic_buckets(
     latencies: &Buckets,
+    bounds: Bounds,
     exemplars: Option<&Exemplars>,
 ) -> impl Iterator<Item = (f64, u64, Option<Exemplar>)> {
-    let mut below = 0;
-    let rows = latencies.rows().into_iter().enumerate();
-    rows.map(move |(at, (bound, count))| {
+    let (mut below, mut previous) = (0, 0.0);
+    let rows = match bounds {
+        Bounds::Coarse => latencies.rows(),
+        Bounds::Fine => window::internal::fine_rows(latencies),
+    };
+    rows.into_iter().map(move |(bound, count)| {
+        let lower = std::mem::replace(&mut previous, bound);
+        // Exemplars are stored by coarse bucket, and each belongs to one fine bucket.
+        let at = Buckets::BOUNDS_SECONDS.partition_point(|coarse| *coarse < bound);
         below += count;
         let exemplars = exemplars.filter(|_| count > 0);
         let probe = exemplars.and_then(|all| all.for_bucket(at));
@@ -108,6 +125,7 @@ pub(super) fn classic_buckets(
             value: probe.us as f64 / 1e6,
             began: probe.started_at,
         });
+        let exemplar = exemplar.filter(|it| lower < it.value && it.value <= bound);
         (bound, below, exemplar)
     })
 }

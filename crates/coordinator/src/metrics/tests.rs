@@ -183,13 +183,15 @@ fn large_monitor() -> MonitorRow {
         region.clone_into(&mut row.region);
         monitor.regions.push(row.clone());
     }
+    monitor.size.regions = 4;
     monitor.verdict.as_mut().unwrap().failing_share = None;
     monitor
 }
 
 /// Returns the series and bytes that one more copy of a monitor adds, with an SLO that selects it.
-fn growth(detail: MetricsDetail, monitor: &MonitorRow) -> (usize, usize) {
+fn growth(detail: MetricsDetail, monitor: &MonitorRow, max_series: u64) -> (usize, usize) {
     let mut scrape = example::scrape(detail).unwrap();
+    scrape.max_series = max_series;
     let values = &mut scrape.control.as_mut().unwrap().1;
     values.objectives.insert(monitor.name.clone(), 99.95);
     let text = text_of(scrape, std::slice::from_ref(monitor));
@@ -201,15 +203,14 @@ fn growth(detail: MetricsDetail, monitor: &MonitorRow) -> (usize, usize) {
 
 #[test]
 fn minimal_stays_under_16_mib_with_10_000_monitors_in_4_regions() {
-    let (series, bytes) = growth(Minimal, &large_monitor());
+    let (series, bytes) = growth(Minimal, &large_monitor(), 1000);
     assert_eq!(series, 3 + 4 * 3);
     let rest = text(Minimal, &[]).len();
     assert!(10_000 * bytes + rest < 16 << 20, "{bytes} per monitor");
 }
 
-/// The monitor has no failures, and eight phase histograms in each region.
-#[test]
-fn the_reference_gives_the_size_of_each_level() {
+/// Returns a monitor with no failures, and eight phase histograms in each of four regions.
+fn healthy_monitor() -> MonitorRow {
     let mut monitor = large_monitor();
     for row in &mut monitor.regions {
         row.results.retain(|((outcome, _), _)| *outcome == "ok");
@@ -217,9 +218,44 @@ fn the_reference_gives_the_size_of_each_level() {
         row.phases.truncate(8);
         row.protocols.pop_first();
     }
+    (monitor.size.results, monitor.size.phases) = (4, 32);
+    monitor
+}
+
+#[test]
+fn fine_buckets_end_before_a_scrape_reaches_16_mib() {
+    let monitor = healthy_monitor();
+    let copy = |number| MonitorRow {
+        name: format!("{number:063}"),
+        ..monitor.clone()
+    };
+    // The reference gives these numbers.
+    for (detail, most) in [(Standard, 146), (Full, 76)] {
+        let monitors: Vec<MonitorRow> = (0..=most).map(copy).collect();
+        let (fine, coarse) = (text(detail, &monitors[..most]), text(detail, &monitors));
+        let count = |text: &str| text.matches("probe_duration_seconds_bucket").count();
+        assert_eq!(count(&fine), most * 4 * 149, "{detail}");
+        assert_eq!(count(&coarse), (most + 1) * 4 * 16, "{detail}");
+        assert!(fine.len() < 16 << 20, "{detail}: {}", fine.len());
+    }
+}
+
+#[test]
+fn duration_starts_at_zero_after_the_first_successful_probe() {
+    let zero = "parallax_probe_duration_seconds_count{monitor=\"docs\",region=\"eu\"} 0\n";
+    let mut monitors = [named("docs")];
+    monitors[0].regions[0].duration = window::Buckets::default();
+    assert!(text(Standard, &monitors).contains(zero));
+    monitors[0].regions[0].exemplars = crate::status::monitor_states::Exemplars::default();
+    assert!(!text(Standard, &monitors).contains(zero));
+}
+
+#[test]
+fn the_reference_gives_the_size_of_each_level() {
+    let monitor = healthy_monitor();
     let reference = include_str!("../../../../docs/reference/metrics.md");
     for detail in MetricsDetail::ALL {
-        let (series, bytes) = growth(detail, &monitor);
+        let (series, bytes) = growth(detail, &monitor, 2000);
         let start = format!("| `{detail}` | {series} | ");
         let row = reference.lines().find_map(|line| line.strip_prefix(&start));
         let (kb, monitors) = row.expect(&start).split_once(" KB | ").unwrap();
@@ -263,6 +299,35 @@ fn the_series_limit_keeps_paging_series_at_every_level() {
         );
         assert_eq!(count("parallax_probe_duration_seconds_sum"), detailed);
         assert_eq!(count(unexported), 1, "{detail}");
+    }
+}
+
+#[test]
+fn only_measured_phases_have_a_median() {
+    let mut monitor = named("docs");
+    monitor.regions[0].phase_medians = [None, Some(20_000), None, Some(80_000), Some(0)];
+    let text = text(Standard, &[monitor]);
+    let prefix = r#"parallax_region_phase_duration_seconds{monitor="docs",region="eu",phase=""#;
+    let found = text.lines().filter_map(|line| line.strip_prefix(prefix));
+    let expected = ["connect\"} 0.02", "network\"} 0.08", "server\"} 0.0"];
+    assert_eq!(found.collect::<Vec<_>>(), expected);
+}
+
+/// Release 0.4.0 charged 130 series for each of these monitors.
+#[test]
+fn phase_medians_do_not_displace_other_series() {
+    let monitors = ["a", "b", "c"].map(|name| MonitorRow {
+        name: name.to_owned(),
+        ..healthy_monitor()
+    });
+    for with_medians in 0..=3 {
+        let mut scrape = example::scrape(Standard).unwrap();
+        scrape.max_series = 3 * 130 + 20 * with_medians;
+        let text = text_of(scrape, &monitors);
+        let medians = text.matches("parallax_region_phase_duration_seconds{");
+        assert_eq!(medians.count() as u64, 20 * with_medians);
+        assert!(text.contains("{series=\"non_paging\"} 0"));
+        assert!(text.contains(&format!("{{series=\"phases\"}} {}", 3 - with_medians)));
     }
 }
 
@@ -402,7 +467,8 @@ fn failure_counters_and_buckets_have_exemplars() {
         .clone();
     let duration = duration.unwrap();
     assert_eq!((duration.schema, duration.positive_delta), (5, vec![1]));
-    let exemplar = duration.bucket[2].exemplar.as_ref().unwrap();
+    let bucket = duration.bucket.iter().find(|it| it.upper_bound >= 0.02);
+    let exemplar = bucket.unwrap().exemplar.as_ref().unwrap();
     assert_eq!(exemplar.label[0].value, "2023-11-14T22:13:20.25Z");
     let results = family("parallax_probe_results_total").metric.iter();
     for counter in results.map(|metric| metric.counter.as_ref().unwrap()) {

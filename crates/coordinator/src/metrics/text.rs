@@ -9,7 +9,7 @@ use verdict::Ms;
 use window::Buckets;
 
 use super::Result;
-use super::sink::{Exemplar, Family, Kind, Labels, PROBE_AT, Sink, classic_buckets};
+use super::sink::{Bounds, Exemplar, Family, Kind, Labels, PROBE_AT, Sink, classic_buckets};
 use crate::base::clock::format_time;
 use crate::status::monitor_states::{Exemplars, ProbeCounter};
 
@@ -120,6 +120,7 @@ impl Sink for Text<'_> {
         &mut self,
         labels: Labels<'_>,
         latencies: &Buckets,
+        bounds: Bounds,
         _since: Ms,
         exemplars: Option<&Exemplars>,
     ) -> Result {
@@ -127,7 +128,7 @@ impl Sink for Text<'_> {
         self.value(latencies.sum_seconds(), None)?;
         self.series("_count", None, labels)?;
         self.value(latencies.count(), None)?;
-        for (bound, below, exemplar) in classic_buckets(latencies, exemplars) {
+        for (bound, below, exemplar) in classic_buckets(latencies, bounds, exemplars) {
             self.series("_bucket", Some(bound), labels)?;
             self.value(below, exemplar)?;
         }

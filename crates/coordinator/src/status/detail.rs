@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use api_types::Time;
+use api_types::internal::{PhasePercentiles, RegionPhases};
 use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
 use model::{MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,9 @@ pub(crate) struct MonitorDetail {
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
     pub(crate) regions: Vec<RegionStatus>,
+    /// By region. Replicas up to release 0.4.0 do not send them.
+    #[serde(default)]
+    pub(crate) phases: BTreeMap<String, RegionPhases>,
     /// The agents that are assigned to the monitor.
     #[serde(with = "encoding::witnesses")]
     pub(crate) witnesses: Vec<Witness>,
@@ -120,6 +124,7 @@ impl MonitorDetail {
             quorum: view.quorum,
             as_twin: view.as_twin,
             failures: Vec::new(),
+            phases: view.regions.iter().filter_map(phases).collect(),
             regions: view.regions.into_iter().map(region).collect(),
             verdict: view.verdict,
         };
@@ -204,8 +209,23 @@ fn last_probe(agent: String, probe: LastProbe) -> wire::LastProbe {
     clippy::cast_precision_loss,
     reason = "milliseconds are only for display"
 )]
+fn millis(us: u64) -> f64 {
+    us as f64 / 1000.0
+}
+
+fn phases(view: &RegionView) -> Option<(String, RegionPhases)> {
+    let phases = view.percentiles?.phases_us.map(|us| {
+        let [p50_ms, p95_ms, p99_ms] = us?.map(millis);
+        Some(PhasePercentiles {
+            p50_ms,
+            p95_ms,
+            p99_ms,
+        })
+    });
+    Some((view.name.clone(), phases.into()))
+}
+
 fn latency(percentiles: Percentiles) -> Latency {
-    let millis = |us: u64| us as f64 / 1000.0;
     Latency {
         p50_ms: millis(percentiles.p50_us),
         p95_ms: millis(percentiles.p95_us),

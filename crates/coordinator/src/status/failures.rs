@@ -9,8 +9,8 @@ use api_types::Time;
 use api_types::failures::IncidentFailure;
 use model::internal::response::{self, Captured};
 use model::{Class, Outcome, Reason, text};
+use rpc::internal::v1;
 use rpc::internal::{failure_key, finding_of, response_of};
-use rpc::v1;
 use serde::{Deserialize, Serialize};
 use verdict::{Ms, Seen};
 

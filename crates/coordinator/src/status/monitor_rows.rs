@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use api_types::internal::ByPhase;
 use model::contract::ChangeClass;
 use model::verdict::Verdict;
 use model::{Phase, RegionState, Step};
@@ -25,6 +26,7 @@ pub(crate) enum Part {
     Protocols,
     Duration,
     Phases,
+    PhaseMedians,
 }
 
 /// A copy of one monitor. The fields outside the requested [`Part`] are empty.
@@ -113,6 +115,8 @@ pub(crate) struct Row {
     pub(crate) duration: Buckets,
     pub(crate) exemplars: Exemplars,
     pub(crate) phases: Vec<((Step, Phase), Buckets)>,
+    /// In microseconds, in the order of [`api_types::internal::REGION_PHASES`].
+    pub(crate) phase_medians: ByPhase<u64>,
     pub(crate) protocols: BTreeSet<ServerProtocol>,
     pub(crate) certificate_expires_at: Option<jiff::Timestamp>,
 }
@@ -130,6 +134,7 @@ impl Row {
             duration: Buckets::default(),
             exemplars: Exemplars::default(),
             phases: Vec::new(),
+            phase_medians: ByPhase::default(),
             protocols: BTreeSet::new(),
             certificate_expires_at: None,
         };
@@ -148,7 +153,10 @@ impl Row {
                     row.exemplars.clone_from(region.exemplars());
                 }
                 Part::Phases => row.phases = pairs(region.phases().iter()),
-                Part::States | Part::Verdict | Part::Labels | Part::Tools => {}
+                Part::PhaseMedians if state != RegionState::Unknown => {
+                    row.phase_medians = region.phase_medians();
+                }
+                Part::States | Part::PhaseMedians | Part::Verdict | Part::Labels | Part::Tools => {}
             }
         }
         row

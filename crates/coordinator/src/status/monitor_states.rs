@@ -36,8 +36,8 @@ use std::time::Instant;
 
 use model::{Monitor, Outcome, RegionState};
 use parking_lot::{Mutex, MutexGuard};
-use rpc::convert::{self, ConvertError};
-use rpc::v1;
+use rpc::internal::convert::{self, ConvertError};
+use rpc::internal::v1;
 use tokio::sync::Notify;
 use verdict::{AgentChange, Ask, Evaluator, Mesh, Ms, Transition};
 

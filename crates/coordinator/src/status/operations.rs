@@ -9,8 +9,8 @@ use foldhash::fast::RandomState;
 use model::{Monitor, Outcome, Phase, Revision, Step};
 use parking_lot::{Mutex, MutexGuard};
 use push::Operation;
-use rpc::v1::record::Kind;
-use rpc::{convert, v1};
+use rpc::internal::v1::record::Kind;
+use rpc::internal::{convert, v1};
 
 use crate::base::latencies;
 use crate::fleet::connections::{AgentView, Identity};

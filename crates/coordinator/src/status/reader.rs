@@ -13,7 +13,7 @@ use api_types::agents::Disagreement;
 use futures_util::future::{BoxFuture, join_all};
 use model::MonitorId;
 use model::verdict::Fault;
-use rpc::v1;
+use rpc::internal::v1;
 use verdict::{AgentChange, Ms, Witness};
 
 use super::detail::{self, DetailRequest, MonitorDetail};

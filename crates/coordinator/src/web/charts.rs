@@ -9,10 +9,10 @@ use api_types::history::History;
 use http::StatusCode;
 use model::MonitorId;
 use pages::Histogram;
-use pages::internal::{Period, RegionHistory};
+use pages::internal::{Period, PhaseHistory, RegionHistory};
 use prost::Message as _;
-use rpc::v1::Record;
-use rpc::v1::record::Kind;
+use rpc::internal::v1::Record;
+use rpc::internal::v1::record::Kind;
 use store::{EvidenceKey, History as _, Kept, StoreError};
 use window::{Distribution, Level, Rollup};
 
@@ -41,6 +41,7 @@ pub(super) struct Charts {
     pub(super) history: History,
     pub(super) histograms: Vec<Histogram>,
     pub(super) regions: Vec<RegionHistory>,
+    pub(super) phases: PhaseHistory,
 }
 
 /// Returns the charts of a monitor that the key has been allowed to read.
@@ -78,6 +79,7 @@ pub(super) async fn load(
     let period = unix_ms(history.from.0).max(oldest)..unix_ms(to);
     history.total.phases = summary(&phases(visit.state(), monitor, period).await?).phases;
     let charts = Charts {
+        phases: super::phases::load(visit.state(), monitor, &history).await?,
         history,
         histograms,
         regions,

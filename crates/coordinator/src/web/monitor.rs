@@ -6,7 +6,7 @@ use api_types::contract::LockFile;
 use api_types::deploys::DeployList;
 use api_types::history::History;
 use api_types::incidents::IncidentList;
-use api_types::internal::ReviewedContract;
+use api_types::internal::{ReviewedContract, StatusPhases};
 use api_types::maintenance::MaintenanceList;
 use api_types::monitors::Monitor;
 use api_types::probes::{MonitorProbe, RegionalProbe};
@@ -16,21 +16,22 @@ use api_types::status::Status;
 use api_types::transitions::TransitionList;
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::{MonitorView, Period};
+use pages::internal::{MonitorView, Period, Phases};
 use pages::{MonitorPage, Notice, ProbePage, Range};
+use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
 use super::client::{decode, encode};
 use super::failure::Failure;
 use super::visit::{Page, Visit, done};
-use super::{charts, probes};
+use super::{charts, phases, probes};
 use crate::base::clock::unix_ms;
 
 /// How long a page waits for the agents' reports. The request itself times out after 30 s.
 pub(super) const PROBE_TIMEOUT: &str = "25s";
 /// The query parameters, which a refresh repeats.
-const PARAMETERS: [&str; 7] = [
-    "range", "incident", "from", "to", "probes", "until", "probe",
+const PARAMETERS: [&str; 8] = [
+    "range", "incident", "from", "to", "probes", "until", "probe", "phase",
 ];
 /// The charts of a new monitor have at least this many steps.
 const MIN_STEPS: u64 = 5;
@@ -42,7 +43,9 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<St
 async fn page(visit: Visit, name: &str) -> Page {
     let (api, path) = (&visit.api, format!("/monitors/{}", encode(name)));
     let monitor: Monitor = api.get(&path).await?;
-    let status: Status = api.get(&format!("{path}/status")).await?;
+    let status: Value = api.get(&format!("{path}/status")).await?;
+    let current = StatusPhases::deserialize(&status).map_err(Failure::internal)?;
+    let status = Status::deserialize(status).map_err(Failure::internal)?;
     let period = period(&visit).await?;
     let charts = charts::load(&visit, &monitor.id, period).await?;
     let transitions: TransitionList = api.get(&format!("{path}/transitions?limit=20")).await?;
@@ -86,6 +89,11 @@ async fn page(visit: Visit, name: &str) -> Page {
         reviews: &reviews,
         period,
         regions: &charts.regions,
+        region_phases: Some(Phases {
+            current: &current.regions,
+            history: &charts.phases,
+            chosen: phases::chosen(&visit)?,
+        }),
         probes: probes.as_ref().map(probes::Loaded::view),
         recipients: Some(&recipients),
     })

@@ -13,8 +13,8 @@ use api_types::history::History;
 use model::{Monitor, MonitorId};
 use pages::internal::{Period, Probes, STRIP_INTERVALS, StoredProbe};
 use prost::Message as _;
-use rpc::v1::Record;
-use rpc::v1::record::Kind;
+use rpc::internal::v1::Record;
+use rpc::internal::v1::record::Kind;
 use store::{DynStore, History as _, Kept, PIECE_MS, Store as _, StoreError};
 
 use super::cache::Cache;

@@ -22,7 +22,7 @@ pub struct RegionHistory {
 }
 
 impl RegionHistory {
-    fn highest(&self) -> f64 {
+    pub(crate) fn highest(&self) -> f64 {
         let medians = self.points.values().filter_map(|point| point.0);
         medians.fold(0.0, f64::max)
     }
@@ -41,11 +41,15 @@ impl RegionHistory {
 }
 
 impl Chart {
-    /// Draws the median of each region. Returns `None` unless there are regions to compare.
-    pub(crate) fn by_region(history: &History, all: &[RegionHistory]) -> Option<Self> {
+    /// Draws the median of each region. Returns `None` if there is none.
+    pub(crate) fn by_region(
+        title: &'static str,
+        history: &History,
+        all: &[RegionHistory],
+    ) -> Option<Self> {
         let regions = RegionHistory::drawn(all);
         let highest = regions.iter().map(|it| it.1.highest()).fold(0.0, f64::max);
-        if regions.len() < 2 || highest <= 0.0 {
+        if highest <= 0.0 {
             return None;
         }
         let axis = TimeAxis::new(history.from, history.to);
@@ -53,7 +57,7 @@ impl Chart {
         let x = |at: Time| axis.position(at) + width / 2.0;
         let names = regions.iter().map(|it| it.1.region.clone());
         let mut chart = Self {
-            title: "Median latency by region over time",
+            title,
             axis,
             is_short: true,
             columns: names.collect(),

@@ -11,7 +11,7 @@ pub(crate) const PHASES: [(&str, &str); 5] = [
     ("dns", "DNS"),
     ("connect", "Connect"),
     ("tls", "TLS"),
-    ("server", "Server"),
+    ("server", "Network and server"),
     ("transfer", "Transfer"),
 ];
 

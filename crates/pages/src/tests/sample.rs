@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 pub(super) use history::{histograms, history};
 pub(super) use monitors::*;
-pub(super) use probes::{probes, regions};
+pub(super) use probes::{phases, probes, regions};
 pub(super) use records::*;
 
 /// 2026-11-20T14:05:02Z.

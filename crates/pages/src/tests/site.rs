@@ -203,7 +203,13 @@ impl Site {
             sample::probes(self.decoder),
             sample::regions(self.decoder, page.histograms),
         );
+        let (current, history) = sample::phases(page.status, &regions);
         let view = internal::MonitorView {
+            region_phases: Some(internal::Phases {
+                current: &current,
+                history: &history,
+                chosen: None,
+            }),
             maintenance: &[],
             reviews: &[],
             page,

@@ -7,8 +7,8 @@ use ::store::{Batch, EvidenceKey, History as _, PIECE_MS, Provenance, RollupKey}
 use delivery::Applied;
 use model::{Outcome, Phase, Step};
 use prost::Message as _;
-use rpc::v1::record::Kind;
-use rpc::{convert, v1};
+use rpc::internal::v1::record::Kind;
+use rpc::internal::{convert, v1};
 use window::{Level, Rollup};
 
 use super::*;
@@ -60,7 +60,17 @@ fn next_latency() -> u64 {
 }
 
 fn outcome(monitor: &MonitorId, n: u64) -> v1::Record {
+    let part = || (next_latency() / 5).try_into().ok();
     let mut record = v1::ProbeOutcome {
+        timing: Some(v1::ProbeTiming {
+            dns_us: part(),
+            connect_us: part(),
+            tls_us: part(),
+            round_trip_us: part(),
+            network_us: part(),
+            server_us: part(),
+            retransmits: Some(0),
+        }),
         monitor_id: monitor.to_string(),
         generation: 1_789_000_000_000_007,
         slot: 29_800_000 + n,

@@ -1,4 +1,4 @@
-use rpc::v1::record::Kind;
+use rpc::internal::v1::record::Kind;
 
 use super::*;
 use crate::config::Config;

@@ -2,7 +2,7 @@ use super::*;
 use crate::config::Config;
 use crate::core::tests::{closed, config, core, schedule, spooled};
 use crate::link::LinkEvent;
-use rpc::v1::record::Kind;
+use rpc::internal::v1::record::Kind;
 use std::io::{Read as _, Write as _};
 
 /// A response size above the allowance that each probe has outside the shared budget.

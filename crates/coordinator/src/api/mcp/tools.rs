@@ -32,8 +32,8 @@ const TOOLS: [(&str, &str, &str); 6] = [
     (
         "get_status",
         "getStatus",
-        "Explain one monitor's current verdict: the cause, the failing agents, and the latency \
-         and latest probes of each region.",
+        "Explain one monitor's current verdict: the cause, the failing agents, and each region's \
+         latest probes and latency, with its DNS, connect, TLS, network and server time.",
     ),
     (
         "get_history",

@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 use tokio::time::Instant;
 use tonic::Status;
 

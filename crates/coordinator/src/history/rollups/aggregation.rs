@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, HashMap};
 use foldhash::fast::RandomState;
 use model::MonitorId;
 use prost::Message as _;
-use rpc::v1::record::Kind;
-use rpc::{convert, v1};
+use rpc::internal::v1::record::Kind;
+use rpc::internal::{convert, v1};
 use store::{Kept, RollupKey, Store as _, StoreError};
 use window::{Counted, Level, MissedReason, Rollup};
 

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use prost::Message as _;
-use rpc::v1;
+use rpc::internal::v1;
 use store::Kept;
 
 use super::Delivery;
@@ -60,7 +60,10 @@ pub(super) fn dispatch_record(
         }
         // The ledger counted the gap when it applied it.
         Some(v1::record::Kind::Gap(_)) => Ok(()),
-        None => Err(rpc::convert::ConvertError::new("kind", "is missing")),
+        None => Err(rpc::internal::convert::ConvertError::new(
+            "kind",
+            "is missing",
+        )),
     };
     if let Err(error) = result
         && !delivery.is_replayed

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::Outcome;
-use rpc::convert::{self, ConvertError};
-use rpc::v1;
+use rpc::internal::convert::{self, ConvertError};
+use rpc::internal::v1;
 use verdict::{Ms, Seen};
 
 use super::probes::{Report, Shared};
@@ -14,6 +14,7 @@ use super::responder::Responder;
 use super::{MonitorEntry, MonitorStates, RecordContext, monitor_name};
 use crate::base::clock::unix_ms;
 use crate::base::gate_slots;
+use crate::base::latencies::phase_times;
 use crate::status::failures::Example;
 
 impl MonitorStates {
@@ -147,7 +148,8 @@ impl MonitorEntry {
             region.count(outcome, is_confirmation, now, began);
         }
         if context.is_live && !is_confirmation && !is_extra {
-            region.sample(outcome, record.total_us, context.observed, began);
+            let phases = phase_times(record);
+            region.sample(outcome, record.total_us, phases, context.observed, began);
         }
         // Evidence from an earlier monitor generation or agent process is counted, but does not
         // affect the current state.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use model::Outcome;
-use rpc::v1;
+use rpc::internal::v1;
 use smallvec::SmallVec;
 
 use super::RecordContext;

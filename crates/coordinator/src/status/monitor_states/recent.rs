@@ -1,14 +1,19 @@
 //! The probe durations of the last hour, from which the API computes percentiles.
 
+use std::array::from_fn;
 use std::collections::VecDeque;
+use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
+use api_types::internal::ByPhase;
 use window::Fold;
 
 /// The period that percentiles cover.
 const WINDOW: Duration = Duration::from_secs(3600);
 /// Samples expire in slices of this length. A slice starts with its first sample.
 const SLICE: Duration = Duration::from_secs(60);
+/// The period that [`Recent::phase_medians`] covers.
+const MEDIAN_WINDOW: Duration = Duration::from_secs(300);
 /// Number of significant bits that a [`Fold`] keeps of each value.
 const SIGNIFICANT_BITS: u32 = 10;
 
@@ -21,40 +26,42 @@ pub(crate) struct Percentiles {
     pub(crate) samples: u64,
     /// The period that the samples cover.
     pub(crate) window: Duration,
+    /// The same three percentiles of each phase.
+    pub(crate) phases_us: ByPhase<[u64; 3]>,
 }
 
-/// One duration in six bytes.
+/// A duration in two bytes: the significant bits of its microseconds, and above them their shift.
+#[derive(Debug, Clone, Copy)]
+struct ShortDuration(NonZeroU16);
+
+impl ShortDuration {
+    fn new(us: u64) -> Self {
+        let shift = (u64::BITS - us.leading_zeros()).saturating_sub(SIGNIFICANT_BITS);
+        let bits = u64::from(shift) << SIGNIFICANT_BITS | us >> shift;
+        let bits = u16::try_from(bits).unwrap_or(u16::MAX);
+        Self(NonZeroU16::new(bits).unwrap_or(NonZeroU16::MIN))
+    }
+
+    fn us(self) -> u64 {
+        let bits = self.0.get() & ((1 << SIGNIFICANT_BITS) - 1);
+        u64::from(bits) << (self.0.get() >> SIGNIFICANT_BITS)
+    }
+}
+
+/// One probe in 16 bytes.
 #[derive(Debug, Clone, Copy)]
 struct Sample {
     /// The start of its slice in microseconds. The value wraps after 71 minutes, which is longer
     /// than [`WINDOW`].
-    slice: [u8; 4],
-    /// The significant bits of the duration in microseconds, and above them their shift.
-    duration: u16,
+    slice: u32,
+    total: ShortDuration,
+    phases: ByPhase<ShortDuration>,
 }
 
 impl Sample {
-    fn new(slice: u32, us: u64) -> Self {
-        let shift = (u64::BITS - us.leading_zeros()).saturating_sub(SIGNIFICANT_BITS);
-        let duration = u64::from(shift) << SIGNIFICANT_BITS | us >> shift;
-        Self {
-            slice: slice.to_ne_bytes(),
-            duration: u16::try_from(duration).unwrap_or(u16::MAX),
-        }
-    }
-
-    fn us(self) -> u64 {
-        let bits = self.duration & ((1 << SIGNIFICANT_BITS) - 1);
-        u64::from(bits) << (self.duration >> SIGNIFICANT_BITS)
-    }
-
-    const fn slice(self) -> u32 {
-        u32::from_ne_bytes(self.slice)
-    }
-
     /// Returns how long before the slice `newest` this sample's slice started.
     fn age(self, newest: u32) -> Duration {
-        Duration::from_micros(newest.wrapping_sub(self.slice()).into())
+        Duration::from_micros(newest.wrapping_sub(self.slice).into())
     }
 }
 
@@ -72,10 +79,10 @@ fn wrapped_us(duration: Duration) -> u32 {
 }
 
 impl Recent {
-    /// Adds the duration of a probe that started at `observed`.
-    pub(super) fn add(&mut self, us: u64, observed: Instant) {
+    /// Adds the duration and phases of a probe that started at `observed`.
+    pub(super) fn add(&mut self, us: u64, phases: ByPhase<u64>, observed: Instant) {
         let start = *self.newest.get_or_insert(observed);
-        let newest = self.samples.back().map_or(0, |sample| sample.slice());
+        let newest = self.samples.back().map_or(0, |sample| sample.slice);
         let (position, slice) = match observed.checked_duration_since(start) {
             Some(ahead) if ahead < SLICE => (self.samples.len(), newest),
             Some(ahead) => {
@@ -96,35 +103,57 @@ impl Recent {
                 let before = position.checked_sub(1).map(|before| self.samples[before]);
                 let covering = before.filter(|before| before.age(newest) < age + SLICE);
                 let own = newest.wrapping_sub(wrapped_us(age));
-                (position, covering.map_or(own, Sample::slice))
+                (position, covering.map_or(own, |it| it.slice))
             }
         };
         if self.samples.len() == self.samples.capacity() {
             // Grow slowly, because the length stops changing after an hour.
             self.samples.reserve_exact((self.samples.len() / 8).max(8));
         }
-        self.samples.insert(position, Sample::new(slice, us));
+        let sample = Sample {
+            slice,
+            total: ShortDuration::new(us),
+            phases: phases.map(|us| us.map(ShortDuration::new)),
+        };
+        self.samples.insert(position, sample);
     }
 
     /// Returns the percentiles of the hour before `now`, or `None` if it has no samples.
     pub(super) fn percentiles(&self, now: Instant) -> Option<Percentiles> {
-        let (start, newest) = (self.newest?, self.samples.back()?.slice());
-        let mut all = Fold::default();
-        let mut window = None;
-        for sample in &self.samples {
-            let age = (now + sample.age(newest)).saturating_duration_since(start);
-            if age <= WINDOW {
-                window.get_or_insert(age);
-                all.add_value(sample.us(), 1);
-            }
-        }
+        let (start, newest) = (self.newest?, self.samples.back()?.slice);
+        let age = |it: &Sample| (now + it.age(newest)).saturating_duration_since(start);
+        let first = self.samples.partition_point(|it| age(it) > WINDOW);
+        let quantiles =
+            |it: &Fold| Some([it.quantile(0.5)?, it.quantile(0.95)?, it.quantile(0.99)?]);
+        let total = self.histogram(first, |it| Some(it.total));
+        let [p50_us, p95_us, p99_us] = quantiles(&total)?;
         Some(Percentiles {
-            p50_us: all.quantile(0.5)?,
-            p95_us: all.quantile(0.95)?,
-            p99_us: all.quantile(0.99)?,
-            samples: all.count(),
-            window: window?,
+            p50_us,
+            p95_us,
+            p99_us,
+            samples: total.count(),
+            window: age(self.samples.get(first)?),
+            phases_us: from_fn(|phase| quantiles(&self.histogram(first, |it| it.phases[phase]))),
         })
+    }
+
+    /// Returns the median of each phase in microseconds, over the five minutes that end with the
+    /// latest sample.
+    pub(super) fn phase_medians(&self) -> ByPhase<u64> {
+        let newest = self.samples.back().map_or(0, |sample| sample.slice);
+        let first = self
+            .samples
+            .partition_point(|it| it.age(newest) >= MEDIAN_WINDOW);
+        from_fn(|phase| self.histogram(first, |it| it.phases[phase]).quantile(0.5))
+    }
+
+    /// Collects one duration of each sample from the position `first` on.
+    fn histogram(&self, first: usize, select: impl Fn(&Sample) -> Option<ShortDuration>) -> Fold {
+        let mut all = Fold::default();
+        for duration in self.samples.range(first..).filter_map(select) {
+            all.add_value(duration.us(), 1);
+        }
+        all
     }
 
     #[cfg(test)]
@@ -136,6 +165,43 @@ impl Recent {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn phases_cover_the_hour_and_their_medians_the_last_five_minutes() {
+        let start = tokio::time::Instant::now().into_std();
+        let mut recent = Recent::default();
+        for minute in 1..=100 {
+            let (at, us) = (start + SLICE * minute, u64::from(minute));
+            let tls = (minute < 40).then_some(9);
+            recent.add(500, [None, Some(us), tls, None, Some(0)], at);
+            // An older agent in the same region.
+            recent.add(500, [None; 5], at);
+        }
+        let hour = recent.percentiles(start + SLICE * 101).unwrap();
+        assert_eq!(hour.samples, 120);
+        assert_eq!(
+            hour.phases_us,
+            [None, Some([70, 97, 100]), None, None, Some([1; 3])]
+        );
+        assert_eq!(
+            recent.phase_medians(),
+            [None, Some(98), None, None, Some(1)]
+        );
+    }
+
+    #[test]
+    fn phases_take_at_most_700_bytes_for_each_agent_at_the_default_interval() {
+        let start = tokio::time::Instant::now().into_std();
+        for agents in 1..=8 {
+            let mut recent = Recent::default();
+            for probe in 0..180 * agents {
+                recent.add(500, [Some(100); 5], start + SLICE * probe / agents);
+            }
+            // The slice and the total take six bytes.
+            let bytes = recent.heap_bytes() - 6 * recent.samples.capacity();
+            assert!(bytes <= 700 * agents as usize, "{agents}: {bytes}");
+        }
+    }
 
     /// The reference holds one histogram for each slice. Some probes are late, and some gaps are
     /// longer than the range of a sample's time.
@@ -151,7 +217,7 @@ mod tests {
             let late = if step % 7 == 0 { random.u64(..4000) } else { 0 };
             let observed = now.checked_sub(Duration::from_secs(late)).unwrap();
             let us = 1 + (random.u64(..600_000_000) >> random.u32(..24));
-            recent.add(us, observed);
+            recent.add(us, [None; 5], observed);
 
             let at = slices.partition_point(|(start, _)| *start <= observed);
             if at > 0 && observed - slices[at - 1].0 < SLICE {
@@ -171,6 +237,7 @@ mod tests {
                 p99_us: all.quantile(0.99).unwrap(),
                 samples: all.count(),
                 window: now - *oldest,
+                phases_us: [None; 5],
             });
             assert_eq!(recent.percentiles(now), expected, "step {step}");
         }

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use api_types::internal::ByPhase;
 use model::{Outcome, Phase, RegionState, Step};
 use verdict::Ms;
 use window::Buckets;
@@ -10,6 +11,7 @@ use super::counters::{Exemplars, ProbeCounter, ProbeExemplar};
 use super::probes::{LastProbe, Probes};
 use super::recent::{Percentiles, Recent};
 use super::{SmallMap, reason_label};
+use crate::base::latencies::has_latency;
 
 /// Probe counts by outcome and reason.
 pub(crate) type Results = SmallMap<(&'static str, &'static str), ProbeCounter>;
@@ -52,7 +54,7 @@ impl Region {
         }
     }
 
-    /// Returns a copy without the recent latencies, which are large and which metrics do not use.
+    /// Returns a copy without the recent latencies, which are large.
     #[cfg(any(test, feature = "simulation"))]
     pub(super) fn clone_for_metrics(&self) -> Self {
         Self {
@@ -93,10 +95,11 @@ impl Region {
         &mut self,
         outcome: &Outcome,
         total_us: u64,
+        phases_us: ByPhase<u64>,
         observed: Instant,
         began: Ms,
     ) {
-        if !matches!(outcome, Outcome::Ok | Outcome::Degraded { .. }) {
+        if !has_latency(outcome) {
             return;
         }
         let us = total_us.max(1);
@@ -104,7 +107,7 @@ impl Region {
             us,
             started_at: began,
         });
-        self.recent.add(us, observed);
+        self.recent.add(us, phases_us, observed);
     }
 
     /// Returns `true` if this agent process has reported a probe that started at or after
@@ -166,6 +169,15 @@ impl Region {
         &self.phases
     }
 
+    /// Returns the current median of each phase in microseconds. There is none while all agents fail.
+    pub(crate) fn phase_medians(&self) -> ByPhase<u64> {
+        let mut probes = self.probes.iter().peekable();
+        if probes.peek().is_some() && !probes.any(|it| has_latency(&it.outcome)) {
+            return ByPhase::default();
+        }
+        self.recent.phase_medians()
+    }
+
     /// Returns a snapshot that combines this region with the evaluator's view of it.
     pub(crate) fn view(&self, evaluated: verdict::RegionView, now: Instant) -> RegionView {
         RegionView {
@@ -204,6 +216,7 @@ mod tests {
             region.sample(
                 &Outcome::Ok,
                 us,
+                [Some(us / 5); 5],
                 start + Duration::from_secs(60 * minute),
                 0,
             );
@@ -220,6 +233,6 @@ mod tests {
             + histograms.map(Buckets::heap_bytes).sum::<usize>()
             + 3 * size_of::<ProbeExemplar>()
             + region.recent.heap_bytes();
-        assert!(bytes <= 2000, "{bytes}");
+        assert!(bytes <= 2700, "{bytes}");
     }
 }

@@ -99,7 +99,8 @@ impl MonitorEntry {
                 reviews: self.contract.reviews.to_vec(),
             });
         } else {
-            let views = (part == Part::States).then(|| self.evaluator.regions(mesh, at));
+            let needs_states = matches!(part, Part::States | Part::PhaseMedians);
+            let views = needs_states.then(|| self.evaluator.regions(mesh, at));
             let copy = |name: &str, region: &Region| {
                 let view = views.iter().flatten().find(|view| *view.region == *name);
                 let state = view.map_or(RegionState::Unknown, |view| view.state);

@@ -1,10 +1,12 @@
 //! Single probes, and the history of each region.
 
+use api_types::internal::{PhasePercentiles, RegionWithPhases};
+use api_types::status::Status;
 use serde_json::json;
 
 use super::{Decoder, ago};
 use crate::Histogram;
-use crate::internal::{RegionHistory, StoredProbe};
+use crate::internal::{PhaseHistory, RegionHistory, StoredProbe};
 
 const REGIONS: [&str; 6] = [
     "ap-south",
@@ -58,4 +60,28 @@ pub(in crate::tests) fn regions(decoder: Decoder, histograms: &[Histogram]) -> V
         }
     });
     regions.collect()
+}
+
+/// The first region has no phases, and only TLS has a history.
+pub(in crate::tests) fn phases(
+    status: &Status,
+    regions: &[RegionHistory],
+) -> (Vec<RegionWithPhases>, PhaseHistory) {
+    let current = (0..).zip(&status.regions).map(|(index, region)| {
+        let phases = [0.0, 20.0, 44.0, 60.0, 50.0].map(|ms| {
+            let p50_ms = ms * f64::from(index);
+            (p50_ms > 0.0).then_some(PhasePercentiles {
+                p50_ms,
+                p95_ms: p50_ms * 1.5,
+                p99_ms: p50_ms * 2.0,
+            })
+        });
+        RegionWithPhases {
+            status: region.clone(),
+            phases: phases.into(),
+        }
+    });
+    let mut history = PhaseHistory::default();
+    history.phases[2] = regions.to_vec();
+    (current.collect(), history)
 }

@@ -1,0 +1,198 @@
+//! Divides the time of a probe between its first connection, the network and the server.
+
+use model::internal::round_trip_us;
+use model::report::{Connection, StepReport};
+use model::{Phase, Report, Step, Transport};
+use rpc::internal::v1::ProbeTiming;
+
+/// What a server sends before it waits for an acknowledgement (RFC 6928). Each round trip doubles it.
+const INITIAL_WINDOW_BYTES: u64 = 14_600;
+
+/// Returns the timing of a probe, or `None` if it did not reach the network.
+pub(super) fn of(report: &Report) -> Option<ProbeTiming> {
+    let connection = report.connection.as_ref()?;
+    let first = target_steps(report).find(|step| !step.warm)?;
+    let connections = connections_of(first, report);
+    let completed = |phase| {
+        let us = first.phases_us.get(&phase).map(|sum| sum / connections);
+        us.filter(|_| first.failed_phase != Some(phase)).map(narrow)
+    };
+    let (round_trip, retransmits) = (round_trip_us(connection), retransmits(report, connection));
+    let (network, server) = round_trip.and_then(|us| split_waits(report, us)).unzip();
+    Some(ProbeTiming {
+        dns_us: completed(Phase::Dns).filter(|_| !connection.resolved.is_empty()),
+        connect_us: completed(Phase::Connect),
+        tls_us: completed(Phase::Tls),
+        round_trip_us: round_trip.map(narrow),
+        network_us: network.map(narrow),
+        // The wait for a retransmission would look like a slow server.
+        server_us: server.filter(|_| retransmits.unwrap_or(0) == 0).map(narrow),
+        retransmits,
+    })
+}
+
+/// Omits the token request, which goes to another server.
+fn target_steps(report: &Report) -> impl Iterator<Item = &StepReport> {
+    report.steps.iter().filter(|it| it.step != Step::Authorize)
+}
+
+/// Returns how many connections the first step opened. A redirect can add one.
+fn connections_of(first: &StepReport, report: &Report) -> u64 {
+    let other_steps = report.steps.iter().filter(|it| !it.warm).count() - 1;
+    let more = report.more_connections.len().saturating_sub(other_steps);
+    (1 + more as u64).min(first.exchanges.max(1).into())
+}
+
+/// Returns the network's and the server's time, or `None` if no request was sent.
+fn split_waits(report: &Report, round_trip: u64) -> Option<(u64, u64)> {
+    let (mut network, mut server, mut streamed, mut downloaded) = (None, 0, 0, 0);
+    for step in target_steps(report) {
+        let Some(&wait) = step.phases_us.get(&Phase::Wait) else {
+            continue;
+        };
+        let in_flight = wait.min(round_trip * u64::from(step.exchanges.max(1)));
+        *network.get_or_insert(0) += in_flight;
+        // This step also opened the server's own stream, which may stay silent until the probe moves on.
+        if step.step == Step::Initialized && step.exchanges > 1 {
+            continue;
+        }
+        server += wait - in_flight;
+        let receive = step.phases_us.get(&Phase::Receive).copied().unwrap_or(0);
+        // With an event stream, a server sends its headers at once and does its work afterwards.
+        if report.transport == Some(Transport::HttpSse)
+            || step.content_type.as_deref() == Some("text/event-stream")
+        {
+            streamed += receive;
+        } else {
+            downloaded += receive;
+        }
+    }
+    let windows = report.largest_response_bytes.div_ceil(INITIAL_WINDOW_BYTES);
+    let transfer = round_trip * u64::from(windows.max(1).ilog2());
+    let streamed_transfer = transfer.saturating_sub(downloaded);
+    Some((
+        network?,
+        server + streamed.saturating_sub(streamed_transfer),
+    ))
+}
+
+fn retransmits(report: &Report, first: &Connection) -> Option<u32> {
+    let quic = first.quic.as_ref().and_then(|quic| quic.lost_packets);
+    let others = report.more_connections.iter().map(|it| it.retransmits);
+    let all = others.chain([first.retransmits, quic.map(narrow)]);
+    all.flatten().reduce(u32::saturating_add)
+}
+
+fn narrow(value: u64) -> u32 {
+    value.try_into().unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A token request, then two pages of tools on a new connection and a call on another. The server
+    /// works for 5 us on each page and for 50 us on the call.
+    fn report(rtt: u64) -> Report {
+        let step = |step, exchanges, phases| json!({ "step": step, "exchanges": exchanges, "phases_us": phases, "total_us": 0, "warm": false });
+        let first = json!({ "dns": 7, "connect": rtt + 1, "tls": rtt + 3, "wait": 2 * rtt + 10 });
+        let report = json!({
+            "schema_version": 1, "url": "https://a.example/mcp", "started_at": "", "summary": "",
+            "outcome": { "kind": "ok" }, "checks": [], "total_us": 0, "own_us": 0,
+            "connection": {
+                "address": "192.0.2.1:443", "resolved": ["192.0.2.1"], "retransmits": 0,
+                "kernel_rtt_us": rtt + 40, "kernel_min_rtt_us": rtt,
+            },
+            "steps": [
+                step("authorize", 1, json!({ "connect": 900, "wait": 9000 })),
+                step("tools_list", 2, first),
+                step("tools_call", 1, json!({ "connect": 800, "tls": 800, "wait": rtt + 50 })),
+            ],
+        });
+        serde_json::from_value(report).unwrap()
+    }
+
+    #[test]
+    fn slower_network_leaves_the_server_time_unchanged() {
+        for rtt in [20, 420] {
+            let expected = ProbeTiming {
+                dns_us: Some(7),
+                connect_us: Some(rtt + 1),
+                tls_us: Some(rtt + 3),
+                round_trip_us: Some(rtt),
+                network_us: Some(3 * rtt),
+                server_us: Some(60),
+                retransmits: Some(0),
+            };
+            assert_eq!(of(&report(rtt.into())), Some(expected));
+        }
+    }
+
+    #[test]
+    fn work_after_the_headers_of_a_stream_is_server_time_and_transfer_is_not() {
+        // Slow start sends 14,600, 29,200 and 58,400 bytes in its first three flights.
+        for (media_type, bytes, receive, server) in [
+            ("application/json", 100_000, 400, 60),
+            ("text/event-stream", 14_000, 1500, 1560),
+            ("text/event-stream", 40_000, 200, 60),
+            ("text/event-stream", 100_000, 400 + 1500, 1560),
+        ] {
+            let mut report = report(200);
+            report.largest_response_bytes = bytes;
+            report.steps[2].content_type = Some(media_type.to_owned());
+            report.steps[2].phases_us.insert(Phase::Receive, receive);
+            assert_eq!(of(&report).unwrap().server_us, Some(server), "{bytes}");
+        }
+    }
+
+    #[test]
+    fn large_json_response_does_not_hide_the_work_of_a_stream() {
+        let mut report = report(200);
+        report.largest_response_bytes = 100_000;
+        report.steps[1].phases_us.insert(Phase::Receive, 400);
+        report.steps[2].content_type = Some("text/event-stream".to_owned());
+        report.steps[2].phases_us.insert(Phase::Receive, 300);
+        assert_eq!(of(&report).unwrap().server_us, Some(360));
+    }
+
+    #[test]
+    fn wait_for_a_silent_stream_is_not_server_time() {
+        let mut report = report(200);
+        report.steps[1].step = Step::Initialized;
+        report.steps[1].phases_us.insert(Phase::Wait, 650);
+        assert_eq!(of(&report).unwrap().server_us, Some(50));
+    }
+
+    #[test]
+    fn redirect_to_another_host_does_not_double_the_handshake() {
+        let mut report = report(200);
+        report.steps = vec![report.steps.remove(1)];
+        report.steps[0].phases_us.insert(Phase::Connect, 400);
+        report.more_connections =
+            serde_json::from_value(json!([{ "address": "192.0.2.2:443" }])).unwrap();
+        assert_eq!(of(&report).unwrap().connect_us, Some(200));
+    }
+
+    #[test]
+    fn values_that_were_not_measured_are_absent() {
+        let after = |change: fn(&mut Connection)| {
+            let mut report = report(20);
+            change(report.connection.as_mut().unwrap());
+            let it = of(&report).unwrap();
+            [it.dns_us, it.network_us, it.server_us]
+        };
+        assert_eq!(after(|it| it.resolved.clear()), [None, Some(60), Some(60)]);
+        assert_eq!(
+            after(|it| it.retransmits = Some(1)),
+            [Some(7), Some(60), None]
+        );
+        let proxied = after(|it| (it.kernel_rtt_us, it.kernel_min_rtt_us) = (None, None));
+        assert_eq!(proxied, [Some(7), None, None]);
+
+        let mut failed = report(20);
+        failed.steps[1].failed_phase = Some(Phase::Tls);
+        assert_eq!(of(&failed).unwrap().tls_us, None);
+    }
+}

@@ -1,0 +1,52 @@
+//! The table of each region's time by phase.
+
+use api_types::internal::{PhasePercentiles, REGION_PHASES, StatusPhases};
+
+use crate::table::{optional, table, text};
+
+/// Returns the table, or an empty string if no phase was measured.
+pub(super) fn render(status: &StatusPhases) -> String {
+    if status.regions.iter().all(|it| it.phases.is_empty()) {
+        return String::new();
+    }
+    let row = |region, [dns, connect, tls, network, server]: [String; 5]| {
+        [region, dns, connect, tls, network, server]
+    };
+    let mut rows = vec![row(
+        "REGION".to_owned(),
+        REGION_PHASES.map(str::to_uppercase),
+    )];
+    for region in &status.regions {
+        let cells = region.phases.all().map(|it| optional(it.map(cell)));
+        rows.push(row(text(&region.status.region), cells));
+    }
+    format!("\ntime by phase, p50 / p95:\n{}", table(&rows))
+}
+
+fn cell(phase: PhasePercentiles) -> String {
+    let decimals = usize::from(phase.p50_ms < 10.0);
+    format!(
+        "{:.decimals$} / {:.decimals$} ms",
+        phase.p50_ms, phase.p95_ms
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn table_appears_once_a_region_has_phases() {
+        let render =
+            |it| super::render(&serde_json::from_value(json!({ "regions": [it] })).unwrap());
+        let mut region = json!({ "region": "eu", "state": "ok", "agents": [] });
+        assert_eq!(render(region.clone()), "");
+        let phase = |ms: f64| json!({ "p50_ms": ms, "p95_ms": 2.0 * ms, "p99_ms": 900 });
+        region["phases"] = json!({ "connect": phase(0.4), "server": phase(52.2) });
+        let shown = render(region);
+        let lines = Vec::from_iter(shown.lines().skip(2));
+        assert_eq!(lines[1].find("0.4 / 0.8 ms"), lines[0].find("CONNECT"));
+        assert_eq!(lines[1].find("52 / 104 ms"), lines[0].find("SERVER"));
+        assert_eq!(shown.matches(" ms").count(), 2, "{shown}");
+    }
+}

@@ -1,0 +1,88 @@
+//! Reads each region's phases over time from the raw evidence. Rollups do not separate the network's
+//! time from the server's.
+
+use std::collections::BTreeMap;
+
+use api_types::Time;
+use api_types::history::History;
+use api_types::internal::REGION_PHASES;
+use model::{MonitorId, Outcome};
+use pages::internal::{PhaseHistory, RegionHistory};
+use store::{PIECE_MS, StoreError};
+use window::Fold;
+
+use super::failure::Failure;
+use super::visit::Visit;
+use crate::base::clock::unix_ms;
+use crate::base::latencies::has_latency;
+use crate::history::probes::{StoredProbe, read_newest};
+use crate::state::AppState;
+
+/// Number of records after which the read stops. A monitor with four agents writes about 20,000 a day.
+const BUDGET: usize = 25_000;
+
+/// The probes of one region in one step of the chart.
+#[derive(Default)]
+struct Point {
+    phases: [Fold; REGION_PHASES.len()],
+    failed: u64,
+}
+
+impl Point {
+    fn add(&mut self, probe: &StoredProbe<'_>) {
+        self.failed += u64::from(matches!(probe.outcome, Outcome::Failed(_)));
+        for (all, us) in self.phases.iter_mut().zip(probe.phases_us) {
+            if let Some(us) = us.filter(|_| has_latency(&probe.outcome)) {
+                all.add_value(us.max(1), 1);
+            }
+        }
+    }
+}
+
+/// Returns the position in [`REGION_PHASES`] of the phase that the query selects.
+pub(super) fn chosen(visit: &Visit) -> Result<Option<usize>, Failure> {
+    let name = visit.query.get("phase");
+    let position = REGION_PHASES.iter().position(|it| *it == name);
+    if position.is_none() && !name.is_empty() {
+        let known = REGION_PHASES.join(", ");
+        return Err(Failure::bad_request(format!(
+            "phase: must be one of {known}"
+        )));
+    }
+    Ok(position)
+}
+
+/// Returns the median of each phase and region, with the period and the steps of `history`.
+pub(super) async fn load(
+    state: &AppState,
+    monitor: &MonitorId,
+    history: &History,
+) -> Result<PhaseHistory, StoreError> {
+    let retention = u64::from(state.evidence.rollups.retention.evidence_hours) * PIECE_MS;
+    let oldest = unix_ms(telemetry::clock::wall()).saturating_sub(retention);
+    let (from, step) = (unix_ms(history.from.0), history.step_seconds.max(1) * 1000);
+    let mut regions = BTreeMap::<String, BTreeMap<u64, Point>>::new();
+    let add = |probe: StoredProbe<'_>| {
+        let points = regions.entry(probe.from.region.clone()).or_default();
+        let at = probe.at_ms - (probe.at_ms - from) % step;
+        points.entry(at).or_default().add(&probe);
+    };
+    let range = from.max(oldest)..unix_ms(history.to.0);
+    let since = read_newest(&state.store, monitor, range, BUDGET, add).await?;
+    let phases = std::array::from_fn(|phase| {
+        let point = |(at, point): (&u64, &Point)| {
+            let median = point.phases[phase]
+                .quantile(0.5)
+                .map(|us| us as f64 / 1000.0);
+            (Time::from_unix_ms(*at), (median, point.failed))
+        };
+        Vec::from_iter(regions.iter().map(|(region, points)| RegionHistory {
+            region: region.clone(),
+            points: points.iter().map(point).collect(),
+        }))
+    });
+    Ok(PhaseHistory {
+        since: Time::from_unix_ms(since),
+        phases,
+    })
+}
