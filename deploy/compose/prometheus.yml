@@ -15,6 +15,9 @@ scrape_configs:
   - job_name: parallax
     # This mesh is small, so it scrapes the series of every dashboard panel.
     params: { detail: [full] }
+    # Requires Prometheus 3.8 or newer.
+    scrape_native_histograms: true
+    always_scrape_classic_histograms: true
     authorization:
       credentials_file: /run/secrets/prometheus
     static_configs:

@@ -14,9 +14,13 @@ alerting:
 
 scrape_configs:
   - job_name: parallax
-    # `standard` supports every alert, and all dashboard panels except the two about phases, which
-    # need `full`. `minimal` supports the paging alerts. See docs/reference/metrics.md for the sizes.
+    # `standard` supports every alert and every dashboard panel. `full` adds the phases of each
+    # step. `minimal` supports the paging alerts. See docs/reference/metrics.md for the sizes.
     params: { detail: [standard] }
+    # Native histograms are smaller and more precise, and above about 140 monitors only they give
+    # accurate percentiles. Up to Prometheus 3.7, pass --enable-feature=native-histograms. From 3.8
+    # on, add this setting, which older versions reject:
+    #   scrape_native_histograms: true
     # A read-only API key. Create it with: parallax key create --name prometheus --scope read
     authorization:
       credentials_file: /etc/prometheus/parallax/key

@@ -15,6 +15,7 @@
 mod dashboard;
 mod dashboards;
 mod expression;
+mod failures;
 mod mesh;
 mod panel;
 mod prometheus;

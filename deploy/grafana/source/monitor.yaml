@@ -69,7 +69,9 @@ panels:
     unit: count
     every: 5m
     queries:
-      - expr: 'sum by (reason) (increase(parallax_probe_results_total{monitor=~"$monitor",region=~"$region",outcome!="ok"}[$__rate_interval]))'
+      - events: parallax_probe_results_total
+        where: 'monitor=~"$monitor",region=~"$region",outcome!="ok"'
+        by: [reason]
         legend: "{{reason}}"
   - title: Error budget burn rate
     description: At a rate of 1, the budget lasts exactly one month. A rate above 14.4 over 1 hour or above 6 over 6 hours pages, unless an outage caused it. Requires the rules in deploy/prometheus.
@@ -98,19 +100,73 @@ panels:
     queries:
       - { quantile: 0.95, of: parallax_probe_duration_seconds, where: 'monitor=~"$monitor",region=~"$region"', by: [region], legend: "{{region}}" }
 
-  - title: Mean duration by step and phase
-    description: Mean time spent in each phase of each step. The bars add up to the duration of a probe. Requires the full detail level.
+  - title: Time by region and phase
+    description: DNS, connect and TLS time of a probe's first connection, and network and server time of all its requests. Median of the successful probes over 5 minutes.
     kind: bars
-    at: [0, 28, 12, 9]
+    at: [0, 28, 8, 8]
+    unit: seconds
+    rows: region
+    columns: phase
+    queries:
+      - { expr: 'max by (region, phase) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region"})' }
+  - title: DNS time by region
+    description: Time to resolve the server's name for a probe's first connection. Median of the successful probes over 5 minutes.
+    kind: lines
+    at: [8, 28, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="dns"})', legend: "{{region}}" }
+  - title: Connect time by region
+    description: Time to open a probe's first connection, which is about one round trip. Median of the successful probes over 5 minutes.
+    kind: lines
+    at: [16, 28, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="connect"})', legend: "{{region}}" }
+  - title: TLS time by region
+    description: Duration of the TLS handshake of a probe's first connection. Median of the successful probes over 5 minutes.
+    kind: lines
+    at: [0, 36, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="tls"})', legend: "{{region}}" }
+  - title: Network time by region
+    description: One round trip for each request of a probe. Median of the successful probes over 5 minutes.
+    kind: lines
+    at: [8, 36, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="network"})', legend: "{{region}}" }
+  - title: Server time by region
+    description: Time that a probe waits for responses, without the network time. Median of the successful probes over 5 minutes.
+    kind: lines
+    at: [16, 36, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="server"})', legend: "{{region}}" }
+
+  - title: Duration by step and phase
+    description: Mean time spent in each phase of each step. The bars add up to the duration of a probe. Steps require the full detail level. Otherwise one bar shows the mean of the regions' medians.
+    kind: bars
+    at: [0, 44, 12, 9]
     unit: seconds
     rows: step
     columns: phase
     queries:
-      - { mean: parallax_probe_phase_duration_seconds, where: 'monitor=~"$monitor",region=~"$region"', by: [step, phase] }
-  - title: Slowest phases (p95)
-    description: The 8 phases with the highest 95th percentile duration. `wait` is time spent by the server. `dns`, `connect` and `tls` mostly depend on the network. Requires the full detail level.
+      - mean: parallax_probe_phase_duration_seconds
+        where: 'monitor=~"$monitor",region=~"$region"'
+        by: [step, phase]
+        but: 'or on () label_replace(avg by (phase) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region"}), "step", "all steps", "", "")'
+  - title: Slowest phases
+    description: The 8 phases of steps with the highest 95th percentile, which is accurate only with native histograms. `wait` includes both a network round trip and the server's time. Steps require the full detail level. Otherwise the lines show each phase's median in its slowest region.
     kind: lines
-    at: [12, 28, 12, 9]
+    at: [12, 44, 12, 9]
     unit: seconds
     queries:
-      - { quantile: 0.95, of: parallax_probe_phase_duration_seconds, where: 'monitor=~"$monitor",region=~"$region"', by: [step, phase], top: 8, legend: "{{step}} {{phase}}" }
+      - quantile: 0.95
+        of: parallax_probe_phase_duration_seconds
+        where: 'monitor=~"$monitor",region=~"$region"'
+        by: [step, phase]
+        top: 8
+        but: 'or on () label_replace(max by (phase) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region"}), "step", "median", "", "")'
+        legend: "{{step}} {{phase}}"

@@ -44,3 +44,48 @@ panels:
     unit: share
     queries:
       - { expr: '1 - avg by (peer) (parallax_peer_connected{peer_region=~"$region"})', legend: "{{peer}}" }
+
+  - title: Time by region and phase
+    description: DNS, connect and TLS time of a probe's first connection, and network and server time of all its requests. Mean of the 5-minute medians of the region's monitors.
+    kind: bars
+    at: [0, 26, 8, 8]
+    unit: seconds
+    rows: region
+    columns: phase
+    queries:
+      - { expr: 'avg by (region, phase) (parallax_region_phase_duration_seconds{region=~"$region"})' }
+  - title: DNS time by region
+    description: Time to resolve the server's name for a probe's first connection. Mean of the 5-minute medians of the region's monitors.
+    kind: lines
+    at: [8, 26, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="dns"})', legend: "{{region}}" }
+  - title: Connect time by region
+    description: Time to open a probe's first connection, which is about one round trip. Mean of the 5-minute medians of the region's monitors.
+    kind: lines
+    at: [16, 26, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="connect"})', legend: "{{region}}" }
+  - title: TLS time by region
+    description: Duration of the TLS handshake of a probe's first connection. Mean of the 5-minute medians of the region's monitors.
+    kind: lines
+    at: [0, 34, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="tls"})', legend: "{{region}}" }
+  - title: Network time by region
+    description: One round trip for each request of a probe. Mean of the 5-minute medians of the region's monitors.
+    kind: lines
+    at: [8, 34, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="network"})', legend: "{{region}}" }
+  - title: Server time by region
+    description: Time that a probe waits for responses, without the network time. Mean of the 5-minute medians of the region's monitors.
+    kind: lines
+    at: [16, 34, 8, 8]
+    unit: seconds
+    queries:
+      - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="server"})', legend: "{{region}}" }

@@ -25,8 +25,12 @@ pub(crate) fn of(query: &Query) -> String {
         Query {
             mean: Some(metric), ..
         } => mean(metric, query),
+        Query {
+            events: Some(metric),
+            ..
+        } => events(metric, query),
         _ => panic!(
-            "a query needs one of `expr`, `state`, `quantile` with `of`, or `mean`: {query:?}"
+            "a query needs one of `expr`, `state`, `events`, `quantile` with `of`, or `mean`: {query:?}"
         ),
     };
     let top = match query.top {
@@ -77,6 +81,28 @@ fn state(metric: &str, query: &Query) -> String {
     let terms: Vec<String> = terms.collect();
     // Two replicas can briefly export the same state, and the sum of two codes is another state.
     format!("{} ({})", aggregate("max", query, &[]), terms.join(" or "))
+}
+
+/// Returns the growth of a counter in each interval. Unlike `increase`, this includes the value with
+/// which a series starts.
+fn events(metric: &str, query: &Query) -> String {
+    let counter = format!("{metric}{{{}}}", query.selector);
+    let (process, on) = ("process_start_time_seconds", "on (job, instance)");
+    // The first of these that has a value applies to each series.
+    let cases = [
+        // The coordinator started in the interval, so all of its counts are new.
+        format!("{counter} and {on} {process} > time() - $__interval_ms / 1000"),
+        format!("{counter} - {counter} offset $__interval >= 0"),
+        // The series is new, unless a pause or the lack of a scrape explains its absence.
+        format!(
+            "{counter} unless on (job, monitor) parallax_monitor_paused offset $__interval == 1 \
+             unless (count_over_time({counter}[$__interval]) >= {on} group_left () \
+             max by (job, instance) (count_over_time({process}[$__interval])) \
+             unless {on} {process} offset $__interval)"
+        ),
+        format!("increase({counter}[$__rate_interval])"),
+    ];
+    format!("{} (({}))", sum(query, &[]), cases.join(") or ("))
 }
 
 /// Returns a quantile of the native or classic histogram, whichever Prometheus stores.

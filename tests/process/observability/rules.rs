@@ -137,7 +137,7 @@ fn refused_probes_do_not_burn_the_error_budget() {
     }
 }
 
-fn run_successfully(program: &str, args: &[&str]) -> String {
+pub(crate) fn run_successfully(program: &str, args: &[&str]) -> String {
     let output = Command::new(program)
         .args(args)
         .current_dir(file("deploy"))
@@ -162,7 +162,16 @@ fn promtool_checks_pass() {
     let mut check = vec!["check", "rules", "--lint=all", "--lint-fatal"];
     check.extend(paths.iter().map(String::as_str));
     run_successfully("promtool", &check);
-    for config in ["prometheus/prometheus.yml", "compose/prometheus.yml"] {
+    // Compose runs Prometheus 3, whose histogram settings Debian's promtool does not know.
+    let text = std::fs::read_to_string(file("deploy/compose/prometheus.yml")).unwrap();
+    let text = text.replace("scrape_native_histograms: true", "");
+    let text = text.replace("always_scrape_classic_histograms: true", "");
+    let compose = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&compose, text).unwrap();
+    for config in [
+        "prometheus/prometheus.yml",
+        compose.path().to_str().unwrap(),
+    ] {
         run_successfully("promtool", &["check", "config", "--syntax-only", config]);
     }
 }

@@ -81,7 +81,7 @@ pub(crate) enum Unit {
     Times,
 }
 
-/// A query, which sets one of `expr`, `state`, `quantile` with `of`, or `mean`.
+/// A query, which sets one of `expr`, `state`, `events`, `quantile` with `of`, or `mean`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Query {
@@ -89,6 +89,8 @@ pub(crate) struct Query {
     pub(crate) expr: Option<String>,
     /// A metric with one series per state, which is mapped to a single state code.
     pub(crate) state: Option<String>,
+    /// The growth per interval of a monitor's counter whose series start at 1.
+    pub(crate) events: Option<String>,
     pub(crate) quantile: Option<f64>,
     pub(crate) of: Option<String>,
     /// The mean of a histogram.
