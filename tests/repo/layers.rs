@@ -1,4 +1,4 @@
-//! Enforces the layers of the coordinator crate.
+//! Enforces the layers of the coordinator crate, and the stages of the verdict engine.
 //!
 //! Each top-level module is a layer, and may only refer to the layers before it in [`LAYERS`]. This
 //! also applies to unit tests, so no import cycle can join two layers.
@@ -44,10 +44,9 @@ fn source_dir() -> PathBuf {
     tests.parent().unwrap().join("crates/coordinator/src")
 }
 
-/// Returns the library's source files except `lib.rs`, relative to the source directory.
-fn source_files() -> Vec<PathBuf> {
-    let root = source_dir();
-    let mut directories = vec![root.clone()];
+/// Returns a library's source files except `lib.rs`, relative to its source directory.
+fn source_files(root: &Path) -> Vec<PathBuf> {
+    let mut directories = vec![root.to_owned()];
     let mut files = Vec::new();
     while let Some(directory) = directories.pop() {
         for entry in std::fs::read_dir(directory).unwrap() {
@@ -55,7 +54,7 @@ fn source_files() -> Vec<PathBuf> {
             if path.is_dir() {
                 directories.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
-                files.push(path.strip_prefix(&root).unwrap().to_owned());
+                files.push(path.strip_prefix(root).unwrap().to_owned());
             }
         }
     }
@@ -218,7 +217,7 @@ fn violations(file: &Path, source: &str) -> Vec<String> {
 #[test]
 fn coordinator_modules_only_use_lower_layers() {
     let mut messages = Vec::new();
-    for file in source_files() {
+    for file in source_files(&source_dir()) {
         let source = std::fs::read_to_string(source_dir().join(&file)).unwrap();
         for message in violations(&file, &source) {
             messages.push(format!("{}: {message}", file.display()));
@@ -230,7 +229,7 @@ fn coordinator_modules_only_use_lower_layers() {
 #[test]
 fn coordinator_top_level_modules_are_the_layers() {
     let layers: BTreeSet<&str> = LAYERS.iter().copied().collect();
-    let files = source_files();
+    let files = source_files(&source_dir());
     let on_disk: BTreeSet<&str> = files.iter().map(|file| module_of(file)[0]).collect();
     assert_eq!(on_disk, layers);
 
@@ -240,6 +239,40 @@ fn coordinator_top_level_modules_are_the_layers() {
     let declared: BTreeSet<&str> = declarations.map(|pair| pair[1]).collect();
     assert_eq!(declared, layers);
     assert!(!tokens.contains(&"AppState"), "lib.rs names `AppState`");
+}
+
+#[test]
+fn verdict_stages_only_use_earlier_ones() {
+    let stages = [
+        "evidence",
+        "witnesses",
+        "view",
+        "rules",
+        "transitions",
+        "confirmations",
+        "reports",
+    ];
+    let rank = |stage: &str| {
+        stages
+            .iter()
+            .position(|it| *it == stage)
+            .expect("a known stage")
+    };
+    let root = source_dir().join("../../verdict/src");
+    let files = source_files(&root);
+    assert!(files.iter().any(|it| it.starts_with("stages")));
+    for file in files.iter().filter(|it| it.starts_with("stages")) {
+        let source = std::fs::read_to_string(root.join(file)).unwrap();
+        let (module, tokens) = (module_of(file), tokenize(&source));
+        assert!(!tokens.contains(&"Evaluator"), "{file:?}");
+        for path in crate_paths(module.clone(), &tokens) {
+            let is_later = path[0] == "stages" && rank(path[1]) > rank(module[1]);
+            assert!(
+                !is_later && path[0] != "evaluator",
+                "{file:?} uses {path:?}"
+            );
+        }
+    }
 }
 
 #[test]

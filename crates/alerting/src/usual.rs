@@ -4,7 +4,7 @@ use incident::internal::access::{Access, Answer, Credential, is_refusal, is_serv
 use model::Reason;
 use model::verdict::Verdict;
 use verdict::Transition;
-use verdict::internal::{RULE_BLOCKED_ADDRESS, RULE_TOTAL_LIMIT, RULE_UNSTEADY_CHALLENGE};
+use verdict::internal::RuleId;
 
 /// Returns whether probes succeeded at a transition. A partial fault can be declared without any.
 #[must_use]
@@ -15,7 +15,7 @@ pub fn shows_success(it: &Transition) -> bool {
 /// Returns whether the meaning of a transition depends on the earlier ones.
 #[must_use]
 pub fn needs_history(it: &Transition) -> bool {
-    is_refusal(it.verdict) || it.evidence.rule == RULE_BLOCKED_ADDRESS
+    is_refusal(it.verdict) || RuleId::BlockedAddress.decided(&it.evidence)
 }
 
 /// Describes a monitor's access at `current`, apart from deploys. `past` has the transitions up to
@@ -39,7 +39,7 @@ pub fn access(
         credential,
         is_near_deploy: false,
         pages_on_refusal: false,
-        is_total_limit: current.evidence.rule == RULE_TOTAL_LIMIT,
+        is_total_limit: RuleId::TotalLimit.decided(&current.evidence),
         answer,
     }
 }
@@ -52,7 +52,8 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
     };
     let is_failure = |it: &Transition| {
         matches!(it.verdict, Verdict::Outage | Verdict::Partial)
-            || [RULE_UNSTEADY_CHALLENGE, RULE_BLOCKED_ADDRESS].contains(&&*it.evidence.rule)
+            || RuleId::UnsteadyChallenge.decided(&it.evidence)
+            || RuleId::BlockedAddress.decided(&it.evidence)
     };
     let Some(failure) = past.iter().position(is_failure) else {
         return Answer::Other;
@@ -67,7 +68,7 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
             .any(|it| is_same(it) && it.previous == Verdict::AuthWalled);
     match (is_challenge(current), is_failure(current)) {
         // Its reason can be that of the failures too.
-        (_, true) if current.evidence.rule == RULE_UNSTEADY_CHALLENGE && was_challenged => {
+        (_, true) if RuleId::UnsteadyChallenge.decided(&current.evidence) && was_challenged => {
             let is_other_refusal =
                 verdict::internal::is_refusal(current.reason.as_deref()) && !is_challenge(current);
             if is_other_refusal {

@@ -18,16 +18,22 @@
 //! monotonic clock. No result depends on randomness or on hash order.
 
 mod access;
+mod current;
 pub mod evaluator;
+mod labels;
 pub mod mesh;
 mod pause;
 pub mod rule;
+mod stages;
 pub mod transition;
 pub mod twin;
+mod types;
 pub mod witness;
 
 pub use evaluator::{Ask, Call, Evaluator, Policy, RegionView, Seen, Suspicion};
-pub use mesh::{AgentChange, Attested, Mesh, SelfTest, Stance};
+#[doc(hidden)]
+pub use mesh::Stance;
+pub use mesh::{AgentChange, Agreement, Attested, Mesh, SelfTest};
 pub use rule::Rule;
 pub use transition::{Evidence, Group, Transition};
 pub use witness::{Panel, Place, Witness};
@@ -36,11 +42,9 @@ pub use witness::{Panel, Place, Witness};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::access::AccessHistory;
-    pub use crate::evaluator::barrier::{RULE_BLOCKED_ADDRESS, RULE_TOTAL_LIMIT};
-    pub use crate::evaluator::classify::is_refusal;
-    pub use crate::evaluator::late::is_past_outage;
-    pub use crate::evaluator::share::RULE_UNSTEADY_CHALLENGE;
+    pub use crate::labels::{Cause, RuleId, is_refusal};
     pub use crate::pause::{PAUSED_EXPLANATION, pause};
+    pub use crate::stages::transitions::late::is_past_outage;
 }
 
 #[doc(hidden)]

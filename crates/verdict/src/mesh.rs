@@ -18,7 +18,7 @@ use crate::Ms;
 use crate::witness::Witness;
 use digest::{AgentDigest, Attestation};
 use hosting::Hostings;
-use minority::Stances;
+use minority::Agreements;
 
 mod digest;
 mod hosting;
@@ -28,7 +28,9 @@ mod self_test;
 mod silence;
 
 pub use digest::Digest;
-pub use minority::Stance;
+pub use minority::Agreement;
+#[doc(hidden)]
+pub use minority::Agreement as Stance;
 
 /// An agent is silent after three missed heartbeats of 15 s, plus 2 s for delivery.
 const SILENCE_TIMEOUT: Ms = 47_000;
@@ -105,7 +107,7 @@ struct Member {
     test_fault: Option<Fault>,
     /// When the reported fault last changed.
     since: Ms,
-    stances: Stances,
+    agreements: Agreements,
     /// Failures that are waiting for self-tests, as (hosting provider, arrival time).
     pending_failures: VecDeque<(String, Ms)>,
     /// The latest self-test that followed a failure.
@@ -127,7 +129,7 @@ impl Member {
             is_quarantined: false,
             test_fault: None,
             since: now,
-            stances: Stances::default(),
+            agreements: Agreements::default(),
             pending_failures: VecDeque::new(),
             attestation: None,
             failed_test: None,
@@ -136,7 +138,7 @@ impl Member {
 
     /// Returns the fault to display. Unlike [`Self::fault`], this includes `minority`.
     fn reported_fault(&self) -> Option<Fault> {
-        let minority = self.stances.is_minority().then_some(Fault::Minority);
+        let minority = self.agreements.is_minority().then_some(Fault::Minority);
         self.fault().or(minority)
     }
 
@@ -204,7 +206,7 @@ impl Mesh {
         self.update_member(agent, now, |member| {
             member.received = now.max(member.received);
             member.is_silent = false;
-            member.stances.expire(now);
+            member.agreements.expire(now);
         });
     }
 
@@ -284,18 +286,18 @@ impl Mesh {
     /// Frequent disagreement is reported but does not remove the agent's vote, because it looks the
     /// same when the agent's provider loses its routes to several hosting providers.
     ///
-    /// Callers must report only changes, and must report `Agrees` before an `Alone*` stance that
+    /// Callers must report only changes, and must report `Agrees` before an `Alone*` agreement that
     /// follows `Silent`. [`Evaluator::tell`](crate::Evaluator::tell) does this.
     pub fn handle_stance(
         &mut self,
         agent: &str,
         target: &str,
         hosting: &str,
-        stance: Stance,
+        agreement: Agreement,
         now: Ms,
     ) {
         self.update_member(agent, now, |member| {
-            member.stances.record(target, hosting, stance, now);
+            member.agreements.record(target, hosting, agreement, now);
         });
     }
 
@@ -355,7 +357,7 @@ impl Mesh {
         if !self.members.contains_key(agent) {
             self.members.insert(agent.to_owned(), Member::new(now));
             self.version += 1;
-            self.merge_stances(agent, now);
+            self.merge_agreements(agent, now);
         }
     }
 

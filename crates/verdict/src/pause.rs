@@ -6,10 +6,9 @@
 
 use model::verdict::Verdict;
 
+use crate::labels::{Cause, RuleId};
 use crate::{Evaluator, Evidence, Ms, Transition};
 
-/// The reason of a paused monitor's verdict.
-const PAUSED: &str = "paused";
 /// The explanation of a paused monitor's verdict.
 pub const PAUSED_EXPLANATION: &str =
     "The monitor is paused, so it is not probed and raises no alerts";
@@ -17,13 +16,13 @@ pub const PAUSED_EXPLANATION: &str =
 /// Changes the verdict if the monitor was paused or resumed, and returns that transition.
 pub fn pause(evaluator: &mut Evaluator, is_paused: bool, at: Ms) -> Option<Transition> {
     let standing = evaluator.standing();
-    if is_paused == (standing.reason.as_deref() == Some(PAUSED)) {
+    if is_paused == (standing.cause() == Some(Cause::Paused)) {
         return None;
     }
     let (reason, why) = if is_paused {
-        (PAUSED, PAUSED_EXPLANATION)
+        (Cause::Paused, PAUSED_EXPLANATION)
     } else {
-        ("no_evidence", "The monitor was resumed")
+        (Cause::NoEvidence, "The monitor was resumed")
     };
     let transition = Transition {
         at,
@@ -31,13 +30,12 @@ pub fn pause(evaluator: &mut Evaluator, is_paused: bool, at: Ms) -> Option<Trans
         previous: standing.verdict,
         verdict: Verdict::Unknown,
         scope: None,
-        reason: Some(reason.to_owned()),
+        reason: Some(reason.label().to_owned()),
         flags: Vec::new(),
         why: why.to_owned(),
         page: false,
         evidence: Evidence {
-            // The rule for too few votes.
-            rule: "2".to_owned(),
+            rule: RuleId::TooFewVotes.label().to_owned(),
             ..Evidence::default()
         },
     };

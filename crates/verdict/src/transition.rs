@@ -6,7 +6,7 @@ use model::{Reason, Step};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Ms;
+use crate::{Ms, Witness};
 
 mod explanation;
 mod share;
@@ -123,6 +123,20 @@ pub struct Said {
     pub began: Ms,
     /// Number of consecutive probes with this kind of result.
     pub in_a_row: u32,
+}
+
+impl Said {
+    pub(crate) fn new(by: &Witness, error: Option<(Step, Reason)>, began: Ms, count: u32) -> Self {
+        Self {
+            agent: by.agent.clone(),
+            region: by.region.clone(),
+            provider: by.provider.clone(),
+            step: error.map(|(step, _)| step),
+            reason: error.map(|(_, reason)| reason),
+            began,
+            in_a_row: count,
+        }
+    }
 }
 
 /// An agent that has no vote.

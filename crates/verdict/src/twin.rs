@@ -5,7 +5,7 @@ use model::verdict::{Side, Verdict};
 use model::{Class, Reason, RegionState};
 use serde::{Deserialize, Serialize};
 
-use crate::evaluator::{RegionView, Standing};
+use crate::evaluator::{CurrentVerdict, RegionView};
 
 /// The state of the server as seen from one side.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ impl Sight {
     /// comes later than that of a quorum or not at all. The region states are therefore used if
     /// the verdict is `unknown`, or if it does not reflect yet that every region fails.
     #[must_use]
-    pub fn inside(standing: &Standing, regions: &[RegionView]) -> Self {
+    pub fn inside(standing: &CurrentVerdict, regions: &[RegionView]) -> Self {
         let is_in = |state| regions.iter().any(|region| region.state == state);
         let fails = is_in(RegionState::Failing) && !is_in(RegionState::Ok);
         match standing.verdict {
@@ -139,8 +139,8 @@ mod tests {
     use super::*;
     use crate::Evidence;
 
-    fn standing(verdict: Verdict, reason: Option<&str>) -> Standing {
-        Standing {
+    fn standing(verdict: Verdict, reason: Option<&str>) -> CurrentVerdict {
+        CurrentVerdict {
             verdict,
             scope: None,
             reason: reason.map(str::to_owned),

@@ -212,7 +212,7 @@ impl Panel {
     /// Returns the set of all agents.
     #[must_use]
     pub fn all(&self) -> Set {
-        (0..self.witnesses.len()).fold(0, |set, index| set | 1 << index)
+        ((1_u128 << self.witnesses.len()) - 1) as Set
     }
 
     /// Returns the agents in `set` with their indices.

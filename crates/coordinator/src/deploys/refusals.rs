@@ -5,7 +5,7 @@ use alerting::internal::{access, first_failure, needs_history, shows_success};
 use incident::internal::access::{AFTER_DEPLOY, Access, Answer, Known, LATE_DEPLOY};
 use model::{Monitor, MonitorId, Outcome};
 use store::StoreError;
-use verdict::internal::RULE_BLOCKED_ADDRESS;
+use verdict::internal::RuleId;
 use verdict::{Ms, Transition};
 
 use super::Deploys;
@@ -75,7 +75,7 @@ impl Deploys {
         known: Known,
     ) -> Result<Access, StoreError> {
         // Without a name to resolve, only the agents' policy can have changed.
-        let is_policy = current.evidence.rule == RULE_BLOCKED_ADDRESS
+        let is_policy = RuleId::BlockedAddress.decided(&current.evidence)
             && monitor
                 .spec
                 .url

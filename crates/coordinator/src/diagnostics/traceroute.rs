@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use verdict::Transition;
-use verdict::evaluator::Standing;
+use verdict::evaluator::CurrentVerdict;
 
 pub(crate) use self::selection::may_be_network_problem;
 use crate::base::sync::WriteLock;
@@ -94,7 +94,7 @@ impl From<AgentTrace> for wire::AgentTrace {
 pub(crate) async fn current_comparison(
     store: &DynStore,
     monitor: &MonitorId,
-    standing: &Standing,
+    standing: &CurrentVerdict,
 ) -> Result<Option<TraceComparison>, StoreError> {
     if !matches!(
         standing.verdict,

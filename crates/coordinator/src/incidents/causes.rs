@@ -25,7 +25,7 @@ impl Incidents {
         }
         let detail = self.sources.status.detail(monitor, None).await.ok()??;
         let mut probes = detail.last_probes.iter();
-        if transition.evidence.rule == verdict::internal::RULE_BLOCKED_ADDRESS {
+        if verdict::internal::RuleId::BlockedAddress.decided(&transition.evidence) {
             let spec = self.monitor(monitor.as_str()).await.ok()??.spec;
             if let Some(host) = spec.url.as_url().domain() {
                 let (_, found) = probes

@@ -11,7 +11,7 @@ use api_types::internal::{PhasePercentiles, RegionPhases};
 use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
 use model::{MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
-use verdict::evaluator::Standing;
+use verdict::evaluator::CurrentVerdict;
 use verdict::transition::Share;
 use verdict::{Ms, Witness};
 
@@ -37,7 +37,7 @@ pub(crate) struct DetailRequest {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct MonitorDetail {
     #[serde(with = "encoding::VerdictFields")]
-    pub(crate) verdict: Standing,
+    pub(crate) verdict: CurrentVerdict,
     /// Replicas of release 0.2.0 do not send it.
     #[serde(default)]
     pub(crate) share: Option<Share>,

@@ -1,6 +1,6 @@
 //! Converts the times in the evaluators' output to the wall clock's, and back.
 
-use verdict::evaluator::Standing;
+use verdict::evaluator::CurrentVerdict;
 use verdict::{Evidence, Ms, Transition};
 
 use crate::base::clock::MonotonicClock;
@@ -23,7 +23,7 @@ impl MonotonicClock {
     }
 
     /// Prepares an evaluator's verdict for readers.
-    pub(super) fn export_verdict(&self, verdict: &mut Standing) {
+    pub(super) fn export_verdict(&self, verdict: &mut CurrentVerdict) {
         verdict.since = self.wall(verdict.since);
         convert_evidence(&mut verdict.evidence, |at| self.wall(at));
     }

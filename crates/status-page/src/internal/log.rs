@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use verdict::internal::{AccessHistory, is_refusal};
+use verdict::internal::{AccessHistory, Cause, RuleId, is_refusal};
 use verdict::{Ms, Transition};
 
 use super::Gaps;
@@ -205,7 +205,8 @@ impl Log {
 /// Returns whether users can notice the degradation that a transition reports.
 fn affects_users(transition: &Transition) -> bool {
     // Earlier releases stored a stuck rollout under rule 5.
-    transition.evidence.rule != "5b" && transition.reason.as_deref() != Some("mixed_rollout")
+    !RuleId::Unnoticed.decided(&transition.evidence)
+        && Cause::of(transition.reason.as_deref()) != Some(Cause::MixedRollout)
 }
 
 /// Returns until when the verdict before `transition` had evidence.

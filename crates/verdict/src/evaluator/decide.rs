@@ -1,280 +1,199 @@
-//! Runs an evaluation: tallies the votes, applies the rules in order and schedules the next
-//! evaluation.
-//!
-//! - A *level* is the subject of a vote: level 0 is the protocol, and level `n` is the `n`th
-//!   configured tool call.
-//! - A *domain* is a failure domain: something that agents share and that can make them fail
-//!   together, such as a region or a provider.
-//! - An *anomaly* is a period in which many targets and the agents' canaries fail at once. The mesh
-//!   itself is then the likely cause, so failures do not count against the target.
-//! - An agent's *stance* is whether its vote on this target agrees with those of the other agents.
+//! Runs one evaluation through the stages, and schedules the next.
 
 use model::verdict::Verdict;
 
 use super::Evaluator;
-use super::ballot::{Ballot, Vote};
-use super::budget::BUDGET_WINDOW;
-use super::pace::Pace;
-use super::recovery::Unrecovered;
-use super::sequential::Weight;
-use super::tally::{LevelTally, Tally};
-use crate::Ms;
-use crate::mesh::Mesh;
-use crate::witness::Set;
+use crate::current::{CurrentVerdict, Unrecovered};
+use crate::labels::Cause;
+use crate::stages::confirmations::investigation::is_over;
+use crate::stages::confirmations::pace::{Pace, steady_time_for};
+use crate::stages::rules::outage::advance_outage;
+use crate::stages::rules::recovery::{Unexplained, is_challenged_again};
+use crate::stages::rules::{Finding, propose};
+use crate::stages::transitions::refresh;
+use crate::stages::view::{LevelTally, Tally, tally_without};
+use crate::{Mesh, Ms};
 
-/// Longest time between evaluations while an incident is open or the verdict is not `up`.
+/// Longest time between evaluations while an investigation is open or the verdict is not `up`.
 const ACTIVE_EVALUATION_INTERVAL: Ms = 5000;
 /// Longest time between evaluations while the target is healthy.
 const IDLE_EVALUATION_INTERVAL: Ms = 60_000;
-/// Minimum time that an incident stays open, even if no failure confirms it.
-const MIN_INCIDENT_DURATION: Ms = 3000;
-/// With this many failures among the results that ended an outage, the target still has a fault.
-const MIN_LATER_FAILURES: usize = 4;
 
-/// The verdict that a rule proposes.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Finding {
-    pub(super) verdict: Verdict,
-    pub(super) scope: Option<String>,
-    pub(super) reason: Option<String>,
-    /// Label of the rule that applied, such as `1` or `2b`. See
-    /// [`Evidence::rule`](crate::Evidence::rule).
-    pub(super) rule: &'static str,
-    /// The level that the finding is about.
-    pub(super) level: usize,
-    /// The agents that fail on that level.
-    pub(super) failing: Set,
-    /// Typical time between failures, if the target is flapping.
-    pub(super) period: Option<Ms>,
-}
+/// Failures that recur are remembered for this many probes, so that the verdict lasts between them.
+const PROBES_OF_MEMORY: Ms = 30;
 
-impl Finding {
-    pub(super) const fn new(verdict: Verdict, rule: &'static str) -> Self {
-        Self {
-            verdict,
-            scope: None,
-            reason: None,
-            rule,
-            level: 0,
-            failing: 0,
-            period: None,
-        }
-    }
-
-    pub(super) fn with_reason(self, reason: &'static str) -> Self {
-        Self {
-            reason: Some(reason.to_owned()),
-            ..self
-        }
-    }
+#[derive(Debug, Default)]
+pub(super) struct Timer {
+    pub(super) evaluations: u64,
+    pub(super) evaluated_at: Ms,
+    /// Time of the next evaluation if no event arrives before it.
+    pub(super) next_evaluation: Ms,
+    /// While every agent reports success, the time at which the first vote expires. Otherwise 0.
+    pub(super) healthy_until: Ms,
 }
 
 impl Evaluator {
+    /// Re-evaluates the verdict. Call this at [`Self::poll_timeout`] and when agent health changes.
+    pub fn handle_timeout(&mut self, mesh: &Mesh, now: Ms) {
+        for ballot in self.results.ballots.iter_mut() {
+            ballot.handle_timeout(now);
+        }
+        self.confirmations.ask_due(&view!(self, mesh, now));
+        self.decide(mesh, now);
+    }
+
     /// Evaluates the votes and emits a transition if the verdict changes.
     pub(super) fn decide(&mut self, mesh: &Mesh, now: Ms) {
-        self.evaluations += 1;
-        self.select_voters(mesh, now);
+        self.timer.evaluations += 1;
+        self.weigh_evidence(mesh, now);
         if self.is_replaying {
             // A replay restores only the region states and the flap history. For the flaps, the
             // stored self-tests decide which votes counted, not the agents' current health.
-            self.update_regions(self.faulty(mesh), now);
-            self.track_flaps(&self.tally_without(0, now), now);
-            return;
+            let view = view!(self, mesh, now);
+            self.regions.update(&view);
+            return self.memory.flaps.track(&view, &tally_without(&view, 0));
         }
         if let Some(until) = self.late.wait(now) {
-            self.next_evaluation = until;
+            self.timer.next_evaluation = until;
             return;
         }
-        self.late.handle_verdict(self.standing.verdict, now);
-        let rule_deadline = self.advance_alternative_rule(now);
+        self.late.handle_verdict(self.current.verdict, now);
+        let alternative = self.memory.alternative_rule.as_mut();
+        let deadline = alternative.and_then(|it| it.advance(now));
+
+        let tally = self.count_witnesses(mesh, now);
+        let tally = self.discard_explained_failures(tally, mesh, now);
+
+        let view = view!(self, mesh, now);
+        self.memory.before_rules(&view, &tally);
+        if let Some(finding) = propose(&view, &tally, &self.memory) {
+            self.apply(finding, &tally, mesh, now);
+        }
+        if let Some(past_outage) = self.late.report(&view!(self, mesh, now)) {
+            self.current.since = past_outage.since;
+            self.transitions.queue.push(past_outage);
+        }
+
+        let view = view!(self, mesh, now);
+        self.memory.after_verdict(&view, &tally);
+        let next = self.confirmations.sample(&view, &tally, &self.memory);
+        self.mesh_report.update(&view, &tally);
+        self.regions.update(&view);
+        self.schedule(&tally, next.min(deadline.unwrap_or(next)), now);
+    }
+
+    /// Runs the sequential tests on the results of the agents that may vote.
+    fn weigh_evidence(&mut self, mesh: &Mesh, now: Ms) {
+        let voters = self.witnesses.select(&self.policy, mesh, now);
+        if self.results.samples.is_empty() {
+            return;
+        }
+        let (view, all) = (view!(self, mesh, now), self.witnesses.panel.all());
+        let agents = [if self.is_replaying { all } else { voters }, view.excused()];
+        let retention = steady_time_for(&view, PROBES_OF_MEMORY);
+        let is_outage = self.current.verdict == Verdict::Outage;
+        self.results
+            .weigh(&self.policy, agents, retention, is_outage, now);
+    }
+
+    fn tally(&self, mesh: &Mesh, now: Ms) -> Tally {
+        tally_without(&view!(self, mesh, now), self.witnesses.faulty(mesh))
+    }
+
+    /// Tallies the votes, closes an investigation that they end, and settles who decides.
+    fn count_witnesses(&mut self, mesh: &Mesh, now: Ms) -> Tally {
         let mut tally = self.tally(mesh, now);
-        let has_too_few_witnesses = self.panel.independent(tally.eligible) < 2;
-        self.too_few_since = has_too_few_witnesses.then(|| self.too_few_since.unwrap_or(now));
+        self.witnesses.count(tally.eligible, now);
         // If some agents succeed while others fail, any shared dependency may be the cause, even if
         // too few agents without it are available.
-        let has_mixed_results = |level: &LevelTally| level.fail != 0 && level.ok_since != 0;
-        if tally.levels.iter().any(has_mixed_results) {
-            self.panel.select_shared_domains(self.panel.all(), 0);
+        let is_mixed = |level: &LevelTally| level.fail != 0 && level.ok_since != 0;
+        if tally.levels.iter().any(is_mixed) {
+            let panel = &mut self.witnesses.panel;
+            panel.select_shared_domains(panel.all(), 0);
         }
-        if self.is_over(&tally, now) {
-            self.incident = None;
-            tally = self.tally(mesh, now);
+        if is_over(&view!(self, mesh, now), &tally) {
+            self.confirmations.investigation = None;
+            tally = self.tally(mesh, now); // earlier successes count again
         }
-        self.update_weak(&tally, mesh, now);
-        let was_global = self.standing.is_global();
-        let declared = self.declared_outage(&tally, mesh, now);
-        if declared.is_some() {
-            self.outage_confirmed_at = now;
+        let (witnesses, ballots) = (&mut self.witnesses, &self.results.ballots);
+        let is_small = witnesses.allows_weak_evidence(&self.policy);
+        if is_small {
+            witnesses.admit_single(tally.eligible, ballots, self.policy.ttl(), mesh, now);
         }
-        let ongoing = declared.or_else(|| self.ongoing_outage(&tally, now));
-        let anomaly_ended = self.end_anomaly(mesh);
-        // The verdict can outlast its end. Restarting the streaks every time would keep the next
-        // failure from ever lasting long enough to replace it.
-        let has_ended = was_global && ongoing.is_none();
-        let had_ended = std::mem::replace(&mut self.has_ended, has_ended);
-        if anomaly_ended || (has_ended && !had_ended) {
-            self.discard_explained_failures(&tally, anomaly_ended);
-            tally = self.tally(mesh, now);
+        let is_unopposed = is_small && tally.levels.iter().any(LevelTally::is_unopposed);
+        witnesses.unopposed_since = is_unopposed.then(|| witnesses.unopposed_since.unwrap_or(now));
+        tally
+    }
+
+    /// If an outage or a mesh anomaly has just ended, discards its failures and tallies the rest.
+    fn discard_explained_failures(&mut self, tally: Tally, mesh: &Mesh, now: Ms) -> Tally {
+        let view = view!(self, mesh, now);
+        let has_ended = advance_outage(&view, &tally, &mut self.memory);
+        let was_anomaly = self.current.has_cause(Some(Cause::MeshAnomaly));
+        let rest = if was_anomaly && mesh.anomaly().is_none() {
+            self.current.set_cause(Some(Cause::NoEvidence));
+            self.witnesses.restart_wait(); // agents need two good self-tests to vote again
+            Unexplained::default()
+        } else if has_ended {
+            Unexplained::by_verdict(&view, &tally, &self.memory)
+        } else {
+            return tally;
+        };
+        rest.keep_in(&mut self.results.ballots, &mut self.results.samples);
+        self.tally(mesh, now)
+    }
+
+    /// Makes `finding` the current verdict.
+    fn apply(&mut self, mut finding: Finding, tally: &Tally, mesh: &Mesh, now: Ms) {
+        let is_challenged = is_challenged_again(&view!(self, mesh, now), &finding);
+        let is_up = (self.current.verdict, finding.verdict) == (Verdict::Outage, Verdict::Up);
+        if is_up || is_challenged {
+            self.confirmations.pace = Pace::default(); // the next failure is a new fault
         }
-        self.update_fails_since(&tally, now);
-        if self.limited(&tally).is_some() {
-            self.limited_at = now;
+        if is_challenged {
+            self.results.samples.clear();
         }
-        let finding = self.find(&tally, mesh, now);
-        if let Some(finding) = finding.and_then(|it| self.require_recovery(it, &tally)) {
-            if (self.standing.verdict, finding.verdict) == (Verdict::Outage, Verdict::Up) {
-                // The next failure is a new fault.
-                self.pace = Pace::default();
+        let (view, transitions) = (view!(self, mesh, now), &mut self.transitions);
+        if let Some(change) = transitions.consider(&view, &mut finding, tally, &self.memory) {
+            self.memory.handle_transition(&self.current, &change);
+            self.current = CurrentVerdict::after(&change);
+            transitions.queue.push(change);
+        } else {
+            refresh(&mut self.current, &finding);
+        }
+        self.unrecovered = Unrecovered::after(self.unrecovered, &self.current);
+    }
+
+    /// Sets the timer. If the target is healthy, also frees old history and enables the fast path.
+    fn schedule(&mut self, tally: &Tally, deadline: Ms, now: Ms) {
+        let (ttl, mut wait) = (self.policy.ttl(), ACTIVE_EVALUATION_INTERVAL);
+        (self.timer.evaluated_at, self.timer.healthy_until) = (now, 0);
+        if self.current.verdict == Verdict::Up && self.confirmations.investigation.is_none() {
+            wait = IDLE_EVALUATION_INTERVAL;
+            let ballots = &mut self.results.ballots;
+            for vote in ballots.all_mut() {
+                vote.release_history(now);
             }
-            if self.is_challenged_again(&finding) {
-                self.samples.clear();
-                self.pace = Pace::default();
+            self.confirmations.release_history(ballots, now);
+            if self.is_healthy(tally, now) {
+                self.timer.healthy_until = self.results.ballots.first_expiry(ttl);
             }
-            self.apply(finding, &tally, mesh, now);
-            self.unrecovered = Unrecovered::after(self.unrecovered, &self.standing);
         }
-        self.report_past_outage(mesh, now);
-        self.update_masked(&tally);
-        self.track_flaps(&tally, now);
-        self.update_stances(&tally, now);
-        self.update_regions(self.faulty(mesh), now);
-        let next_sample = self.sample(&tally, mesh, now);
-        self.finish_evaluation(&tally, rule_deadline.min(next_sample), now);
-    }
-
-    /// Returns whether `finding` ends an outage with steady challenges, which can be a recovery.
-    fn is_challenged_again(&self, finding: &Finding) -> bool {
-        (self.standing.verdict, finding.verdict) == (Verdict::Outage, Verdict::AuthWalled)
-            && finding.rule != super::share::RULE_UNSTEADY_CHALLENGE
-            && self
-                .ballots
-                .all()
-                .iter()
-                .any(|it| it.observation.is_challenge())
-    }
-
-    /// Prepares the panel and the samples for the agents that may vote.
-    fn select_voters(&mut self, mesh: &Mesh, now: Ms) {
-        self.update_departures(mesh, now);
-        let voters = self.panel.all() & !self.faulty(mesh);
-        let min_remaining = self
-            .policy
-            .quorum
-            .map_or(0, |quorum| quorum.saturating_sub(1));
-        self.panel.select_shared_domains(voters, min_remaining);
-        self.weigh_samples(
-            if self.is_replaying {
-                self.panel.all()
-            } else {
-                voters
-            },
-            now,
-        );
-    }
-
-    /// Discards the failures that an ended verdict or anomaly explained, so that those which
-    /// continue start a new streak. A verdict explains neither the failures that predate it nor
-    /// those of another tool.
-    fn discard_explained_failures(&mut self, tally: &Tally, was_anomaly: bool) {
-        let failed_earlier = if was_anomaly {
-            0
-        } else {
-            self.failing_before_verdict()
-        };
-        for index in (0..self.ballots.len()).filter(|index| failed_earlier >> index & 1 == 0) {
-            let votes = self.ballots.votes_mut(index).iter_mut();
-            votes.for_each(Vote::restart_streak);
-        }
-        let ended = self.standing.evidence.level;
-        // An outage can ease into a smaller share of failures, which is not a recovery.
-        let eased_at = self
-            .unsteady_outage(tally)
-            .and_then(Weight::eased_since)
-            .filter(|since| {
-                let later = self
-                    .samples
-                    .level(ended)
-                    .of(Set::MAX)
-                    .filter(|it| it.began >= *since);
-                later.filter(|it| it.observation.is_fail()).count() >= MIN_LATER_FAILURES
-            });
-        if let Some(since) = eased_at {
-            self.samples.retain(|it| it.began >= since);
-        }
-        self.samples.retain_levels(|level| {
-            let continues = if level == ended {
-                eased_at.is_some()
-            } else {
-                level > 0 && tally.levels[level].fail != 0
-            };
-            !was_anomaly && continues
-        });
-    }
-
-    /// Frees old history and enables the fast path if the target is healthy, and sets the timer.
-    fn finish_evaluation(&mut self, tally: &Tally, deadline: Ms, now: Ms) {
-        let is_active = self.standing.verdict != Verdict::Up || self.incident.is_some();
-        if !is_active {
-            self.release_history(now);
-        }
-        self.healthy_until = if is_active || !self.is_healthy(tally, now) {
-            0
-        } else {
-            self.ballots.first_expiry(self.policy.ttl())
-        };
-        self.schedule_next_evaluation(is_active, deadline, now);
-    }
-
-    /// Schedules the next evaluation: after the usual interval, or earlier if a deadline is closer.
-    fn schedule_next_evaluation(&mut self, is_active: bool, deadline: Ms, now: Ms) {
-        let wait = if is_active {
-            ACTIVE_EVALUATION_INTERVAL
-        } else {
-            IDLE_EVALUATION_INTERVAL
-        };
-        let next = deadline.min(now + wait);
-        let too_few_deadline = self
-            .too_few_since
-            .map(|since| since + self.policy.ttl() + 1);
-        self.next_evaluation = too_few_deadline
-            .filter(|deadline| *deadline > now)
-            .map_or(next, |deadline| deadline.min(next));
+        let too_few = self.witnesses.too_few_since().map(|since| since + ttl + 1);
+        let too_few = too_few.filter(|at| *at > now).unwrap_or(Ms::MAX);
+        self.timer.next_evaluation = deadline.min(now + wait).min(too_few);
     }
 
     /// Returns whether every agent reports a healthy result on every level.
     fn is_healthy(&self, tally: &Tally, now: Ms) -> bool {
-        let all_can_vote = tally.eligible == self.panel.all() && tally.slow == 0;
+        let all_can_vote = tally.eligible == self.witnesses.panel.all() && tally.slow == 0;
         let is_healthy = |level: &LevelTally| {
             let others = level.degraded | level.intermittent | level.persistent;
             level.ok == tally.eligible && others == 0
         };
         all_can_vote
-            && self.samples.is_empty()
+            && self.results.samples.is_empty()
             && tally.levels.iter().all(is_healthy)
-            && self.server_versions.has_single_version(now)
-    }
-
-    /// Frees history that is too old to matter. Called while the target is healthy.
-    fn release_history(&mut self, now: Ms) {
-        self.ballots.release_history(BUDGET_WINDOW, now);
-        if self.due.is_empty() {
-            self.due = Vec::new();
-        }
-    }
-
-    /// Returns whether the incident can be closed because no agent fails and enough agents succeed.
-    fn is_over(&self, tally: &Tally, now: Ms) -> bool {
-        let Some(incident) = &self.incident else {
-            return false;
-        };
-        let fails = |level: &LevelTally| level.fail | level.persistent | level.denied;
-        let has_no_failures = tally.levels.iter().all(|level| fails(level) == 0);
-        let is_waiting = self.ballots.iter().any(Ballot::is_waiting);
-        let succeeding = self.panel.independent(tally.levels[0].ok_confirmed);
-        let needed = self.panel.independent(tally.eligible).min(2);
-        has_no_failures
-            && !is_waiting
-            && succeeding >= needed
-            && now.saturating_sub(incident.began) > MIN_INCIDENT_DURATION
+            && self.results.server_versions.has_single_version(now)
     }
 }

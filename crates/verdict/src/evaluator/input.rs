@@ -5,19 +5,17 @@
 //! denies access or rate-limits the agent.
 
 use model::verdict::Verdict;
-use model::{Outcome, Reason};
+use model::{Outcome, Reason, Step};
 
-use super::ballot::{Observations, Pending, ProbeTime, Vote};
-use super::{Evaluator, MAX_PAUSE, Seen};
-use crate::Ms;
-use crate::mesh::{Attested, Mesh};
+use super::Evaluator;
+use crate::stages::evidence::{Observation, Observations, Vote, classify};
+use crate::{Attested, Mesh, Ms, Seen};
 
-/// How long a failure waits for its self-test before the agent abstains.
-pub(super) const SELF_TEST_TIMEOUT: Ms = 3000;
-/// Maximum number of self-tests stored per agent while their failures have not arrived.
-const MAX_EARLY_SELF_TESTS: usize = 4;
-/// Minimum pause in confirmations after the target rate-limits an agent.
-const MIN_PAUSE: Ms = 13_000;
+/// A running probe is suspicious once it has taken this many times as long as the last success.
+const SLOW_FACTOR: Ms = 2;
+
+/// An agent's index, its result, the mesh and the time.
+type Arrival<'a> = (usize, &'a Seen, &'a Mesh, Ms);
 
 impl Evaluator {
     /// Records the result of a probe and re-evaluates the verdict.
@@ -35,184 +33,135 @@ impl Evaluator {
         mesh: &Mesh,
         now: Ms,
     ) {
-        let Some(index) = self.panel.find(agent) else {
+        let Some(index) = self.witnesses.panel.find(agent) else {
             return;
         };
-        self.track_late(index, seen, now);
+        let view = view!(self, mesh, now);
+        let next = &mut self.timer.next_evaluation;
+        if self.late.track(&view, index, seen, next) {
+            self.results.ballots.votes_mut(index).fill(Vote::default());
+            self.results
+                .samples
+                .retain(|it| usize::from(it.agent) != index);
+        }
         let ttl = self.policy.ttl();
-        let cancelled = Outcome::Inconclusive {
-            reason: Reason::Cancelled,
-        };
+        let is_cancelled =
+            matches!(seen.outcome, Outcome::Inconclusive { reason } if reason == Reason::Cancelled);
         // Ignore expired results. A probe cancelled by an agent's shutdown leaves its votes
         // unchanged.
-        if now.saturating_sub(seen.began) > ttl || seen.outcome == cancelled {
+        if now.saturating_sub(seen.began) > ttl || is_cancelled {
             return;
         }
-        let observations = self.classify(seen);
+        let observations = classify(&self.policy, seen);
         if seen.outcome.reason().is_some_and(Reason::is_timeout) {
-            self.hang_time = seen.took.min(self.policy.timeout);
+            self.results.hang_time = seen.took.min(self.policy.timeout);
         }
-        let is_overtaken = self.ballots.began(index) > Some(seen.began);
-        if let Some(observations) = &observations {
-            self.record_samples(index, observations, seen.began, http_status);
+        let arrival = (index, seen, mesh, now);
+        let is_overtaken = self.results.ballots.began(index) > Some(seen.began);
+        for (level, observation) in observations.iter().flatten().enumerate() {
+            // Restarts during maintenance must not count as intermittent failures afterwards.
+            if let Some(it) = observation.filter(|_| !self.in_maintenance) {
+                self.results
+                    .record_sample(index, level, it, seen.began, http_status);
+            }
         }
         if is_overtaken {
-            return self.handle_overtaken(index, observations, seen, mesh, now);
+            return observations.map_or((), |it| self.handle_overtaken(arrival, it));
         }
-        self.ballots[index].record_result();
-        self.track_barrier(index, seen, http_status, mesh);
-        self.edges.record(index, seen, now);
-        self.record_server_version(index, seen, now);
-        self.record_for_alternative_rule(index, seen, now);
-        self.pause_if_limited(index, seen, mesh, now);
+        let results = &mut self.results;
+        results.ballots[index].record_result();
+        results.edges.record(index, seen, now);
+        let versions = &mut results.server_versions;
+        versions.record(&mut results.ballots, index, seen, now);
+        self.confirmations.handle_result(index);
+        let view = view!(self, mesh, now);
+        self.memory.block.track(&view, index, seen, http_status);
+        if let (Some(rule), None) = (&mut self.memory.alternative_rule, seen.confirms) {
+            rule.record(index, seen, now);
+        }
+        let backoff = &mut self.confirmations.backoff;
+        backoff.pause_if_limited(&view, index, seen);
         let Some(observations) = observations else {
-            let ballot = &mut self.ballots[index];
-            ballot.investigation_or_default().began = Some(seen.began);
+            let ballot = &mut self.results.ballots[index];
+            ballot.unsettled_or_default().began = Some(seen.began);
             (ballot.is_abstaining, ballot.is_failing) = (true, false);
-            self.decide(mesh, now);
-            return;
+            return self.decide(mesh, now);
         };
         if is_success(&observations) {
-            self.handle_success(index, &observations, seen, now);
-            if self.can_skip_evaluation(index, seen, mesh, now) {
+            self.handle_success(arrival, &observations);
+            if self.can_skip_evaluation(index, seen, now) {
                 return;
             }
         } else {
-            self.handle_error(index, observations, seen, mesh, now);
+            self.handle_error(arrival, observations);
         }
         self.decide(mesh, now);
     }
 
     /// Handles a result that arrives after that of a later probe by the same agent. It still counts
     /// on the levels that the later probe did not reach.
-    fn handle_overtaken(
-        &mut self,
-        index: usize,
-        observations: Option<Observations>,
-        seen: &Seen,
-        mesh: &Mesh,
-        now: Ms,
-    ) {
-        let Some(observations) = observations else {
-            return;
-        };
-        self.pause_if_limited(index, seen, mesh, now);
+    fn handle_overtaken(&mut self, arrival: Arrival, observations: Observations) {
+        let (index, seen, mesh, now) = arrival;
+        self.confirmations
+            .backoff
+            .pause_if_limited(&view!(self, mesh, now), index, seen);
         // The later failure matters more, and only one can wait for its self-test.
-        if self.ballots[index].pending().is_none() {
-            let (began, is_failing) = (self.ballots.began(index), self.ballots[index].is_failing);
+        if self.results.ballots[index].pending().is_none() {
+            let ballots = &self.results.ballots;
+            let (began, is_failing) = (ballots.began(index), ballots[index].is_failing);
             if is_success(&observations) {
-                self.handle_success(index, &observations, seen, now);
+                self.handle_success(arrival, &observations);
             } else {
-                self.handle_error(index, observations, seen, mesh, now);
-                self.ballots[index].investigation_or_default().began = began;
+                self.handle_error(arrival, observations);
+                self.results.ballots[index].unsettled_or_default().began = began;
             }
-            self.ballots[index].is_failing = is_failing;
+            self.results.ballots[index].is_failing = is_failing;
         }
         self.decide(mesh, now);
     }
 
-    /// Pauses the confirmations if the target has rate-limited the probe.
-    fn pause_if_limited(&mut self, index: usize, seen: &Seen, mesh: &Mesh, now: Ms) {
-        let is_rate_limit = seen.outcome.reason() == Some(Reason::RateLimited);
-        if !is_rate_limit || self.faulty(mesh) >> index & 1 == 1 {
-            return;
-        }
-        let is_limited = |index| {
-            let mut votes = self.ballots.votes(index).iter();
-            votes.any(|vote| vote.observation.is_limited())
-        };
-        // The limit may apply to one agent only, so `retry_after` is honoured only if at least two
-        // agents are rate-limited.
-        let limited = self.set_of(is_limited).count_ones();
-        // An agent that is permanently rate-limited does not extend the pause, unless most agents
-        // are.
-        let is_new = !is_limited(index) || limited * 2 > self.panel.all().count_ones();
-        let pause = seen.retry_after.filter(|_| limited >= 2);
-        let pause = pause.unwrap_or(MIN_PAUSE).clamp(MIN_PAUSE, MAX_PAUSE);
-        if is_new {
-            self.paused_until = self.paused_until.max(now + pause);
-        }
-    }
-
     /// Returns whether this is one more success for a target that is healthy for all agents. Nearly
     /// all results take this fast path.
-    fn can_skip_evaluation(&self, index: usize, seen: &Seen, mesh: &Mesh, now: Ms) -> bool {
-        let is_fast_success = seen.outcome == Outcome::Ok && !self.ballots[index].latency.is_slow();
-        let is_mesh_unchanged = self.faulty.get().0 == mesh.version();
+    fn can_skip_evaluation(&self, index: usize, seen: &Seen, now: Ms) -> bool {
+        let is_fast_success =
+            seen.outcome == Outcome::Ok && !self.results.ballots[index].latency.is_slow();
         // Alternative rules must evaluate every result.
-        let allows_fast_path = self.alternative_rule.is_none() && self.incident.is_none();
+        let allows_fast_path =
+            self.memory.alternative_rule.is_none() && self.confirmations.investigation.is_none();
         allows_fast_path
             && is_fast_success
-            && is_mesh_unchanged
-            && now < self.healthy_until.min(self.next_evaluation)
+            && now < self.timer.healthy_until.min(self.timer.next_evaluation)
     }
 
-    /// Stores a failure or refusal until its self-test arrives. The self-test may already be here
-    /// if the result was queued on the agent's connection.
-    fn handle_error(
-        &mut self,
-        index: usize,
-        observations: Observations,
-        seen: &Seen,
-        mesh: &Mesh,
-        now: Ms,
-    ) {
-        let flips = self
-            .ballots
-            .would_flip(index, &observations, self.policy.ttl(), now);
-        let is_still_limited = self.ballots.is_still_limited(index, &observations);
-        let ballot = &mut self.ballots[index];
-        ballot.is_failing = observations
-            .iter()
-            .flatten()
-            .any(|observation| observation.is_fail());
-        let investigation = ballot.investigation_or_default();
-        investigation.began = Some(seen.began);
-        let is_unavailable = seen.outcome.reason() == Some(Reason::Upstream5xx);
-        let downtime = seen.retry_after.filter(|_| is_unavailable);
-        investigation.unavailable_until = downtime.map(|downtime| now.saturating_add(downtime));
-        investigation.pending = Some(Pending {
-            seq: seen.seq,
-            observations,
-            began: seen.began,
-            received: now,
-            is_confirmation_handled: false,
-            retry_after: seen.retry_after,
-            until: now + SELF_TEST_TIMEOUT,
-        });
-        let early = investigation
-            .early
-            .iter()
-            .position(|early| early.0 == seen.seq);
-        let early = early.map(|n| investigation.early.remove(n));
+    /// Handles a failure or refusal. Its self-test may already be here if the result was queued on the
+    /// agent's connection.
+    fn handle_error(&mut self, (index, seen, mesh, now): Arrival, found: Observations) {
+        let ballots = &self.results.ballots;
+        let flips = ballots.would_flip(index, &found, self.policy.ttl(), now);
+        let is_still_limited = ballots.is_still_limited(index, &found);
+        self.results.hold(index, found, seen, now);
+        let view = view!(self, mesh, now);
         // A repeated rate limit needs no confirmation.
-        let is_confirmation_handled =
-            is_still_limited || self.suspect(index, seen.began, flips, mesh, now);
-        if let Some(pending) = &mut self.ballots[index].investigation_or_default().pending {
-            pending.is_confirmation_handled = is_confirmation_handled;
+        let is_handled =
+            is_still_limited || self.confirmations.suspect(&view, index, seen.began, flips);
+        let unsettled = self.results.ballots[index].unsettled_or_default();
+        if let Some(pending) = &mut unsettled.pending {
+            pending.is_confirmation_handled = is_handled;
         }
-        if let Some((seq, attested, _)) = early {
-            self.apply_self_test(index, seq, attested, mesh, now);
+        if let Some(early) = unsettled.early.iter().position(|it| it.0 == seen.seq) {
+            let (_, attested, _) = unsettled.early.remove(early);
+            self.apply_self_test(index, seen.seq, attested, mesh, now);
         }
     }
 
-    fn handle_success(&mut self, index: usize, observations: &Observations, seen: &Seen, now: Ms) {
-        let ttl = self.policy.ttl();
-        let last_ok = self.ballots.votes(index)[0].last_ok();
-        if self.standing.verdict == Verdict::Outage && last_ok.is_some_and(|at| at + ttl < now) {
-            self.ballots[index].latency.expire_slowness();
+    fn handle_success(&mut self, (index, seen, mesh, now): Arrival, observations: &Observations) {
+        let (ttl, ballots) = (self.policy.ttl(), &mut self.results.ballots);
+        let last_ok = ballots.votes(index)[0].last_ok();
+        if self.current.verdict == Verdict::Outage && last_ok.is_some_and(|at| at + ttl < now) {
+            ballots[index].latency.expire_slowness();
         }
-        self.ballots.record(
-            index,
-            observations,
-            ProbeTime {
-                began: seen.began,
-                received: now,
-            },
-            ttl,
-            true,
-        );
-        let ballot = &mut self.ballots[index];
+        ballots.record(index, observations, (seen.began, now), ttl, true);
+        let ballot = &mut ballots[index];
         ballot.is_failing = false;
         // A confirmation without tool calls does not show how long a full probe takes.
         if seen.confirms != Some(false) || self.policy.calls.is_empty() {
@@ -222,7 +171,8 @@ impl Evaluator {
             ballot.latency.record_trend(seen.took, self.policy.interval);
             ballot.latency.record(seen.took);
         }
-        self.confirm_recovery(index, now);
+        self.confirmations
+            .confirm_recovery(&view!(self, mesh, now), index);
     }
 
     /// Records the self-test that follows a failure. The failure becomes a vote only if the
@@ -235,69 +185,96 @@ impl Evaluator {
         mesh: &Mesh,
         now: Ms,
     ) {
-        if let Some(index) = self.panel.find(agent) {
+        if let Some(index) = self.witnesses.panel.find(agent) {
             self.late.handle_self_test(agent, of_seq, attested);
             self.apply_self_test(index, of_seq, attested, mesh, now);
             self.decide(mesh, now);
         }
     }
 
-    fn apply_self_test(
-        &mut self,
-        index: usize,
-        of_seq: u64,
-        attested: Attested,
-        mesh: &Mesh,
-        now: Ms,
-    ) {
-        if matches!(attested, Attested::Bad(_)) {
-            // Failures that earlier self-tests have confirmed remain evidence.
-            let confirmed = self
-                .ballots
-                .votes(index)
-                .iter()
-                .filter_map(Vote::last_fail)
-                .max();
-            self.samples
-                .retain(|it| usize::from(it.agent) != index || Some(it.began) <= confirmed);
-        }
-        let investigation = self.ballots[index].investigation_or_default();
-        let Some(pending) = investigation
-            .pending
-            .take_if(|pending| pending.seq == of_seq)
-        else {
-            investigation.early.push((of_seq, attested, now));
-            if investigation.early.len() > MAX_EARLY_SELF_TESTS {
-                investigation.early.remove(0);
-            }
+    fn apply_self_test(&mut self, index: usize, seq: u64, test: Attested, mesh: &Mesh, now: Ms) {
+        let Some(pending) = self.results.attest(index, seq, test, now) else {
             return;
         };
-        match attested {
-            Attested::Full | Attested::Weak => {
-                let is_fully_attested = attested == Attested::Full;
-                let ttl = self.policy.ttl();
-                let ballots = &mut self.ballots;
-                let flips = ballots.would_flip(index, &pending.observations, ttl, now);
-                let is_still_limited = ballots.is_still_limited(index, &pending.observations);
-                let time = ProbeTime {
-                    began: pending.began,
-                    received: pending.received,
-                };
-                ballots.record(index, &pending.observations, time, ttl, is_fully_attested);
-                if !pending.is_confirmation_handled {
-                    self.suspect_after_self_test(index, pending.began, flips, mesh, now);
-                }
-                if !is_still_limited {
-                    self.confirm_failure(index, mesh, now);
-                }
-                self.request_backoff(&pending, now);
-            }
-            Attested::Bad(_) => {
-                self.ballots[index].is_abstaining = true;
-                let votes = self.ballots.votes_mut(index).iter_mut();
-                votes.for_each(Vote::clear_connected_failures);
+        let (ttl, ballots) = (self.policy.ttl(), &mut self.results.ballots);
+        let found = &pending.observations;
+        let flips = ballots.would_flip(index, found, ttl, now);
+        let is_still_limited = ballots.is_still_limited(index, found);
+        ballots.record(index, found, pending.time, ttl, test == Attested::Full);
+        let (view, confirmations) = (view!(self, mesh, now), &mut self.confirmations);
+        let may_vote = mesh.fault(&view.panel.witnesses()[index].agent).is_none();
+        if !pending.is_confirmation_handled && !self.is_replaying && may_vote {
+            confirmations.investigate(&view, index, pending.time.0, flips);
+        }
+        if !is_still_limited {
+            confirmations.confirm_failure(&view, index);
+        }
+        confirmations.backoff.request(&view, &pending, &self.memory);
+    }
+
+    /// Records that a probe that started at `began` is still running. If it is unusually slow,
+    /// other agents are asked to probe before it times out. This is not a vote.
+    pub fn handle_slow(&mut self, agent: &str, began: Ms, mesh: &Mesh, now: Ms) {
+        let Some(index) = self.witnesses.panel.find(agent) else {
+            return;
+        };
+        let elapsed = now.saturating_sub(began);
+        let took = self.results.ballots[index].took();
+        let is_usual = took.is_none_or(|took| took.saturating_mul(SLOW_FACTOR) > elapsed);
+        let is_answered = self.results.ballots.began(index) >= Some(began);
+        if is_usual || is_answered || elapsed > self.policy.ttl() {
+            return;
+        }
+        let ballot = &mut self.results.ballots[index];
+        ballot.unsettled_or_default().slow_since = Some(began);
+        let ttl = self.policy.ttl();
+        let protocol = &self.results.ballots.votes(index)[0];
+        let flips = protocol.observation.is_ok() && protocol.is_fresh(ttl, now);
+        let view = view!(self, mesh, now);
+        if self.confirmations.suspect(&view, index, began, flips) {
+            self.timer.next_evaluation = now; // to start sampling
+        }
+    }
+
+    /// Records that an agent skipped its slot at `began` because the target's origin asked for a
+    /// pause.
+    ///
+    /// The agent's votes stay valid during the pause, for at most an hour. `is_limited` is true if
+    /// the origin rate-limited this agent itself. In that case the skipped slot renews the agent's
+    /// rate-limited vote, or creates one if it has no vote.
+    pub fn handle_held(&mut self, agent: &str, is_limited: bool, began: Ms, mesh: &Mesh, now: Ms) {
+        let ttl = self.policy.ttl();
+        let Some(index) = self.witnesses.panel.find(agent) else {
+            return;
+        };
+        if now.saturating_sub(began) > ttl {
+            return; // expired
+        }
+        let is_abstaining = self.results.ballots[index].is_abstaining;
+        if is_limited && !is_abstaining {
+            self.results.repeat_unavailable(index, began, ttl, now);
+            if self.in_maintenance {
+                self.results.samples.clear();
             }
         }
+        let votes = self.results.ballots.votes_mut(index);
+        for vote in votes.iter_mut() {
+            vote.extend_during_pause(ttl, began.min(now), now);
+        }
+        let protocol = &mut votes[0];
+        // Do not renew the vote if a newer probe exists or the agent is abstaining. Any other kind
+        // of vote is kept too, because the rate limit then hit another monitor of the same origin.
+        let (step, reason) = (Step::Initialize, Reason::RateLimited);
+        let mut observation = protocol.observation;
+        if observation == Observation::Nothing {
+            // The pause is all that is known about this agent.
+            observation = Observation::Refused { step, reason };
+        }
+        if is_limited && observation.is_limited() && !is_abstaining && began >= protocol.began() {
+            protocol.record(observation, began, now, ttl, false);
+            self.results.ballots[index].has_reported = true;
+        }
+        self.decide(mesh, now);
     }
 }
 

@@ -6,10 +6,12 @@ use model::verdict::Flag;
 use model::{Failure, Outcome, Phase, Reason, RegionState, Step};
 use proptest::prelude::*;
 
-use super::input::SELF_TEST_TIMEOUT;
-use super::tally::{LevelTally, Tally};
 use super::*;
-use crate::mesh::{Attested, SelfTest, Stance};
+use crate::mesh::{Agreement, Attested, SelfTest};
+use crate::stages::evidence::{Ballot, Observation, SELF_TEST_TIMEOUT, Vote};
+use crate::stages::view::{LevelTally, Onset, Tally};
+use crate::types::MAX_PAUSE;
+use crate::witness::{Set, Witness};
 
 mod background_faults;
 mod backoff;
@@ -297,7 +299,7 @@ impl World {
     fn run(&mut self, end: Ms) {
         while self.now < end {
             if self.now.is_multiple_of(15 * SECOND) {
-                for index in 0..self.evaluator.ballots.len() {
+                for index in 0..self.evaluator.results.ballots.len() {
                     if (self.plan)(index, self.now) != Behavior::Dead {
                         let test = self.test(index);
                         let now = self.now;

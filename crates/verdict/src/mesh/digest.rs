@@ -10,7 +10,7 @@ use model::verdict::Fault;
 use serde::{Deserialize, Serialize};
 
 use super::hosting::HostingDigest;
-use super::minority::StanceDigest;
+use super::minority::AgreementDigest;
 use super::{Member, Mesh, SELF_TEST_TIMEOUT};
 use crate::Ms;
 
@@ -29,7 +29,8 @@ pub struct Digest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct AgentDigest {
-    stances: StanceDigest,
+    #[serde(rename = "stances")]
+    agreements: AgreementDigest,
     /// Recent failures that are waiting for self-tests, as (hosting provider, arrival time).
     pending_failures: Vec<(String, Ms)>,
     /// The latest self-test after a failure, while it is recent.
@@ -52,7 +53,7 @@ impl Member {
         let is_recent = |at: Ms| now.saturating_sub(at) <= SELF_TEST_TIMEOUT;
         let pending = self.pending_failures.iter();
         AgentDigest {
-            stances: self.stances.digest(),
+            agreements: self.agreements.digest(),
             pending_failures: pending.filter(|(_, at)| is_recent(*at)).cloned().collect(),
             attestation: self.attestation.filter(|it| is_recent(it.at)),
             failed_test: self.failed_test,
@@ -104,16 +105,16 @@ impl Mesh {
         }
         let agents: Vec<String> = self.members.keys().cloned().collect();
         for agent in agents {
-            self.merge_stances(&agent, now);
+            self.merge_agreements(&agent, now);
         }
         self.update_anomaly(now);
     }
 
-    /// Updates an agent's stances on the targets of the other meshes.
-    pub(super) fn merge_stances(&mut self, agent: &str, now: Ms) {
-        let digests = self.others_on(agent).map(|digest| &digest.stances);
-        let sum = digests.fold(StanceDigest::default(), StanceDigest::add);
-        self.update_member(agent, now, |member| member.stances.set_others(sum, now));
+    /// Updates an agent's agreements on the targets of the other meshes.
+    pub(super) fn merge_agreements(&mut self, agent: &str, now: Ms) {
+        let digests = self.others_on(agent).map(|digest| &digest.agreements);
+        let sum = digests.fold(AgreementDigest::default(), AgreementDigest::add);
+        self.update_member(agent, now, |member| member.agreements.set_others(sum, now));
     }
 
     /// Returns an agent's failures, in any mesh, that no self-test has followed.

@@ -23,7 +23,7 @@ const MAX_MISSED_OUTAGES: usize = 16;
 
 /// Whether an agent agrees with the other agents about one target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stance {
+pub enum Agreement {
     /// The agent agrees with others.
     Agrees,
     /// The target fails for this agent only.
@@ -34,13 +34,13 @@ pub enum Stance {
     Silent,
 }
 
-/// One agent's stances on all of its targets.
+/// Whether one agent agrees with the others about each of its targets.
 #[derive(Debug, Default)]
-pub(super) struct Stances {
+pub(super) struct Agreements {
     /// Number of targets that the agent votes on. Only disputed targets are stored by name.
     targets: usize,
-    /// The hosting provider and stance for each target on which the agent is alone.
-    alone: BTreeMap<String, (String, Stance)>,
+    /// The hosting provider and agreement for each target on which the agent is alone.
+    alone: BTreeMap<String, (String, Agreement)>,
     /// Number of targets that fail for this agent alone, in total and by hosting provider.
     failing: usize,
     failing_by_hosting: BTreeMap<String, usize>,
@@ -48,14 +48,14 @@ pub(super) struct Stances {
     missed_outages: Vec<(Ms, String, String)>,
     /// When a target last started to fail for this agent alone.
     failed_alone_at: Ms,
-    /// The agent's stances on the targets of other meshes.
-    others: StanceDigest,
+    /// The agent's agreements on the targets of other meshes.
+    others: AgreementDigest,
 }
 
-/// The parts of [`Stances`] that decide whether an agent is in the minority.
+/// The parts of [`Agreements`] that decide whether an agent is in the minority.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct StanceDigest {
+pub(super) struct AgreementDigest {
     targets: usize,
     failing: usize,
     /// Up to [`MIN_HOSTINGS`] of the failing targets' hosting providers from each mesh.
@@ -65,7 +65,7 @@ pub(super) struct StanceDigest {
     failed_alone_at: Ms,
 }
 
-impl StanceDigest {
+impl AgreementDigest {
     pub(super) fn add(mut self, other: &Self) -> Self {
         self.targets += other.targets;
         self.failing += other.failing;
@@ -77,11 +77,11 @@ impl StanceDigest {
     }
 }
 
-impl Stances {
-    pub(super) fn digest(&self) -> StanceDigest {
+impl Agreements {
+    pub(super) fn digest(&self) -> AgreementDigest {
         let hostings = self.failing_by_hosting.keys().take(MIN_HOSTINGS);
         let missed = self.missed_outages.iter();
-        StanceDigest {
+        AgreementDigest {
             targets: self.targets,
             failing: self.failing,
             failing_hostings: hostings.cloned().collect(),
@@ -92,9 +92,9 @@ impl Stances {
         }
     }
 
-    /// Replaces the stances on the targets of other meshes. As in [`Self::record`], a failure that
+    /// Replaces the agreements on the targets of other meshes. As in [`Self::record`], a failure that
     /// the agent alone detects cancels the outages that it missed before.
-    pub(super) fn set_others(&mut self, mut others: StanceDigest, now: Ms) {
+    pub(super) fn set_others(&mut self, mut others: AgreementDigest, now: Ms) {
         self.missed_outages
             .retain(|(at, ..)| *at >= others.failed_alone_at);
         let cancelled = others.failed_alone_at.max(self.failed_alone_at);
@@ -103,11 +103,11 @@ impl Stances {
         self.expire(now);
     }
 
-    pub(super) fn record(&mut self, target: &str, hosting: &str, stance: Stance, now: Ms) {
+    pub(super) fn record(&mut self, target: &str, hosting: &str, agreement: Agreement, now: Ms) {
         self.expire(now);
         let before = self.alone.remove(target);
         let was_alone = before.is_some();
-        if let Some((hosting, Stance::AloneFailing)) = before
+        if let Some((hosting, Agreement::AloneFailing)) = before
             && let Some(count) = self.failing_by_hosting.get_mut(&hosting)
         {
             self.failing -= 1;
@@ -116,22 +116,22 @@ impl Stances {
                 self.failing_by_hosting.remove(&hosting);
             }
         }
-        match stance {
-            Stance::Silent => self.targets = self.targets.saturating_sub(1),
-            Stance::Agrees => self.targets += usize::from(!was_alone),
-            Stance::AloneFailing | Stance::AloneOk => {
-                let entry = (hosting.to_owned(), stance);
+        match agreement {
+            Agreement::Silent => self.targets = self.targets.saturating_sub(1),
+            Agreement::Agrees => self.targets += usize::from(!was_alone),
+            Agreement::AloneFailing | Agreement::AloneOk => {
+                let entry = (hosting.to_owned(), agreement);
                 self.alone.insert(target.to_owned(), entry);
             }
         }
-        if stance == Stance::AloneOk {
+        if agreement == Agreement::AloneOk {
             self.missed_outages.retain(|(_, known, _)| known != target);
             if self.missed_outages.len() >= MAX_MISSED_OUTAGES {
                 self.missed_outages.remove(0);
             }
             self.missed_outages
                 .push((now, target.to_owned(), hosting.to_owned()));
-        } else if stance == Stance::AloneFailing {
+        } else if agreement == Agreement::AloneFailing {
             self.failing += 1;
             *self
                 .failing_by_hosting

@@ -5,9 +5,8 @@ use model::monitor::OutageRule;
 use model::verdict::{Flag, Verdict};
 
 use super::{Evidence, Group, Said, Share};
-use crate::evaluator::{
-    RULE_FLAPPING_WITH_OUTAGES, RULE_WEAK_OUTAGE, RULE_WEAK_OUTAGE_PENDING, Standing,
-};
+use crate::current::CurrentVerdict;
+use crate::labels::{Cause, RuleId, Scope};
 
 /// Maximum number of failing agents that an explanation names.
 const MAX_FAILING_NAMES: usize = 6;
@@ -20,19 +19,16 @@ const UNKNOWN_REASON: &str = "reason unknown";
 ///
 /// The text has no final full stop, so that callers can append a clause to it.
 #[must_use]
-pub fn sentence(standing: &Standing) -> String {
-    sentence_with_share(standing, None)
+pub fn sentence(current: &CurrentVerdict) -> String {
+    sentence_with_share(current, None)
 }
 
 /// Like [`sentence`], and states the [share of probes that fail](crate::Evaluator::failing_share).
 #[must_use]
-pub fn sentence_with_share(standing: &Standing, share: Option<&Share>) -> String {
-    let text = share.map_or_else(
-        || explain_verdict(standing),
-        |it| explain_share(standing, it),
-    );
-    let text = text + &explain_weakness(standing);
-    match &standing.evidence.group {
+pub fn sentence_with_share(current: &CurrentVerdict, share: Option<&Share>) -> String {
+    let text = share.map_or_else(|| explain_verdict(current), |it| explain_share(current, it));
+    let text = text + &explain_weakness(current);
+    match &current.evidence.group {
         Some(Group {
             hosting,
             failing,
@@ -47,30 +43,30 @@ pub fn sentence_with_share(standing: &Standing, share: Option<&Share>) -> String
 }
 
 /// Explains the verdict of a target that fails only some of its probes.
-fn explain_share(standing: &Standing, share: &Share) -> String {
-    let evidence = &standing.evidence;
-    let calls =
-        tool(&evidence.about).map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
-    if matches!(standing.verdict, Verdict::Partial | Verdict::AuthWalled) {
-        format!("{}. {share}{calls}", explain_verdict(standing))
+fn explain_share(current: &CurrentVerdict, share: &Share) -> String {
+    let evidence = &current.evidence;
+    let calls = Scope::tool(&evidence.about)
+        .map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
+    if matches!(current.verdict, Verdict::Partial | Verdict::AuthWalled) {
+        format!("{}. {share}{calls}", explain_verdict(current))
     } else {
         format!("{share}{calls}")
     }
 }
 
 /// Explains the verdict without mentioning other targets.
-fn explain_verdict(standing: &Standing) -> String {
-    let evidence = &standing.evidence;
+fn explain_verdict(current: &CurrentVerdict) -> String {
+    let evidence = &current.evidence;
     if let Some(rule) = evidence.decided_by
-        && standing.verdict != Verdict::Maintenance
+        && current.verdict != Verdict::Maintenance
     {
-        return explain_alternative_rule(standing, rule);
+        return explain_alternative_rule(current, rule);
     }
-    let error = common_error(standing);
+    let error = common_error(current);
     let failing = witnesses(evidence.independent_failing);
-    let calls =
-        tool(scope(standing)).map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
-    match standing.verdict {
+    let calls = Scope::tool(scope(current))
+        .map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
+    match current.verdict {
         Verdict::Up if evidence.independent_ok == 0 => {
             "The target was up until recently, but no agent has a current success. \
              The next probes will decide"
@@ -80,18 +76,18 @@ fn explain_verdict(standing: &Standing) -> String {
             "{} can reach the target",
             witnesses(evidence.independent_ok)
         ),
-        Verdict::Outage => explain_outage(standing),
-        Verdict::Regional | Verdict::Partial => explain_partial_failure(standing),
-        Verdict::AuthWalled if standing.flags.contains(&Flag::CredentialRefused) => format!(
+        Verdict::Outage => explain_outage(current),
+        Verdict::Regional | Verdict::Partial => explain_partial_failure(current),
+        Verdict::AuthWalled if current.flags.contains(&Flag::CredentialRefused) => format!(
             "The monitor's credential used to work but is now rejected for {failing}{calls} ({error})"
         ),
         Verdict::AuthWalled => {
             format!("The target is denying access to {failing}{calls} ({error})")
         }
         Verdict::RateLimited => format!("The target is rate-limiting {failing}{calls} ({error})"),
-        Verdict::Degraded => explain_degraded(standing),
-        Verdict::Unknown => explain_unknown(standing),
-        Verdict::Maintenance if standing.reason.as_deref() == Some(crate::evaluator::RECOVERED) => {
+        Verdict::Degraded => explain_degraded(current),
+        Verdict::Unknown => explain_unknown(current),
+        Verdict::Maintenance if current.cause() == Some(Cause::Recovered) => {
             "The monitor is in maintenance, and its probes succeed again".to_owned()
         }
         Verdict::Maintenance => "The monitor is in maintenance".to_owned(),
@@ -100,13 +96,13 @@ fn explain_verdict(standing: &Standing) -> String {
 
 /// Returns sentences to append that state why the evidence is weak and what would improve it. The
 /// text is empty if the evidence is not weak.
-fn explain_weakness(standing: &Standing) -> String {
-    let evidence = &standing.evidence;
-    let is_outage = standing.verdict == Verdict::Outage;
-    let is_single = match standing.verdict {
+fn explain_weakness(current: &CurrentVerdict) -> String {
+    let evidence = &current.evidence;
+    let is_outage = current.verdict == Verdict::Outage;
+    let is_single = match current.verdict {
         _ if evidence.decided_by.is_some() => false,
         Verdict::Unknown | Verdict::Maintenance => false,
-        Verdict::Outage | Verdict::AuthWalled => evidence.rule == RULE_WEAK_OUTAGE,
+        Verdict::Outage | Verdict::AuthWalled => evidence.is_by(RuleId::WeakOutage),
         Verdict::Up
         | Verdict::Degraded
         | Verdict::Regional
@@ -137,7 +133,7 @@ fn explain_weakness(standing: &Standing) -> String {
             witnesses(evidence.independent),
             waiting_for(evidence)
         )
-    } else if is_outage && standing.flags.contains(&Flag::WeaklyAttested) {
+    } else if is_outage && current.flags.contains(&Flag::WeaklyAttested) {
         ". This is weak evidence, because the agents' self-tests cannot rule out their own \
          networks. Give each agent at least 3 canaries"
             .to_owned()
@@ -146,19 +142,19 @@ fn explain_weakness(standing: &Standing) -> String {
     }
 }
 
-fn explain_outage(standing: &Standing) -> String {
-    let count = standing.evidence.independent_failing;
-    let (failing, error) = (witnesses(count), common_error(standing));
-    let tool = tool(scope(standing));
-    let subject = match scope(standing) {
-        model::internal::login::SCOPE => "The login".to_owned(),
+fn explain_outage(current: &CurrentVerdict) -> String {
+    let count = current.evidence.independent_failing;
+    let (failing, error) = (witnesses(count), common_error(current));
+    let tool = Scope::tool(scope(current));
+    let subject = match current.scope() {
+        Some(Scope::Login) => "The login".to_owned(),
         _ => subject(tool),
     };
     let protocol = tool.map_or("", |_| ", but the protocol works");
-    if standing.evidence.rule == RULE_WEAK_OUTAGE {
-        let agents = agent_names(&standing.evidence.failing);
+    if current.evidence.is_by(RuleId::WeakOutage) {
+        let agents = agent_names(&current.evidence.failing);
         format!("{subject} keeps failing for {agents} ({error}){protocol}")
-    } else if count < standing.evidence.quorum {
+    } else if count < current.evidence.quorum {
         format!(
             "{subject} is still failing for {failing} ({error}){protocol}. \
              The outage ends when at least 2 witnesses succeed and outnumber those that fail"
@@ -169,24 +165,24 @@ fn explain_outage(standing: &Standing) -> String {
 }
 
 /// Explains a `regional` or `partial` verdict.
-fn explain_partial_failure(standing: &Standing) -> String {
-    let evidence = &standing.evidence;
-    let scope = scope(standing);
-    let (error, agents) = (common_error(standing), agent_names(&evidence.failing));
-    if scope.starts_with("instance:") {
+fn explain_partial_failure(current: &CurrentVerdict) -> String {
+    let evidence = &current.evidence;
+    let scope = scope(current);
+    let (error, agents) = (common_error(current), agent_names(&evidence.failing));
+    if let Some(Scope::Instances(_)) = current.scope() {
         return format!(
             "Every request served by {scope} fails ({error}), while other instances work. \
              Users see intermittent failures"
         );
     }
-    if scope.starts_with("edge:") {
+    if let Some(Scope::Edges(_)) = current.scope() {
         return format!(
             "Requests served by {scope} are failing for {agents} ({error}), \
              but {} can reach the target through other edges",
             witnesses(evidence.independent_ok),
         );
     }
-    let subject = subject(tool(&evidence.about));
+    let subject = subject(Scope::tool(&evidence.about));
     let others = match evidence.independent_ok {
         0 => "and no other witness is known to reach it".to_owned(),
         count => format!("but {} can reach it", witnesses(count)),
@@ -203,72 +199,72 @@ fn explain_partial_failure(standing: &Standing) -> String {
     )
 }
 
-fn explain_degraded(standing: &Standing) -> String {
-    let evidence = &standing.evidence;
-    match standing.reason.as_deref() {
-        Some("latency") => {
+fn explain_degraded(current: &CurrentVerdict) -> String {
+    let evidence = &current.evidence;
+    match current.cause() {
+        Some(Cause::Latency) => {
             "The target is slower than usual for at least half of the agents".to_owned()
         }
-        Some("flapping") => format!(
+        Some(Cause::Flapping) => format!(
             "The target is flapping: it fails about every {} s, and {}",
             evidence.rhythm_ms.unwrap_or(0) / 1000,
-            if evidence.rule == RULE_FLAPPING_WITH_OUTAGES {
+            if evidence.is_by(RuleId::FlappingWithOutages) {
                 "some of the failures are outages"
             } else {
                 "recovers each time before an outage is declared"
             },
         ),
-        Some("mixed_rollout") => format!(
+        Some(Cause::MixedRollout) => format!(
             "Several server versions have been responding for longer than a normal rollout takes: {}",
-            scope(standing),
+            scope(current),
         ),
-        Some("checks") if evidence.rule == "5b" => {
+        Some(Cause::Checks) if evidence.is_by(RuleId::Unnoticed) => {
             "The target works, but fails checks that need its operators' attention".to_owned()
         }
-        Some("checks") => "The target responds, but fails checks that affect users".to_owned(),
-        Some("errors") | None => "Some probes fail and others succeed".to_owned(),
+        Some(Cause::Checks) => "The target responds, but fails checks that affect users".to_owned(),
+        Some(Cause::Errors) | None => "Some probes fail and others succeed".to_owned(),
         Some(_) => format!(
             "Some probes fail ({}) and others succeed",
-            common_error(standing)
+            common_error(current)
         ),
     }
 }
 
-fn explain_unknown(standing: &Standing) -> String {
-    let evidence = &standing.evidence;
-    match standing.reason.as_deref() {
-        Some("too_few_witnesses") => format!(
+fn explain_unknown(current: &CurrentVerdict) -> String {
+    let evidence = &current.evidence;
+    match current.cause() {
+        Some(Cause::TooFewWitnesses) => format!(
             "This monitor cannot alert: its agents count as {}, and a verdict needs 2. \
              Add an agent in another region and at another provider",
             witnesses(evidence.independent),
         ),
-        Some("witnesses_silent") => format!(
+        Some(Cause::WitnessesSilent) => format!(
             "Too few independent witnesses can vote ({} of {}){}",
             evidence.independent_eligible,
             evidence.independent,
             waiting_for(evidence),
         ),
-        Some("too_few_to_tell") if evidence.rule == RULE_WEAK_OUTAGE_PENDING => format!(
+        Some(Cause::TooFewToTell) if evidence.is_by(RuleId::WeakOutagePending) => format!(
             "{} is failing for {}, and no other agent confirms or contradicts this. \
              It becomes an outage if the failures continue",
-            subject(tool(&evidence.about)),
+            subject(Scope::tool(&evidence.about)),
             agent_names(&evidence.failing),
         ),
-        Some("too_few_to_tell") => format!(
+        Some(Cause::TooFewToTell) => format!(
             "The target is failing for every agent that can vote, \
              but they count as only {} and an outage requires {}",
             witnesses(evidence.independent_failing),
             evidence.quorum,
         ),
-        Some("dns_blocked_addr") => {
+        Some(Cause::Reason(model::Reason::DnsBlockedAddr)) => {
             "The target has no address that its agents may reach".to_owned()
         }
-        Some("mesh_anomaly") => {
+        Some(Cause::MeshAnomaly) => {
             "The target's state is unknown: the agents' canaries and at least half of all targets, \
              at several hosting providers, failed at the same time. Check the agents' network"
                 .to_owned()
         }
-        Some("weakly_attested") => {
+        Some(Cause::WeaklyAttested) => {
             let reason = evidence.failing.iter().find_map(|agent| agent.reason);
             format!(
                 "The target is failing for {} ({}), but their self-tests cannot rule out their own \
@@ -285,20 +281,20 @@ fn explain_unknown(standing: &Standing) -> String {
 }
 
 /// Explains the verdict of an alternative rule, which counts agents rather than witnesses.
-fn explain_alternative_rule(standing: &Standing, rule: OutageRule) -> String {
-    let evidence = &standing.evidence;
+fn explain_alternative_rule(current: &CurrentVerdict, rule: OutageRule) -> String {
+    let evidence = &current.evidence;
     let (failing, ok) = (evidence.failing.len(), evidence.ok.len());
     let total = match failing + ok {
         1 => "1 agent".to_owned(),
         count => format!("{count} agents"),
     };
-    if standing.verdict == Verdict::Unknown {
+    if current.verdict == Verdict::Unknown {
         return format!("No agent has reported recently (rule {rule})");
     }
-    if standing.verdict == Verdict::Up {
+    if current.verdict == Verdict::Up {
         return format!("{ok} of {total} can reach the target (rule {rule})");
     }
-    let error = common_error(standing);
+    let error = common_error(current);
     match (rule, evidence.failing.first()) {
         (OutageRule::Consecutive, Some(first)) => format!(
             "The target failed {} times in a row for {}: {error} (rule {rule})",
@@ -313,10 +309,10 @@ fn explain_alternative_rule(standing: &Standing, rule: OutageRule) -> String {
 }
 
 /// Returns the verdict's reason in plain words, with the request that a failing agent reported.
-fn common_error(standing: &Standing) -> String {
-    let reason = standing.reason.as_deref().unwrap_or(UNKNOWN_REASON);
+fn common_error(current: &CurrentVerdict) -> String {
+    let reason = current.reason.as_deref().unwrap_or(UNKNOWN_REASON);
     let has_reason = |agent: &&Said| agent.reason.is_some_and(|known| known.as_str() == reason);
-    let agent = standing.evidence.failing.iter().find(has_reason);
+    let agent = current.evidence.failing.iter().find(has_reason);
     match reason.parse() {
         Ok(reason) => failure(reason, None, agent.and_then(|agent| agent.step)),
         Err(_) => phrase_of_code(reason),
@@ -355,13 +351,8 @@ fn waiting_for(evidence: &Evidence) -> String {
     }
 }
 
-fn scope(standing: &Standing) -> &str {
-    standing.scope.as_deref().unwrap_or_default()
-}
-
-/// Returns the name in a scope of the form `tool NAME`.
-fn tool(scope: &str) -> Option<&str> {
-    scope.strip_prefix("tool ")
+fn scope(current: &CurrentVerdict) -> &str {
+    current.scope.as_deref().unwrap_or_default()
 }
 
 /// Names what is failing: the tool if there is one, and otherwise the target.

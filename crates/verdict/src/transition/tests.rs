@@ -1,14 +1,12 @@
 //! Checks the explanation of every kind of verdict, and that `docs/reference/verdicts.md` shows it.
 
 use super::*;
-use crate::evaluator::{
-    RULE_FLAPPING_WITH_OUTAGES, RULE_WEAK_OUTAGE, RULE_WEAK_OUTAGE_PENDING, Standing,
-};
+use crate::evaluator::CurrentVerdict;
 
 const DOCS: &str = include_str!("../../../../docs/reference/verdicts.md");
 
 /// Builds a verdict in which `failing` fail, out of agents that form four independent witnesses.
-fn example(verdict: Verdict, scope: &str, reason: &str, failing: &[&str]) -> Standing {
+fn example(verdict: Verdict, scope: &str, reason: &str, failing: &[&str]) -> CurrentVerdict {
     let known: Option<Reason> = reason.parse().ok();
     let fails = |agent: &&str| Said {
         agent: (*agent).to_owned(),
@@ -20,7 +18,7 @@ fn example(verdict: Verdict, scope: &str, reason: &str, failing: &[&str]) -> Sta
         in_a_row: 3,
     };
     let independent_failing = u32::try_from(failing.len()).unwrap().min(4);
-    Standing {
+    CurrentVerdict {
         verdict,
         scope: (!scope.is_empty()).then(|| scope.to_owned()),
         reason: Some(reason.to_owned()),
@@ -45,7 +43,7 @@ fn example(verdict: Verdict, scope: &str, reason: &str, failing: &[&str]) -> Sta
 }
 
 /// Returns `standing` with `change` applied.
-fn with(mut standing: Standing, change: impl Fn(&mut Standing)) -> Standing {
+fn with(mut standing: CurrentVerdict, change: impl Fn(&mut CurrentVerdict)) -> CurrentVerdict {
     change(&mut standing);
     standing
 }
@@ -54,11 +52,12 @@ const EU: [&str; 2] = ["eu-a", "eu-b"];
 const QUORUM: [&str; 4] = ["eu-a", "us-b", "ap-c", "sa-d"];
 
 #[expect(clippy::too_many_lines, reason = "a table")]
-fn sentences() -> Vec<(Standing, &'static str)> {
+fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
     use Verdict::{
         AuthWalled, Degraded, Maintenance, Outage, Partial, RateLimited, Regional, Unknown, Up,
     };
-    let about_lookup = |standing: &mut Standing| standing.evidence.about = "tool lookup".to_owned();
+    let about_lookup =
+        |standing: &mut CurrentVerdict| standing.evidence.about = "tool lookup".to_owned();
     let flapping = |rule: &'static str| {
         with(example(Degraded, "", "flapping", &[]), |standing| {
             standing.evidence.rule = rule.to_owned();
@@ -170,7 +169,7 @@ fn sentences() -> Vec<(Standing, &'static str)> {
             "The target is flapping: it fails about every 240 s, and recovers each time before an outage is declared",
         ),
         (
-            flapping(RULE_FLAPPING_WITH_OUTAGES),
+            flapping("3b"),
             "The target is flapping: it fails about every 240 s, and some of the failures are outages",
         ),
         (
@@ -221,7 +220,7 @@ fn sentences() -> Vec<(Standing, &'static str)> {
     ]
 }
 
-fn weak_sentences() -> Vec<(Standing, &'static str)> {
+fn weak_sentences() -> Vec<(CurrentVerdict, &'static str)> {
     let single = |verdict, reason, rule: &str, independent| {
         let mut standing = example(verdict, "protocol", reason, &EU[..1]);
         let evidence = &mut standing.evidence;
@@ -240,7 +239,7 @@ fn weak_sentences() -> Vec<(Standing, &'static str)> {
             "1 independent witness can reach the target. This is weak evidence, because the monitor has only 1 independent witness. An agent at a second provider, in another region, would show whether a failure is the target's or only that of one network path",
         ),
         (
-            single(Verdict::Outage, "tcp_refused", RULE_WEAK_OUTAGE, 2),
+            single(Verdict::Outage, "tcp_refused", "1b", 2),
             "The target keeps failing for eu-a (connection refused). This is weak evidence, because only 1 of 2 independent witnesses reports. A working agent at a second provider would show whether a failure is the target's or only that of one network path. Waiting for us-b (silent)",
         ),
         (
@@ -250,12 +249,7 @@ fn weak_sentences() -> Vec<(Standing, &'static str)> {
             "The target is failing for 2 independent witnesses (connection refused). This is weak evidence, because the agents' self-tests cannot rule out their own networks. Give each agent at least 3 canaries",
         ),
         (
-            single(
-                Verdict::Unknown,
-                "too_few_to_tell",
-                RULE_WEAK_OUTAGE_PENDING,
-                2,
-            ),
+            single(Verdict::Unknown, "too_few_to_tell", "2d", 2),
             "The target is failing for eu-a, and no other agent confirms or contradicts this. It becomes an outage if the failures continue",
         ),
         (

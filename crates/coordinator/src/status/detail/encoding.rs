@@ -2,11 +2,11 @@
 
 use model::verdict::{Flag, Verdict};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use verdict::evaluator::Standing;
+use verdict::evaluator::CurrentVerdict;
 use verdict::{Evidence, Ms};
 
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "Standing")]
+#[serde(remote = "CurrentVerdict")]
 pub(super) struct VerdictFields {
     verdict: Verdict,
     scope: Option<String>,

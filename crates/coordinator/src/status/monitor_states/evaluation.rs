@@ -5,7 +5,7 @@ mod agents;
 use std::time::{Duration, Instant};
 
 use model::{MonitorSpec, RegionState};
-use verdict::evaluator::Standing;
+use verdict::evaluator::CurrentVerdict;
 use verdict::transition::Share;
 use verdict::{AgentChange, Ask, Call, Ms, Policy, Suspicion, Witness};
 
@@ -17,7 +17,7 @@ use crate::base::clock::duration_ms;
 /// A snapshot of one monitor, for the API.
 #[derive(Debug)]
 pub(crate) struct MonitorView {
-    pub(crate) verdict: Standing,
+    pub(crate) verdict: CurrentVerdict,
     pub(crate) share: Option<Share>,
     pub(crate) suspicion: Option<Suspicion>,
     pub(crate) regions: Vec<RegionView>,

@@ -16,9 +16,6 @@ use super::{MonitorEntry, MonitorStates, Region};
 use crate::base::sync::BATCH_SIZE;
 use crate::status::monitor_rows::{MonitorRow, Part, Row, Size, ToolsRow, VerdictRow, pairs};
 
-/// The `rule` in the evidence of an outage that no quorum has confirmed.
-const RULE_WITHOUT_QUORUM: &str = "1b";
-
 /// A copy of one region of a monitor.
 #[cfg(any(test, feature = "simulation"))]
 #[derive(Debug)]
@@ -119,7 +116,7 @@ impl MonitorEntry {
         let standing = self.evaluator.standing();
         let is_outage = standing.verdict == Verdict::Outage;
         let is_weak = || {
-            standing.evidence.rule == RULE_WITHOUT_QUORUM
+            verdict::internal::RuleId::WeakOutage.decided(&standing.evidence)
                 || standing.flags.contains(&Flag::WeaklyAttested)
         };
         VerdictRow {

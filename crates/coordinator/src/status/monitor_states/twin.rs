@@ -6,7 +6,7 @@ use api_types::status::Twin;
 use model::MonitorId;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use verdict::evaluator::Standing;
+use verdict::evaluator::CurrentVerdict;
 use verdict::transition::Evidence;
 use verdict::twin::{Sight, compare};
 use verdict::{Evaluator, Ms, RegionView, Transition};
@@ -53,7 +53,7 @@ impl TwinState {
     pub(crate) fn compare(
         twin: &MonitorId,
         inside: Option<Self>,
-        standing: &Standing,
+        standing: &CurrentVerdict,
     ) -> (Twin, Option<String>) {
         let outside = Sight::outside(standing.verdict, standing.reason.as_deref());
         let since = first_failure_at(&standing.evidence, standing.since);
@@ -114,7 +114,7 @@ impl MonitorStates {
     pub(crate) fn twin(
         &self,
         twin: &MonitorId,
-        standing: &Standing,
+        standing: &CurrentVerdict,
         now: Instant,
     ) -> (Twin, Option<String>) {
         let inside = self.lock().local_twin(twin.as_str(), self.clock.ms(now));

@@ -42,16 +42,16 @@ fn early_and_late_self_tests_count() {
         ..Seen::default()
     };
     let (evaluator, mesh) = (&mut world.evaluator, &world.mesh);
-    let fails = |evaluator: &Evaluator| evaluator.ballots.votes(0)[0].fails();
+    let fails = |evaluator: &Evaluator| evaluator.results.ballots.votes(0)[0].fails();
     evaluator.handle_attestation("agent-0", 7001, Attested::Full, mesh, 31_000);
     assert_eq!(fails(evaluator), 0);
     evaluator.handle_outcome("agent-0", &failed(7001), mesh, 31_100);
     assert_eq!(fails(evaluator), 1);
     evaluator.handle_outcome("agent-0", &failed(7002), mesh, 32_000);
     evaluator.handle_timeout(mesh, 32_000 + SELF_TEST_TIMEOUT);
-    assert!(evaluator.ballots[0].is_abstaining);
+    assert!(evaluator.results.ballots[0].is_abstaining);
     evaluator.handle_attestation("agent-0", 7002, Attested::Full, mesh, 36_000);
-    assert!(!evaluator.ballots[0].is_abstaining);
+    assert!(!evaluator.results.ballots[0].is_abstaining);
     assert_eq!(fails(evaluator), 2);
 }
 
@@ -60,10 +60,10 @@ fn confirmation_gets_the_timeout_of_the_monitor() {
     let mut world = World::new(8, broken(&[0], Behavior::Refused));
     world.evaluator.policy.timeout = 30 * SECOND;
     world.run(61 * SECOND);
-    assert!(world.evaluator.ballots[1].took().is_some());
+    assert!(world.evaluator.results.ballots[1].took().is_some());
     let policy = world.evaluator.policy.clone();
     world.evaluator.handle_policy(policy, world.now);
-    assert!(world.evaluator.ballots[1].took().is_none());
+    assert!(world.evaluator.results.ballots[1].took().is_none());
     let mut timeouts = Vec::new();
     let now = world.now;
     let seen = Seen {
@@ -102,7 +102,9 @@ fn single_failure_asks_a_few_agents_and_shared_failure_asks_all() {
         world.run(61 * SECOND);
         let probed = world
             .evaluator
-            .set_of(|agent| world.evaluator.ballots.began(agent) >= Some(60 * SECOND));
+            .results
+            .ballots
+            .set_of(|agent| world.evaluator.results.ballots.began(agent) >= Some(60 * SECOND));
         assert_eq!(probed.count_ones(), expected, "{affected:?}");
         assert_eq!(world.verdicts(), [UP]);
     }

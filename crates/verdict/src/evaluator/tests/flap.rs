@@ -27,24 +27,22 @@ fn hanging_probe_does_not_make_flaps_overlap() {
     };
     let (step, reason) = (Step::Initialize, Reason::TcpTimeout);
     for agent in 0..8 {
-        evaluator.record_sample(agent, 0, Observation::Fail { step, reason }, secs(100), 0);
+        evaluator
+            .results
+            .record_sample(agent, 0, Observation::Fail { step, reason }, secs(100), 0);
     }
-    evaluator.weigh_samples(0xff, secs(100));
+    evaluator.results.samples.weigh(0xff, 0, |_, _, _| false);
     for (wave, from, to) in [(100, 100, 130), (95, 140, 150), (145, 160, 170)] {
-        evaluator.incident = Some(Incident {
-            began: secs(wave),
-            wave: secs(wave),
-            rounds: 0,
-            last_round: 0,
-            is_shared: true,
-        });
-        evaluator.track_flaps(&tally(0xff), secs(from));
-        evaluator.track_flaps(&tally(0), secs(to));
+        for (fail, now) in [(0xff, secs(from)), (0, secs(to))] {
+            let (mut view, wave) = (view!(evaluator, &world.mesh, now), secs(wave));
+            view.onset = Some(Onset { began: wave, wave });
+            evaluator.memory.flaps.track(&view, &tally(fail));
+        }
     }
     let known: Vec<(Ms, Ms)> = evaluator.flaps().map(|flap| (flap.from, flap.to)).collect();
     let disjoint = [(100, 130), (130, 150), (150, 170)].map(|(from, to)| (secs(from), secs(to)));
     assert_eq!(known, disjoint);
-    assert_eq!(evaluator.flaps.period(secs(171)), Some(secs(30)));
+    assert_eq!(evaluator.memory.flaps.period(secs(171)), Some(secs(30)));
 }
 
 #[test]
@@ -140,7 +138,7 @@ fn flap_history_survives_a_restart() {
         known,
         [(secs(60), false), (secs(180), false), (secs(300), true)]
     );
-    assert_eq!(evaluator.flaps.period(secs(311)), Some(secs(120)));
+    assert_eq!(evaluator.memory.flaps.period(secs(311)), Some(secs(120)));
 }
 
 #[test]
@@ -155,16 +153,21 @@ fn policy_change_resets_flaps_pauses_and_edges() {
     world.retry_after = Some(secs(200));
     world.run(secs(500));
     let evaluator = &mut world.evaluator;
-    evaluator.shrinking_since = Some(0);
-    assert!(evaluator.flaps().count() >= 3 && evaluator.paused_until > world.now);
-    assert!(evaluator.edges.failing(0b1, 0b10).is_some());
+    evaluator.transitions.shrinking_since = Some(0);
+    assert!(
+        evaluator.flaps().count() >= 3 && evaluator.confirmations.backoff.paused_until > world.now
+    );
+    assert!(evaluator.results.edges.failing(0b1, 0b10).is_some());
     evaluator.handle_policy(policy(), world.now);
     assert_eq!(evaluator.flaps().count(), 0);
     assert_eq!(
-        (evaluator.paused_until, evaluator.shrinking_since),
+        (
+            evaluator.confirmations.backoff.paused_until,
+            evaluator.transitions.shrinking_since
+        ),
         (0, None)
     );
-    assert_eq!(evaluator.edges.failing(0b1, 0b10), None);
+    assert_eq!(evaluator.results.edges.failing(0b1, 0b10), None);
 }
 
 /// One of ten replicas is broken, so a tenth of every agent's probes fail.

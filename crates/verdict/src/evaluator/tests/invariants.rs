@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::*;
+use crate::stages::rules::outage::{meets_outage_conditions, ongoing_outage};
 
 /// Returns the time, verdict and reason of each transition, which contain no agent names.
 fn transitions(world: &World) -> Vec<(Ms, Verdict, Option<String>)> {
@@ -67,13 +68,13 @@ fn with_edges(first: Set, unknown: Set) -> World {
             edge: Some(format!("edge-{edge}")),
             ..Seen::default()
         };
-        world.evaluator.edges.record(agent, &seen, 0);
+        world.evaluator.results.edges.record(agent, &seen, 0);
     }
     world
 }
 
 fn is_outage(world: &World, level: &LevelTally) -> bool {
-    world.evaluator.meets_outage_conditions(level.fail, level)
+    meets_outage_conditions(&view!(world.evaluator, &world.mesh, 0), level.fail, level)
 }
 
 proptest! {
@@ -106,7 +107,7 @@ proptest! {
         prop_assert!(is_outage(&world, &level) || !is_outage(&world, &reaches(&level)), "{level:?}");
 
         let mut out = World::new(8, |_, _| Behavior::Healthy);
-        out.evaluator.standing.verdict = Verdict::Outage;
+        out.evaluator.current.verdict = Verdict::Outage;
         let fails = LevelTally {
             fail: level.fail | bit,
             ok: level.ok & !bit,
@@ -118,7 +119,7 @@ proptest! {
             ..level
         };
         let tally = |level: LevelTally| Tally { eligible: 0xff, levels: vec![level], slow: 0 };
-        let continues = |level: LevelTally| out.evaluator.ongoing_outage(&tally(level), SECOND).is_some();
+        let continues = |level: LevelTally| ongoing_outage(&view!(out.evaluator, &out.mesh, SECOND), &tally(level), &out.evaluator.memory).is_some();
         prop_assert!(!continues(level.clone()) || continues(fails), "{level:?}");
     }
 }
@@ -167,7 +168,7 @@ proptest! {
         world.run(150 * SECOND);
         // Only the record of late failures may change.
         let state = |it: &Evaluator| {
-            format!("{:?}", (&it.ballots, &it.samples, &it.incident, &it.standing, &it.output, &it.due))
+            format!("{:?}", (&it.results, &it.current, &it.transitions, &it.confirmations, &it.mesh_report))
         };
         let before = state(&world.evaluator);
         let late = Seen {

@@ -240,7 +240,7 @@ fn ever_changing_server_version_is_ignored() {
     };
     world.run(2000 * SECOND);
     assert_eq!(world.verdicts(), [UP]);
-    assert!(format!("{:?}", world.evaluator.server_versions).len() < 8 * 250);
+    assert!(format!("{:?}", world.evaluator.results.server_versions).len() < 8 * 250);
 }
 
 /// The credential is rejected and renewed three times, which does not affect the target's users.

@@ -162,7 +162,7 @@ fn retry_after_does_not_delay_an_outage() {
 #[test]
 fn agents_that_pause_after_a_503_cause_an_outage_unless_another_succeeds() {
     for (affected, pages) in [(ALL, 1), (&[0][..], 0)] {
-        let has_failed = [const { Cell::new(false) }; 8];
+        let has_failed = [const { std::cell::Cell::new(false) }; 8];
         let mut world = World::new(3, |_, _| Behavior::Healthy);
         world.retry_after = Some(300 * SECOND);
         world.run(60 * SECOND);
@@ -175,7 +175,7 @@ fn agents_that_pause_after_a_503_cause_an_outage_unless_another_succeeds() {
         });
         while world.now < 100 * SECOND {
             world.run(world.now + SECOND);
-            for (agent, ballot) in world.evaluator.ballots.iter().enumerate() {
+            for (agent, ballot) in world.evaluator.results.ballots.iter().enumerate() {
                 has_failed[agent].set(ballot.is_failing);
             }
         }

@@ -1,6 +1,5 @@
 //! Regression tests: scenarios in which the evaluator or its reference model gave a wrong verdict.
 
-use super::super::vote::Vote;
 use super::*;
 
 fn secs(seconds: u64) -> Ms {
@@ -78,19 +77,19 @@ fn agent_that_always_disagrees_is_reported_as_minority() {
     let mut mesh = Mesh::default();
     mesh.handle_heard("liar", 0);
     for (target, hosting) in [("a", "x"), ("b", "y"), ("c", "x"), ("d", "y")] {
-        mesh.handle_stance("liar", target, hosting, Stance::AloneFailing, secs(1));
+        mesh.handle_stance("liar", target, hosting, Agreement::AloneFailing, secs(1));
     }
     assert_eq!(mesh.told("liar"), Some(model::verdict::Fault::Minority));
     assert_eq!(mesh.fault("liar"), None);
-    mesh.handle_stance("liar", "a", "x", Stance::Agrees, secs(2));
-    mesh.handle_stance("liar", "b", "y", Stance::Agrees, secs(2));
+    mesh.handle_stance("liar", "a", "x", Agreement::Agrees, secs(2));
+    mesh.handle_stance("liar", "b", "y", Agreement::Agrees, secs(2));
     assert_eq!(mesh.told("liar"), None);
 }
 
 /// The baseline adapts to a heavy-tailed latency distribution.
 #[test]
 fn heavy_tail_is_not_slow() {
-    let mut latency = latency::Latency::default();
+    let mut latency = Ballot::default().latency;
     for n in 0..400_u64 {
         latency.record([300, 420, 350, 1900, 380, 310, 2600, 460][usize::try_from(n % 8).unwrap()]);
         assert!(n < 40 || !latency.is_slow(), "{n}");

@@ -151,7 +151,7 @@ fn a_barrier_must_stop_every_probe() {
                 evaluator.handle_attestation(&agent, seq, Attested::Full, mesh, now);
             }
             assert_eq!(
-                world.evaluator.standing.evidence.rule == rule,
+                world.evaluator.current.evidence.rule == rule,
                 stopped == 3,
                 "{reason} {stopped}"
             );

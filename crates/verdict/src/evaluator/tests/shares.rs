@@ -61,7 +61,7 @@ fn three_failures_in_ten_are_degraded_and_state_the_share() {
         late.len() <= 3 && late.iter().all(|seed| seed % 4 == 0),
         "{late:?}"
     );
-    let is_close = |share: crate::transition::Share| (0.15..0.45).contains(&share.ratio());
+    let is_close = |share: Share| (0.15..0.45).contains(&share.ratio());
     let wrong = wrong_seeds(30, 20, |it| {
         !it.evaluator.failing_share().is_some_and(is_close)
     });
@@ -116,7 +116,7 @@ fn verdict_ends_after_the_failures() {
 fn measuring_a_share_stays_within_the_budget() {
     for percent in [30, 55, 75] {
         let wrong = wrong_seeds(percent, 30, |world| {
-            let per_minute = (2 * world.evaluator.ballots.len()).max(12);
+            let per_minute = (2 * world.evaluator.results.ballots.len()).max(12);
             world.confirmations > 90 + 30 * per_minute
         });
         assert_eq!(wrong, [0; 0], "{percent}%");
@@ -148,7 +148,7 @@ fn overtaken_probe_still_counts_for_its_tool() {
     };
     evaluator.handle_outcome("agent-0", &scheduled, mesh, 65 * SECOND);
     evaluator.handle_attestation("agent-0", 7, Attested::Full, mesh, 65_200);
-    let votes = evaluator.ballots.votes(0);
+    let votes = evaluator.results.ballots.votes(0);
     assert!(
         votes[0].observation.is_ok() && votes[1].observation.is_fail(),
         "{votes:?}"

@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::mesh::{SelfTest, Stance};
+use crate::mesh::{Agreement, SelfTest};
 
 const AGENTS: [&str; 3] = ["p", "q", "r"];
 const HOSTINGS: [&str; 2] = ["east", "west"];
@@ -28,14 +28,14 @@ struct Meshes {
     single: Mesh,
     parts: [Mesh; 3],
     failing: [bool; TARGETS],
-    stances: BTreeMap<(usize, usize), Stance>,
+    stances: BTreeMap<(usize, usize), Agreement>,
     now: Ms,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Event {
     Target(usize, bool),
-    Stance(usize, usize, Stance),
+    Agreement(usize, usize, Agreement),
     Failure(usize, usize),
     Attestation(usize, usize, bool),
     Heartbeat(usize, bool),
@@ -54,7 +54,7 @@ impl Meshes {
             meshes.on_target(target, |mesh, hosting| {
                 mesh.handle_target(hosting, None, Some(false), 0, 0);
                 for agent in AGENTS {
-                    mesh.handle_stance(agent, &target.to_string(), hosting, Stance::Agrees, 0);
+                    mesh.handle_stance(agent, &target.to_string(), hosting, Agreement::Agrees, 0);
                 }
             });
         }
@@ -89,9 +89,9 @@ impl Meshes {
                     });
                 }
             }
-            Event::Stance(agent, target, stance) => {
+            Event::Agreement(agent, target, stance) => {
                 let was = self.stances.insert((agent, target), stance);
-                if was.unwrap_or(Stance::Agrees) != stance {
+                if was.unwrap_or(Agreement::Agrees) != stance {
                     self.on_target(target, |mesh, hosting| {
                         let name = target.to_string();
                         mesh.handle_stance(AGENTS[agent], &name, hosting, stance, now);
@@ -129,11 +129,15 @@ fn decisions(mesh: &Mesh, now: Ms) -> impl PartialEq + std::fmt::Debug + use<> {
 
 fn event() -> impl Strategy<Value = Event> {
     let (agent, target) = (|| 0..AGENTS.len(), || 0..TARGETS);
-    let stances = vec![Stance::Agrees, Stance::AloneFailing, Stance::AloneOk];
+    let stances = vec![
+        Agreement::Agrees,
+        Agreement::AloneFailing,
+        Agreement::AloneOk,
+    ];
     let stance = proptest::sample::select(stances);
     prop_oneof![
         (target(), any::<bool>()).prop_map(|(t, is)| Event::Target(t, is)),
-        (agent(), target(), stance).prop_map(|(a, t, stance)| Event::Stance(a, t, stance)),
+        (agent(), target(), stance).prop_map(|(a, t, stance)| Event::Agreement(a, t, stance)),
         (agent(), target()).prop_map(|(a, t)| Event::Failure(a, t)),
         (agent(), target(), any::<bool>()).prop_map(|(a, t, is)| Event::Attestation(a, t, is)),
         (agent(), any::<bool>()).prop_map(|(a, is)| Event::Heartbeat(a, is)),
@@ -194,7 +198,7 @@ fn gradual_failures_are_no_anomaly() {
 fn withdrawn_digest_no_longer_counts() {
     let mut meshes = Meshes::new();
     for target in [1, 2, 4, 5] {
-        meshes.apply(1, Event::Stance(0, target, Stance::AloneFailing));
+        meshes.apply(1, Event::Agreement(0, target, Agreement::AloneFailing));
     }
     for target in [2, 4] {
         meshes.apply(1, Event::Target(target, true));
@@ -226,7 +230,7 @@ fn digest_does_not_name_healthy_targets() {
     let mut mesh = mesh();
     for target in (0..1000).map(|number| format!("healthy-{number}")) {
         mesh.handle_target(&target, None, Some(false), 0, 0);
-        mesh.handle_stance("p", &target, &target, Stance::Agrees, 0);
+        mesh.handle_stance("p", &target, &target, Agreement::Agrees, 0);
     }
     let digest = format!("{:?}", mesh.digest(0));
     assert!(digest.contains("targets: 1000"), "{digest}");

@@ -1,0 +1,176 @@
+//! Handles restarts, and changes to a monitor's agents, policy, interval and maintenance state.
+
+use std::sync::Arc;
+
+use model::verdict::Verdict;
+
+use super::Evaluator;
+use crate::current::{CurrentVerdict, Unrecovered, discards_samples};
+use crate::stages::evidence::Vote;
+use crate::stages::reports::Agreements;
+use crate::stages::rules::alternative::AlternativeRule;
+use crate::stages::rules::flap::Flaps;
+use crate::{Ms, Panel, Policy, Transition, Witness};
+
+/// Time that agents are given to receive a new or changed monitor.
+const PROPAGATION_DELAY: Ms = 5000;
+
+/// Time that agents get to reconnect after a coordinator restart before they are asked to probe.
+const RECONNECT_GRACE: Ms = 30_000;
+
+impl Evaluator {
+    /// Starts replaying stored results. They update the votes but cause no transitions.
+    pub fn begin_reading(&mut self) {
+        self.is_replaying = true;
+    }
+
+    /// Records that the replay omits the results from before `since`. A fault that some agents see,
+    /// or that comes and goes, then does not end until those results would no longer count.
+    pub const fn limit_history(&mut self, since: Ms) {
+        self.memory.history_since = Some(since);
+    }
+
+    /// Ends the replay and restores the verdict from `past`, the stored transitions, newest first.
+    pub fn end_reading(&mut self, past: &[Transition], now: Ms) {
+        self.is_replaying = false;
+        if let Some(last) = past.first() {
+            self.current = CurrentVerdict::after(last);
+            // The clock may have been ahead when the transition was stored.
+            self.current.since = self.current.since.min(now);
+        }
+        self.unrecovered = Unrecovered::restore(past, now);
+        self.memory.restore(past, self.current.since, now);
+        self.transitions.paging.restore(past, now);
+        self.late.restore(past, now);
+        if let Some(resumed) = past.iter().find(|it| discards_samples(it)) {
+            self.results.samples.retain(|it| it.began >= resumed.at);
+        }
+        (self.confirmations.investigation, self.timer.next_evaluation) = (None, now);
+        for ballot in self.results.ballots.iter_mut() {
+            if let Some(unsettled) = ballot.unsettled_mut() {
+                unsettled.pending = None;
+            }
+        }
+        let was_in_maintenance = past.first().map(|it| it.verdict) == Some(Verdict::Maintenance);
+        if was_in_maintenance && !self.in_maintenance {
+            // Maintenance ended while the coordinator was down. Give the agents time to reconnect.
+            self.reset_and_probe(now + RECONNECT_GRACE);
+        }
+    }
+
+    /// Sets the agents that probe the target. Agents that remain keep their votes.
+    ///
+    /// Prefer witnesses from [`Mesh::share`](crate::Mesh::share) to owned ones, so that all
+    /// monitors share one copy of each agent's strings.
+    pub fn assign<W: Into<Arc<Witness>>>(&mut self, witnesses: Vec<W>, now: Ms) {
+        let witnesses: Vec<Arc<Witness>> = witnesses.into_iter().map(Into::into).collect();
+        if self.witnesses.panel.witnesses() == witnesses {
+            return;
+        }
+        let panel = Panel::new(witnesses);
+        let old_index = |it: &Arc<Witness>| self.witnesses.panel.find(&it.agent);
+        let old_indices: Vec<_> = panel.witnesses().iter().map(old_index).collect();
+        self.results
+            .reindex(&old_indices, 1 + self.policy.calls.len());
+        // During a fault, new agents probe as soon as they have received the monitor.
+        let is_needed = self.current.is_explained() && !self.is_replaying;
+        self.confirmations
+            .reindex(&old_indices, is_needed.then_some(now + PROPAGATION_DELAY));
+        if let Some(alternative_rule) = &mut self.memory.alternative_rule {
+            alternative_rule.assign(&old_indices);
+        }
+        let before = self.witnesses.replace(panel);
+        self.mesh_report
+            .set_agreements(Agreements::default(), &before, now);
+        self.regions.regroup(&before, &self.witnesses.panel);
+        self.timer.next_evaluation = self.timer.next_evaluation.min(now);
+    }
+
+    /// Replaces the policy and discards all votes, which describe the old monitor. The verdict
+    /// stays until new results arrive.
+    pub fn handle_policy(&mut self, policy: Policy, now: Ms) {
+        let levels = 1 + policy.calls.len();
+        self.mesh_report
+            .record_hosting_change(&self.policy.hosting, &policy.hosting);
+        self.memory.alternative_rule =
+            AlternativeRule::for_policy(&policy, self.witnesses.panel.witnesses().len());
+        let is_intermittent = self.is_unsteady();
+        let old = std::mem::replace(&mut self.policy, policy);
+        self.results.samples.retain_levels(|level| {
+            is_intermittent
+                && (level == 0 || old.calls.get(level - 1) == self.policy.calls.get(level - 1))
+        });
+        if !is_intermittent {
+            self.memory.flaps = Flaps::default();
+        }
+        self.results.reset(levels, self.current.cause());
+        self.witnesses.restart_wait();
+        (self.memory.fails_since, self.transitions.shrinking_since) = (None, None);
+        self.late.clear();
+        self.confirmations.reset();
+        if self.current.is_explained() {
+            // The change may have fixed the reported fault. Probe as soon as the agents have
+            // received it.
+            self.confirmations
+                .ask_all(self.results.ballots.len(), now + PROPAGATION_DELAY);
+        }
+        self.regions.reset();
+        self.timer.next_evaluation = now;
+    }
+
+    /// Returns whether the verdict is about failures with successes between them.
+    fn is_unsteady(&self) -> bool {
+        let evidence = &self.current.evidence;
+        evidence.is_unsteady() || self.failing_share().is_some()
+    }
+
+    /// Starts or ends maintenance. During maintenance the verdict is `maintenance` and nothing
+    /// pages.
+    pub fn handle_maintenance(&mut self, is_declared: bool, now: Ms) {
+        if self.in_maintenance != is_declared {
+            self.in_maintenance = is_declared;
+            if is_declared {
+                self.memory.repair = self.memory.repair.with_relapses(self.is_unsteady());
+            }
+            self.results.samples.clear();
+            if !is_declared {
+                self.reset_and_probe(now);
+            }
+            self.timer.next_evaluation = self.timer.next_evaluation.min(now);
+        }
+    }
+
+    /// Discards all votes, because the failures so far were expected, and asks every agent to probe.
+    fn reset_and_probe(&mut self, at: Ms) {
+        self.results.ballots.all_mut().fill(Vote::default());
+        self.memory.alternative_rule =
+            AlternativeRule::for_policy(&self.policy, self.witnesses.panel.witnesses().len());
+        self.confirmations.investigation = None;
+        self.results.samples.clear();
+        (self.confirmations.budget, self.confirmations.pace) = Default::default();
+        self.confirmations.ask_all(self.results.ballots.len(), at);
+    }
+
+    /// Asks every agent to probe as soon as possible.
+    pub fn look_now(&mut self) {
+        self.confirmations.ask_all(self.results.ballots.len(), 0);
+        self.timer.next_evaluation = 0;
+    }
+
+    /// Changes the probe interval. Existing votes are kept.
+    pub fn handle_interval(&mut self, interval: Ms, now: Ms) {
+        if self.policy.interval != interval {
+            self.policy.interval = interval;
+            if let Some(alternative_rule) = &mut self.memory.alternative_rule {
+                alternative_rule.handle_interval(interval);
+            }
+            self.timer.next_evaluation = self.timer.next_evaluation.min(now);
+        }
+    }
+
+    /// Sets whether verdicts need a quorum even in a small fleet. The default is `false`. The
+    /// setting applies from the next evaluation, and [`Self::handle_policy`] does not reset it.
+    pub const fn set_strict(&mut self, is_strict: bool) {
+        self.witnesses.is_strict = is_strict;
+    }
+}

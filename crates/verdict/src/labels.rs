@@ -1,0 +1,162 @@
+//! Rules, causes and scopes. Transitions store them as text, which this module formats and parses.
+
+use model::internal::login;
+use model::{Class, Reason};
+
+use crate::Evidence;
+
+/// Defines an enum whose plain variants have labels. One variant may wrap a type with its own.
+macro_rules! labelled {
+    ($(#[$doc:meta])* $vis:vis $name:ident $(($wrap:ident))? { $($variant:ident = $label:literal,)* }) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        $vis enum $name {
+            $(#[doc = "Has its own label."] $wrap($wrap),)?
+            $(#[doc = $label] $variant,)*
+        }
+
+        impl $name {
+            pub(crate) const fn label(self) -> &'static str {
+                match self {
+                    $(Self::$wrap(it) => it.as_str(),)?
+                    $(Self::$variant => $label,)*
+                }
+            }
+
+            fn parse(label: &str) -> Option<Self> {
+                match label {
+                    $($label => Some(Self::$variant),)*
+                    _ => None$(.or(label.parse().ok().map(Self::$wrap)))?,
+                }
+            }
+        }
+    };
+}
+
+labelled! {
+    /// The number under which [`Evidence::rule`] names a rule. Related rules share one.
+    pub RuleId {
+        Maintenance = "0",
+        Outage = "1",
+        WeakOutage = "1b",
+        TooFewVotes = "2",
+        TooFewToTell = "2b",
+        MeshAnomaly = "2c",
+        WeakOutagePending = "2d",
+        BlockedAddress = "2e",
+        Intermittent = "3",
+        FlappingWithOutages = "3b",
+        UnsteadyChallenge = "3c",
+        Persistent = "4",
+        TotalLimit = "4b",
+        Degraded = "5",
+        Unnoticed = "5b",
+        Up = "6",
+    }
+}
+
+labelled! {
+    /// A verdict's `reason`: the most common one of its probes, or one that a rule gives.
+    pub Cause(Reason) {
+        NoEvidence = "no_evidence",
+        TooFewWitnesses = "too_few_witnesses",
+        WitnessesSilent = "witnesses_silent",
+        TooFewToTell = "too_few_to_tell",
+        WeaklyAttested = "weakly_attested",
+        MeshAnomaly = "mesh_anomaly",
+        Paused = "paused",
+        Errors = "errors",
+        Flapping = "flapping",
+        Latency = "latency",
+        Checks = "checks",
+        MixedRollout = "mixed_rollout",
+        Recovered = "recovered",
+        PastOutage = "past_outage",
+    }
+}
+
+impl RuleId {
+    /// Returns whether this rule decided the verdict that has `evidence`.
+    #[must_use]
+    pub fn decided(self, evidence: &Evidence) -> bool {
+        evidence.rule == self.label()
+    }
+
+    /// Returns whether the rule is about failures with other results between them.
+    pub(crate) const fn is_unsteady(self) -> bool {
+        matches!(
+            self,
+            Self::Intermittent | Self::FlappingWithOutages | Self::UnsteadyChallenge
+        )
+    }
+}
+
+impl Evidence {
+    pub(crate) fn is_by(&self, rule: RuleId) -> bool {
+        rule.decided(self)
+    }
+
+    pub(crate) fn is_unsteady(&self) -> bool {
+        RuleId::parse(&self.rule).is_some_and(RuleId::is_unsteady)
+    }
+}
+
+impl Cause {
+    /// Reads a verdict's `reason`.
+    #[must_use]
+    pub fn of(reason: Option<&str>) -> Option<Self> {
+        Self::parse(reason?)
+    }
+
+    pub(crate) fn is_refusal(self) -> bool {
+        matches!(self, Self::Reason(it) if it.class() == Class::Refused)
+    }
+}
+
+/// Returns whether a verdict's reason is that the target turns the monitor away.
+#[must_use]
+pub fn is_refusal(reason: Option<&str>) -> bool {
+    Cause::of(reason).is_some_and(Cause::is_refusal)
+}
+
+/// What a verdict is about.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Scope {
+    Protocol,
+    Login,
+    Tool(String),
+    Edges(Vec<String>),
+    Instances(Vec<String>),
+    /// Failure domains or server versions, which are only shown.
+    Listed(String),
+}
+
+impl Scope {
+    pub(crate) fn label(&self) -> String {
+        match self {
+            Self::Protocol => "protocol".to_owned(),
+            Self::Login => login::SCOPE.to_owned(),
+            Self::Tool(name) => format!("tool {name}"),
+            Self::Edges(names) => format!("edge:{}", names.join(" + edge:")),
+            Self::Instances(names) => format!("instance:{}", names.join(" + instance:")),
+            Self::Listed(text) => text.clone(),
+        }
+    }
+
+    pub(crate) fn parse(label: &str) -> Self {
+        let split = |names: &str, by| names.split(by).map(str::to_owned).collect();
+        match (label, Self::tool(label), label.split_once(':')) {
+            ("protocol", ..) => Self::Protocol,
+            (login::SCOPE, ..) => Self::Login,
+            (_, Some(name), _) => Self::Tool(name.to_owned()),
+            (.., Some(("edge", names))) => Self::Edges(split(names, " + edge:")),
+            (.., Some(("instance", names))) => Self::Instances(split(names, " + instance:")),
+            _ => Self::Listed(label.to_owned()),
+        }
+    }
+
+    /// Returns the name in the label of a tool.
+    pub(crate) fn tool(label: &str) -> Option<&str> {
+        label.strip_prefix("tool ")
+    }
+}

@@ -1,0 +1,18 @@
+//! The parts of an evaluation. Each owns its state, uses only those before it, and cannot see the
+//! evaluator. `tests/repo/layers.rs` enforces that.
+//!
+//! 1. [`evidence`]: what the agents have reported.
+//! 2. [`witnesses`]: whose reports count, and how many a verdict needs.
+//! 3. [`view`]: both of these and the current verdict, read-only, for all later stages.
+//! 4. [`rules`]: which verdict the evidence supports.
+//! 5. [`transitions`]: whether that is a change, and whether it pages.
+//! 6. [`confirmations`]: whom to ask for more evidence, within a budget.
+//! 7. [`reports`]: what the mesh is told, and the state of each region.
+
+pub(crate) mod confirmations;
+pub(crate) mod evidence;
+pub(crate) mod reports;
+pub(crate) mod rules;
+pub(crate) mod transitions;
+pub(crate) mod view;
+pub(crate) mod witnesses;

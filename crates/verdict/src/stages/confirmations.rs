@@ -1,0 +1,232 @@
+//! Plans confirmation probes, and requests them within the budget, the pace and the target's limits.
+
+mod backoff;
+mod budget;
+pub(crate) mod investigation;
+pub(crate) mod pace;
+mod sampling;
+
+use std::collections::BTreeMap;
+
+use model::Step;
+use model::verdict::Verdict;
+
+use super::evidence::Ballots;
+use super::view::View;
+use crate::types::Queue;
+use crate::witness::Set;
+use crate::{Ask, Ms};
+use backoff::Backoff;
+use budget::{BUDGET_WINDOW, Budget, allowance, is_urgent};
+use investigation::Investigation;
+use pace::Pace;
+
+/// Delay before a failing agent probes again, and the minimum time between an agent's last probe
+/// and a confirmation.
+const RETRY_DELAY: Ms = 3000;
+/// Added to the policy's span so that a retry starts just after the span has elapsed.
+const SPAN_MARGIN: Ms = 20;
+/// Time allowed for a confirmation's result to arrive after its expected time.
+const RESULT_GRACE: Ms = 5000;
+
+/// What one agent has been asked.
+#[derive(Debug, Clone, Default, PartialEq)]
+struct Asked {
+    /// When this agent's failures recently started confirmation rounds.
+    rounds: Vec<Ms>,
+    /// Deadline for the result of the oldest request that is still open.
+    until: Option<Ms>,
+    /// Time of the last request.
+    at: Option<Ms>,
+    /// Requests since the agent's last result.
+    unanswered: u8,
+    /// Whether the agent was asked again because it had not answered by an earlier deadline.
+    has_missed_deadline: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Confirmations {
+    pub(crate) investigation: Option<Investigation>,
+    /// Planned confirmations as (due time, agent index).
+    due: Vec<(Ms, usize)>,
+    /// By agent index. Old entries are removed while the target is healthy.
+    asked: BTreeMap<usize, Asked>,
+    pub(crate) budget: Budget,
+    pub(crate) pace: Pace,
+    pub(crate) backoff: Backoff,
+    pub(crate) queue: Queue<Ask>,
+}
+
+impl Confirmations {
+    /// Returns the agents that have reported nothing since a confirmation's result was due.
+    pub(crate) fn overdue(&self, now: Ms) -> Set {
+        let is_overdue =
+            |it: &Asked| it.has_missed_deadline || it.until.is_some_and(|at| at <= now);
+        let overdue = self.asked.iter().filter(|(_, it)| is_overdue(it));
+        overdue.fold(0, |set, (index, _)| set | 1 << index)
+    }
+
+    pub(crate) fn next_due(&self) -> Option<Ms> {
+        self.due.iter().map(|it| it.0).min()
+    }
+
+    pub(crate) fn handle_result(&mut self, index: usize) {
+        if let Some(it) = self.asked.get_mut(&index) {
+            (it.until, it.has_missed_deadline, it.unanswered) = (None, false, 0);
+        }
+    }
+
+    /// Replaces the plan with one probe by each of `agents` agents.
+    pub(crate) fn ask_all(&mut self, agents: usize, when: Ms) {
+        self.due = (0..agents).map(|index| (when, index)).collect();
+    }
+
+    /// Adapts to a new panel. `before` holds each agent's previous index.
+    pub(crate) fn reindex(&mut self, before: &[Option<usize>], ask_new_at: Option<Ms>) {
+        let new = |old| before.iter().position(|it| *it == Some(old));
+        let asked = std::mem::take(&mut self.asked).into_iter();
+        self.asked = asked.filter_map(|it| Some((new(it.0)?, it.1))).collect();
+        let due = self.due.iter().filter_map(|it| Some((it.0, new(it.1)?)));
+        let added = (0..before.len()).filter(|index| before[*index].is_none());
+        let added = added.filter_map(|index| Some((ask_new_at?, index)));
+        self.due = due.chain(added).collect();
+    }
+
+    /// Starts afresh after an edit, which does not refill the budget.
+    pub(crate) fn reset(&mut self) {
+        let old = std::mem::take(self);
+        (self.budget, self.queue) = (old.budget, old.queue);
+    }
+
+    /// Frees the history of each agent that has had nothing to confirm for a while.
+    pub(crate) fn release_history(&mut self, ballots: &mut Ballots, now: Ms) {
+        let is_old = |at: &Ms| now > at + BUDGET_WINDOW;
+        let is_over = |it: &Asked| it.until.is_none() && it.rounds.iter().all(is_old);
+        for (index, ballot) in ballots.iter_mut().enumerate() {
+            if self.asked.get(&index).is_none_or(is_over) && ballot.release(BUDGET_WINDOW, now) {
+                self.asked.remove(&index);
+            }
+        }
+        if self.asked.is_empty() {
+            self.asked.clear(); // frees the last node
+            self.due.shrink_to_fit();
+        }
+    }
+
+    /// Returns when an agent last probed or was asked to.
+    fn probed_at(&self, view: &View, index: usize) -> Option<Ms> {
+        let asked_at = self.asked.get(&index).and_then(|it| it.at);
+        view.ballots.began(index).max(asked_at)
+    }
+
+    fn paced_at(&self, view: &View) -> Ms {
+        let is_waiting = self.asked.values().any(|it| it.until > Some(view.now));
+        let mut view = *view; // it may predate this round's requests
+        (view.onset, view.last_request) = (self.onset(), self.budget.last_request());
+        self.pace.allows_at(&view, is_waiting)
+    }
+
+    fn ask_later(&mut self, index: usize, when: Ms) {
+        let is_soon = |(then, planned): &(Ms, usize)| *planned == index && *then <= when;
+        if !self.due.iter().any(is_soon) {
+            self.due.push((when, index));
+        }
+    }
+
+    /// Requests the confirmations that are due, within the budget and unless the target asked for a
+    /// pause.
+    pub(crate) fn ask_due(&mut self, view: &View) {
+        let due: Vec<_> = self.due.extract_if(.., |it| it.0 <= view.now).collect();
+        for (_, index) in due {
+            self.ask(view, index);
+        }
+    }
+
+    fn ask(&mut self, view: &View, index: usize) {
+        let now = view.now;
+        // Alternative rules ignore confirmations. The end of maintenance asks every agent.
+        if view.policy.rule.is_some() || view.in_maintenance {
+            return;
+        }
+        let agent = &view.panel.witnesses()[index].agent;
+        let is_asked = self.asked.get(&index).and_then(|it| it.until) > Some(now);
+        // Keep an agent's probes at least `RETRY_DELAY` apart.
+        let began = self.probed_at(view, index);
+        let earliest = began.map_or(0, |began| began.saturating_add(RETRY_DELAY));
+        let earliest = earliest.max(self.paced_at(view));
+        if earliest > now && !is_asked {
+            self.ask_later(index, earliest);
+            return;
+        }
+        if is_asked || view.mesh.fault(agent).is_some() || now < self.backoff.paused_until {
+            return;
+        }
+        let is_affordable = self.budget.available_at(allowance(view), is_urgent(view)) <= now;
+        if let Some(with_calls) = needs_calls(view).filter(|_| is_affordable) {
+            self.request(view, index, with_calls);
+        }
+    }
+
+    /// Requests a confirmation and charges it to the budget.
+    pub(crate) fn request(&mut self, view: &View, index: usize, with_calls: bool) {
+        let now = view.now;
+        self.budget.spend(allowance(view), now);
+        self.pace.spend(view);
+        // A probe without calls would report a recovery although a tool still fails.
+        let awaits_success = view.unrecovered.is_some()
+            || matches!(
+                view.current.verdict,
+                Verdict::Unknown | Verdict::Maintenance
+            );
+        let can_call = view.policy.calls.iter().any(|call| call.is_repeatable);
+        let with_calls = with_calls || (can_call && awaits_success);
+        let expected = view.expected_time(1 << index);
+        let is_overdue = self.overdue(now) >> index & 1 == 1;
+        let asked = self.asked.entry(index).or_default();
+        let open = asked.until.filter(|until| *until > now);
+        asked.until = open.or(Some(now + expected + RESULT_GRACE));
+        (asked.at, asked.has_missed_deadline) = (Some(now), is_overdue);
+        asked.unanswered = asked.unanswered.saturating_add(1);
+        self.queue.push(Ask {
+            agent: view.panel.witnesses()[index].agent.clone(),
+            to_step: if with_calls {
+                Step::ToolsCall
+            } else {
+                Step::ToolsList
+            },
+            timeout: view.policy.timeout,
+            with_calls,
+        });
+    }
+}
+
+/// Returns whether a confirmation must call tools to reproduce the failure. Returns `None` if
+/// only non-repeatable calls failed, which only scheduled probes can confirm.
+fn needs_calls(view: &View) -> Option<bool> {
+    let mut is_protocol = false;
+    let (mut is_tool, mut is_repeatable) = (false, false);
+    for (index, ballot) in view.ballots.iter().enumerate() {
+        let pending = ballot.pending().map_or(&[][..], |it| &it.observations);
+        for (level, vote) in view.ballots.votes(index).iter().enumerate() {
+            let pending_error = pending.get(level).and_then(|it| (*it)?.error());
+            if pending_error.or(vote.observation.error()).is_none() && !vote.is_persistent() {
+                continue;
+            }
+            match view.policy.call(level) {
+                None => is_protocol = true,
+                Some(call) => {
+                    is_tool = true;
+                    is_repeatable |= call.is_repeatable;
+                }
+            }
+        }
+    }
+    if !is_protocol && !is_tool && view.current.is_explained() {
+        // No failure has been reported since the monitor changed, so check the level that the
+        // current verdict is about.
+        if let Some(call) = view.policy.call(view.current.evidence.level) {
+            return call.is_repeatable.then_some(true);
+        }
+    }
+    (is_protocol || !is_tool || is_repeatable).then_some(is_repeatable)
+}

@@ -1,0 +1,188 @@
+//! What the agents have reported: votes, samples, latencies, edges and server versions.
+
+mod ballot;
+mod classify;
+mod edge;
+mod latency;
+mod rollout;
+mod samples;
+mod sequential;
+mod vote;
+
+use model::Reason;
+
+use crate::labels::Cause;
+use crate::witness::Set;
+use crate::{Attested, Ms, Policy, Seen};
+pub(crate) use ballot::{Ballot, Ballots, Observations, Pending};
+pub(crate) use classify::classify;
+pub(crate) use edge::Edges;
+pub(crate) use rollout::ServerVersions;
+pub(crate) use samples::{Sample, Samples};
+pub(crate) use sequential::Weight;
+pub(crate) use vote::{Checks, Observation, Vote};
+
+/// Samples are dropped when no probe has failed for this long.
+pub(crate) const FAILURE_MEMORY: Ms = 300_000;
+/// For a call that only scheduled probes make, they are kept for at least this many of those.
+const SLOTS_OF_MEMORY: Ms = 10;
+
+/// How long a failure waits for its self-test before the agent abstains.
+pub(crate) const SELF_TEST_TIMEOUT: Ms = 3000;
+/// Maximum number of self-tests stored per agent while their failures have not arrived.
+const MAX_EARLY_SELF_TESTS: usize = 4;
+
+/// Everything that is remembered of a monitor's probe results.
+#[derive(Debug, Default)]
+pub(crate) struct Results {
+    pub(crate) ballots: Ballots,
+    pub(crate) samples: Samples,
+    pub(crate) edges: Edges,
+    pub(crate) server_versions: ServerVersions,
+    /// How long the latest probe that timed out took.
+    pub(crate) hang_time: Ms,
+}
+
+impl Results {
+    /// Adds an observation to the samples. Call this before it becomes a vote.
+    pub(crate) fn record_sample(
+        &mut self,
+        index: usize,
+        level: usize,
+        observation: Observation,
+        began: Ms,
+        status: u16,
+    ) {
+        if self.samples.is_empty() && !observation.is_fail() {
+            return;
+        }
+        let vote = &self.ballots.votes(index)[level];
+        let was_failing = vote.observation.is_fail() && vote.is_persistent();
+        let sample = Sample {
+            began,
+            agent: u8::try_from(index).unwrap_or(0),
+            observation,
+            status,
+            is_new_failure: observation.is_fail() && !was_failing,
+        };
+        self.samples.record(level, sample, self.ballots.len());
+    }
+
+    /// Runs the sequential tests, and forgets old failures. Those that recur last `steady_memory`.
+    pub(crate) fn weigh(
+        &mut self,
+        policy: &Policy,
+        [voters, excused]: [Set; 2],
+        steady_memory: Ms,
+        is_outage: bool,
+        now: Ms,
+    ) {
+        let is_over = |level, weight: &Weight, failed_at| {
+            let can_confirm = policy.can_confirm(level);
+            let slots = if can_confirm { 1 } else { SLOTS_OF_MEMORY };
+            let memory = FAILURE_MEMORY.max(slots * policy.ttl());
+            let memory = memory.max(if weight.recurs { steady_memory } else { 0 });
+            (weight.is_settled() && !is_outage) || now.saturating_sub(failed_at) > memory
+        };
+        self.samples.weigh(voters, excused, is_over);
+    }
+
+    /// Holds a failure or refusal until its self-test arrives.
+    pub(crate) fn hold(&mut self, index: usize, observations: Observations, seen: &Seen, now: Ms) {
+        let ballot = &mut self.ballots[index];
+        ballot.is_failing = observations.iter().flatten().any(|it| it.is_fail());
+        let unsettled = ballot.unsettled_or_default();
+        unsettled.began = Some(seen.began);
+        let is_unavailable = seen.outcome.reason() == Some(Reason::Upstream5xx);
+        let downtime = seen.retry_after.filter(|_| is_unavailable);
+        unsettled.unavailable_until = downtime.map(|downtime| now.saturating_add(downtime));
+        unsettled.pending = Some(Pending {
+            seq: seen.seq,
+            observations,
+            time: (seen.began, now),
+            is_confirmation_handled: false,
+            retry_after: seen.retry_after,
+            until: now + SELF_TEST_TIMEOUT,
+        });
+    }
+
+    /// Records a self-test. Returns the failure that it turns into a vote, if any.
+    pub(crate) fn attest(
+        &mut self,
+        index: usize,
+        seq: u64,
+        test: Attested,
+        now: Ms,
+    ) -> Option<Pending> {
+        let is_bad = matches!(test, Attested::Bad(_));
+        if is_bad {
+            // Failures that earlier self-tests have confirmed remain evidence.
+            let votes = self.ballots.votes(index).iter();
+            let confirmed = votes.filter_map(Vote::last_fail).max();
+            self.samples
+                .retain(|it| usize::from(it.agent) != index || Some(it.began) <= confirmed);
+        }
+        let unsettled = self.ballots[index].unsettled_or_default();
+        let pending = unsettled.pending.take_if(|it| it.seq == seq);
+        if pending.is_none() {
+            unsettled.early.push((seq, test, now));
+            if unsettled.early.len() > MAX_EARLY_SELF_TESTS {
+                unsettled.early.remove(0);
+            }
+        } else if is_bad {
+            self.ballots[index].is_abstaining = true;
+            let votes = self.ballots.votes_mut(index).iter_mut();
+            votes.for_each(Vote::clear_connected_failures);
+        }
+        pending.filter(|_| !is_bad)
+    }
+
+    /// Counts a slot that an agent skipped after a 503 as another failure, unless some agent has
+    /// succeeded since. Agents of release 0.1.0 pause for the whole `Retry-After` of a 503, so they
+    /// cannot confirm the outage by probing.
+    pub(crate) fn repeat_unavailable(&mut self, index: usize, began: Ms, ttl: Ms, now: Ms) {
+        let unsettled = self.ballots[index].unsettled_mut();
+        let until = unsettled.and_then(|it| it.unavailable_until);
+        if until.is_none_or(|until| began > until) {
+            return;
+        }
+        for level in 0..self.ballots.votes(index).len() {
+            let vote = &self.ballots.votes(index)[level];
+            let is_unavailable = matches!(vote.observation.error(), Some((_, Reason::Upstream5xx)));
+            let has_succeeded =
+                |other: usize| self.ballots.votes(other)[level].last_ok() > Some(vote.first_fail());
+            if is_unavailable && began > vote.began() && self.ballots.set_of(has_succeeded) == 0 {
+                self.record_sample(index, level, vote.observation, began, 503);
+                let vote = &mut self.ballots.votes_mut(index)[level];
+                vote.record(vote.observation, began, now, ttl, vote.is_fully_attested);
+            }
+        }
+    }
+
+    /// Adapts to a new panel. `before` holds each agent's previous index.
+    pub(crate) fn reindex(&mut self, before: &[Option<usize>], levels: usize) {
+        self.ballots.reindex(before, levels);
+        self.edges.reindex(before);
+        self.samples.retain(|sample| {
+            let index = (0..)
+                .zip(before)
+                .find(|it| *it.1 == Some(sample.agent.into()));
+            index.inspect(|it| sample.agent = it.0).is_some()
+        });
+    }
+
+    /// Discards what describes the monitor before an edit. An edit is not a recovery, so the evidence for
+    /// `cause` stays until results outweigh it.
+    pub(crate) fn reset(&mut self, levels: usize, cause: Option<Cause>) {
+        let mut ballots = Ballots::new(self.ballots.len(), levels);
+        if cause == Some(Cause::Latency) {
+            for (new, old) in ballots.iter_mut().zip(self.ballots.iter_mut()) {
+                new.latency = std::mem::take(&mut old.latency);
+            }
+        }
+        if cause != Some(Cause::MixedRollout) {
+            self.server_versions = ServerVersions::default();
+        }
+        (self.ballots, self.edges) = (ballots, Edges::default());
+    }
+}

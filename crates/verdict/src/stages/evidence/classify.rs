@@ -1,0 +1,80 @@
+//! Splits a probe result into observations of the protocol and of each configured tool.
+
+use model::{CheckId, Class, Outcome, Reason, Step};
+
+use super::ballot::Observations;
+use super::vote::{Checks, Observation};
+use crate::{Call, Policy, Seen};
+
+const PASSED: Observation = Observation::Ok(Checks::Passed);
+
+const fn failed(is_unnoticed: bool) -> Checks {
+    if is_unnoticed {
+        Checks::Unnoticed
+    } else {
+        Checks::Failed
+    }
+}
+
+/// Returns whether a violation leaves clients working as before. Such a check warns of a future
+/// problem, or compares the target with what its operators have approved.
+const fn is_unnoticed(check: CheckId) -> bool {
+    matches!(
+        check,
+        CheckId::ContractBaseline
+            | CheckId::AuthExpiry
+            | CheckId::AuthAddresses
+            | CheckId::AuthUniform
+            | CheckId::NetCertExpiry
+            | CheckId::HttpSize
+    )
+}
+
+/// Returns the result's observations by level, or `None` if it shows nothing about the target.
+pub(crate) fn classify(policy: &Policy, seen: &Seen) -> Option<Observations> {
+    let ran = |call: &Call| seen.confirms.is_none_or(|it| it && call.is_repeatable);
+    let success = |checks| {
+        let calls = policy.calls.iter().map(|it| ran(it).then_some(PASSED));
+        let protocol = std::iter::once(Some(Observation::Ok(checks)));
+        Some(protocol.chain(calls).collect())
+    };
+    let failure = match &seen.outcome {
+        Outcome::Ok => return success(Checks::Passed),
+        Outcome::Degraded { checks } => {
+            let is_unnoticed = !checks.is_empty() && checks.iter().copied().all(is_unnoticed);
+            return success(failed(is_unnoticed));
+        }
+        Outcome::Inconclusive { .. } => return None,
+        Outcome::Failed(failure) => failure,
+    };
+    let mut observations: Observations = vec![None; 1 + policy.calls.len()];
+    let (step, reason) = (failure.step, failure.reason);
+    let class = failure.class();
+    let observation = match class {
+        Class::Refused => Observation::Refused { step, reason },
+        Class::Ours => return None,
+        // The target did respond, so a contract violation only degrades it.
+        Class::Contract => return success(failed(reason == Reason::ContractDrift)),
+        Class::Network | Class::Http | Class::Protocol | Class::Tool => {
+            Observation::Fail { step, reason }
+        }
+    };
+    let tool = seen.tool.as_ref().filter(|_| step == Step::ToolsCall);
+    let calls = &policy.calls;
+    let call_index = tool.and_then(|tool| calls.iter().position(|call| call.tool == *tool));
+    let Some(call_index) = call_index else {
+        observations[0] = Some(observation);
+        return Some(observations);
+    };
+    // The earlier calls succeeded. So did the protocol, unless the connection itself
+    // failed, in which case the protocol vote is left unchanged.
+    let ran = |call: &Call| seen.confirms.is_none() || call.is_repeatable;
+    for (level, call) in calls.iter().enumerate().take(call_index) {
+        observations[1 + level] = ran(call).then_some(PASSED);
+    }
+    observations[1 + call_index] = Some(observation);
+    if matches!(class, Class::Tool | Class::Protocol | Class::Refused) {
+        observations[0] = Some(PASSED);
+    }
+    Some(observations)
+}

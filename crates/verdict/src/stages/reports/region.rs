@@ -1,0 +1,170 @@
+//! Summarises the votes by region. Region states are informational and do not affect the verdict.
+
+use std::collections::BTreeMap;
+
+use model::verdict::Fault;
+use model::{Reason, RegionState};
+
+use crate::stages::evidence::{Checks, Observation};
+use crate::stages::view::View;
+use crate::witness::{Set, is_same_name};
+use crate::{Ms, Panel};
+
+/// The state of the target as seen from one region.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RegionView {
+    /// Name of the region.
+    pub region: String,
+    /// State derived from the votes of the region's agents.
+    pub state: RegionState,
+    /// The failure reason or, if the state is unknown, `agent_fault`, `stale` or `no_agent`.
+    pub reason: Option<&'static str>,
+    /// When the region entered this state, if known.
+    pub since: Option<Ms>,
+}
+
+/// The last recorded state of one region.
+#[derive(Debug)]
+pub(crate) struct Region {
+    /// The region's agents. The region's name is read from the first of them.
+    members: Set,
+    /// The state and when it began. `None` before the first evaluation.
+    seen: Option<(RegionState, Ms)>,
+}
+
+const fn severity(observation: Observation) -> u8 {
+    match observation {
+        Observation::Nothing => 0,
+        Observation::Ok(Checks::Passed) => 1,
+        Observation::Ok(_) => 2,
+        Observation::Refused { .. } => 3,
+        Observation::Fail { .. } => 4,
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Regions(Vec<Region>);
+
+impl Regions {
+    /// Returns the state of each region in the panel.
+    pub(crate) fn views(&self, view: &View) -> Vec<RegionView> {
+        let faulty = view.faulty();
+        let views = self.0.iter().map(|region| {
+            let (state, reason) = region_state(view, region.members, faulty);
+            let is_unknown = state == RegionState::Unknown;
+            let why = is_unknown.then(|| unknown_reason(view, region.members));
+            let known = region.seen.filter(|(known, _)| *known == state);
+            RegionView {
+                region: region_name(view.panel, region.members).to_owned(),
+                state,
+                reason: why.or(reason),
+                since: known.map(|(_, time)| time),
+            }
+        });
+        views.collect()
+    }
+
+    /// Records the time at which each region's state changes.
+    pub(crate) fn update(&mut self, view: &View) {
+        let faulty = view.faulty();
+        for Region { members, seen } in &mut self.0 {
+            let (state, _) = region_state(view, *members, faulty);
+            if seen.is_none_or(|(known, _)| known != state) {
+                *seen = Some((state, view.now));
+            }
+        }
+    }
+
+    /// Rebuilds the regions after the panel changed from `before`. Regions that remain keep their
+    /// state.
+    pub(crate) fn regroup(&mut self, before: &Panel, panel: &Panel) {
+        let known = std::mem::take(&mut self.0);
+        let mut regions: BTreeMap<String, Set> = BTreeMap::new();
+        for (index, witness) in panel.members(panel.all()) {
+            *regions.entry(witness.region.to_lowercase()).or_default() |= 1 << index;
+        }
+        let region = |(name, members): (String, Set)| {
+            let is_old = |old: &&Region| is_same_name(region_name(before, old.members), &name);
+            let seen = known.iter().find(is_old).and_then(|old| old.seen);
+            Region { members, seen }
+        };
+        self.0 = regions.into_iter().map(region).collect();
+    }
+
+    /// Clears the recorded state of every region.
+    pub(crate) fn reset(&mut self) {
+        for region in &mut self.0 {
+            region.seen = None;
+        }
+    }
+}
+
+fn region_name(panel: &Panel, members: Set) -> &str {
+    let first = panel.members(members).next();
+    first.map_or("", |(_, witness)| &witness.region)
+}
+
+fn region_state(view: &View, members: Set, faulty: Set) -> (RegionState, Option<&'static str>) {
+    let ttl = view.policy.ttl();
+    let (mut oks, mut degraded, mut fails, mut refused) = (0, 0, 0, 0);
+    let mut is_twice = true;
+    let mut reason: Option<Reason> = None;
+    for (index, _) in view.panel.members(members & !faulty) {
+        if view.ballots[index].is_abstaining {
+            continue;
+        }
+        // Use the agent's worst vote, because a server whose tool calls fail is not usable.
+        let levels = 0..view.ballots.votes(index).len();
+        let votes = levels.filter_map(|level| view.ballots.vote(index, level, ttl, view.now));
+        let Some(vote) = votes.max_by_key(|vote| severity(vote.observation)) else {
+            continue;
+        };
+        match vote.observation {
+            Observation::Nothing => {}
+            Observation::Ok(Checks::Passed) => oks += 1,
+            Observation::Ok(_) => degraded += 1,
+            Observation::Refused { reason: why, .. } => {
+                refused += 1;
+                reason.get_or_insert(why);
+            }
+            Observation::Fail { reason: why, .. } => {
+                fails += 1;
+                is_twice &= vote.fails() >= 2;
+                reason.get_or_insert(why);
+            }
+        }
+    }
+    let why = reason.map(Reason::as_str);
+    if fails + refused + oks + degraded == 0 {
+        (RegionState::Unknown, None)
+    } else if oks + degraded == 0 && fails == 0 {
+        (RegionState::Blocked, why)
+    } else if oks + degraded == 0 && is_twice {
+        (RegionState::Failing, why)
+    } else if fails + refused + degraded > 0 {
+        (RegionState::Degraded, why)
+    } else {
+        (RegionState::Ok, None)
+    }
+}
+
+fn unknown_reason(view: &View, members: Set) -> &'static str {
+    let mut is_faulty = false;
+    for (index, witness) in view.panel.members(members) {
+        let ballot = &view.ballots[index];
+        let fault = view.mesh.fault(&witness.agent);
+        is_faulty |= matches!(
+            fault,
+            Some(Fault::SelfTest | Fault::Lag | Fault::Quarantined)
+        );
+        is_faulty |= ballot.is_abstaining || ballot.pending().is_some();
+    }
+    let mut members = view.panel.members(members);
+    if is_faulty {
+        "agent_fault"
+    } else if members.any(|(index, _)| view.ballots[index].has_reported) {
+        "stale"
+    } else {
+        "no_agent"
+    }
+}

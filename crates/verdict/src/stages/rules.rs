@@ -1,0 +1,171 @@
+//! Proposes a verdict. The first rule in [`RULES`] that finds something decides.
+//!
+//! A rule is a function that reads the [`View`], the [`Tally`] and the [`Memory`], and can change none of
+//! them. To add one, write it in a module of this folder and list it. Give it a [`RuleId`], and a sentence
+//! in `transition/explanation.rs`. What it must remember between evaluations goes into [`Memory`].
+//!
+//! Mind what surrounds the list. `Evaluator::can_skip_evaluation` skips it for a plain success,
+//! `require_recovery` can override it, and `has_same_meaning` decides whether a new reason is a transition.
+
+pub(crate) mod alternative;
+mod block;
+mod degraded;
+pub(crate) mod flap;
+mod maintenance;
+pub(crate) mod outage;
+pub(crate) mod partial;
+mod rate_limit;
+pub(crate) mod recovery;
+pub(crate) mod share;
+mod unknown;
+pub(crate) mod weak;
+
+use model::internal::login;
+use model::verdict::Verdict;
+
+use super::view::{Tally, View, common_error};
+use crate::current::CurrentVerdict;
+use crate::labels::{Cause, RuleId, Scope};
+use crate::witness::Set;
+use crate::{Ms, Transition};
+use maintenance::Repair;
+
+use Entry::{Final, Try};
+
+type RuleFn = fn(&View, &Tally, &Memory) -> Option<Finding>;
+
+enum Entry {
+    Try(RuleFn),
+    /// While the condition holds, no later rule is tried. Without a finding, the verdict then stays.
+    Final(fn(&View, &Memory) -> bool, RuleFn),
+}
+
+const RULES: &[Entry] = &[
+    Final(|view, _| view.in_maintenance, maintenance::find),
+    Final(|view, _| view.policy.rule.is_some(), alternative::find),
+    Try(unknown::mesh_anomaly),
+    Try(block::find),
+    Try(outage::find),
+    Try(unknown::too_few_to_tell),
+    Final(unknown::lacks_witnesses, unknown::too_few_witnesses),
+    Try(rate_limit::fully_limited),
+    Try(partial::random_failures),
+    Try(partial::lasting_failures),
+    Try(rate_limit::limited),
+    Try(rate_limit::still_limited),
+    Try(flap::as_fault),
+    Try(degraded::slow),
+    Try(degraded::noticeable_checks),
+    Try(degraded::mixed_rollout),
+    Try(degraded::unnoticed_checks),
+    Final(flap::is_flapping, flap::between_flaps),
+    Try(recovery::up),
+];
+
+/// Returns the verdict that the rules propose, or `None` to keep the current one.
+pub(crate) fn propose(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+    let decision = RULES.iter().find_map(|entry| match entry {
+        Try(rule) => rule(view, tally, memory).map(Some),
+        Final(applies, rule) => applies(view, memory).then(|| rule(view, tally, memory)),
+    });
+    recovery::require_recovery(view, decision.flatten()?, tally, memory)
+}
+
+/// What the rules remember between evaluations.
+#[derive(Debug, Default)]
+pub(crate) struct Memory {
+    pub(crate) outage: outage::Progress,
+    pub(crate) block: block::TotalBlock,
+    pub(crate) flaps: flap::Flaps,
+    pub(crate) repair: Repair,
+    pub(crate) alternative_rule: Option<Box<alternative::AlternativeRule>>,
+    /// When a quorum was last rate-limited.
+    limited_at: Ms,
+    /// Since when the mesh has counted the target as failing.
+    pub(crate) fails_since: Option<Ms>,
+    /// The start of a replay that omitted earlier results.
+    pub(crate) history_since: Option<Ms>,
+}
+
+impl Memory {
+    pub(crate) fn before_rules(&mut self, view: &View, tally: &Tally) {
+        let began = view.onset.map_or(view.now, |it| it.wave);
+        self.fails_since =
+            unknown::is_failing(view, tally).then(|| self.fails_since.unwrap_or(began));
+        if rate_limit::limited(view, tally, self).is_some() {
+            self.limited_at = view.now;
+        }
+    }
+
+    pub(crate) fn after_verdict(&mut self, view: &View, tally: &Tally) {
+        self.outage.update_masked(view, tally);
+        self.flaps.track(view, tally);
+    }
+
+    pub(crate) fn handle_transition(&mut self, before: &CurrentVerdict, change: &Transition) {
+        if !before.is_global() {
+            self.outage.global_since = change.at;
+        }
+        self.repair = self.repair.after(change);
+    }
+
+    /// Applies the stored transitions, newest first. The current verdict began at `since`.
+    pub(crate) fn restore(&mut self, past: &[Transition], since: Ms, now: Ms) {
+        self.repair = past.iter().rfold(Repair::NoFault, Repair::after);
+        (self.outage.confirmed_at, self.outage.global_since) = (now, since);
+        self.flaps.apply_transitions(past);
+        self.block.restore(past);
+    }
+}
+
+/// The verdict that a rule proposes.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Finding {
+    pub(crate) verdict: Verdict,
+    pub(crate) scope: Option<Scope>,
+    pub(crate) reason: Option<Cause>,
+    pub(crate) rule: RuleId,
+    /// The level that the finding is about.
+    pub(crate) level: usize,
+    /// The agents that fail on that level.
+    pub(crate) failing: Set,
+    /// Typical time between failures, if the target is flapping.
+    pub(crate) period: Option<Ms>,
+}
+
+impl Finding {
+    pub(crate) const fn new(verdict: Verdict, rule: RuleId) -> Self {
+        Self {
+            verdict,
+            scope: None,
+            reason: None,
+            rule,
+            level: 0,
+            failing: 0,
+            period: None,
+        }
+    }
+
+    fn with_reason(mut self, reason: Cause) -> Self {
+        self.reason = Some(reason);
+        self
+    }
+
+    /// Adds the agents that fail on one level, with their scope and most common reason.
+    fn on(mut self, view: &View, level: usize, failing: Set) -> Self {
+        let cause = common_error(view, level, failing);
+        // While the agents disagree, the scope stays.
+        let error = |(index, _)| view.ballots.votes(index).get(level)?.observation.error();
+        let errors = view.panel.members(failing).filter_map(error);
+        let mut logins = errors.map(|(step, reason)| login::is_failure(step, reason));
+        let is_login = match view.current.scope() {
+            Some(Scope::Login) => logins.any(|it| it),
+            _ => cause.is_some() && logins.all(|it| it),
+        };
+        let scope = view.policy.scope(level);
+        self.scope = Some(if is_login { Scope::Login } else { scope });
+        self.reason = cause.map(|(_, reason)| Cause::Reason(reason));
+        (self.level, self.failing) = (level, failing);
+        self
+    }
+}

@@ -1,0 +1,136 @@
+//! Rules 2e and 4b: every probe is stopped by something that does not count as a failure.
+//! Whether users are locked out too depends on what worked before, which incidents decide.
+
+use model::verdict::Verdict;
+use model::{Class, Reason};
+
+use super::{Finding, Memory};
+use crate::labels::{Cause, RuleId};
+use crate::stages::view::{Tally, View};
+use crate::witness::Set;
+use crate::{Ms, Seen, Transition};
+
+/// The time and the number of probes for which a block must hold.
+const MIN_DURATION: Ms = 25_000;
+const MIN_PROBES: u8 = 3;
+/// A limit that lets some probes through also has runs. Each adds this many probes to the minimum,
+/// up to [`MAX_DOUBT`], and each other result takes one away.
+const DOUBT_PER_RUN: u8 = 8;
+const MAX_DOUBT: u8 = 20;
+
+/// The latest results, if they all met the same block.
+#[derive(Debug)]
+struct Run {
+    rule: RuleId,
+    since: Ms,
+    probes: u8,
+    agents: Set,
+    is_proven: bool,
+}
+
+impl Run {
+    fn new(rule: RuleId, since: Ms, is_proven: bool) -> Box<Self> {
+        Box::new(Self {
+            rule,
+            since,
+            probes: 0,
+            agents: 0,
+            is_proven,
+        })
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct TotalBlock {
+    run: Option<Box<Run>>,
+    doubt: u8,
+    /// Whether any agent has ever been allowed to connect.
+    was_allowed: bool,
+}
+
+impl TotalBlock {
+    /// Applies the stored transitions, which are newest first.
+    pub(crate) fn restore(&mut self, past: &[Transition]) {
+        let rules = [RuleId::BlockedAddress, RuleId::TotalLimit];
+        let rule = |it: &Transition| rules.into_iter().find(|rule| it.evidence.is_by(*rule));
+        let was_allowed = |it: &Transition| it.verdict != Verdict::Unknown || rule(it).is_some();
+        self.was_allowed |= past.iter().any(was_allowed);
+        self.run = past
+            .first()
+            .and_then(|it| Some(Run::new(rule(it)?, it.at, true)));
+    }
+
+    pub(crate) fn rule(&self) -> Option<RuleId> {
+        let run = self.run.as_ref()?;
+        run.is_proven.then_some(run.rule)
+    }
+
+    /// Returns whether the block may be stopping every client.
+    pub(crate) fn is_suspected(&self) -> bool {
+        self.rule().is_some() || self.run.is_some() && self.doubt == 0
+    }
+
+    pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, status: u16) {
+        let reason = seen.outcome.reason();
+        let is_bare = status == 429 && seen.retry_after.is_none() && seen.tool.is_none();
+        let voters = view.panel.all() & !view.faulty();
+        let class = reason
+            .filter(|it| *it != Reason::DnsBlockedAddr)
+            .map(Reason::class);
+        // The fault of an agent that never met the block does not show that clients get through.
+        let is_outsider = self.run.as_ref().is_some_and(|it| {
+            it.rule == RuleId::TotalLimit && it.agents != 0 && it.agents >> index & 1 == 0
+        });
+        // A slow probe from before the run says nothing about the block.
+        let is_late = self.run.as_ref().is_some_and(|it| seen.began < it.since);
+        if voters >> index & 1 == 0
+            || is_late && reason.is_none()
+            || class == Some(Class::Ours)
+            || class == Some(Class::Network) && is_outsider
+        {
+            return;
+        }
+        let rule = if reason == Some(Reason::DnsBlockedAddr) {
+            RuleId::BlockedAddress
+        } else if reason == Some(Reason::RateLimited) && is_bare {
+            RuleId::TotalLimit
+        } else {
+            self.was_allowed = true;
+            let run = self.run.take();
+            let is_broken = run.is_some_and(|it| it.rule == RuleId::TotalLimit && !it.is_proven);
+            // Only a success shows that the limit lets some probes through.
+            let is_leaky = is_broken && reason.is_none();
+            let doubt = self.doubt.saturating_sub(1) + DOUBT_PER_RUN * u8::from(is_leaky);
+            self.doubt = doubt.min(MAX_DOUBT);
+            return;
+        };
+        let unable =
+            view.set_of(|it| view.ballots[it].is_failing || view.ballots[it].is_abstaining);
+        let panel = view.panel;
+        self.run.take_if(|it| it.rule != rule);
+        let run = self
+            .run
+            .get_or_insert_with(|| Run::new(rule, seen.began, false));
+        (run.probes, run.agents) = (run.probes.saturating_add(1), run.agents | 1 << index);
+        let is_everyone = if rule == RuleId::BlockedAddress {
+            // Agents have different policies, so one that may connect is enough to disprove it.
+            self.was_allowed && voters & !run.agents == 0 && run.probes > 1
+        } else {
+            run.probes >= MIN_PROBES + self.doubt
+                && panel.independent(run.agents) >= panel.independent(voters & !unable).min(3)
+        };
+        run.is_proven |=
+            is_everyone && seen.began >= run.since + MIN_DURATION.max(view.policy.span);
+    }
+}
+
+pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+    let (rule, limited) = (memory.block.rule()?, tally.levels[0].limited);
+    if rule == RuleId::TotalLimit {
+        return (limited != 0)
+            .then(|| Finding::new(Verdict::RateLimited, rule).on(view, 0, limited));
+    }
+    let has_voters = view.panel.all() & !view.faulty() != 0;
+    let cause = Cause::Reason(Reason::DnsBlockedAddr);
+    has_voters.then(|| Finding::new(Verdict::Unknown, rule).with_reason(cause))
+}

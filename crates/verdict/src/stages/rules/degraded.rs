@@ -1,0 +1,38 @@
+//! Rules 5 and 5b: the target works, but not as it should.
+
+use model::verdict::Verdict;
+
+use super::{Finding, Memory};
+use crate::labels::{Cause, RuleId, Scope};
+use crate::stages::view::{Tally, View};
+use crate::witness::Set;
+
+pub(super) fn slow(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+    widespread(view, tally, tally.slow, RuleId::Degraded, Cause::Latency)
+}
+
+pub(super) fn noticeable_checks(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+    let agents = tally.levels[0].noticeable;
+    widespread(view, tally, agents, RuleId::Degraded, Cause::Checks)
+}
+
+pub(super) fn unnoticed_checks(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+    let agents = tally.levels[0].degraded;
+    widespread(view, tally, agents, RuleId::Unnoticed, Cause::Checks)
+}
+
+/// Returns a finding if `set` is a quorum and at least half of the voting agents.
+fn widespread(view: &View, tally: &Tally, set: Set, rule: RuleId, why: Cause) -> Option<Finding> {
+    let is_half = set.count_ones() * 2 >= tally.eligible.count_ones();
+    let applies = set != 0 && is_half && view.is_quorum(set, tally);
+    applies.then(|| Finding::new(Verdict::Degraded, rule).with_reason(why))
+}
+
+/// Several versions have been responding for longer than a rollout takes.
+pub(super) fn mixed_rollout(view: &View, _: &Tally, _: &Memory) -> Option<Finding> {
+    let versions = view.server_versions.stuck_versions(view.now)?;
+    let mut finding =
+        Finding::new(Verdict::Degraded, RuleId::Unnoticed).with_reason(Cause::MixedRollout);
+    finding.scope = Some(Scope::Listed(versions));
+    Some(finding)
+}

@@ -1,0 +1,93 @@
+//! Rules 3 and 4: the target fails some of the time, or for some of the agents.
+
+use model::verdict::Verdict;
+
+use super::flap::is_flapping;
+use super::share::{fails_at_random, may_be_chance, share_since};
+use super::{Finding, Memory};
+use crate::labels::{Cause, RuleId, Scope};
+use crate::stages::view::{Tally, View, common_error};
+use crate::witness::{Set, told};
+
+/// Flapping also looks like intermittent failures, and takes precedence unless they strike at random.
+pub(super) fn random_failures(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+    intermittent(view, tally)
+        .filter(|it| !is_flapping(view, memory) || fails_at_random(view, it.level))
+}
+
+/// A persistent fault takes precedence over flapping once it outlasts the flaps.
+pub(super) fn lasting_failures(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+    let found = (0..tally.levels.len()).find_map(|level| persistent(view, tally, level));
+    found.filter(|it| !is_flapping(view, memory) || memory.flaps.is_outlasted_by(view, it))
+}
+
+/// Rule 3: a quorum, and at least 40% of the voting agents, alternate between success and
+/// failure.
+pub(crate) fn intermittent(view: &View, tally: &Tally) -> Option<Finding> {
+    let found = tally.levels.iter().enumerate().find(|(_, level)| {
+        let intermittent = level.intermittent;
+        let is_widespread = intermittent.count_ones() * 5 >= tally.eligible.count_ones() * 2;
+        intermittent != 0 && is_widespread && view.is_quorum(intermittent, tally)
+    });
+    let (level_index, level) = found?;
+    let finding = Finding::new(Verdict::Degraded, RuleId::Intermittent);
+    let mut finding = finding.on(view, level_index, level.intermittent);
+    let reason =
+        share_since(view.samples, view.witnesses, level_index, 0).map(|share| share.reason);
+    finding.reason = Some(reason.map_or(Cause::Errors, Cause::Reason));
+    // `degraded` would claim a success, and make the next challenge look like a lockout.
+    let samples = || view.samples.level(level_index).of(Set::MAX);
+    if samples().any(|it| it.observation.is_challenge())
+        && !samples().any(|it| it.observation.is_ok())
+    {
+        (finding.verdict, finding.rule) = (Verdict::AuthWalled, RuleId::UnsteadyChallenge);
+    } else if let Some(instances) = view.edges.broken_instances() {
+        (finding.verdict, finding.scope) = (Verdict::Partial, Some(instances));
+    }
+    Some(finding)
+}
+
+/// Rule 4: some agents fail persistently while others reach the target.
+fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Finding> {
+    let level = &tally.levels[level_index];
+    let persistent = level.persistent;
+    let faults = view.panel.independent(persistent);
+    // Agents that are recovering keep a fault going, but do not start one.
+    let is_known = matches!(view.current.verdict, Verdict::Regional | Verdict::Partial);
+    if faults == 0 || !is_known && persistent & !level.ok == 0 {
+        return None;
+    }
+    let others = level.ok_confirmed & !persistent;
+    // A shared agent version or transit does not weaken a success.
+    let reach = view.panel.matched(others);
+    let all = view.panel.independent(view.panel.expected());
+    let has_enough_successes = reach >= 2.min(all.saturating_sub(1)).max(1);
+    let is_regional = has_enough_successes && (faults <= 2 || 2 * faults <= reach);
+    let is_partial = has_enough_successes || faults >= 2;
+    if !is_regional && !is_partial {
+        return None;
+    }
+    // If only the agents served by certain edges fail, and they do get a TCP
+    // connection, the fault is the target's.
+    let edge = view.edges.explanation(persistent, others, faults);
+    let edge = edge.filter(|_| has_enough_successes && is_above_tcp(view, level_index, persistent));
+    if edge.is_none() && may_be_chance(view, level_index, tally) {
+        return None;
+    }
+    let verdict = if is_regional && edge.is_none() {
+        Verdict::Regional
+    } else {
+        Verdict::Partial
+    };
+    let mut finding = Finding::new(verdict, RuleId::Persistent).on(view, level_index, persistent);
+    finding.scope = edge.or_else(|| told(&view.panel.explanations(persistent)).map(Scope::Listed));
+    Some(finding)
+}
+
+/// Returns whether the most common failure in `set` is something other than a DNS or TCP
+/// connection error.
+fn is_above_tcp(view: &View, level: usize, set: Set) -> bool {
+    use model::Reason::{DnsNxdomain, DnsTimeout, TcpRefused, TcpTimeout};
+    let cause = common_error(view, level, set);
+    cause.is_some_and(|it| !matches!(it.1, TcpTimeout | TcpRefused | DnsTimeout | DnsNxdomain))
+}

@@ -1,0 +1,53 @@
+//! Rule 4 for a target that rate-limits its agents.
+
+use model::verdict::Verdict;
+
+use super::{Finding, Memory};
+use crate::Ms;
+use crate::labels::RuleId;
+use crate::stages::evidence::Vote;
+use crate::stages::view::{Tally, View};
+use crate::types::MAX_PAUSE;
+
+/// The `rate_limited` verdict ends after this many intervals without a rate-limited quorum.
+const RATE_LIMIT_MEMORY_INTERVALS: Ms = 4;
+
+/// Earlier failures and successes say nothing about a target that now limits every probe.
+pub(super) fn fully_limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+    let is_shut_out = |index: usize| {
+        let since = view.ballots.votes(index)[0].limited_since();
+        since.is_some_and(|at| at + view.policy.interval < view.now)
+    };
+    limited(view, tally, memory).filter(|_| tally.eligible & !view.set_of(is_shut_out) == 0)
+}
+
+/// Rule 4: a quorum is rate-limited, and more agents are rate-limited than succeed.
+pub(super) fn limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+    let found = tally.levels.iter().enumerate().find(|(_, level)| {
+        let outnumber_successes = level.limited.count_ones() > level.ok.count_ones();
+        level.limited != 0 && outnumber_successes && view.is_quorum(level.limited, tally)
+    });
+    let (level_index, level) = found?;
+    let rule = memory.block.rule().unwrap_or(RuleId::Persistent);
+    Some(Finding::new(Verdict::RateLimited, rule).on(view, level_index, level.limited))
+}
+
+/// Keeps the `rate_limited` verdict while a limit lets occasional requests through. It ends
+/// once every agent has succeeded, or when no quorum has been rate-limited for a while.
+pub(super) fn still_limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+    let period = (RATE_LIMIT_MEMORY_INTERVALS * view.policy.interval).min(MAX_PAUSE);
+    let has_succeeded = |vote: &Vote| vote.observation.is_ok() && vote.began() > memory.limited_at;
+    let is_over = view.set_of(|index| view.ballots.votes(index).iter().all(has_succeeded));
+    let is_over = tally.eligible & !is_over == 0;
+    let is_reported = view.current.verdict == Verdict::RateLimited && !is_over;
+    if !is_reported || view.now.saturating_sub(memory.limited_at) > period {
+        return None;
+    }
+    let level = view.current.evidence.level.min(tally.levels.len() - 1);
+    let rule = memory.block.rule().unwrap_or(RuleId::Persistent);
+    let limited = tally.levels[level].limited;
+    let mut finding = Finding::new(Verdict::RateLimited, rule).on(view, level, limited);
+    finding.reason = view.current.cause();
+    finding.scope = view.current.scope();
+    Some(finding)
+}

@@ -1,0 +1,155 @@
+//! Rule 6, and what else it takes to leave a fault behind.
+
+use model::verdict::{Flag, Verdict};
+
+use super::flap::FLAP_WINDOW;
+use super::outage::failing_before_verdict;
+use super::rate_limit::limited;
+use super::share::unsteady_outage;
+use super::{Finding, Memory};
+use crate::Ms;
+use crate::current::{Unrecovered, implies_success};
+use crate::labels::{Cause, RuleId};
+use crate::stages::evidence::{Ballots, FAILURE_MEMORY, Samples, Vote, Weight};
+use crate::stages::view::{LevelTally, Tally, View};
+use crate::transition::Said;
+use crate::witness::Set;
+
+/// With this many failures among the results that ended an outage, the target still has a fault.
+const MIN_LATER_FAILURES: usize = 4;
+
+/// Rule 6: the target is up. Returns `None` if the evidence is not yet sufficient to leave the
+/// current verdict.
+pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+    let protocol = &tally.levels[0];
+    let (ok, needed) = if view.witnesses.is_single() {
+        (protocol.ok_since, 1)
+    } else {
+        (protocol.ok, 2)
+    };
+    let was = view.current.verdict;
+    let is_unopposed = tally.levels.iter().any(LevelTally::is_unopposed);
+    let is_unproven = is_unopposed || view.panel.independent(ok) < needed;
+    let needs_proof =
+        matches!(was, Verdict::Unknown | Verdict::Maintenance) || view.witnesses.is_single();
+    let was_refused = matches!(was, Verdict::AuthWalled | Verdict::RateLimited);
+    if needs_proof && is_unproven || was_refused && is_unopposed {
+        return None;
+    }
+    // Intermittent failures end only when too few witnesses for a verdict see them. Otherwise
+    // the verdict would keep changing back and forth.
+    let failed = view.samples.failed() & tally.eligible;
+    if view.current.evidence.is_by(RuleId::Intermittent) && view.panel.independent(failed) >= needed
+    {
+        return None;
+    }
+    // A regional or partial fault ends only when no agent fails any more.
+    let has_recovered = |level: &LevelTally| level.fail == 0 && level.persistent == 0;
+    let was_fault = matches!(was, Verdict::Regional | Verdict::Partial);
+    // Each affected agent must succeed. A refusal does not count, and an edit discards the votes.
+    let is_awaited = |said: &Said| {
+        view.panel.find(&said.agent).is_some_and(|index| {
+            let is_refused = (protocol.denied | protocol.limited) >> index & 1 == 1;
+            let is_healthy = view.witnesses.last_faulty() >> index & 1 == 0;
+            is_refused || is_healthy && !view.ballots[index].has_reported
+        })
+    };
+    let has_reports = !view.current.evidence.failing.iter().any(is_awaited);
+    if was_fault && !(has_reports && tally.levels.iter().all(has_recovered)) {
+        return None;
+    }
+    (!lacks_history(view, memory)).then(|| Finding::new(Verdict::Up, RuleId::Up))
+}
+
+/// Returns whether results that the replay omitted could still support the current verdict.
+fn lacks_history(view: &View, memory: &Memory) -> bool {
+    let current = &view.current;
+    let period = match current.verdict {
+        _ if current.flags.contains(&Flag::Flapping) => FLAP_WINDOW,
+        _ if current.evidence.is_by(RuleId::Intermittent) => FAILURE_MEMORY,
+        Verdict::Regional | Verdict::Partial | Verdict::Degraded | Verdict::RateLimited => 0,
+        Verdict::Up | Verdict::Unknown | Verdict::Maintenance => return false,
+        Verdict::Outage | Verdict::AuthWalled => return false,
+    };
+    let period = period.max(view.policy.ttl());
+    memory.history_since.map(|since| since + period) > Some(view.now)
+}
+
+/// Returns `finding`, unless it implies a success that no agent has had since the last outage.
+/// Returns `None` to keep the current verdict.
+pub(super) fn require_recovery(
+    view: &View,
+    finding: Finding,
+    tally: &Tally,
+    memory: &Memory,
+) -> Option<Finding> {
+    let outage = view.unrecovered;
+    let outage = outage.filter(|_| implies_success(finding.verdict));
+    if outage.is_none_or(|outage| has_succeeded(view, outage, tally, memory)) {
+        return Some(finding);
+    }
+    // The verdict `maintenance` must not outlast the maintenance.
+    let is_stale = view.current.verdict == Verdict::Maintenance;
+    let unknown = Finding::new(Verdict::Unknown, RuleId::TooFewVotes);
+    let limited = limited(view, tally, memory).filter(|_| view.policy.rule.is_none());
+    limited.or_else(|| is_stale.then(|| unknown.with_reason(Cause::NoEvidence)))
+}
+
+/// Returns whether some agent has succeeded since the outage began, and fails on no level.
+fn has_succeeded(view: &View, outage: Unrecovered, tally: &Tally, memory: &Memory) -> bool {
+    if let Some(rule) = &memory.alternative_rule {
+        let (_, ok) = rule.failing_and_ok();
+        return ok != 0;
+    }
+    // An edit may have removed the tool.
+    let level = outage.level.min(tally.levels.len() - 1);
+    let is_new = |index: usize| view.ballots.votes(index)[level].began() >= outage.since;
+    let failing = tally.levels.iter().fold(0, |all, level| all | level.fail);
+    tally.levels[level].ok & !failing & view.set_of(is_new) != 0
+}
+
+/// Returns whether `finding` ends an outage with steady challenges, which can be a recovery.
+pub(crate) fn is_challenged_again(view: &View, finding: &Finding) -> bool {
+    (view.current.verdict, finding.verdict) == (Verdict::Outage, Verdict::AuthWalled)
+        && finding.rule != RuleId::UnsteadyChallenge
+        && view.ballots.any_vote(|it| it.observation.is_challenge())
+}
+
+/// The failures that an ended verdict or mesh anomaly does not explain. The default is none.
+#[derive(Default)]
+pub(crate) struct Unexplained {
+    agents: Set,
+    levels: Vec<usize>,
+    since: Option<Ms>,
+}
+
+impl Unexplained {
+    /// A verdict explains neither the failures that predate it nor those of another tool.
+    pub(crate) fn by_verdict(view: &View, tally: &Tally, memory: &Memory) -> Self {
+        let ended = view.current.evidence.level;
+        // An outage can ease into a smaller share of failures, which is not a recovery.
+        let since = unsteady_outage(view, tally).and_then(Weight::eased_since);
+        let since = since.filter(|since| {
+            let samples = view.samples.level(ended).of(Set::MAX);
+            let later = samples.filter(|it| it.began >= *since && it.observation.is_fail());
+            later.count() >= MIN_LATER_FAILURES
+        });
+        let tools =
+            (1..tally.levels.len()).filter(|it| *it != ended && tally.levels[*it].fail != 0);
+        Self {
+            agents: failing_before_verdict(view, memory),
+            levels: tools.chain(since.map(|_| ended)).collect(),
+            since,
+        }
+    }
+
+    /// Discards all other failures, so that those which continue start a new streak.
+    pub(crate) fn keep_in(self, ballots: &mut Ballots, samples: &mut Samples) {
+        for index in (0..ballots.len()).filter(|index| self.agents >> index & 1 == 0) {
+            let votes = ballots.votes_mut(index).iter_mut();
+            votes.for_each(Vote::restart_streak);
+        }
+        samples.retain(|it| Some(it.began) >= self.since);
+        samples.retain_levels(|level| self.levels.contains(&level));
+    }
+}

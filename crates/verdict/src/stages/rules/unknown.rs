@@ -1,0 +1,78 @@
+//! Rules 2 to 2d: the agents cannot say whether the target works.
+
+use model::verdict::Verdict;
+
+use super::weak::has_waited_for_answers;
+use super::{Finding, Memory};
+use crate::labels::{Cause, RuleId};
+use crate::stages::view::{Tally, View};
+
+/// Independent witnesses that must fail before the mesh counts the target as failing. A single
+/// failure may be the agent's own.
+const MIN_FAILING_WITNESSES: u32 = 2;
+
+pub(super) fn lacks_witnesses(view: &View, _: &Memory) -> bool {
+    view.witnesses.too_few_since().is_some() && !view.witnesses.is_single()
+}
+
+/// Rule 2: too few witnesses have voted for longer than a vote lasts.
+pub(super) fn too_few_witnesses(view: &View, _: &Tally, _: &Memory) -> Option<Finding> {
+    let is_long = view.now > view.witnesses.too_few_since()? + view.policy.ttl();
+    let needed = if view.allows_weak_evidence() { 1 } else { 2 };
+    let reason = if view.panel.usual() < needed {
+        Cause::TooFewWitnesses
+    } else {
+        Cause::WitnessesSilent
+    };
+    is_long.then(|| Finding::new(Verdict::Unknown, RuleId::TooFewVotes).with_reason(reason))
+}
+
+/// Rules 2b and 2d: the target fails for every agent that answers, but they are fewer than the
+/// quorum. The last success of an agent that has stopped answering must not keep it `up`.
+pub(super) fn too_few_to_tell(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+    // A single witness is never a quorum, so it first gets the time that rule 1b needs.
+    if view.panel.usual() < 2 && !has_waited_for_answers(view) {
+        return None;
+    }
+    let answering = tally.eligible & !view.overdue;
+    let mut levels = tally.levels.iter().enumerate();
+    let (level_index, level) = levels.find(|(_, level)| {
+        // Known intermittent failures explain a run of them, until it is an outage.
+        level.twice & answering & !level.intermittent != 0
+            && level.ok_since == 0
+            && level.span >= view.policy.span
+            && view.panel.independent(answering) < view.quorum()
+    })?;
+    let rule = if view.allows_weak_evidence() {
+        RuleId::WeakOutagePending
+    } else {
+        RuleId::TooFewToTell
+    };
+    let mut finding = Finding::new(Verdict::Unknown, rule).with_reason(Cause::TooFewToTell);
+    (finding.level, finding.failing) = (level_index, level.fail & answering);
+    Some(finding)
+}
+
+/// Rule 2c: returns `unknown` if the target fails during a mesh anomaly, in which many targets and the
+/// agents' canaries fail at once. An existing `outage` or `auth_walled` verdict is kept.
+pub(super) fn mesh_anomaly(view: &View, _: &Tally, memory: &Memory) -> Option<Finding> {
+    let is_declared = matches!(view.current.verdict, Verdict::Outage | Verdict::AuthWalled);
+    let applies = view.mesh.anomaly().is_some() && memory.fails_since.is_some() && !is_declared;
+    applies.then(|| {
+        Finding::new(Verdict::Unknown, RuleId::MeshAnomaly).with_reason(Cause::MeshAnomaly)
+    })
+}
+
+/// Returns whether enough independent witnesses are failing, attested or not.
+pub(super) fn is_failing(view: &View, tally: &Tally) -> bool {
+    let ttl = view.policy.ttl();
+    let is_failing = |index: usize| {
+        let began = view.ballots.began(index).unwrap_or(0);
+        view.ballots[index].is_failing && view.now.saturating_sub(began) <= ttl
+    };
+    let failing = view.set_of(is_failing);
+    // Several agents that count as one witness can page, so an anomaly must cover them too.
+    let is_single = view.panel.usual() == 1 && view.allows_weak_evidence();
+    view.panel.independent(failing) >= MIN_FAILING_WITNESSES
+        || (is_single && failing.count_ones() > 1 && tally.levels[0].ok_since == 0)
+}

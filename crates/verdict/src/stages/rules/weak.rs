@@ -1,0 +1,149 @@
+//! Rule 1b: decides on weak evidence when a small fleet cannot supply a quorum.
+//!
+//! One witness cannot tell a failure of the target from a failure of its own network path. The
+//! rule therefore asks for more of what such a fleet can supply: every live agent must fail, for
+//! longer than a quorum has to, and while it is demonstrably connected.
+
+use model::verdict::{Fault, Verdict};
+
+use super::Finding;
+use super::share::{has_outage_evidence, hung_until, mostly_failing};
+use crate::Ms;
+use crate::labels::RuleId;
+use crate::stages::evidence::Vote;
+use crate::stages::view::{Tally, View};
+use crate::witness::Set;
+
+/// Minimum time for which each agent must fail. It filters out most bursts of packet loss.
+const WEAK_SPAN: Ms = 15_000;
+/// With more recent spells of failures than this, the path may be losing packets.
+const MAX_CLEAN_SPELLS: u32 = 2;
+/// Denials that each agent must have reported one after the other.
+const MIN_DENIALS: u32 = 3;
+/// Replaces [`WEAK_SPAN`] for such a path, and for a few failures that are far apart, as with long
+/// timeouts or with tool calls that confirmations may not repeat.
+const LONG_SPAN: Ms = 30_000;
+/// How long failures wait for an agent that is not silent yet but does not report. It covers a
+/// reconnection after a coordinator restart.
+const ANSWER_TIMEOUT: Ms = 40_000;
+/// How long a missing agent's success still shows that the failures are not the target's. It
+/// covers the agent's restart.
+const SUCCESS_MEMORY: Ms = 300_000;
+
+/// Returns whether the failures have had no contrary evidence for [`ANSWER_TIMEOUT`].
+pub(super) fn has_waited_for_answers(view: &View) -> bool {
+    let since = view.witnesses.unopposed_since;
+    since.is_some_and(|since| view.now.saturating_sub(since) >= ANSWER_TIMEOUT)
+}
+
+/// Returns whether only further probes of a single witness can establish an outage.
+pub(crate) fn awaits_weak_outage(view: &View) -> bool {
+    // A denial of access does not explain a failure that follows it.
+    let is_worse = view.current.verdict == Verdict::AuthWalled
+        && view.ballots.iter().any(|ballot| ballot.is_failing);
+    view.witnesses.unopposed_since.is_some()
+        && (!view.current.is_global() || is_worse)
+        && view.panel.independent(view.available() & !view.overdue) < 2
+}
+
+/// Returns whether two independent agents in `fail` have failed again after the coordinator
+/// received their first failure, or between successes. Agents without canaries have no other way
+/// to show that their networks work.
+pub(super) fn have_failed_while_connected(view: &View, level: usize, fail: Set) -> bool {
+    let has_failed_again = |vote: &Vote| vote.connected_failures().0 >= 2;
+    let connected = view.set_of(|index| view.ballots.votes(index).iter().any(has_failed_again));
+    view.panel
+        .independent(fail & (connected | mostly_failing(view, level)))
+        >= 2
+}
+
+/// Rule 1b: returns `outage` if the live agents are a single witness and all of them keep
+/// failing, or `auth_walled` if they are denied access.
+pub(super) fn weak_outage(view: &View, tally: &Tally) -> Option<Finding> {
+    view.witnesses.unopposed_since?;
+    let answering = tally.eligible & !view.overdue;
+    let live = if has_waited_for_answers(view) {
+        answering
+    } else {
+        view.available()
+    };
+    let is_single = view.panel.independent(live) == 1 && live == answering;
+    if !is_single
+        || !view
+            .witnesses
+            .represents_panel(live, view.ballots, view.mesh)
+    {
+        return None;
+    }
+    let mut levels = 0..tally.levels.len();
+    levels.find_map(|level| weak_finding(view, level, live, tally))
+}
+
+/// Applies the rule to one level.
+fn weak_finding(view: &View, level_index: usize, live: Set, tally: &Tally) -> Option<Finding> {
+    let (protocol, level) = (&tally.levels[0], &tally.levels[level_index]);
+    // A tool is also unusable for an agent that cannot reach the server.
+    let unreachable = if level_index > 0 { protocol.fail } else { 0 } & live;
+    let [fail, denied] = [level.fail, level.denied].map(|set| set & live & !unreachable);
+    let is_declared = view.current.verdict == Verdict::Outage;
+    let is_protocol_outage = is_declared && view.current.evidence.level == 0;
+    if fail | denied | unreachable != live || (is_protocol_outage && unreachable != 0) {
+        return None;
+    }
+    let (verdict, failing) = if denied == 0 && fail != 0 {
+        (Verdict::Outage, fail)
+    } else if denied.count_ones() > (live & !denied).count_ones() {
+        (Verdict::AuthWalled, denied)
+    } else {
+        return None;
+    };
+    let vote = |index: usize| &view.ballots.votes(index)[level_index];
+    let is_denial = verdict == Verdict::AuthWalled;
+    if !is_denial && !has_outage_evidence(view, level_index) {
+        return None;
+    }
+    let has_most_failed = !is_denial && have_most_probes_failed(view, level_index, live);
+    let mostly_failing = mostly_failing(view, level_index);
+    let has_lasted = view.set_of(|index| {
+        let (failures, lasted) = vote(index).connected_failures();
+        let is_long = lasted >= view.policy.span.max(WEAK_SPAN)
+            && (lasted >= LONG_SPAN || (is_denial && failures >= MIN_DENIALS));
+        is_long || (has_most_failed && (failures >= 2 || mostly_failing >> index & 1 == 1))
+    });
+    let began = view.panel.members(failing);
+    let began = began.map(|(index, _)| vote(index).first_fail()).max()?;
+    let is_attested = level.attested & failing != 0 || is_denial;
+    let mut missing = view.panel.members(view.panel.all() & !live);
+    let is_opposed = missing.any(|(index, witness)| {
+        let fault = view.mesh.fault(&witness.agent);
+        let has_reached = vote(index).last_ok().is_some_and(|time| {
+            time > began + view.policy.span && view.now.saturating_sub(time) < SUCCESS_MEMORY
+        });
+        // Agents without canaries may share the network problem that another agent reports.
+        (has_reached && fault != Some(Fault::Quarantined))
+            || (fault == Some(Fault::SelfTest) && !is_attested)
+    });
+    (failing & !has_lasted == 0 && !is_opposed)
+        .then(|| Finding::new(verdict, RuleId::WeakOutage).on(view, level_index, failing))
+}
+
+/// Returns whether an outage without a quorum is over: at least as many agents have succeeded
+/// since it was declared as still fail.
+pub(super) fn ends_weak_outage(view: &View, level: usize, failing: Set, ok: Set) -> bool {
+    let is_new = |index: usize| view.ballots.votes(index)[level].began() >= view.current.since;
+    (ok & view.set_of(is_new)).count_ones() >= failing.count_ones().max(1)
+}
+
+/// Returns whether most probes on a level have failed for long enough.
+fn have_most_probes_failed(view: &View, level: usize, agents: Set) -> bool {
+    let weight = &view.samples.level(level).affected;
+    // Packet loss comes in bursts, which are much longer than independent losses would be.
+    let span = if weight.spells > MAX_CLEAN_SPELLS {
+        LONG_SPAN
+    } else {
+        WEAK_SPAN
+    };
+    let since = weight.mostly_fails_since();
+    let until = weight.failed_at.max(hung_until(view, level, agents));
+    since.is_some_and(|since| until >= since + span.max(view.policy.span))
+}

@@ -1,0 +1,173 @@
+//! Decides whether a finding changes the current verdict, and builds the transition.
+
+pub(crate) mod grounds;
+pub(crate) mod late;
+mod paging;
+
+use model::verdict::Verdict;
+
+use super::rules::{Finding, Memory};
+use super::view::{Tally, View};
+use crate::current::{CurrentVerdict, is_partial};
+use crate::labels::{Cause, RuleId, Scope};
+use crate::types::Queue;
+use crate::{Ms, Transition, Witness};
+use grounds::{evidence, explain, flags};
+use paging::Paging;
+
+/// How long a regional or partial fault must affect fewer agents before its scope is updated.
+const SHRINK_DELAY: Ms = 30_000;
+
+/// Errors that alternate must not fill the history. After a burst of transitions that change only
+/// the error, one is allowed in each period. The status has the latest error meanwhile.
+const BURST: Ms = 5;
+const PERIOD: Ms = 300_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Transitions {
+    /// Since when a regional or partial fault has affected fewer agents than its reported scope.
+    pub(crate) shrinking_since: Option<Ms>,
+    /// Until when the allowance for transitions that change only the error is used up.
+    restated_until: Ms,
+    pub(crate) paging: Paging,
+    pub(crate) queue: Queue<Transition>,
+}
+
+impl Transitions {
+    /// Returns a transition if `finding` differs from the current verdict or a deferred page is due.
+    pub(crate) fn consider(
+        &mut self,
+        view: &View,
+        finding: &mut Finding,
+        tally: &Tally,
+        memory: &Memory,
+    ) -> Option<Transition> {
+        let now = view.now;
+        self.paging.observe(view, tally);
+        if self.is_shrinking(view, finding) {
+            finding.scope = view.current.scope();
+        }
+        // A partial fault can outlast its failing votes, and keeps its reason meanwhile.
+        if is_partial(finding.verdict) && is_partial(view.current.verdict) {
+            finding.reason = finding.reason.or_else(|| view.current.cause());
+        }
+        let is_same_verdict = finding.verdict == view.current.verdict
+            && finding.scope.as_ref().map(Scope::label) == view.current.scope
+            && (finding.rule == RuleId::Unnoticed)
+                == (view.current.evidence.is_by(RuleId::Unnoticed))
+            && has_same_meaning(view, finding, tally)
+            && !self.has_new_error(view, finding, tally);
+        let is_outage = finding.verdict == Verdict::Outage;
+        let may_page = is_outage && self.paging.may_page(view, finding, memory);
+        let is_page_due = self.paging.is_page_deferred && may_page;
+        if is_same_verdict && !is_page_due {
+            return None;
+        }
+        let (previous, flags) = (view.current.verdict, flags(view, finding, tally));
+        let page = self.paging.update(view, finding, may_page);
+        let since = if finding.verdict == previous {
+            view.current.since
+        } else {
+            self.restated_until = 0;
+            now
+        };
+        let mut change = Transition {
+            at: now,
+            since,
+            previous,
+            verdict: finding.verdict,
+            scope: finding.scope.as_ref().map(Scope::label),
+            reason: finding.reason.map(|it| it.label().to_owned()),
+            flags,
+            why: String::new(),
+            page,
+            evidence: evidence(view, finding, tally, memory),
+        };
+        change.why = explain(view, &change);
+        Some(change)
+    }
+
+    /// Returns whether the scope should be kept because the fault is only losing affected agents.
+    /// Agents recover one by one, which would otherwise cause a transition for each of them.
+    fn is_shrinking(&mut self, view: &View, finding: &Finding) -> bool {
+        let is_fault = matches!(finding.verdict, Verdict::Regional | Verdict::Partial);
+        let affected = &view.current.evidence.failing;
+        let was_affected =
+            |witness: &Witness| affected.iter().any(|entry| entry.agent == witness.agent);
+        let mut failing = view.panel.members(finding.failing);
+        let is_fewer = is_fault
+            && finding.verdict == view.current.verdict
+            && finding.scope.as_ref().map(Scope::label) != view.current.scope
+            && failing.all(|(_, witness)| was_affected(witness));
+        self.shrinking_since = is_fewer.then(|| self.shrinking_since.unwrap_or(view.now));
+        let since = self.shrinking_since;
+        since.is_some_and(|since| view.now.saturating_sub(since) < SHRINK_DELAY)
+    }
+
+    /// Returns whether an unchanged verdict needs a transition, because its error has stopped.
+    fn has_new_error(&mut self, view: &View, finding: &Finding, tally: &Tally) -> bool {
+        if !matches!(
+            finding.verdict,
+            Verdict::Outage | Verdict::Regional | Verdict::Partial
+        ) || self.restated_until > view.now + (BURST - 1) * PERIOD
+            || finding.reason.is_some_and(Cause::is_refusal)
+        {
+            return false;
+        }
+        let failing = &view.current.evidence.failing;
+        let announced = || failing.iter().filter_map(|it| it.reason);
+        let count = |reason| announced().filter(|it| *it == reason).count();
+        let old = announced().min_by_key(|it| (std::cmp::Reverse(count(*it)), *it));
+        let errors = |set| {
+            view.panel.members(set).filter_map(|(index, _)| {
+                let error = |level: usize| view.ballots.votes(index)[level].observation.error();
+                // As in the evidence, a failure to reach the server stands for that of a tool.
+                Some(error(0).or(error(finding.level))?.1)
+            })
+        };
+        // The last agents to recover may have had another error all along.
+        let is_news = |new| tally.levels[finding.level].ok == 0 || !announced().any(|it| it == new);
+        let is_new = old.is_some_and(|old| errors(tally.eligible).all(|it| it != old))
+            && errors(finding.failing).any(is_news);
+        if is_new {
+            self.restated_until = self.restated_until.max(view.now) + PERIOD;
+        }
+        is_new
+    }
+}
+
+/// Updates the details of a verdict that continues without a transition.
+pub(crate) fn refresh(current: &mut CurrentVerdict, finding: &Finding) {
+    let is_same = current.has_cause(finding.reason) || finding.reason == current.cause();
+    if finding.verdict != Verdict::AuthWalled && !is_same {
+        current.set_cause(finding.reason);
+    }
+    if current.is_weak_outage() {
+        // A quorum may have confirmed the outage since.
+        finding.rule.label().clone_into(&mut current.evidence.rule);
+    }
+}
+
+/// Returns `false` if the verdict's meaning changes: why it is `unknown` or a refusal, whether the
+/// target is healthy during maintenance or between flaps, whether some agents fail or are only
+/// refused, and in that case whether any other still succeeds.
+fn has_same_meaning(view: &View, finding: &Finding, tally: &Tally) -> bool {
+    let (new, old) = (finding.reason, view.current.cause());
+    let refuses = new.is_some_and(Cause::is_refusal);
+    if finding.verdict == Verdict::RateLimited {
+        return view.current.evidence.is_by(finding.rule);
+    } else if finding.verdict == Verdict::AuthWalled {
+        // While agents disagree, the most common reason would keep changing.
+        let reason = |(index, _)| view.ballots.votes(index)[finding.level].observation.error();
+        let mut reasons = view.panel.members(finding.failing).filter_map(reason);
+        let is_same = new == old || !refuses || reasons.any(|it| Some(Cause::Reason(it.1)) == old);
+        return is_same && finding.rule.is_unsteady() == view.current.evidence.is_unsteady();
+    } else if !is_partial(finding.verdict) {
+        return !matches!(finding.verdict, Verdict::Unknown | Verdict::Maintenance)
+            && ![new, old].contains(&Some(Cause::Flapping))
+            || new == old;
+    }
+    let is_reached = tally.levels[finding.level].ok & !finding.failing != 0;
+    refuses == old.is_some_and(Cause::is_refusal)
+        && (!refuses || is_reached == (view.current.evidence.independent_ok > 0))
+}

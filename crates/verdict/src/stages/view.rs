@@ -1,0 +1,100 @@
+//! What the later stages may read.
+
+mod tally;
+
+use model::verdict::Verdict;
+
+use super::evidence::{Ballots, Edges, Samples, ServerVersions, Vote};
+use super::witnesses::Witnesses;
+use crate::current::{CurrentVerdict, Unrecovered};
+use crate::witness::Set;
+use crate::{Mesh, Ms, Panel, Policy};
+pub(crate) use tally::{LevelTally, Tally, common_error, intermittent_agents, tally_without};
+
+/// The least time in which a healthy target is expected to respond. TCP repeats a lost connection
+/// request after 1 and 3 s.
+const MIN_EXPECTED: Ms = 4000;
+
+/// When the failures under investigation began.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Onset {
+    /// Start of the first failed probe. Earlier successes do not count as contrary evidence.
+    pub(crate) began: Ms,
+    /// Start of the latest wave of failures.
+    pub(crate) wave: Ms,
+}
+
+/// One monitor at one moment.
+#[derive(Clone, Copy)]
+pub(crate) struct View<'a> {
+    pub(crate) now: Ms,
+    pub(crate) mesh: &'a Mesh,
+    pub(crate) policy: &'a Policy,
+    pub(crate) current: &'a CurrentVerdict,
+    pub(crate) unrecovered: Option<Unrecovered>,
+    pub(crate) ballots: &'a Ballots,
+    pub(crate) samples: &'a Samples,
+    pub(crate) edges: &'a Edges,
+    pub(crate) server_versions: &'a ServerVersions,
+    pub(crate) hang_time: Ms,
+    pub(crate) witnesses: &'a Witnesses,
+    pub(crate) panel: &'a Panel,
+    pub(crate) onset: Option<Onset>,
+    /// The agents that have not answered a confirmation request in time.
+    pub(crate) overdue: Set,
+    /// When a confirmation was last requested.
+    pub(crate) last_request: Ms,
+    pub(crate) is_replaying: bool,
+    pub(crate) in_maintenance: bool,
+}
+
+impl View<'_> {
+    pub(crate) fn set_of(&self, predicate: impl Fn(usize) -> bool) -> Set {
+        self.ballots.set_of(predicate)
+    }
+
+    pub(crate) fn faulty(&self) -> Set {
+        self.witnesses.faulty(self.mesh)
+    }
+
+    pub(crate) fn available(&self) -> Set {
+        self.witnesses.available(self.ballots, self.mesh)
+    }
+
+    pub(crate) fn quorum(&self) -> u32 {
+        self.witnesses.quorum(self.policy)
+    }
+
+    pub(crate) fn allows_weak_evidence(&self) -> bool {
+        self.witnesses.allows_weak_evidence(self.policy)
+    }
+
+    /// Returns whether `set` is a quorum. If fewer witnesses than the quorum can vote, it is enough
+    /// for all of them to be in `set`.
+    pub(crate) fn is_quorum(&self, set: Set, tally: &Tally) -> bool {
+        let eligible = self.panel.independent(tally.eligible);
+        self.panel.independent(set) >= self.quorum().min(eligible)
+    }
+
+    /// Returns the agents whose failures the verdict blames on their own region or provider. They
+    /// do not count towards an outage.
+    pub(crate) fn excused(&self) -> Set {
+        if !matches!(self.current.verdict, Verdict::Regional | Verdict::Partial) {
+            return 0;
+        }
+        let votes = |index: usize| self.ballots.votes(index).iter();
+        let persistent = self.set_of(|index| votes(index).any(Vote::is_persistent));
+        let others = self.panel.all() & !self.witnesses.last_faulty() & !persistent;
+        let is_minority = others != 0 && self.panel.independent(persistent) < self.quorum();
+        if is_minority { persistent } else { 0 }
+    }
+
+    /// Returns the time in which a healthy target responds to these agents: four times their longest
+    /// last success. A probe that takes longer has not failed.
+    pub(crate) fn expected_time(&self, agents: Set) -> Ms {
+        let members = self.panel.members(agents);
+        let times = members.map(|(index, _)| self.ballots[index].took());
+        let times = times.map(|took| took.map_or(Ms::MAX, |took| took.saturating_mul(4)));
+        times.fold(MIN_EXPECTED, Ms::max).min(self.policy.timeout)
+    }
+}

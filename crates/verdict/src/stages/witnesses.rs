@@ -1,0 +1,165 @@
+//! Decides whose votes count, and how many witnesses an outage needs. Only live agents raise that number.
+
+use std::cell::Cell;
+
+use super::evidence::Ballots;
+use crate::witness::Set;
+use crate::{Mesh, Ms, Panel, Policy, Witness};
+
+/// An agent that has been silent for this long has *departed*.
+const DEPARTURE_TIMEOUT: Ms = 300_000;
+
+/// Panels with more independent witnesses than this always need a quorum. If most of their agents
+/// are missing, the mesh has a problem, and it may affect the remaining agents too.
+const MAX_SMALL_PANEL: u32 = 3;
+/// This many agents may always be missing. More may be missing only if they are at most half.
+const MAX_MISSING_AGENTS: u32 = 2;
+
+/// How many independent witnesses can vote.
+#[derive(Debug, Clone, Copy, Default)]
+enum Turnout {
+    #[default]
+    TwoOrMore,
+    /// Fewer than two since this time, which is too few for a verdict.
+    TooFew(Ms),
+    /// One, which decides on weak evidence. It has been alone since this time, if that is known.
+    Single(Option<Ms>),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Witnesses {
+    pub(crate) panel: Panel,
+    /// Whether the user has turned verdicts on weak evidence off.
+    pub(crate) is_strict: bool,
+    /// The agents that may not vote, with the [`Mesh::version`] for which that holds.
+    faulty: Cell<(Option<u64>, Set)>,
+    turnout: Turnout,
+    /// In a small fleet, since when some agent has failed or been denied on a level on which none succeeds.
+    pub(crate) unopposed_since: Option<Ms>,
+}
+
+impl Witnesses {
+    /// Sets the panel, and returns the previous one.
+    pub(crate) fn replace(&mut self, panel: Panel) -> Panel {
+        self.faulty.take();
+        std::mem::replace(&mut self.panel, panel)
+    }
+
+    /// Returns the agents that may not vote.
+    pub(crate) fn faulty(&self, mesh: &Mesh) -> Set {
+        let (cached_version, faulty) = self.faulty.get();
+        if cached_version == Some(mesh.version()) {
+            return faulty;
+        }
+        let is_faulty =
+            |(index, w): (usize, &Witness)| u64::from(mesh.fault(&w.agent).is_some()) << index;
+        let members = self.panel.members(self.panel.all());
+        let faulty = members.map(is_faulty).fold(0, |all, one| all | one);
+        self.faulty.set((Some(mesh.version()), faulty));
+        faulty
+    }
+
+    /// Returns the latest result of [`Self::faulty`], for callers that have no mesh.
+    pub(crate) fn last_faulty(&self) -> Set {
+        self.faulty.get().1
+    }
+
+    pub(crate) fn quorum(&self, policy: &Policy) -> u32 {
+        match (policy.rule, policy.quorum) {
+            (Some(rule), _) => {
+                u32::try_from(rule.least(self.panel.witnesses().len())).unwrap_or(u32::MAX)
+            }
+            (None, Some(quorum)) => quorum.max(2),
+            (None, None) => 2 + u32::from(self.panel.usual() > 3),
+        }
+    }
+
+    /// Returns whether the user has left the quorum to Parallax.
+    const fn has_default_quorum(&self, policy: &Policy) -> bool {
+        !self.is_strict && policy.quorum.is_none() && policy.rule.is_none()
+    }
+
+    /// Returns whether the policy and the size of the panel allow verdicts on weak evidence.
+    pub(crate) fn allows_weak_evidence(&self, policy: &Policy) -> bool {
+        let panel = &self.panel;
+        // A shared version or resolver can lower `usual`, but does not make a fleet small.
+        self.has_default_quorum(policy)
+            && panel.usual() <= MAX_SMALL_PANEL
+            && panel.matched(panel.expected()) <= MAX_SMALL_PANEL
+    }
+
+    /// Prepares the panel for the agents that may vote, and returns them. A strict monitor continues to
+    /// wait for those that have departed.
+    pub(crate) fn select(&mut self, policy: &Policy, mesh: &Mesh, now: Ms) -> Set {
+        let faulty = self.faulty(mesh);
+        let is_long_ago = |at| at + DEPARTURE_TIMEOUT <= now;
+        let members = self.panel.members(faulty);
+        let departed = members.filter(|(_, it)| mesh.heard_at(&it.agent).is_some_and(is_long_ago));
+        let departed = departed.fold(0, |set, (index, _)| set | 1 << index);
+        let is_replaced = self.has_default_quorum(policy) && departed != self.panel.all();
+        self.panel
+            .set_departed(if is_replaced { departed } else { 0 });
+        let voters = self.panel.all() & !faulty;
+        let min_remaining = policy.quorum.map_or(0, |it| it.saturating_sub(1));
+        self.panel.select_shared_domains(voters, min_remaining);
+        voters
+    }
+
+    /// Returns the agents that are healthy and whose last result, if any, was usable.
+    pub(crate) fn available(&self, ballots: &Ballots, mesh: &Mesh) -> Set {
+        !self.faulty(mesh) & ballots.set_of(|index| !ballots[index].is_abstaining)
+    }
+
+    /// Returns whether `live` is a large enough part of the panel to decide without the others.
+    /// Healthy agents that cannot probe this target do not count as missing.
+    pub(crate) fn represents_panel(&self, live: Set, ballots: &Ballots, mesh: &Mesh) -> bool {
+        let expected = (self.available(ballots, mesh) | self.faulty(mesh)) & self.panel.expected();
+        let missing = (expected & !live).count_ones();
+        live != 0 && missing <= MAX_MISSING_AGENTS.max(live.count_ones())
+    }
+
+    /// Records which agents have a vote.
+    pub(crate) fn count(&mut self, eligible: Set, now: Ms) {
+        self.turnout = match self.panel.independent(eligible) {
+            2.. => Turnout::TwoOrMore,
+            _ => Turnout::TooFew(self.too_few_since().unwrap_or(now)),
+        };
+    }
+
+    /// Lets a single witness decide, unless a second one is healthy and has merely not reported yet.
+    pub(crate) fn admit_single(
+        &mut self,
+        live: Set,
+        ballots: &Ballots,
+        ttl: Ms,
+        mesh: &Mesh,
+        now: Ms,
+    ) {
+        if let Turnout::TooFew(since) = self.turnout
+            && (self.panel.independent(self.available(ballots, mesh)) < 2 || now > since + ttl)
+            && self.represents_panel(live, ballots, mesh)
+        {
+            self.turnout = Turnout::Single(Some(since));
+        }
+    }
+
+    /// Gives missing witnesses their full time to report again.
+    pub(crate) const fn restart_wait(&mut self) {
+        self.turnout = match self.turnout {
+            Turnout::Single(_) => Turnout::Single(None),
+            Turnout::TwoOrMore | Turnout::TooFew(_) => Turnout::TwoOrMore,
+        };
+    }
+
+    pub(crate) const fn too_few_since(&self) -> Option<Ms> {
+        match self.turnout {
+            Turnout::TwoOrMore => None,
+            Turnout::TooFew(since) => Some(since),
+            Turnout::Single(since) => since,
+        }
+    }
+
+    pub(crate) const fn is_single(&self) -> bool {
+        matches!(self.turnout, Turnout::Single(_))
+    }
+}
