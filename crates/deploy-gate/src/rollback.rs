@@ -1,7 +1,7 @@
 //! The statistical tests that roll back. Each must hold without any one region or provider,
-//! or with weak evidence without any one agent.
+//! or with weak evidence without any one agent, region or provider that leaves another agent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,9 @@ struct LeaveOneOut {
     /// The agents that have reported. It is used only with weak evidence.
     #[serde(default)]
     without_agent: BTreeMap<String, EProcess>,
+    /// The region and provider of those agents.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    locations: BTreeSet<(String, String)>,
 }
 
 impl LeaveOneOut {
@@ -64,6 +67,13 @@ impl LeaveOneOut {
     fn weak_progress(&self, threshold: f64) -> f64 {
         let sets = self.without_agent.values();
         let sets = sets.filter(|_| self.without_agent.len() > 1);
+        // Agents that share a region or a provider also share its network trouble.
+        let regions = self.without_region.iter();
+        let regions = regions.filter(|(name, _)| self.locations.iter().any(|(it, _)| it != *name));
+        let providers = self.without_provider.iter();
+        let providers =
+            providers.filter(|(name, _)| self.locations.iter().any(|(_, it)| it != *name));
+        let sets = sets.chain(regions.chain(providers).map(|(_, process)| process));
         let progress = sets.map(|process| process.progress(threshold));
         progress.fold(self.all.progress(threshold), f64::min)
     }
@@ -102,6 +112,8 @@ impl RollbackTests {
             test.without_agent
                 .entry(agent.name.clone())
                 .or_insert(test.all);
+            test.locations
+                .insert((agent.region.clone(), agent.provider.clone()));
         }
     }
 
