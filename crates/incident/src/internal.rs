@@ -45,3 +45,12 @@ pub fn resolve_for(
 ) -> Result<(), ActionError> {
     engine.resolve_for(id, note, actor, Some(snooze), now)
 }
+
+/// The reason of a transition to `up`, and then of a member, if slower timing has become usual.
+pub const NEW_BASELINE: &str = "new_baseline";
+
+/// Marks the end of a monitor's path finding as no recovery. Call this after the observations of a
+/// transition with the reason [`NEW_BASELINE`].
+pub fn record_new_baseline(engine: &mut Engine, monitor: &str, why: &str, now: Ms) {
+    engine.record_new_baseline(monitor, why, now);
+}

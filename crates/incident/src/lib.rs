@@ -17,6 +17,7 @@ mod engine;
 pub mod internal;
 mod member;
 mod observation;
+mod paths;
 mod record;
 mod render;
 mod verdicts;

@@ -147,8 +147,7 @@ impl Member {
             ..Self::new(condition.severity, condition.since)
         });
         // An unknown verdict has no evidence that would describe the problem better.
-        let is_unknown = seen.verdict == Some(Verdict::Unknown)
-            && condition.severity < IncidentSeverity::Critical;
+        let is_unknown = seen.lacks_evidence() && condition.severity < IncidentSeverity::Critical;
         let onset = if active.is_none() || condition.severity > member.severity {
             member.begin(condition, seen.at);
             Onset::New
@@ -185,7 +184,7 @@ impl Member {
         self.is_flapping =
             improved.is_some_and(|(then, from)| from == condition.severity && is_recent(then, at));
         self.severity = condition.severity;
-        self.announced = Some([scope(&condition.details).to_owned()].into());
+        self.announced = Some([topic(&condition.details)].into());
         (self.since, self.relapse) = (condition.since, None);
         self.hold();
     }
@@ -204,13 +203,17 @@ impl Member {
             .improved
             .take_if(|(_, from)| *from == condition.severity);
         self.is_flapping |= improved.is_some_and(|(at, _)| at + MIN_FLAP <= seen.at);
-        // Narrowing to one part was an improvement too.
-        let narrowed_at = (known != WHOLE && current == WHOLE).then_some(self.observed_at);
+        // Narrowing to one part, or to a slow or lossy path, was an improvement too.
+        let is_wider = known != WHOLE && current == WHOLE
+            || self.details.is_path() && !condition.details.is_path();
+        let narrowed_at = is_wider.then_some(self.observed_at);
         let better_since = improved.map(|(at, _)| at).or(narrowed_at);
         let announced = self
             .announced
-            .get_or_insert_with(|| [known.to_owned()].into());
-        let is_unannounced = !announced.contains(WHOLE) && announced.insert(current.to_owned());
+            .get_or_insert_with(|| [topic(&self.details)].into());
+        let is_unannounced = !announced.contains(WHOLE)
+            && !announced.contains(current)
+            && announced.insert(topic(&condition.details));
         if better_since.is_some() || known != current {
             self.relapse = None;
         }
@@ -324,6 +327,12 @@ impl Member {
 
 fn scope(details: &Details) -> &str {
     details.scope.as_deref().unwrap_or(WHOLE)
+}
+
+/// Returns what an alert announces. A path finding does not cover a failure of the same scope.
+fn topic(details: &Details) -> String {
+    let prefix = if details.is_path() { "path " } else { "" };
+    format!("{prefix}{}", scope(details))
 }
 
 /// Returns whether a problem that improved at `then` and returns at `now` is flapping.

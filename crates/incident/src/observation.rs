@@ -7,6 +7,7 @@ use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 use crate::Ms;
+use crate::verdicts::AGENTS_BLOCKED;
 
 /// Something that can have one kind of problem.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -182,6 +183,12 @@ impl Observation {
         } else {
             None
         }
+    }
+
+    /// Returns whether the verdict is `unknown` and reports nothing about the server.
+    pub(crate) fn lacks_evidence(&self) -> bool {
+        let reason = self.condition().and_then(|it| it.details.reason.as_deref());
+        self.verdict == Some(Verdict::Unknown) && reason != Some(AGENTS_BLOCKED)
     }
 
     pub(crate) fn hosting(&self) -> &str {

@@ -102,10 +102,16 @@ fn leading<'a>(
     is_resolved: bool,
     evidence: Option<&IncidentEvidence>,
 ) -> Vec<Described<'a>> {
-    let weight = |(_, member, _): &Described<'_>| {
+    let weight = |(_, member, details): &Described<'_>| {
         let is_failing = !is_resolved && member.state == MemberState::Failing;
         if is_failing {
-            (2, Some(member.severity), rank(member.verdict))
+            // A path finding can last for hours, so any other problem leads.
+            let rank = if details.is_path() {
+                0
+            } else {
+                rank(member.verdict)
+            };
+            (2, Some(member.severity), rank)
         } else {
             // A member that has failed again in another incident has not recovered.
             let is_present = !member.has_left() && !member.is_superseded;

@@ -4,6 +4,7 @@ mod access;
 mod attention;
 mod grouping;
 mod lifecycle;
+mod paths;
 mod properties;
 mod teams;
 
@@ -116,10 +117,14 @@ impl World {
     /// Returns a transition. `monitor` is `NAME` or
     /// `NAME@HOSTING`. `state` is a verdict, followed by `!` if it pages, and then by its reason,
     /// or by its scope if it is regional or starts with `tool`. A final `+` marks a fault of the whole hosting provider.
+    /// `REASON in SCOPE` gives both.
     fn change(&self, monitor: &str, state: &str) -> VerdictChange {
         let (name, hosting) = monitor.split_once('@').unwrap_or((monitor, monitor));
         let (is_hosting_failing, state) = (state.ends_with('+'), state.trim_end_matches('+'));
         let (word, detail) = state.split_once(' ').unwrap_or((state, ""));
+        let (detail, scope) = detail
+            .split_once(" in ")
+            .map_or((detail, None), |(it, scope)| (it, Some(scope.to_owned())));
         let verdict: Verdict = word.trim_end_matches('!').parse().unwrap();
         let detail = Some(detail.to_owned()).filter(|detail| !detail.is_empty());
         let witness = IncidentWitness {
@@ -141,7 +146,8 @@ impl World {
             verdict,
             scope: detail
                 .clone()
-                .filter(|it| verdict == Verdict::Regional || it.starts_with("tool")),
+                .filter(|it| verdict == Verdict::Regional || it.starts_with("tool"))
+                .or(scope),
             reason: detail,
             page: word.ends_with('!'),
             is_hosting_failing,

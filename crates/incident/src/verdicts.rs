@@ -8,6 +8,7 @@ use model::internal::failure;
 use model::verdict::Verdict;
 
 use crate::internal::access::is_refusal;
+use crate::paths;
 use crate::{Condition, Details, Group, MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
 
 /// How long `degraded` must last to open an incident, unless probes fail.
@@ -20,6 +21,8 @@ const RATE_LIMIT_DELAY: Ms = MINUTE;
 const UNKNOWN_DELAY: Ms = 15 * MINUTE;
 /// What a refusal means for the monitor.
 const BLIND: &str = "so Parallax cannot see the server";
+/// The reason of `unknown` if the server blocks every agent that reports.
+pub(crate) const AGENTS_BLOCKED: &str = "agents_blocked";
 /// How the explanation of a verdict starts if a credential has stopped working.
 const USED_TO_WORK: &str = "The monitor's credential used to work";
 
@@ -116,6 +119,12 @@ impl VerdictChange {
                 Some(_) => ("has repeated short failures".into(), 0, same_hosting()),
                 None => return Signal::Clear,
             },
+            // The verdict already rests on several minutes of probes.
+            Verdict::Degraded if paths::is_path(reason, self.scope.as_deref()) => {
+                let scope = self.scope.as_deref().unwrap_or_default();
+                let group = Group::Key(format!("path {scope}"));
+                (paths::headline(reason, scope, &regions), 0, group)
+            }
             // The verdict already rests on a minute of failures.
             Verdict::Degraded if self.has_failing_probes() => {
                 ("fails some requests".into(), 0, same_hosting())
@@ -129,12 +138,20 @@ impl VerdictChange {
                 "paused" => return Signal::Paused,
                 "mesh_anomaly" => return Signal::Unknown,
                 "too_few_to_tell" => (format!("is probably down{from}"), 0, Group::Hosting),
+                AGENTS_BLOCKED => {
+                    let headline = format!("is blocking every agent that reports, {BLIND}");
+                    (headline, 0, same_hosting())
+                }
                 reason => {
                     let group = Group::Key(format!("unknown {reason}"));
                     ("has no verdict".into(), UNKNOWN_DELAY, group)
                 }
             },
         };
+        self.failing(headline, delay, group)
+    }
+
+    fn failing(&self, headline: String, delay: Ms, group: Group) -> Signal {
         Signal::Failing(Condition {
             // `page` withholds repeats. Incidents limit noise by keeping an alert open instead.
             severity: if self.page || self.verdict == Verdict::Outage {
@@ -155,7 +172,7 @@ impl VerdictChange {
                 summary: self.summary(),
                 reason: self.reason.clone(),
                 scope: self.scope.clone(),
-                regions,
+                regions: self.regions(),
             },
         })
     }
@@ -200,6 +217,9 @@ impl VerdictChange {
     /// Returns the most common error with the count of witnesses, or the verdict's own explanation
     /// where a count would mislead. Messages divide the text at `, seen by`.
     fn summary(&self) -> String {
+        if paths::is_path(self.reason.as_deref(), self.scope.as_deref()) {
+            return self.evidence.why.clone();
+        }
         if let Some(share) = self.share().filter(|_| self.verdict != Verdict::Partial) {
             return share.to_owned();
         }

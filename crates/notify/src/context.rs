@@ -24,6 +24,12 @@ pub(crate) struct Context {
     pub(crate) ack_link: Option<String>,
 }
 
+/// Returns whether an incident is about a path that is slow or loses packets for only some agents.
+pub(crate) fn is_about_path(incident: &Incident) -> bool {
+    let reason = incident.reason.as_deref();
+    matches!(reason, Some("latency" | "loss" | "new_baseline")) && incident.scope.is_some()
+}
+
 impl Context {
     pub(crate) fn of(detail: &IncidentDetail) -> Self {
         Self {
@@ -34,6 +40,9 @@ impl Context {
 
     /// Returns up to three distinct failures of the monitors in a channel's copy of the incident.
     pub(crate) fn confined_to(&self, seen: &Incident) -> Self {
+        if is_about_path(seen) {
+            return Self::default();
+        }
         let mut failures: Vec<_> = self.failures.iter().collect();
         // Monitors are sorted by name.
         failures.retain(|it| seen.monitors.binary_search(&it.monitor).is_ok());

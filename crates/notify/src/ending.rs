@@ -19,6 +19,13 @@ pub(crate) enum Ending {
     NotCritical,
     ChannelChanged,
     ChannelDeleted,
+    NewBaseline,
+}
+
+/// Returns whether a member's warning has ended only because its slower timing became usual.
+pub(crate) fn has_new_baseline(incident: &Incident) -> bool {
+    let mut members = incident.members.iter();
+    members.any(|it| it.reason.as_deref() == Some("new_baseline"))
 }
 
 /// Returns whether a member's problem continues.
@@ -52,7 +59,11 @@ impl Ending {
         let members = &incident.members;
         let has = |state| members.iter().any(|member| member.state == state);
         if !is_closed_without_recovery(incident) {
-            Self::Recovered
+            if has_new_baseline(incident) {
+                Self::NewBaseline
+            } else {
+                Self::Recovered
+            }
         } else if incident.resolved_by.is_some()
             && (members.is_empty() || members.iter().any(is_ongoing))
         {
@@ -63,6 +74,15 @@ impl Ending {
             Self::Paused
         } else {
             Self::Deleted
+        }
+    }
+
+    /// Returns the value that a thread stores. Earlier releases cannot read `new_baseline`.
+    pub(crate) fn stored(self) -> Self {
+        if self == Self::NewBaseline {
+            Self::Recovered
+        } else {
+            self
         }
     }
 
@@ -83,6 +103,7 @@ impl Ending {
     pub(crate) const fn text(self) -> &'static str {
         match self {
             Self::Recovered => "the problem has ended",
+            Self::NewBaseline => "the slower timing has become the usual one",
             Self::Paused => "the monitor was paused",
             Self::Deleted => "the monitor was deleted",
             Self::Moved => "the problem has moved to another incident",

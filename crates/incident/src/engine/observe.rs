@@ -1,6 +1,6 @@
 //! Applies observations to subjects and their incidents.
 
-use api_types::incidents::{MemberState, TimelineEvent};
+use api_types::incidents::{IncidentKind, MemberState, TimelineEvent};
 use model::verdict::Verdict;
 
 use super::{Engine, Track};
@@ -121,6 +121,21 @@ impl Engine {
         self.evaluate(id, "", now);
     }
 
+    /// Records that a monitor's path finding has ended without a recovery. A member that had a
+    /// worse problem keeps that description, because it did recover from that problem.
+    pub(crate) fn record_new_baseline(&mut self, monitor: &str, why: &str, now: Ms) {
+        let subject = Subject::new(IncidentKind::Availability, monitor);
+        let has_ended = |it: &Member| it.state == MemberState::Recovered && it.worst.1.is_path();
+        let Some((id, _)) = self.member(&subject).filter(|(_, it)| has_ended(it)) else {
+            return;
+        };
+        self.update_member(&subject, |member| {
+            member.worst.1.reason = Some(crate::internal::NEW_BASELINE.to_owned());
+            why.clone_into(&mut member.worst.1.summary);
+        });
+        self.edit(id, now, |_| {});
+    }
+
     /// Returns whether a transition is the one that was last applied, as it can be when the caller
     /// resynchronises.
     fn has_seen(&self, observation: &Observation) -> bool {
@@ -234,7 +249,7 @@ impl Engine {
             });
             if is_worst && seen.evidence.is_some() {
                 (header.evidence, header.later_evidence) = (seen.evidence.clone(), None);
-            } else if is_shown && seen.verdict != Some(Verdict::Unknown) {
+            } else if is_shown && !seen.lacks_evidence() {
                 header.later_evidence.clone_from(&seen.evidence);
             }
             // A deploy during a failure that merely continues is more likely its fix than its cause.

@@ -3,6 +3,7 @@
 use api_types::incidents::TimelineEvent;
 
 use super::{Engine, Track};
+use crate::internal::NEW_BASELINE;
 use crate::{
     DRILL_DURATION, Entry, FLAP_HOLD, FLAP_WINDOW, Header, MINUTE, Ms, SETTLE_DELAY, Subject,
 };
@@ -88,11 +89,12 @@ impl Engine {
             self.log(id, entry);
             self.announce(id, &member, false, now);
         }
-        self.evaluate(
-            id,
-            &format!("The problem has been absent for {absence}"),
-            now,
-        );
+        let resolution = if member.worst.1.reason.as_deref() == Some(NEW_BASELINE) {
+            "The slower timing has become the usual one".to_owned()
+        } else {
+            format!("The problem has been absent for {absence}")
+        };
+        self.evaluate(id, &resolution, now);
     }
 
     fn end(&mut self, id: u64, fired: Ms, now: Ms) {

@@ -12,8 +12,8 @@ use model::internal::{hosted, phrase_of_code};
 
 use super::problem::Problem;
 use super::{Message, Tone, clock, elapsed};
-use crate::context::Context;
-use crate::ending::{Ending, over_since};
+use crate::context::{Context, is_about_path};
+use crate::ending::{Ending, has_new_baseline, over_since};
 use crate::notification::Change;
 use crate::text::list;
 
@@ -44,7 +44,9 @@ pub(super) fn message(
         problem.recall(&mut message);
     }
     affected(&mut message, incident);
-    if is_current {
+    if is_current && is_about_path(incident) {
+        message.fact("Affected regions", &*list(&incident.regions, 8));
+    } else if is_current {
         message.fact("Failing from", &*list(&incident.regions, 8));
         let others = |state| other_regions(incident, state);
         message.fact("Still reachable from", &*list(&others(WitnessState::Ok), 8));
@@ -240,9 +242,19 @@ fn affected(message: &mut Message, incident: &Incident) {
         };
         return message.fact("Monitor", &*target);
     }
+    let ongoing = if is_about_path(incident) {
+        "Affected"
+    } else {
+        "Failing"
+    };
+    let over = if has_new_baseline(incident) {
+        "No longer reported"
+    } else {
+        "Recovered"
+    };
     for (label, state) in [
-        ("Failing", MemberState::Failing),
-        ("Recovered", MemberState::Recovered),
+        (ongoing, MemberState::Failing),
+        (over, MemberState::Recovered),
         ("In maintenance", MemberState::Muted),
         ("Paused", MemberState::Paused),
         ("Deleted", MemberState::Deleted),

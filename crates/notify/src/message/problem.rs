@@ -7,7 +7,7 @@ use model::internal::{login, next_step, phrase};
 use model::verdict::Verdict;
 
 use super::Message;
-use crate::context::Context;
+use crate::context::{Context, is_about_path};
 
 /// The label of the server's own words.
 pub(super) const QUOTE: &str = "Server said";
@@ -20,6 +20,12 @@ const WEAK: &str = "This is weak evidence";
 /// The first step when only some regions or providers fail.
 const REGIONAL: &str = "The server works from elsewhere, so check the network path, DNS and any \
                         CDN or replica that serves the failing regions.";
+/// The first step when only some regions or providers are slow or lose packets.
+const PATH: &str = "The server is normal from elsewhere, so check the network path and any CDN or \
+                    replica that serves the affected agents.";
+/// The first step when the server blocks every agent that reports.
+const BLOCKED: &str = "Allow the blocked agents in the server's firewall or CDN, and check the \
+                       other agents with: parallax agents list";
 
 /// The problem of one incident.
 pub(super) struct Problem<'a> {
@@ -39,10 +45,14 @@ impl<'a> Problem<'a> {
         let is_probed = incident.kind == IncidentKind::Availability && !incident.drill;
         let own = incident.reason.as_ref().filter(|_| is_probed);
         let own: Option<Reason> = own.and_then(|code| code.parse().ok());
-        let is_slow = matches!(incident.reason.as_deref(), Some("latency" | "checks"));
+        let has_no_error = is_about_path(incident)
+            || matches!(
+                incident.reason.as_deref(),
+                Some("latency" | "checks" | "agents_blocked")
+            );
         // An earlier failure of another kind would mislead.
         let mut failures = context.failures.iter();
-        let failure = failures.find(|it| own.map_or(!is_slow, |reason| it.reason == reason));
+        let failure = failures.find(|it| own.map_or(!has_no_error, |reason| it.reason == reason));
         let summary = incident.summary.as_str();
         let (count, remark) = match summary.split_once(SEEN_BY).filter(|_| own.is_some()) {
             Some((_, rest)) => {
@@ -141,6 +151,12 @@ impl<'a> Problem<'a> {
                 "If the change is not intended, roll the server back. If it is, approve it on the \
                  incident's page. To see all of it: parallax contract diff {monitor}"
             );
+        }
+        if is_about_path(incident) {
+            return format!("{PATH} To compare the regions: parallax status {monitor}");
+        }
+        if incident.reason.as_deref() == Some("agents_blocked") {
+            return BLOCKED.to_owned();
         }
         let mut steps = Vec::new();
         let deploy = incident.deploy.as_ref();

@@ -86,3 +86,38 @@ fn a_digest_does_not_call_a_closed_incident_resolved() {
     assert!(text.contains("Incident 1: CLOSED docs is down"), "{text}");
     assert!(!text.to_lowercase().contains("resolved"), "{text}");
 }
+
+#[test]
+fn a_path_warning_has_its_figures_and_blames_no_deploy() {
+    for reason in ["latency", "loss"] {
+        let mut slow = incident(reason, "The round trip from eu rose from 21 ms to 420 ms");
+        slow.scope = Some("region:eu".to_owned());
+        let deploy = json!({ "id": 1, "monitor": "docs", "kind": "deploy", "at": slow.since });
+        slow.deploy = serde_json::from_value(deploy).unwrap();
+        let text = opening(slow, "no slots").plain(4_000);
+        assert!(
+            text.contains("420 ms") && text.contains("network path"),
+            "{text}"
+        );
+        for misleading in ["undo", "no slots", "Failing from"] {
+            assert!(!text.contains(misleading), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_new_baseline_is_not_called_a_recovery() {
+    let mut incident = Box::new(incident("new_baseline", "X"));
+    incident.state = api_types::incidents::IncidentState::Resolved.into();
+    incident.resolved_at = Some(Time::default());
+    incident.members[0].state = api_types::incidents::MemberState::Recovered.into();
+    incident.members[0].reason = Some("new_baseline".to_owned());
+    assert!(!DigestEntry::of(&incident).has_recovered());
+    let change = Change::Resolved;
+    let notification = Notification::new("id", 0, Event::Incident { change, incident });
+    let text = Message::with(&notification, &Context::default()).plain(4_000);
+    assert!(
+        text.contains("without a recovery): the slower timing"),
+        "{text}"
+    );
+}

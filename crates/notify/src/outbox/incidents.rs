@@ -295,7 +295,7 @@ impl Outbox {
             let view = last.as_ref().unwrap_or(view);
             let incident = view.render(change, thread.is_critical(), now);
             if change == Change::Resolved {
-                thread.ending = Ending::of(&incident);
+                thread.ending = Ending::of(&incident).stored();
             }
             if !thread.is_digested {
                 self.queue_change(channel, (change, thread.page), incident, now);
