@@ -306,6 +306,7 @@ impl OverviewPage<'_> {
         match (problems.first(), counts[UP]) {
             (Some(worst), _) => state(GROUPS[*worst]).tone.named(words.join(", ")),
             (None, 0) => Tone::Paused.named("All monitors are paused or in maintenance"),
+            (None, _) if self.agents == 0 => Tone::Unknown.named("No current results"),
             (None, up) if up == self.total() => Tone::Up.named("All monitors are up"),
             (None, _) => Tone::Up.named("All active monitors are up"),
         }

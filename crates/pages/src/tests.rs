@@ -419,3 +419,28 @@ fn uptime_is_not_perfect_while_probes_fail_or_are_refused() {
         assert_eq!(state::uptime(Some(1.0), &status), expected);
     }
 }
+
+#[test]
+fn overview_does_not_report_health_without_a_connected_agent() {
+    let query = &Query::default();
+    let selection = &query.select([overview::Entry {
+        name: "docs",
+        url: "",
+        labels: &std::collections::BTreeMap::new(),
+        verdict: model::verdict::Verdict::Up,
+        paused: false,
+    }]);
+    for agents in [0, 1] {
+        let page = OverviewPage {
+            frame: frame(ALL_SCOPES),
+            query,
+            selection,
+            rows: &[],
+            incidents: &[],
+            agents,
+        };
+        let html = page.to_string();
+        assert_eq!(html.contains("All monitors are up"), agents > 0);
+        assert_eq!(html.contains("may still be probing"), agents == 0);
+    }
+}
