@@ -1,4 +1,4 @@
-//! The `live` command repeatedly injects nine faults into a mesh whose agents run in separate
+//! The `live` command repeatedly injects eleven faults into a mesh whose agents run in separate
 //! network namespaces.
 //!
 //! Each run injects one fault, waits for the expected result, removes the fault and checks the
@@ -76,6 +76,7 @@ async fn run_missing(ledger: &mut Ledger, steps: &[Step], options: &Options) -> 
         return Ok(());
     }
     uplink::create_hub()?;
+    crate::mesh::delay::start()?;
     for uplink in APART.agents.iter().filter_map(Uplink::of) {
         uplink.create()?;
     }
@@ -86,17 +87,19 @@ async fn run_missing(ledger: &mut Ledger, steps: &[Step], options: &Options) -> 
     let plan = Plan::new(&folder, &APART, addresses()?, options.binaries.as_deref())?;
     let mut runner = None;
     for round in 1..=options.runs {
-        for step in steps {
-            if ledger.count(step.name) >= round {
-                continue;
-            }
+        let is_missing = |step: &&Step| ledger.count(step.name) < round;
+        let missing: Vec<&Step> = steps.iter().filter(is_missing).collect();
+        for batch in missing.chunk_by(|a, b| faults::is_long(a) && faults::is_long(b)) {
             let ready = match runner.take() {
                 Some(runner) => runner,
                 None => start_mesh(&plan).await?,
             };
             line(&format!("\n · Round {round} of {}", options.runs));
-            let (row, is_healthy) = ready.run_step(step).await?;
-            ledger.add(Run::new(&row))?;
+            let mut is_healthy = true;
+            for (row, has_recovered) in ready.run_steps(batch).await? {
+                ledger.add(Run::new(&row))?;
+                is_healthy &= has_recovered;
+            }
             if is_healthy {
                 runner = Some(ready);
             } else {

@@ -35,7 +35,7 @@ enum Command {
     Up(mesh::Up),
     /// Inject seven faults into the local mesh and check each verdict, notification and gate
     Demo(mesh::Demo),
-    /// Repeatedly inject nine faults into a mesh of twelve agents in network namespaces, resuming
+    /// Repeatedly inject eleven faults into a mesh of twelve agents in network namespaces, resuming
     /// from earlier results
     Live(live::Live),
     /// Stop the local mesh and keep its data

@@ -3,6 +3,7 @@
 pub(crate) mod api;
 pub(crate) mod client;
 pub(crate) mod cluster;
+pub(crate) mod delay;
 pub(crate) mod folder;
 pub(crate) mod monitoring;
 pub(crate) mod plan;

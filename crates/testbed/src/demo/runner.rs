@@ -22,8 +22,11 @@ use crate::world::layout::Fleet;
 
 /// The state of an agent that is eligible to vote.
 const HEALTHY: &str = "healthy";
+/// The verdict of a slow or lossy path. It has a reason even if no region is failing.
+const DEGRADED: &str = "degraded";
 
 /// Runs steps against one mesh.
+#[derive(Clone)]
 pub(crate) struct Runner<'a> {
     pub(crate) api: Api,
     /// The simulated environment into which faults are injected.
@@ -48,6 +51,20 @@ pub(crate) struct WaitResult {
 }
 
 impl Runner<'_> {
+    /// Runs steps that affect different monitors at the same time. Each step ignores the monitors
+    /// that the other steps affect.
+    pub(crate) async fn run_steps(&self, steps: &[&Step]) -> anyhow::Result<Vec<(Row, bool)>> {
+        let runs = steps.iter().map(|step| async move {
+            let mut runner = self.clone();
+            let others = steps.iter().filter(|other| other.name != step.name);
+            for verdict in others.flat_map(|other| other.verdicts()) {
+                runner.monitors.retain(|name| *name != verdict.monitor);
+            }
+            runner.run_step(step).await
+        });
+        futures_util::future::try_join_all(runs).await
+    }
+
     /// Runs one step. Returns its result and whether the mesh recovered.
     pub(crate) async fn run_step(&self, step: &Step) -> anyhow::Result<(Row, bool)> {
         line(&format!("\n {} · {}", step.name, step.title));
@@ -143,6 +160,9 @@ impl Runner<'_> {
                 for expected in verdicts {
                     let status = self.api.status(expected.monitor).await?;
                     is_met &= is_verdict(expected, &status.verdict, status.scope.as_deref());
+                    if expected.verdict == DEGRADED && expected.reason.is_some() {
+                        is_met &= status.reason.as_deref() == expected.reason;
+                    }
                     texts.push(format!("{} {}", expected.monitor, status.short()));
                 }
                 Ok((is_met, texts.join(", ")))
@@ -205,7 +225,7 @@ impl Runner<'_> {
         row: &mut Row,
     ) -> anyhow::Result<()> {
         let status: Status = self.api.status(verdict.monitor).await?;
-        if let Some(reason) = verdict.reason {
+        if let Some(reason) = verdict.reason.filter(|_| verdict.verdict != DEGRADED) {
             let failing = status
                 .regions
                 .iter()

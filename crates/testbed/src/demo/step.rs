@@ -8,7 +8,9 @@ use std::time::Duration;
 use clap::ValueEnum;
 
 use crate::mesh::api::format_verdict;
+use crate::mesh::delay::DELAY;
 use crate::mesh::plan::COORDINATOR;
+use crate::mesh::uplink::Impairment;
 use crate::proxy::Fault;
 use crate::server::script::Script;
 use crate::world::layout::LINK;
@@ -91,6 +93,8 @@ pub(crate) enum Injection {
     LinkDown(&'static str),
     /// Drops this percentage of such an agent's packets in each direction.
     Loss(&'static str, u8),
+    /// Delays or drops the packets from such an agent to a target.
+    Impair(&'static str, &'static str, Impairment),
     /// Suspends the coordinator for this long. It needs no repair.
     Stall(Duration),
 }
@@ -118,7 +122,7 @@ pub(crate) struct Verdict {
     pub(crate) intermediate: &'static [&'static str],
     /// Whether the verdict must page, exactly once.
     pub(crate) pages: bool,
-    /// If set, the reason that every failing region must report.
+    /// If set, the reason of a `degraded` verdict, or otherwise of every failing region.
     pub(crate) reason: Option<&'static str>,
 }
 
@@ -153,6 +157,12 @@ impl Phase {
                 Injection::Loss(agent, percent) => {
                     lines.push(format!("{agent}: {percent}% packet loss in each direction"));
                 }
+                Injection::Impair(agent, target, Impairment::Delay) => {
+                    lines.push(format!("{agent}: {DELAY:?} packet delay to {target}"));
+                }
+                Injection::Impair(agent, target, Impairment::Loss(percent)) => {
+                    lines.push(format!("{agent}: {percent}% packet loss to {target}"));
+                }
                 Injection::Stall(time) => {
                     lines.push(format!("coordinator: suspended for {} s", time.as_secs()));
                 }
@@ -182,6 +192,7 @@ impl Step {
     pub(crate) fn verdicts(&self) -> &[Verdict] {
         let mut phases = self.phases.iter();
         let found = phases.find_map(|phase| match &phase.expected {
+            Expected::Verdicts(verdicts) if verdicts.is_empty() => None,
             Expected::Verdicts(verdicts) => Some(verdicts.as_slice()),
             Expected::Fault { .. } => None,
         });

@@ -1,8 +1,9 @@
-//! The nine faults of `live` and their expected results. Any other verdict change is a failure.
+//! The faults of `live` and their expected results. Any other verdict change is a failure.
 
 use std::time::Duration;
 
 use crate::demo::step::{Expected, Injection, Phase, RECOVERY_TIMEOUT, Step, Verdict};
+use crate::mesh::uplink::Impairment;
 use crate::proxy::Fault;
 use crate::server::script::Script;
 use crate::world::layout::{APART, Agent, NEXT_BUILD, UPSTREAM};
@@ -17,10 +18,15 @@ const QUIET_HOLD_TIME: Duration = Duration::from_secs(45);
 const STALL_TIME: Duration = Duration::from_secs(30);
 /// The coordinator remembers intermittent failures for five minutes, which delays recovery.
 const INTERMITTENT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(360);
+/// Maximum time until a slow or lossy path is reported, and until the verdict clears.
+const PATH_TIMEOUT: Duration = Duration::from_secs(480);
+/// Time for every agent of a new mesh to measure its normal round trip.
+const BASELINE_TIME: Duration = Duration::from_secs(20);
 
 /// The names of the faults, in order.
-pub const NAMES: [&str; 9] = [
+pub const NAMES: [&str; 11] = [
     "region", "peering", "egress", "uplink", "target", "edges", "replica", "build", "stall",
+    "delay", "loss",
 ];
 
 /// Returns all faults in order.
@@ -35,7 +41,16 @@ pub(crate) fn all() -> Vec<Step> {
         replica(),
         build(),
         stall(),
+        delay(),
+        loss(),
     ]
+}
+
+/// Returns `true` for the faults that take minutes to detect. They affect different agents and
+/// targets, and run at the same time.
+pub(super) fn is_long(step: &Step) -> bool {
+    let mut injections = step.phases.iter().flat_map(|phase| &phase.injections);
+    injections.any(|injection| matches!(injection, Injection::Impair(..)))
 }
 
 fn region() -> Step {
@@ -174,6 +189,55 @@ fn stall() -> Step {
     step
 }
 
+fn delay() -> Step {
+    let slow = |agent: &Agent| Injection::Impair(agent.name, "search", Impairment::Delay);
+    path_step(
+        "delay",
+        "The round trip from the region eu to the server search gains 250 ms",
+        agents(|agent| agent.region == "eu").map(slow).collect(),
+        Verdict {
+            intermediate: &["degraded"],
+            reason: Some("latency"),
+            ..expect("search", "degraded", "region:eu")
+        },
+    )
+}
+
+/// Some probes time out, so short `regional` verdicts may precede the expected one.
+fn loss() -> Step {
+    let lose = |agent: &Agent| Injection::Impair(agent.name, "docs", Impairment::Loss(25));
+    path_step(
+        "loss",
+        "The provider zeta loses 25% of its packets to the server docs",
+        agents(|agent| agent.provider == "zeta").map(lose).collect(),
+        Verdict {
+            intermediate: &["degraded", "regional", "up"],
+            reason: Some("loss"),
+            ..expect("docs", "degraded", "provider:zeta")
+        },
+    )
+}
+
+/// Builds a step that waits for normal probes and then impairs paths. The verdict has no hold time,
+/// because a short `regional` verdict may interrupt it.
+fn path_step(
+    name: &'static str,
+    title: &'static str,
+    injections: Vec<Injection>,
+    expected: Verdict,
+) -> Step {
+    let mut step = step(name, title, Vec::new(), Expected::Verdicts(Vec::new()));
+    step.phases[0].hold_time = BASELINE_TIME;
+    step.phases.push(Phase {
+        injections,
+        expected: Expected::Verdicts(vec![expected]),
+        timeout: PATH_TIMEOUT,
+        hold_time: Duration::ZERO,
+    });
+    step.recovery_timeout = PATH_TIMEOUT;
+    step
+}
+
 fn step(
     name: &'static str,
     title: &'static str,
@@ -229,6 +293,14 @@ mod tests {
         for verdict in verdicts {
             assert_eq!(verdict.pages, verdict.verdict == "outage", "{verdict:?}");
         }
+    }
+
+    #[test]
+    fn concurrent_faults_affect_different_monitors() {
+        let steps: Vec<Step> = all().into_iter().filter(is_long).collect();
+        let verdicts = steps.iter().flat_map(Step::verdicts);
+        let monitors: BTreeSet<&str> = verdicts.map(|verdict| verdict.monitor).collect();
+        assert_eq!((steps.len(), monitors.len()), (2, 2));
     }
 
     #[test]

@@ -20,6 +20,7 @@ pub fn enter() -> anyhow::Result<Infallible> {
         ("unshare", "util-linux"),
         ("ip", "iproute2"),
         ("nft", "nftables"),
+        ("iptables", "iptables"),
     ];
     for (program, package) in needed {
         let found = Command::new(program).arg("--version").output();

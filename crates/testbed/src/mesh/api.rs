@@ -23,6 +23,8 @@ pub(crate) struct Api(Client);
 pub(crate) struct Status {
     pub(crate) verdict: String,
     #[serde(default)]
+    pub(crate) reason: Option<String>,
+    #[serde(default)]
     pub(crate) why: Option<String>,
     #[serde(default)]
     pub(crate) scope: Option<String>,

@@ -1,5 +1,5 @@
 //! Gives an agent its own network namespace, joined to the current one by a veth pair that can be
-//! taken down or made to lose packets.
+//! taken down or made to delay or lose packets.
 //!
 //! Everything is created inside the caller's namespaces and disappears with them.
 
@@ -8,7 +8,17 @@ use std::process::{Command, Stdio};
 
 use anyhow::Context as _;
 
+use super::delay;
 use crate::world::layout::Agent;
+
+/// A fault that affects the packets from one agent to one target.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Impairment {
+    /// Delays each packet by [`delay::DELAY`]. It requires [`delay::start`].
+    Delay,
+    /// Randomly drops this percentage of the packets.
+    Loss(u8),
+}
 
 /// The veth link of one agent.
 #[derive(Debug)]
@@ -79,6 +89,33 @@ impl Uplink {
         run("nft", &["-f", "-"], &rules(&self.device))?;
         let inside = ["netns", "exec", self.agent.name, "nft", "-f", "-"];
         run("ip", &inside, &rules("eth0"))
+    }
+
+    /// Adds or removes an impairment of the packets to `target`. This uses iptables, because some
+    /// kernels have its `NFQUEUE` target but lack the `queue` statement of nftables.
+    pub(crate) fn set_impaired(
+        &self,
+        target: &str,
+        impairment: Impairment,
+        is_impaired: bool,
+    ) -> anyhow::Result<()> {
+        let host = self
+            .agent
+            .fleet()
+            .hosts()
+            .find(|host| host.short() == target);
+        let host = host.with_context(|| format!("unknown target {target}"))?;
+        let action = match impairment {
+            Impairment::Delay => format!("-j NFQUEUE --queue-num {}", delay::QUEUE),
+            Impairment::Loss(percent) => {
+                let share = f64::from(percent) / 100.0;
+                format!("-m statistic --mode random --probability {share} -j DROP")
+            }
+        };
+        let operation = if is_impaired { "-A" } else { "-D" };
+        let (device, address) = (&self.device, host.seen_by(self.agent));
+        let rule = format!("{operation} INPUT -i {device} -d {address} {action}");
+        run("iptables", &rule.split(' ').collect::<Vec<_>>(), "")
     }
 }
 

@@ -24,6 +24,9 @@ impl Runner<'_> {
             }
             Injection::LinkDown(agent) => self.uplink(agent)?.set_up(false),
             Injection::Loss(agent, percent) => self.uplink(agent)?.set_loss(*percent),
+            Injection::Impair(agent, target, kind) => {
+                self.uplink(agent)?.set_impaired(target, *kind, true)
+            }
             Injection::Stall(time) => {
                 let process = Process::find(self.folder, COORDINATOR);
                 let process = process.context("the coordinator is not running")?;
@@ -42,6 +45,9 @@ impl Runner<'_> {
             Injection::Kill(agent) => self.restart_if_stopped(agent),
             Injection::LinkDown(agent) => self.uplink(agent)?.set_up(true),
             Injection::Loss(agent, _) => self.uplink(agent)?.set_loss(0),
+            Injection::Impair(agent, target, kind) => {
+                self.uplink(agent)?.set_impaired(target, *kind, false)
+            }
             Injection::Stall(_) => Ok(()),
         }
     }
@@ -52,7 +58,7 @@ impl Runner<'_> {
         uplink.context("the agent has no network namespace")
     }
 
-    /// Removes every fault that any step can inject.
+    /// Removes every fault that an interrupted step can leave behind.
     pub(crate) async fn repair_all(&self) -> anyhow::Result<()> {
         self.world.repair().await?;
         for agent in self.fleet.agents {
