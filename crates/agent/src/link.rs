@@ -130,7 +130,7 @@ impl Link {
         let recipient = Recipient::new().map_err(|error| Status::internal(error.to_string()))?;
         let started = tokio::time::Instant::now();
         let watching = self.watch(channel.clone(), recipient.public_key());
-        let watching = match watching.await {
+        let (watch_requests, mut schedules) = match watching.await {
             Err(status) if status.code() == Code::Unauthenticated => {
                 let why = model::text::line(status.message(), 120);
                 tracing::warn!(%why, "the coordinator rejected the certificate; requesting a new \
@@ -138,9 +138,8 @@ impl Link {
                 self.renew(channel).await?;
                 return Err(Status::aborted(RECONNECT_AFTER_RENEWAL));
             }
-            watching => watching,
+            watching => watching?,
         };
-        let (watch_requests, mut schedules) = watching?;
         let delay = OneWayDelay::estimate(attempt.handshake.get().copied(), started.elapsed());
         let claim = self.claim_receiver.borrow_and_update().clone();
         let spool_id = claim.spool_id;
@@ -188,8 +187,7 @@ impl Link {
                     self.watch_message(message).await?;
                 }
                 Some(message) = self.watch_receiver.recv() => {
-                    let message = Some(message);
-                    let sent = watch_requests.send(v1::WatchRequest { message }).await;
+                    let sent = watch_requests.send(v1::WatchRequest { message: Some(message) }).await;
                     sent.map_err(|_| Status::unavailable("the watch stream is closed"))?;
                 }
             }
