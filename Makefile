@@ -88,7 +88,7 @@ Benchmark
   make bench         Measure up to 100,000 monitors, and the agent beside its peers. BENCH_ARGS=--help
 
 Stress tests (each run adds to the results of earlier runs)
-  make live          Inject nine faults into twelve agents in network namespaces. LIVE_RUNS=10
+  make live          Inject eleven faults into twelve agents in network namespaces. LIVE_RUNS=10
   make fuzz          Run each fuzz target. FUZZ_SECONDS=60
   make simulate      Simulate crashes, partitions and full disks with new seeds. SIMULATE_SECONDS=600
   make simulate-paging  Check the promises about alerts. PAGING_HISTORIES=5000 PAGING_FIRST_SEED=0
@@ -382,7 +382,7 @@ LIVE_FAULTS ?=
 LIVE_DIR ?= $(CACHE)/live
 # Half of the agents run a second build that differs only in the revision that it reports.
 live: rocksdb
-	@deploy/prepare.sh ip:iproute2 nft:nftables
+	@deploy/prepare.sh ip:iproute2 nft:nftables iptables:iptables
 	@PARALLAX_REVISION=next $(cargo) build --locked --workspace --profile $(PROFILE) --bin parallax-agent
 	@cp $(BIN)/parallax-agent $(BIN)/parallax-agent-next
 	@$(MAKE) --no-print-directory build PROFILE=$(PROFILE)

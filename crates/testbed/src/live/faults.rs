@@ -77,7 +77,7 @@ fn egress() -> Step {
     let delta: Vec<&str> = agents(|agent| agent.provider == "delta")
         .map(|agent| agent.name)
         .collect();
-    step(
+    let mut step = step(
         "egress",
         "Agents at the provider delta lose all connectivity",
         delta
@@ -88,7 +88,10 @@ fn egress() -> Step {
             agents: delta,
             fault: "silent",
         },
-    )
+    );
+    // An agent must reconnect and then pass two self-tests, which can be a minute apart.
+    step.recovery_timeout = Duration::from_secs(180);
+    step
 }
 
 fn uplink() -> Step {
