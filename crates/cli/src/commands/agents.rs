@@ -176,13 +176,15 @@ fn render_list(list: &AgentList) -> String {
     table(&rows)
 }
 
-/// Returns the most specific state of an agent: revoked, then locked, then its fault, then its
-/// general state.
+/// Returns the most specific state of an agent: revoked, then locked, then its fault, then a
+/// lost connection, then its general state.
 fn state(agent: &Agent) -> String {
     if agent.revoked_at.is_some() {
         "revoked".to_owned()
     } else if agent.locked_at.is_some() {
         "locked".to_owned()
+    } else if !agent.connected && agent.fault.is_none() {
+        "disconnected".to_owned()
     } else {
         agent
             .fault
@@ -325,7 +327,10 @@ mod tests {
             cells.join(" ")
         };
         assert_eq!(row(1), "ap-1 ap host-ap-1 false revoked - -");
-        assert_eq!(row(2), "eu-1 eu host-eu-1 false healthy 0 0.1.0+3dd1d5c");
+        assert_eq!(
+            row(2),
+            "eu-1 eu host-eu-1 false disconnected 0 0.1.0+3dd1d5c"
+        );
     }
 
     #[test]
@@ -374,7 +379,8 @@ mod tests {
     fn state_shows_why_an_agent_cannot_vote() {
         let at = "2026-01-01T00:00:00Z";
         let table = [
-            (json!({ "state": "healthy" }), "healthy"),
+            (json!({ "connected": true }), "healthy"),
+            (json!({ "connected": false }), "disconnected"),
             (json!({ "state": "fault", "fault": "lag" }), "lag"),
             (json!({ "state": "fault", "fault": "new" }), "new"),
             (

@@ -42,7 +42,7 @@ fn api_commands_print_results_and_errors() {
 
     let agents = serve_json(&released_response("agents"));
     let stdout = text(&parallax(&["agents", "--api", &agents]).stdout);
-    let row = "eu-1   eu      host-eu-1  false      healthy  0      0.1.0+3dd1d5c";
+    let row = "eu-1   eu      host-eu-1  false      disconnected  0      0.1.0+3dd1d5c";
     assert!(stdout.contains(row), "{stdout}");
 
     let table = [

@@ -19,6 +19,7 @@ mod yaml;
 
 use std::sync::Arc;
 
+use api_types::agents::AgentList;
 use api_types::deliveries::DeliveryList;
 use api_types::incidents::{IncidentList, IncidentSeverity};
 use axum::Router;
@@ -90,8 +91,12 @@ pub(super) async fn checklist(visit: &Visit) -> Result<Option<[bool; 4]>, Failur
     }
     let DeliveryList { channels, .. } = visit.api.get("/deliveries?limit=1").await?;
     let delivered_at = channels.iter().filter_map(|it| it.last_success_at).max();
+    let has_agent = visit.state().agents.fleet.connected() > 0 || {
+        let AgentList { agents, .. } = visit.api.get("/agents").await?;
+        agents.iter().any(|it| it.revoked_at.is_none())
+    };
     let done = [
-        visit.state().agents.fleet.connected() > 0,
+        has_agent,
         visit
             .state()
             .monitors
