@@ -3,7 +3,7 @@
 use model::verdict::Verdict;
 use model::{Failure, Outcome, Phase, Reason, Step};
 use slo::{Period, Probe, Witness};
-use verdict::internal::AccessHistory;
+use verdict::internal::{AccessHistory, Cause};
 use verdict::{Ms, Transition};
 
 /// Failures belong to an outage for at most this long before it was declared.
@@ -86,6 +86,12 @@ fn during(transition: &Transition, origin: Origin<'_>) -> Period {
         // Every outage has a critical incident, whatever its `page` field says.
         Verdict::Outage => Period::PagedOutage,
         Verdict::Regional if is_in_scope() => Period::Regional,
+        Verdict::Unknown
+            if Cause::of(transition.reason.as_deref()) == Some(Cause::AgentsBlocked)
+                && is_in_scope() =>
+        {
+            Period::Regional
+        }
         Verdict::Unknown if transition.reason.as_deref() == Some("mesh_anomaly") => {
             Period::MeshAnomaly
         }

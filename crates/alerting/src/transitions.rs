@@ -3,7 +3,7 @@
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
 use incident::internal::access::{self, Access, Answer, Credential, Lockout};
-use incident::internal::record_past_outage;
+use incident::internal::{NEW_BASELINE, record_new_baseline, record_past_outage};
 use incident::{MonitorInfo, Ms, Observation, VerdictChange};
 use verdict::Transition;
 use verdict::internal::is_past_outage;
@@ -68,6 +68,9 @@ impl Tracker {
         let now = facts.now().max(transition.at);
         for observation in observations {
             self.engine.handle_observation(observation, now);
+        }
+        if transition.reason.as_deref() == Some(NEW_BASELINE) {
+            record_new_baseline(&mut self.engine, name, &transition.why, now);
         }
         Ok(())
     }

@@ -103,7 +103,9 @@ impl Ending {
     pub(crate) const fn text(self) -> &'static str {
         match self {
             Self::Recovered => "the problem has ended",
-            Self::NewBaseline => "the slower timing has become the usual one",
+            Self::NewBaseline => {
+                "the slower timing has become the usual one, or is no longer measured"
+            }
             Self::Paused => "the monitor was paused",
             Self::Deleted => "the monitor was deleted",
             Self::Moved => "the problem has moved to another incident",

@@ -32,6 +32,15 @@ impl CurrentVerdict {
             || self.verdict == Verdict::Unknown && self.cause() == Some(Cause::WeaklyAttested)
     }
 
+    pub(crate) fn is_about_paths(&self) -> bool {
+        crate::labels::is_path_finding(&self.evidence)
+    }
+
+    /// Returns whether the verdict reports no fault of the target itself.
+    pub(crate) fn is_faultless(&self) -> bool {
+        matches!(self.verdict, Verdict::Up | Verdict::Unknown) || self.is_about_paths()
+    }
+
     pub(crate) fn cause(&self) -> Option<Cause> {
         Cause::of(self.reason.as_deref())
     }
@@ -115,7 +124,8 @@ pub(crate) const fn implies_success(verdict: Verdict) -> bool {
 /// Returns whether the samples from before a transition were discarded when it was made. A replay
 /// that kept them would take the next outage for an unsteady one, and delay its end.
 pub(crate) fn discards_samples(it: &Transition) -> bool {
-    let is_steady = matches!(it.verdict, Verdict::Up | Verdict::AuthWalled)
-        && !it.evidence.is_by(RuleId::UnsteadyChallenge);
+    let is_steady = crate::labels::is_path_finding(&it.evidence)
+        || matches!(it.verdict, Verdict::Up | Verdict::AuthWalled)
+            && !it.evidence.is_by(RuleId::UnsteadyChallenge);
     it.previous == Verdict::Maintenance || it.previous == Verdict::Outage && is_steady
 }

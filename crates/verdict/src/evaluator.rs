@@ -49,6 +49,7 @@ macro_rules! view {
             samples: &$it.results.samples,
             edges: &$it.results.edges,
             server_versions: &$it.results.server_versions,
+            paths: &$it.results.paths,
             hang_time: $it.results.hang_time,
             witnesses: &$it.witnesses,
             panel: &$it.witnesses.panel,
@@ -63,7 +64,7 @@ macro_rules! view {
 
 mod changes;
 mod decide;
-mod input;
+pub(crate) mod input;
 
 pub use crate::current::CurrentVerdict;
 pub use crate::stages::reports::region::RegionView;
@@ -179,7 +180,7 @@ impl Evaluator {
     /// Returns the open investigation while the verdict is still `up` or `unknown`.
     #[must_use]
     pub fn suspicion(&self) -> Option<Suspicion> {
-        let is_open = matches!(self.current.verdict, Verdict::Up | Verdict::Unknown);
+        let is_open = self.current.is_faultless();
         let onset = self.confirmations.onset().filter(|_| is_open)?;
         let ballots = &self.results.ballots;
         let fails = ballots.set_of(|index| {

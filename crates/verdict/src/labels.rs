@@ -44,6 +44,8 @@ labelled! {
         MeshAnomaly = "2c",
         WeakOutagePending = "2d",
         BlockedAddress = "2e",
+        NoVotes = "2f",
+        AgentsBlocked = "2g",
         Intermittent = "3",
         FlappingWithOutages = "3b",
         UnsteadyChallenge = "3c",
@@ -51,6 +53,8 @@ labelled! {
         TotalLimit = "4b",
         Degraded = "5",
         Unnoticed = "5b",
+        SlowPath = "5c",
+        HarmfulPath = "5d",
         Up = "6",
     }
 }
@@ -68,12 +72,18 @@ labelled! {
         Errors = "errors",
         Flapping = "flapping",
         Latency = "latency",
+        Loss = "loss",
+        NewBaseline = "new_baseline",
+        AgentsBlocked = "agents_blocked",
         Checks = "checks",
         MixedRollout = "mixed_rollout",
         Recovered = "recovered",
         PastOutage = "past_outage",
     }
 }
+
+/// Why an agent that the target singles out abstains.
+pub(crate) const SINGLED_OUT: &str = "singled_out";
 
 impl RuleId {
     /// Returns whether this rule decided the verdict that has `evidence`.
@@ -117,6 +127,12 @@ impl Cause {
 #[must_use]
 pub fn is_refusal(reason: Option<&str>) -> bool {
     Cause::of(reason).is_some_and(Cause::is_refusal)
+}
+
+/// Returns whether a verdict is about a slow or lossy path to a target that works.
+#[must_use]
+pub fn is_path_finding(evidence: &Evidence) -> bool {
+    evidence.is_by(RuleId::SlowPath) || evidence.is_by(RuleId::HarmfulPath)
 }
 
 /// What a verdict is about.

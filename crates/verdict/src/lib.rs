@@ -42,8 +42,10 @@ pub use witness::{Panel, Place, Witness};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::access::AccessHistory;
-    pub use crate::labels::{Cause, RuleId, is_refusal};
+    pub use crate::evaluator::input::handle_timing;
+    pub use crate::labels::{Cause, RuleId, is_path_finding, is_refusal};
     pub use crate::pause::{PAUSED_EXPLANATION, pause};
+    pub use crate::stages::evidence::Timing;
     pub use crate::stages::transitions::late::is_past_outage;
 }
 

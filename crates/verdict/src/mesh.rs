@@ -26,6 +26,7 @@ mod minority;
 mod quarantine;
 mod self_test;
 mod silence;
+mod strain;
 
 pub use digest::Digest;
 pub use minority::Agreement;
@@ -108,6 +109,7 @@ struct Member {
     /// When the reported fault last changed.
     since: Ms,
     agreements: Agreements,
+    strain: strain::Strain,
     /// Failures that are waiting for self-tests, as (hosting provider, arrival time).
     pending_failures: VecDeque<(String, Ms)>,
     /// The latest self-test that followed a failure.
@@ -130,6 +132,7 @@ impl Member {
             test_fault: None,
             since: now,
             agreements: Agreements::default(),
+            strain: strain::Strain::default(),
             pending_failures: VecDeque::new(),
             attestation: None,
             failed_test: None,
@@ -239,6 +242,7 @@ impl Mesh {
         let Some(member) = self.members.get_mut(agent) else {
             return;
         };
+        member.strain.record(test.lag, now);
         let is_new = tested_at > member.tested_at;
         let is_lagging = test.lag >= LAG_THRESHOLD;
         let was_lagging = member.test_fault == Some(Fault::Lag);

@@ -44,10 +44,12 @@ pub struct Transition {
 pub struct Evidence {
     /// Number of the rule that applied. 0: maintenance. 1: outage or access denied. 1b: the same
     /// on weak evidence, without a quorum. 2: too few votes. 2b: too few votes, all failing. 2c:
-    /// mesh anomaly. 2d: like 2b, but rule 1b may still apply. 3: intermittent failures or
-    /// flapping. 3b: flapping with outages. 4: persistent failures for some agents, or rate
-    /// limiting. 5: slow or failing checks. 5b: a stuck rollout, or only checks that users do not
-    /// notice. 6: up.
+    /// mesh anomaly. 2d: like 2b, but rule 1b may still apply. 2e: no address that agents may reach.
+    /// 2f: no vote is left. 2g: only agents that the target singles out report. 3: intermittent
+    /// failures or flapping. 3b: flapping with outages. 3c: failures between challenges. 4: persistent
+    /// failures for some agents, or rate limiting. 4b: every probe is rate-limited. 5: slow or failing
+    /// checks. 5b: a stuck rollout, or only checks that users do not notice. 5c: a slow or lossy path.
+    /// 5d: one on which probes fail or exceed their limit. 6: up.
     pub rule: String,
     /// The alternative outage rule that decided, if the monitor's policy selects one. `failing` and
     /// `ok` then list that rule's votes, which are not confirmed by self-tests.
@@ -79,7 +81,8 @@ pub struct Evidence {
     pub abstaining: Vec<Abstains>,
     /// Time from the first to the latest failed probe, in milliseconds.
     pub span_ms: Ms,
-    /// Faults outside the target that would explain the failures, such as `region:eu`.
+    /// Faults outside the target that would explain the failures, such as `region:eu`. For rules 5c
+    /// and 5d, a description of what was measured follows.
     pub explanations: Vec<String>,
     /// How long a vote is valid, in milliseconds.
     pub ttl_ms: Ms,
@@ -146,7 +149,8 @@ pub struct Abstains {
     pub agent: String,
     /// The reason: an agent fault (`silent`, `self_test`, `lag` or `quarantined`), `no_result` (it
     /// has not reported yet), `stale` (its last result has expired) or `agent_fault` (its last
-    /// result was inconclusive or not confirmed by a self-test).
+    /// result was inconclusive or not confirmed by a self-test). It is `singled_out` if the target
+    /// keeps refusing or failing this agent while it serves others.
     pub why: String,
 }
 

@@ -232,6 +232,8 @@ pub enum Step {
     Set(usize, Target),
     /// All servers change their behaviour.
     SetAll(Target),
+    /// A firewall in front of a server starts or stops answering the first agent with a plain 403.
+    Block(usize, bool),
     /// A deploy of a server is recorded.
     Deploy(usize),
     /// A pipeline deploys and gates a release that behaves as the target says.

@@ -1,5 +1,6 @@
 //! A sample of seeded histories, the limits on noise, and histories that once broke a promise.
 
+mod blocked;
 mod episodes;
 mod handovers;
 mod lockouts;

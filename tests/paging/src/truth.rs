@@ -35,6 +35,8 @@ pub(crate) struct Monitor {
     pub(crate) target: Target,
     pub(crate) login: Login,
     pub(crate) issuer_down_since: Option<Ms>,
+    /// Whether a firewall keeps the first agent from the server.
+    pub(crate) is_blocked: bool,
     pub(crate) exists: bool,
     pub(crate) is_paused: bool,
     pub(crate) in_maintenance: bool,
@@ -116,6 +118,7 @@ impl Truth {
             target: Target::Healthy,
             login: if index == 0 { setup.login } else { Login::None },
             issuer_down_since: None,
+            is_blocked: false,
             exists: true,
             is_paused: false,
             in_maintenance: false,

@@ -66,7 +66,7 @@ async fn regional_verdict_gets_a_trace_from_each_side() {
 
     let trace = &status["trace"];
     let summary = format!(
-        "packets from both agents reach {}, so the network path works",
+        "packets from both agents reach {}, so the path is not blocked",
         target.address()
     );
     assert_eq!(trace["summary"], summary, "{status:#}");

@@ -90,7 +90,7 @@ impl Engine {
             self.announce(id, &member, false, now);
         }
         let resolution = if member.worst.1.reason.as_deref() == Some(NEW_BASELINE) {
-            "The slower timing has become the usual one".to_owned()
+            "The slower timing has become the usual one, or is no longer measured".to_owned()
         } else {
             format!("The problem has been absent for {absence}")
         };

@@ -206,12 +206,19 @@ impl Log {
 fn affects_users(transition: &Transition) -> bool {
     // Earlier releases stored a stuck rollout under rule 5.
     !RuleId::Unnoticed.decided(&transition.evidence)
+        && !RuleId::SlowPath.decided(&transition.evidence)
         && Cause::of(transition.reason.as_deref()) != Some(Cause::MixedRollout)
 }
 
 /// Returns until when the verdict before `transition` had evidence.
 fn evidence_ended(transition: &Transition) -> Ms {
     let evidence = &transition.evidence;
+    // The failures of blocked agents can be much older than the last success of the others.
+    if RuleId::NoVotes.decided(evidence)
+        || Cause::of(transition.reason.as_deref()) == Some(Cause::AgentsBlocked)
+    {
+        return transition.at.saturating_sub(evidence.ttl_ms);
+    }
     if transition.verdict == Verdict::Unknown
         && matches!(
             transition.reason.as_deref(),

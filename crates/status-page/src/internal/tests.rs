@@ -294,7 +294,7 @@ fn a_public_note_publishes_an_incident_with_its_severity() {
 
 #[test]
 fn internal_matters_are_not_public() {
-    for detail in ["5b", "mixed_rollout"] {
+    for detail in ["5b", "5c", "mixed_rollout"] {
         let mut world = World::new();
         let page = world.set("a", Degraded, detail).wait(30).page();
         assert_eq!(
@@ -433,5 +433,19 @@ fn region_shows_only_confirmed_failures() {
     ];
     for (monitor, region, expected) in table {
         assert_eq!(region_state(monitor, region), expected, "{region:?}");
+    }
+}
+
+#[test]
+fn a_harmful_path_is_public_and_missing_votes_are_no_data() {
+    for (verdict, detail, state, taken_back) in [
+        (Degraded, "5d", State::Degraded, 0),
+        (Unknown, "agents_blocked", State::NoData, TTL),
+        (Unknown, "2f", State::NoData, TTL),
+    ] {
+        let mut world = World::new();
+        let entry = world.set("a", verdict, detail).log("a").last().unwrap();
+        assert_eq!(entry.at - entry.from, taken_back, "{detail}");
+        assert_eq!(world.wait(5).page().components[0].state, state, "{detail}");
     }
 }

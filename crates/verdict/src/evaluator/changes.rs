@@ -42,6 +42,8 @@ impl Evaluator {
         self.memory.restore(past, self.current.since, now);
         self.transitions.paging.restore(past, now);
         self.late.restore(past, now);
+        self.witnesses.singled_out.restore(past);
+        self.witnesses.has_had_votes = false;
         if let Some(resumed) = past.iter().find(|it| discards_samples(it)) {
             self.results.samples.retain(|it| it.began >= resumed.at);
         }
@@ -79,6 +81,7 @@ impl Evaluator {
         if let Some(alternative_rule) = &mut self.memory.alternative_rule {
             alternative_rule.assign(&old_indices);
         }
+        self.memory.block.reindex(&old_indices);
         let before = self.witnesses.replace(panel);
         self.mesh_report
             .set_agreements(Agreements::default(), &before, now);
@@ -104,6 +107,9 @@ impl Evaluator {
             self.memory.flaps = Flaps::default();
         }
         self.results.reset(levels, self.current.cause());
+        if !self.current.is_about_paths() {
+            self.results.paths = Vec::new();
+        }
         self.witnesses.restart_wait();
         (self.memory.fails_since, self.transitions.shrinking_since) = (None, None);
         self.late.clear();
@@ -143,6 +149,10 @@ impl Evaluator {
     /// Discards all votes, because the failures so far were expected, and asks every agent to probe.
     fn reset_and_probe(&mut self, at: Ms) {
         self.results.ballots.all_mut().fill(Vote::default());
+        self.witnesses.has_had_votes = false;
+        if self.witnesses.is_single() {
+            self.witnesses.restart_wait();
+        }
         self.memory.alternative_rule =
             AlternativeRule::for_policy(&self.policy, self.witnesses.panel.witnesses().len());
         self.confirmations.investigation = None;

@@ -9,9 +9,11 @@ use crate::stages::confirmations::investigation::is_over;
 use crate::stages::confirmations::pace::{Pace, steady_time_for};
 use crate::stages::rules::outage::advance_outage;
 use crate::stages::rules::recovery::{Unexplained, is_challenged_again};
+use crate::stages::rules::singled_out::newly_singled_out;
 use crate::stages::rules::{Finding, propose};
 use crate::stages::transitions::refresh;
-use crate::stages::view::{LevelTally, Tally, tally_without};
+use crate::stages::view::{LevelTally, Tally, tally, tally_without};
+use crate::stages::witnesses::Witnesses;
 use crate::{Mesh, Ms};
 
 /// Longest time between evaluations while an investigation is open or the verdict is not `up`.
@@ -59,7 +61,7 @@ impl Evaluator {
         }
         self.late.handle_verdict(self.current.verdict, now);
         let alternative = self.memory.alternative_rule.as_mut();
-        let deadline = alternative.and_then(|it| it.advance(now));
+        let mut deadline = alternative.and_then(|it| it.advance(now));
 
         let tally = self.count_witnesses(mesh, now);
         let tally = self.discard_explained_failures(tally, mesh, now);
@@ -70,7 +72,11 @@ impl Evaluator {
             self.apply(finding, &tally, mesh, now);
         }
         if let Some(past_outage) = self.late.report(&view!(self, mesh, now)) {
-            self.current.since = past_outage.since;
+            self.current = CurrentVerdict::after(&past_outage);
+            self.current.reason = None;
+            if past_outage.previous != Verdict::Up {
+                deadline = Some(now + 1); // to report the slow path again
+            }
             self.transitions.queue.push(past_outage);
         }
 
@@ -79,12 +85,20 @@ impl Evaluator {
         let next = self.confirmations.sample(&view, &tally, &self.memory);
         self.mesh_report.update(&view, &tally);
         self.regions.update(&view);
+        for (index, level, reason) in newly_singled_out(&view, &tally) {
+            let Witnesses {
+                panel, singled_out, ..
+            } = &mut self.witnesses;
+            singled_out.add(&panel.witnesses()[index].agent, level, reason);
+        }
         self.schedule(&tally, next.min(deadline.unwrap_or(next)), now);
     }
 
     /// Runs the sequential tests on the results of the agents that may vote.
     fn weigh_evidence(&mut self, mesh: &Mesh, now: Ms) {
-        let voters = self.witnesses.select(&self.policy, mesh, now);
+        let voters = self
+            .witnesses
+            .select(&self.policy, &self.results.ballots, mesh, now);
         if self.results.samples.is_empty() {
             return;
         }
@@ -97,7 +111,7 @@ impl Evaluator {
     }
 
     fn tally(&self, mesh: &Mesh, now: Ms) -> Tally {
-        tally_without(&view!(self, mesh, now), self.witnesses.faulty(mesh))
+        tally(&view!(self, mesh, now))
     }
 
     /// Tallies the votes, closes an investigation that they end, and settles who decides.
@@ -146,7 +160,8 @@ impl Evaluator {
     /// Makes `finding` the current verdict.
     fn apply(&mut self, mut finding: Finding, tally: &Tally, mesh: &Mesh, now: Ms) {
         let is_challenged = is_challenged_again(&view!(self, mesh, now), &finding);
-        let is_up = (self.current.verdict, finding.verdict) == (Verdict::Outage, Verdict::Up);
+        let is_up = self.current.verdict == Verdict::Outage
+            && (finding.verdict == Verdict::Up || finding.is_about_paths());
         if is_up || is_challenged {
             self.confirmations.pace = Pace::default(); // the next failure is a new fault
         }
@@ -179,9 +194,18 @@ impl Evaluator {
                 self.timer.healthy_until = self.results.ballots.first_expiry(ttl);
             }
         }
-        let too_few = self.witnesses.too_few_since().map(|since| since + ttl + 1);
-        let too_few = too_few.filter(|at| *at > now).unwrap_or(Ms::MAX);
-        self.timer.next_evaluation = deadline.min(now + wait).min(too_few);
+        let last_vote = self
+            .results
+            .ballots
+            .all()
+            .iter()
+            .map(|it| it.refreshed_at())
+            .max();
+        let starts = [self.witnesses.too_few_since(), last_vote]
+            .into_iter()
+            .flatten();
+        let expiries = starts.map(|at| at + ttl + 1).filter(|at| *at > now);
+        self.timer.next_evaluation = expiries.fold(deadline.min(now + wait), Ms::min);
     }
 
     /// Returns whether every agent reports a healthy result on every level.

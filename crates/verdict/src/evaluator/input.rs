@@ -8,7 +8,7 @@ use model::verdict::Verdict;
 use model::{Outcome, Reason, Step};
 
 use super::Evaluator;
-use crate::stages::evidence::{Observation, Observations, Vote, classify};
+use crate::stages::evidence::{Observation, Observations, Path, Timing, Vote, classify};
 use crate::{Attested, Mesh, Ms, Seen};
 
 /// A running probe is suspicious once it has taken this many times as long as the last success.
@@ -170,6 +170,10 @@ impl Evaluator {
         if seen.confirms.is_none() {
             ballot.latency.record_trend(seen.took, self.policy.interval);
             ballot.latency.record(seen.took);
+            let agent = &self.witnesses.panel.witnesses()[index].agent;
+            if ballot.latency.is_slow() && mesh.may_have_delayed(agent, seen.took) {
+                ballot.latency.expire_slowness();
+            }
         }
         self.confirmations
             .confirm_recovery(&view!(self, mesh, now), index);
@@ -275,6 +279,33 @@ impl Evaluator {
             self.results.ballots[index].has_reported = true;
         }
         self.decide(mesh, now);
+    }
+}
+
+/// Records what a probe of the regular schedule measured. Call this before the evaluator gets its result.
+pub fn handle_timing(
+    evaluator: &mut Evaluator,
+    agent: &str,
+    seen: &Seen,
+    timing: Timing,
+    mesh: &Mesh,
+) {
+    let Some(index) = evaluator.witnesses.panel.find(agent) else {
+        return;
+    };
+    let Evaluator {
+        results, policy, ..
+    } = evaluator;
+    if results.paths.is_empty() {
+        results.paths = vec![Path::default(); results.ballots.len()];
+    }
+    let (path, is_strained) = (
+        &mut results.paths[index],
+        mesh.may_have_delayed(agent, seen.took),
+    );
+    path.record(&seen.outcome, timing, is_strained, policy.interval);
+    if path.has_symptom() {
+        evaluator.timer.healthy_until = 0;
     }
 }
 

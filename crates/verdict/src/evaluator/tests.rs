@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::mesh::{Agreement, Attested, SelfTest};
-use crate::stages::evidence::{Ballot, Observation, SELF_TEST_TIMEOUT, Vote};
+use crate::stages::evidence::{Ballot, Observation, SELF_TEST_TIMEOUT, Timing, Vote};
 use crate::stages::view::{LevelTally, Onset, Tally};
 use crate::types::MAX_PAUSE;
 use crate::witness::{Set, Witness};
@@ -26,11 +26,13 @@ mod long_running;
 mod many_targets;
 mod misleading_evidence;
 mod paging;
+mod paths;
 mod recovery;
 mod regressions;
 mod restart;
 mod rules;
 mod shares;
+mod singled_out;
 mod small_fleets;
 mod user_policy;
 mod waves;
@@ -96,6 +98,10 @@ struct World {
     backoffs: Vec<(Ms, Ms)>,
     /// When confirmations were requested.
     asked: Vec<Ms>,
+    /// Returns what an agent measures in a probe at a time.
+    timing: Box<dyn Fn(usize, Ms) -> Timing>,
+    /// The scheduler lag of all agents.
+    lag: Ms,
     /// Returns the edge that serves an agent.
     edge: fn(usize) -> Option<String>,
     /// Whether each failure directly follows a failure at another hosting provider.
@@ -162,6 +168,8 @@ impl World {
             retry_after: None,
             backoffs: Vec::new(),
             asked: Vec::new(),
+            timing: Box::new(|_, _| Timing::default()),
+            lag: 0,
             edge: |_| None,
             fails_elsewhere: false,
             dead_canaries: |_| 0,
@@ -194,6 +202,7 @@ impl World {
         SelfTest {
             asked,
             answered: if is_offline { 0 } else { answered },
+            lag: self.lag,
             ..SelfTest::default()
         }
     }
@@ -283,6 +292,10 @@ impl World {
                 self.mesh.handle_heard(&agent, self.now);
                 if self.fails_elsewhere && matches!(seen.outcome, Outcome::Failed(_)) {
                     self.mesh.handle_failure(&agent, "elsewhere", self.now);
+                }
+                if seen.confirms.is_none() {
+                    let timing = (self.timing)(index, seen.began);
+                    input::handle_timing(&mut self.evaluator, &agent, &seen, timing, &self.mesh);
                 }
                 self.evaluator
                     .handle_outcome(&agent, &seen, &self.mesh, self.now);

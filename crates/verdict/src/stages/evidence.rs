@@ -4,6 +4,7 @@ mod ballot;
 mod classify;
 mod edge;
 mod latency;
+mod path;
 mod rollout;
 mod samples;
 mod sequential;
@@ -17,6 +18,8 @@ use crate::{Attested, Ms, Policy, Seen};
 pub(crate) use ballot::{Ballot, Ballots, Observations, Pending};
 pub(crate) use classify::classify;
 pub(crate) use edge::Edges;
+pub use path::Timing;
+pub(crate) use path::{Gauge, Path, Symptom, Trend};
 pub(crate) use rollout::ServerVersions;
 pub(crate) use samples::{Sample, Samples};
 pub(crate) use sequential::Weight;
@@ -39,6 +42,8 @@ pub(crate) struct Results {
     pub(crate) samples: Samples,
     pub(crate) edges: Edges,
     pub(crate) server_versions: ServerVersions,
+    /// By agent index. It is empty until a timing arrives.
+    pub(crate) paths: Vec<Path>,
     /// How long the latest probe that timed out took.
     pub(crate) hang_time: Ms,
 }
@@ -163,6 +168,10 @@ impl Results {
     pub(crate) fn reindex(&mut self, before: &[Option<usize>], levels: usize) {
         self.ballots.reindex(before, levels);
         self.edges.reindex(before);
+        if !self.paths.is_empty() {
+            let old = |it: &Option<usize>| it.map(|it| self.paths[it]).unwrap_or_default();
+            self.paths = before.iter().map(old).collect();
+        }
         self.samples.retain(|sample| {
             let index = (0..)
                 .zip(before)

@@ -5,7 +5,7 @@ pub(crate) mod region;
 
 use model::verdict::Verdict;
 
-use super::view::{Tally, View};
+use super::view::{Tally, View, tally_without};
 use crate::types::Queue;
 use crate::witness::Set;
 use crate::{Agreement, Mesh, Ms, Panel};
@@ -96,6 +96,9 @@ impl MeshReport {
 
     /// Recomputes each agent's agreement from the protocol votes.
     pub(crate) fn update(&mut self, view: &View, tally: &Tally) {
+        // An agent that many targets seem to single out has a fault of its own.
+        let all = (view.witnesses.blocked != 0).then(|| tally_without(view, view.faulty()));
+        let tally = all.as_ref().unwrap_or(tally);
         let protocol = &tally.levels[0];
         let mut current = Agreements {
             agrees: tally.eligible,

@@ -14,9 +14,11 @@ pub(crate) mod flap;
 mod maintenance;
 pub(crate) mod outage;
 pub(crate) mod partial;
+pub(crate) mod path;
 mod rate_limit;
 pub(crate) mod recovery;
 pub(crate) mod share;
+pub(crate) mod singled_out;
 mod unknown;
 pub(crate) mod weak;
 
@@ -47,6 +49,8 @@ const RULES: &[Entry] = &[
     Try(block::find),
     Try(outage::find),
     Try(unknown::too_few_to_tell),
+    Try(singled_out::only_blocked),
+    Try(unknown::no_votes),
     Final(unknown::lacks_witnesses, unknown::too_few_witnesses),
     Try(rate_limit::fully_limited),
     Try(partial::random_failures),
@@ -58,6 +62,7 @@ const RULES: &[Entry] = &[
     Try(degraded::noticeable_checks),
     Try(degraded::mixed_rollout),
     Try(degraded::unnoticed_checks),
+    Try(path::find),
     Final(flap::is_flapping, flap::between_flaps),
     Try(recovery::up),
 ];
@@ -144,6 +149,10 @@ impl Finding {
             failing: 0,
             period: None,
         }
+    }
+
+    pub(crate) const fn is_about_paths(&self) -> bool {
+        matches!(self.rule, RuleId::SlowPath | RuleId::HarmfulPath)
     }
 
     fn with_reason(mut self, reason: Cause) -> Self {

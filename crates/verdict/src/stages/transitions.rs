@@ -17,6 +17,8 @@ use paging::Paging;
 
 /// How long a regional or partial fault must affect fewer agents before its scope is updated.
 const SHRINK_DELAY: Ms = 30_000;
+/// The same for slow or lossy paths, whose recoveries take minutes to prove.
+const PATH_SHRINK_DELAY: Ms = 300_000;
 
 /// Errors that alternate must not fill the history. After a burst of transitions that change only
 /// the error, one is allowed in each period. The status has the latest error meanwhile.
@@ -90,7 +92,13 @@ impl Transitions {
     /// Returns whether the scope should be kept because the fault is only losing affected agents.
     /// Agents recover one by one, which would otherwise cause a transition for each of them.
     fn is_shrinking(&mut self, view: &View, finding: &Finding) -> bool {
-        let is_fault = matches!(finding.verdict, Verdict::Regional | Verdict::Partial);
+        let is_path = finding.is_about_paths() && view.current.is_about_paths();
+        let is_fault = is_path || is_partial(finding.verdict);
+        let delay = if is_path {
+            PATH_SHRINK_DELAY
+        } else {
+            SHRINK_DELAY
+        };
         let affected = &view.current.evidence.failing;
         let was_affected =
             |witness: &Witness| affected.iter().any(|entry| entry.agent == witness.agent);
@@ -101,7 +109,7 @@ impl Transitions {
             && failing.all(|(_, witness)| was_affected(witness));
         self.shrinking_since = is_fewer.then(|| self.shrinking_since.unwrap_or(view.now));
         let since = self.shrinking_since;
-        since.is_some_and(|since| view.now.saturating_sub(since) < SHRINK_DELAY)
+        since.is_some_and(|since| view.now.saturating_sub(since) < delay)
     }
 
     /// Returns whether an unchanged verdict needs a transition, because its error has stopped.
@@ -154,7 +162,9 @@ pub(crate) fn refresh(current: &mut CurrentVerdict, finding: &Finding) {
 fn has_same_meaning(view: &View, finding: &Finding, tally: &Tally) -> bool {
     let (new, old) = (finding.reason, view.current.cause());
     let refuses = new.is_some_and(Cause::is_refusal);
-    if finding.verdict == Verdict::RateLimited {
+    if finding.is_about_paths() || view.current.is_about_paths() {
+        return new == old && view.current.evidence.is_by(finding.rule);
+    } else if finding.verdict == Verdict::RateLimited {
         return view.current.evidence.is_by(finding.rule);
     } else if finding.verdict == Verdict::AuthWalled {
         // While agents disagree, the most common reason would keep changing.

@@ -4,12 +4,14 @@ mod tally;
 
 use model::verdict::Verdict;
 
-use super::evidence::{Ballots, Edges, Samples, ServerVersions, Vote};
+use super::evidence::{Ballots, Edges, Path, Samples, ServerVersions, Vote};
 use super::witnesses::Witnesses;
 use crate::current::{CurrentVerdict, Unrecovered};
 use crate::witness::Set;
 use crate::{Mesh, Ms, Panel, Policy};
-pub(crate) use tally::{LevelTally, Tally, common_error, intermittent_agents, tally_without};
+pub(crate) use tally::{
+    LevelTally, Tally, common_error, intermittent_agents, tally, tally_without,
+};
 
 /// The least time in which a healthy target is expected to respond. TCP repeats a lost connection
 /// request after 1 and 3 s.
@@ -36,6 +38,7 @@ pub(crate) struct View<'a> {
     pub(crate) samples: &'a Samples,
     pub(crate) edges: &'a Edges,
     pub(crate) server_versions: &'a ServerVersions,
+    pub(crate) paths: &'a [Path],
     pub(crate) hang_time: Ms,
     pub(crate) witnesses: &'a Witnesses,
     pub(crate) panel: &'a Panel,

@@ -1,5 +1,7 @@
 //! Decides whose votes count, and how many witnesses an outage needs. Only live agents raise that number.
 
+pub(crate) mod singled_out;
+
 use std::cell::Cell;
 
 use super::evidence::Ballots;
@@ -34,6 +36,11 @@ pub(crate) struct Witnesses {
     /// The agents that may not vote, with the [`Mesh::version`] for which that holds.
     faulty: Cell<(Option<u64>, Set)>,
     turnout: Turnout,
+    pub(crate) singled_out: singled_out::SingledOut,
+    /// The agents that are no witnesses at present, because they are singled out.
+    pub(crate) blocked: Set,
+    /// Whether any agent has had a vote since the last restart, edit or assignment.
+    pub(crate) has_had_votes: bool,
     /// In a small fleet, since when some agent has failed or been denied on a level on which none succeeds.
     pub(crate) unopposed_since: Option<Ms>,
 }
@@ -42,6 +49,7 @@ impl Witnesses {
     /// Sets the panel, and returns the previous one.
     pub(crate) fn replace(&mut self, panel: Panel) -> Panel {
         self.faulty.take();
+        (self.blocked, self.has_had_votes) = (0, false);
         std::mem::replace(&mut self.panel, panel)
     }
 
@@ -90,16 +98,28 @@ impl Witnesses {
 
     /// Prepares the panel for the agents that may vote, and returns them. A strict monitor continues to
     /// wait for those that have departed.
-    pub(crate) fn select(&mut self, policy: &Policy, mesh: &Mesh, now: Ms) -> Set {
+    pub(crate) fn select(
+        &mut self,
+        policy: &Policy,
+        ballots: &Ballots,
+        mesh: &Mesh,
+        now: Ms,
+    ) -> Set {
         let faulty = self.faulty(mesh);
         let is_long_ago = |at| at + DEPARTURE_TIMEOUT <= now;
         let members = self.panel.members(faulty);
         let departed = members.filter(|(_, it)| mesh.heard_at(&it.agent).is_some_and(is_long_ago));
-        let departed = departed.fold(0, |set, (index, _)| set | 1 << index);
+        let blocked = self.singled_out.update(&self.panel, ballots);
+        self.blocked = if self.has_default_quorum(policy) {
+            blocked
+        } else {
+            0
+        };
+        let departed = departed.fold(self.blocked, |set, (index, _)| set | 1 << index);
         let is_replaced = self.has_default_quorum(policy) && departed != self.panel.all();
         self.panel
             .set_departed(if is_replaced { departed } else { 0 });
-        let voters = self.panel.all() & !faulty;
+        let voters = self.panel.all() & !faulty & !self.blocked;
         let min_remaining = policy.quorum.map_or(0, |it| it.saturating_sub(1));
         self.panel.select_shared_domains(voters, min_remaining);
         voters
@@ -107,7 +127,7 @@ impl Witnesses {
 
     /// Returns the agents that are healthy and whose last result, if any, was usable.
     pub(crate) fn available(&self, ballots: &Ballots, mesh: &Mesh) -> Set {
-        !self.faulty(mesh) & ballots.set_of(|index| !ballots[index].is_abstaining)
+        !self.blocked & !self.faulty(mesh) & ballots.set_of(|index| !ballots[index].is_abstaining)
     }
 
     /// Returns whether `live` is a large enough part of the panel to decide without the others.
@@ -120,6 +140,7 @@ impl Witnesses {
 
     /// Records which agents have a vote.
     pub(crate) fn count(&mut self, eligible: Set, now: Ms) {
+        self.has_had_votes |= eligible != 0;
         self.turnout = match self.panel.independent(eligible) {
             2.. => Turnout::TwoOrMore,
             _ => Turnout::TooFew(self.too_few_since().unwrap_or(now)),
@@ -145,6 +166,7 @@ impl Witnesses {
 
     /// Gives missing witnesses their full time to report again.
     pub(crate) const fn restart_wait(&mut self) {
+        self.has_had_votes = false;
         self.turnout = match self.turnout {
             Turnout::Single(_) => Turnout::Single(None),
             Turnout::TwoOrMore | Turnout::TooFew(_) => Turnout::TwoOrMore,

@@ -6,7 +6,7 @@ use model::verdict::{Flag, Verdict};
 
 use super::{Evidence, Group, Said, Share};
 use crate::current::CurrentVerdict;
-use crate::labels::{Cause, RuleId, Scope};
+use crate::labels::{Cause, RuleId, SINGLED_OUT, Scope};
 
 /// Maximum number of failing agents that an explanation names.
 const MAX_FAILING_NAMES: usize = 6;
@@ -67,6 +67,13 @@ fn explain_verdict(current: &CurrentVerdict) -> String {
     let calls = Scope::tool(scope(current))
         .map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
     match current.verdict {
+        Verdict::Up if current.cause() == Some(Cause::NewBaseline) => {
+            "No recovery was seen. The present timing has become the usual one, or is no longer measured"
+                .to_owned()
+        }
+        Verdict::Degraded if current.is_about_paths() => {
+            evidence.explanations.last().cloned().unwrap_or_default()
+        }
         Verdict::Up if evidence.independent_ok == 0 => {
             "The target was up until recently, but no agent has a current success. \
              The next probes will decide"
@@ -102,18 +109,23 @@ fn explain_weakness(current: &CurrentVerdict) -> String {
     let is_single = match current.verdict {
         _ if evidence.decided_by.is_some() => false,
         Verdict::Unknown | Verdict::Maintenance => false,
+        // The failing agents report too, although they are no witnesses.
+        Verdict::Regional | Verdict::Partial => false,
         Verdict::Outage | Verdict::AuthWalled => evidence.is_by(RuleId::WeakOutage),
-        Verdict::Up
-        | Verdict::Degraded
-        | Verdict::Regional
-        | Verdict::Partial
-        | Verdict::RateLimited => evidence.independent_eligible == 1,
+        Verdict::Up | Verdict::Degraded | Verdict::RateLimited => {
+            evidence.independent_eligible == 1
+        }
     };
     let benefit = "would show whether a failure is the target's or only that of one network path";
     if is_single && evidence.independent < 2 {
         format!(
             ". This is weak evidence, because the monitor has only 1 independent witness. \
              An agent at a second provider, in another region, {benefit}"
+        )
+    } else if is_single && evidence.abstaining.iter().any(|it| it.why == SINGLED_OUT) {
+        format!(
+            ". This is weak evidence, because the target was already refusing or failing other agents{}",
+            waiting_for(evidence)
         )
     } else if is_single {
         format!(
@@ -237,6 +249,12 @@ fn explain_unknown(current: &CurrentVerdict) -> String {
             "This monitor cannot alert: its agents count as {}, and a verdict needs 2. \
              Add an agent in another region and at another provider",
             witnesses(evidence.independent),
+        ),
+        Some(Cause::AgentsBlocked) => format!(
+            "Parallax cannot see the server. It already failed for {} while it served other agents, \
+             and those no longer report{}",
+            agent_names(&evidence.failing),
+            waiting_for(evidence)
         ),
         Some(Cause::WitnessesSilent) => format!(
             "Too few independent witnesses can vote ({} of {}){}",

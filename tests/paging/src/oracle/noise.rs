@@ -46,12 +46,13 @@ pub(super) fn page_budget(step: Step, truth: &Truth) -> u32 {
         Step::Deploy(_) | Step::Withdraw(_) | Step::Acknowledge(_) => {
             u32::from(truth.has_flapped) * monitors
         }
-        // An agent that is left alone takes a regional fault for an outage.
+        // An agent cannot know that a fault is regional until another has succeeded during it.
         Step::StopAgent(_) | Step::Disconnect(_) | Step::Return(_) | Step::Restart(_) => {
             monitors * u32::from(is_regional)
         }
         Step::Delete(_)
         | Step::Edit(_)
+        | Step::Block(..)
         | Step::Announce(_)
         | Step::AcknowledgeAtPager(_)
         | Step::Answer(..)

@@ -107,6 +107,8 @@ pub(super) struct Watch {
     view: (u64, u8),
     /// Until when an earlier change can delay the verdict.
     obscured_until: Ms,
+    /// Whether the first agent has been unable to connect since a regional fault.
+    is_cut_off: bool,
     /// When the server last failed for one region.
     pub(super) regional_at: Ms,
     /// When users last had a problem, and when the monitor was first turned away. 0 for never.
@@ -167,6 +169,10 @@ impl Watch {
         } else {
             condition(monitor.target, connected)
         };
+        let condition = match condition {
+            Condition::Healthy if monitor.is_blocked => Condition::Impaired(Scope::Nothing),
+            Condition::Healthy | Condition::Down(_) | Condition::Impaired(_) => condition,
+        };
         if condition != self.condition {
             let is_forgotten =
                 self.has_recovered(truth, REPEAT_WINDOW, now) && !self.is_flapping(truth, now);
@@ -189,7 +195,13 @@ impl Watch {
         if matches!(monitor.target, Target::Failing(_)) && self.target_since == now {
             self.visible_since = Ms::MAX;
         }
-        let is_visible = monitor.is_probed() && !monitor.in_maintenance && can_confirm(truth);
+        // An agent that never reached the server sees no change when it stops.
+        self.is_cut_off = monitor.target == Target::Regional
+            || self.is_cut_off && matches!(monitor.target, Target::Stopped);
+        let is_blind =
+            connected == 1 && truth.agents.len() > 1 && (monitor.is_blocked || self.is_cut_off);
+        let is_visible =
+            !is_blind && monitor.is_probed() && !monitor.in_maintenance && can_confirm(truth);
         if is_lockout && (self.target_since == now || !is_visible) {
             self.obscured_until = self
                 .obscured_until

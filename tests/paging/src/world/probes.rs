@@ -77,6 +77,12 @@ impl World {
         let target = server
             .issuer_down_since
             .map_or(server.target, |_| Target::Healthy);
+        let is_blocked = server.is_blocked && agent == 0;
+        let target = if is_blocked {
+            Target::LockedOut(403)
+        } else {
+            target
+        };
         let mut seen = agents::probe(target, agent, ask, self.rng.u8(..100), now);
         seen.seq = self.sequence;
         let has_failed = agents::has_failed(&seen);

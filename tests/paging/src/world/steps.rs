@@ -29,6 +29,7 @@ impl World {
         let agents = self.truth.agents.len();
         match step {
             Step::Set(monitor, target) => self.set_target(monitor, target),
+            Step::Block(monitor, is_on) => self.truth.monitors[monitor].is_blocked = is_on,
             Step::SetAll(target) => {
                 for monitor in 0..self.truth.monitors.len() {
                     self.set_target(monitor, target);

@@ -44,7 +44,7 @@ pub(super) fn summary(traces: &[AgentTrace]) -> String {
     if one.end == TraceEnd::Reached && other.end == TraceEnd::Reached {
         parts.push(if one.target == other.target {
             format!(
-                "packets from both agents reach {}, so the network path works",
+                "packets from both agents reach {}, so the path is not blocked",
                 one.target
             )
         } else {

@@ -2,22 +2,24 @@
 
 use model::verdict::Verdict;
 use model::{Class, Reason};
+use verdict::internal::is_path_finding;
 use verdict::transition::Said;
 use verdict::{Evidence, Transition};
 
 use super::SelectedAgent;
 use crate::fleet::connections::Identity;
 
-/// Returns whether a network problem could explain a transition: either some agents cannot reach a
-/// target that others can, or an outage looks like a broken network path.
+/// Returns whether a network problem could explain a transition: some agents cannot reach a target
+/// that others can, their path is slow or lossy, or an outage looks like a broken network path.
 pub(crate) fn may_be_network_problem(change: &Transition) -> bool {
     let begins = change.previous != change.verdict;
     let mut failing = change.evidence.failing.iter();
     match change.verdict {
         Verdict::Regional | Verdict::Partial => begins && failing.any(may_be_network_failure),
         Verdict::Outage => begins && failing.any(|vote| vote.reason.is_some_and(is_no_response)),
+        // It can follow another kind of `degraded`, so the previous verdict does not matter.
+        Verdict::Degraded => is_path_finding(&change.evidence),
         Verdict::Up
-        | Verdict::Degraded
         | Verdict::AuthWalled
         | Verdict::RateLimited
         | Verdict::Unknown
@@ -52,13 +54,16 @@ pub(super) fn pair(
     let failing = evidence
         .failing
         .iter()
-        .filter(|vote| may_be_network_failure(vote));
+        .filter(|vote| is_path_finding(evidence) || may_be_network_failure(vote));
     let mut failing = failing.filter_map(|vote| capable(&vote.agent));
     let first = failing.next()?;
     let shared = |other: &Identity| {
         usize::from(other.region == first.region) + usize::from(other.provider == first.provider)
     };
-    let reaching = evidence.ok.iter().filter_map(|agent| capable(agent));
+    // The probes of an agent on a slow path succeed too.
+    let is_affected = |agent: &str| evidence.failing.iter().any(|vote| vote.agent == agent);
+    let reaching = evidence.ok.iter().filter(|agent| !is_affected(agent));
+    let reaching = reaching.filter_map(|agent| capable(agent));
     let other = match reaching.min_by_key(shared) {
         Some(other) => Some((other, false)),
         None => failing.min_by_key(shared).map(|other| (other, true)),
@@ -142,6 +147,15 @@ mod tests {
                 assert_eq!(*is_failing, failing.contains(&identity.agent.as_str()));
             }
         }
+    }
+
+    #[test]
+    fn selects_an_agent_on_a_slow_path_although_it_has_no_error() {
+        let mut slow = evidence(&["eu-a"], &["eu-a", "us-b"]);
+        (slow.rule, slow.failing[0].reason) = ("5c".to_owned(), None);
+        let selected = pair(&slow, |agent| Some(identity(agent))).unwrap();
+        let names: Vec<_> = selected.iter().map(|(it, _)| it.agent.as_str()).collect();
+        assert_eq!(names, ["eu-a", "us-b"]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use model::Outcome;
 use rpc::internal::convert::{self, ConvertError};
 use rpc::internal::v1;
+use verdict::internal::{Timing, handle_timing};
 use verdict::{Ms, Seen};
 
 use super::probes::{Report, Shared};
@@ -71,6 +72,9 @@ impl MonitorStates {
         if !context.is_replayed && matches!(seen.outcome, Outcome::Failed(_)) {
             let hosting = &evaluator.policy().hosting;
             state.mesh.handle_failure(agent, hosting, now);
+        }
+        if seen.confirms.is_none() && !gate_slots::is_extra(record.slot) {
+            handle_timing(evaluator, agent, &seen, timing(record), &state.mesh);
         }
         let evaluations = evaluator.evaluations();
         evaluator.handle_response(agent, &seen, status(record), &state.mesh, now);
@@ -186,6 +190,17 @@ fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> See
         retry_after: retry_after.map(|seconds| u64::from(seconds) * 1000),
         ..Seen::default()
     }
+}
+
+fn timing(record: &v1::ProbeOutcome) -> Timing {
+    record
+        .timing
+        .as_ref()
+        .map_or_else(Timing::default, |it| Timing {
+            round_trip_us: it.round_trip_us,
+            server_us: it.server_us,
+            retransmits: it.retransmits,
+        })
 }
 
 /// Returns the HTTP status for the evaluator, which takes a 429 as possibly meant for all clients.

@@ -282,7 +282,7 @@ impl Vote {
     }
 
     /// Returns when the vote was last received or extended.
-    pub(super) fn refreshed_at(&self) -> Ms {
+    pub(crate) fn refreshed_at(&self) -> Ms {
         let skipped_at = self.history.as_ref().map_or(0, |it| it.skipped_at);
         self.received.max(skipped_at)
     }

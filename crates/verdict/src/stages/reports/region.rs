@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use model::verdict::Fault;
 use model::{Reason, RegionState};
 
+use crate::labels::Cause;
 use crate::stages::evidence::{Checks, Observation};
+use crate::stages::rules::path::slow_and_lossy;
 use crate::stages::view::View;
 use crate::witness::{Set, is_same_name};
 use crate::{Ms, Panel};
@@ -17,7 +19,7 @@ pub struct RegionView {
     pub region: String,
     /// State derived from the votes of the region's agents.
     pub state: RegionState,
-    /// The failure reason or, if the state is unknown, `agent_fault`, `stale` or `no_agent`.
+    /// The failure reason or, if the state is unknown, `agent_fault`, `stale`, `no_result` or `no_agent`.
     pub reason: Option<&'static str>,
     /// When the region entered this state, if known.
     pub since: Option<Ms>,
@@ -48,9 +50,9 @@ pub(crate) struct Regions(Vec<Region>);
 impl Regions {
     /// Returns the state of each region in the panel.
     pub(crate) fn views(&self, view: &View) -> Vec<RegionView> {
-        let faulty = view.faulty();
+        let paths = slow_and_lossy(view);
         let views = self.0.iter().map(|region| {
-            let (state, reason) = region_state(view, region.members, faulty);
+            let (state, reason) = region_state(view, region.members, paths);
             let is_unknown = state == RegionState::Unknown;
             let why = is_unknown.then(|| unknown_reason(view, region.members));
             let known = region.seen.filter(|(known, _)| *known == state);
@@ -66,9 +68,9 @@ impl Regions {
 
     /// Records the time at which each region's state changes.
     pub(crate) fn update(&mut self, view: &View) {
-        let faulty = view.faulty();
+        let paths = slow_and_lossy(view);
         for Region { members, seen } in &mut self.0 {
-            let (state, _) = region_state(view, *members, faulty);
+            let (state, _) = region_state(view, *members, paths);
             if seen.is_none_or(|(known, _)| known != state) {
                 *seen = Some((state, view.now));
             }
@@ -104,12 +106,16 @@ fn region_name(panel: &Panel, members: Set) -> &str {
     first.map_or("", |(_, witness)| &witness.region)
 }
 
-fn region_state(view: &View, members: Set, faulty: Set) -> (RegionState, Option<&'static str>) {
+fn region_state(
+    view: &View,
+    members: Set,
+    (slow, lossy): (Set, Set),
+) -> (RegionState, Option<&'static str>) {
     let ttl = view.policy.ttl();
     let (mut oks, mut degraded, mut fails, mut refused) = (0, 0, 0, 0);
     let mut is_twice = true;
     let mut reason: Option<Reason> = None;
-    for (index, _) in view.panel.members(members & !faulty) {
+    for (index, _) in view.panel.members(members & !view.faulty()) {
         if view.ballots[index].is_abstaining {
             continue;
         }
@@ -141,6 +147,10 @@ fn region_state(view: &View, members: Set, faulty: Set) -> (RegionState, Option<
         (RegionState::Blocked, why)
     } else if oks + degraded == 0 && is_twice {
         (RegionState::Failing, why)
+    } else if members & lossy != 0 {
+        (RegionState::Degraded, Some(Cause::Loss.label()))
+    } else if members & slow != 0 {
+        (RegionState::Degraded, why.or(Some(Cause::Latency.label())))
     } else if fails + refused + degraded > 0 {
         (RegionState::Degraded, why)
     } else {
@@ -149,6 +159,7 @@ fn region_state(view: &View, members: Set, faulty: Set) -> (RegionState, Option<
 }
 
 fn unknown_reason(view: &View, members: Set) -> &'static str {
+    let live = members & !view.faulty();
     let mut is_faulty = false;
     for (index, witness) in view.panel.members(members) {
         let ballot = &view.ballots[index];
@@ -164,6 +175,12 @@ fn unknown_reason(view: &View, members: Set) -> &'static str {
         "agent_fault"
     } else if members.any(|(index, _)| view.ballots[index].has_reported) {
         "stale"
+    } else if view
+        .panel
+        .members(live)
+        .any(|(_, it)| view.mesh.heard_at(&it.agent).is_some())
+    {
+        "no_result"
     } else {
         "no_agent"
     }

@@ -60,6 +60,14 @@ impl TotalBlock {
             .and_then(|it| Some(Run::new(rule(it)?, it.at, true)));
     }
 
+    /// Adapts to a new panel. `before` holds each agent's previous index.
+    pub(crate) fn reindex(&mut self, before: &[Option<usize>]) {
+        if let Some(run) = &mut self.run {
+            let has_met = |old: &Option<usize>| old.map_or(0, |old| run.agents >> old & 1);
+            run.agents = before.iter().rfold(0, |set, old| set << 1 | has_met(old));
+        }
+    }
+
     pub(crate) fn rule(&self) -> Option<RuleId> {
         let run = self.run.as_ref()?;
         run.is_proven.then_some(run.rule)
@@ -73,7 +81,7 @@ impl TotalBlock {
     pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, status: u16) {
         let reason = seen.outcome.reason();
         let is_bare = status == 429 && seen.retry_after.is_none() && seen.tool.is_none();
-        let voters = view.panel.all() & !view.faulty();
+        let voters = view.panel.all() & !view.faulty() & !view.witnesses.blocked;
         let class = reason
             .filter(|it| *it != Reason::DnsBlockedAddr)
             .map(Reason::class);

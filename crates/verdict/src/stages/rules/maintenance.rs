@@ -4,7 +4,7 @@ use model::verdict::Verdict;
 
 use super::{Finding, Memory};
 use crate::Transition;
-use crate::labels::{Cause, RuleId};
+use crate::labels::{Cause, RuleId, is_path_finding};
 use crate::stages::evidence::Vote;
 use crate::stages::view::{Tally, View};
 
@@ -17,6 +17,8 @@ pub(crate) enum Repair {
     #[default]
     NoFault,
     OneSuccessEach,
+    /// The fault was that of some agents, whose paths must work again.
+    AllPaths,
     SteadySuccesses,
 }
 
@@ -28,6 +30,8 @@ impl Repair {
             self.with_relapses(change.previous == change.verdict && change.reason.is_none())
         } else if change.verdict == Verdict::Up {
             Self::NoFault
+        } else if change.evidence.is_by(RuleId::Persistent) || is_path_finding(&change.evidence) {
+            Self::AllPaths
         } else {
             Self::OneSuccessEach.with_relapses(change.evidence.is_unsteady())
         }
@@ -54,6 +58,10 @@ pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Findin
     let is_proven = match memory.repair {
         Repair::NoFault => false,
         Repair::OneSuccessEach => true,
+        Repair::AllPaths => {
+            view.witnesses.blocked & !view.faulty() == 0
+                && !view.paths.iter().any(|it| it.has_symptom())
+        }
         Repair::SteadySuccesses => {
             view.panel.members(healthy).filter_map(run).sum::<u32>() >= STEADY_SUCCESSES
         }

@@ -13,11 +13,15 @@ use crate::Ms;
 use crate::labels::{Cause, RuleId};
 use crate::stages::evidence::{Ballot, Vote, Weight};
 use crate::stages::view::{LevelTally, Tally, View};
+use crate::stages::witnesses::singled_out::first_error;
 use crate::witness::Set;
 
 /// An outage ends if its conditions have not been met for this long and some agent succeeds. The
 /// agents that still fail are assumed to have a separate problem.
 const UNCONFIRMED_OUTAGE_TIMEOUT: Ms = 600_000;
+
+/// This many failing agents for each successful one are an outage, wherever they are.
+const OVERWHELMING: u32 = 8;
 
 /// The course of a verdict that affects all clients.
 #[derive(Debug, Default)]
@@ -197,13 +201,40 @@ pub(crate) fn meets_outage_conditions(view: &View, fail: Set, level: &LevelTally
     // If the agents that never failed use other edges, only a part of the target is down.
     let edge_fault = view.edges.explanation(fail, level.ok_steady, fails);
     let lasts = span(view, fail, level) >= view.policy.span;
-    fails >= quorum && confirmed && outvoted && lasts && edge_fault.is_none()
+    fails >= quorum
+        && confirmed
+        && outvoted
+        && lasts
+        && (edge_fault.is_none() || overwhelms(with_blocked(view, fail), level.ok_since))
 }
 
 /// Returns whether the failing agents outnumber the successful ones enough to disregard them.
 pub(super) fn outvotes(view: &View, fail: Set, ok: Set) -> bool {
+    let fail = with_blocked(view, fail);
     let [fails, oks] = [fail, ok].map(|set| view.panel.independent(set));
-    oks == 0 || (fails >= 3 * oks && fail.count_ones() >= 4 * ok.count_ones())
+    overwhelms(fail, ok) || (fails >= 3 * oks && fail.count_ones() >= 4 * ok.count_ones())
+}
+
+/// Adds the singled-out agents that have the same error. They are no witnesses, but may be the first
+/// that a spreading outage reached, so they weigh against successes.
+fn with_blocked(view: &View, fail: Set) -> Set {
+    let error = |index| first_error(view.ballots.votes(index));
+    let is_shared = |index| {
+        error(index).is_some()
+            && view
+                .panel
+                .members(fail)
+                .any(|it| error(it.0) == error(index))
+    };
+    let blocked = view.panel.members(view.witnesses.blocked & !view.faulty());
+    blocked.fold(fail, |set, (index, _)| {
+        set | Set::from(is_shared(index)) << index
+    })
+}
+
+/// Returns whether so few agents succeed that no edge, region or provider makes the fault a partial one.
+pub(super) const fn overwhelms(fail: Set, ok: Set) -> bool {
+    fail.count_ones() >= OVERWHELMING * ok.count_ones()
 }
 
 /// Returns the agents in `fail` that failed at least twice in a row.
@@ -291,7 +322,9 @@ pub(crate) fn ongoing_outage(view: &View, tally: &Tally, memory: &Memory) -> Opt
     let fails_for_recovered =
         |tool: &LevelTally| tool.fail & level.ok_confirmed == level.ok_confirmed;
     let has_recovered = has_recovered
-        && (level_index > 0 || failing == 0 || !tally.levels[1..].iter().any(fails_for_recovered));
+        && (level_index > 0
+            || failing | view.witnesses.blocked == 0
+            || !tally.levels[1..].iter().any(fails_for_recovered));
     // A few agents may fail while the rest are rate-limited. One more failure must never end
     // the outage.
     let is_clear = level.fail == 0

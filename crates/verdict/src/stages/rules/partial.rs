@@ -63,7 +63,8 @@ fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Finding>
     let all = view.panel.independent(view.panel.expected());
     let has_enough_successes = reach >= 2.min(all.saturating_sub(1)).max(1);
     let is_regional = has_enough_successes && (faults <= 2 || 2 * faults <= reach);
-    let is_partial = has_enough_successes || faults >= 2;
+    let is_partial =
+        has_enough_successes || view.panel.independent(persistent & tally.eligible) >= 2;
     if !is_regional && !is_partial {
         return None;
     }

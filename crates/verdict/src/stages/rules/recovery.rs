@@ -46,10 +46,17 @@ pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding>
     // A regional or partial fault ends only when no agent fails any more.
     let has_recovered = |level: &LevelTally| level.fail == 0 && level.persistent == 0;
     let was_fault = matches!(was, Verdict::Regional | Verdict::Partial);
+    let blocked = view.witnesses.blocked & !view.faulty();
+    let has_vote = view.set_of(|it| view.ballots.has_fresh_vote(it, view.policy.ttl(), view.now));
+    let is_asked = view.set_of(|it| !view.ballots[it].is_abstaining) & !view.overdue;
+    if was == Verdict::Maintenance && blocked & !has_vote & is_asked != 0 {
+        return None;
+    }
     // Each affected agent must succeed. A refusal does not count, and an edit discards the votes.
     let is_awaited = |said: &Said| {
         view.panel.find(&said.agent).is_some_and(|index| {
-            let is_refused = (protocol.denied | protocol.limited) >> index & 1 == 1;
+            let is_refused =
+                (protocol.denied | protocol.limited | blocked & has_vote) >> index & 1 == 1;
             let is_healthy = view.witnesses.last_faulty() >> index & 1 == 0;
             is_refused || is_healthy && !view.ballots[index].has_reported
         })
@@ -58,7 +65,9 @@ pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding>
     if was_fault && !(has_reports && tally.levels.iter().all(has_recovered)) {
         return None;
     }
-    (!lacks_history(view, memory)).then(|| Finding::new(Verdict::Up, RuleId::Up))
+    let mut finding = Finding::new(Verdict::Up, RuleId::Up);
+    finding.reason = super::path::has_new_baseline(view).then_some(Cause::NewBaseline);
+    (!lacks_history(view, memory)).then_some(finding)
 }
 
 /// Returns whether results that the replay omitted could still support the current verdict.
@@ -137,7 +146,7 @@ impl Unexplained {
         let tools =
             (1..tally.levels.len()).filter(|it| *it != ended && tally.levels[*it].fail != 0);
         Self {
-            agents: failing_before_verdict(view, memory),
+            agents: failing_before_verdict(view, memory) | view.witnesses.blocked,
             levels: tools.chain(since.map(|_| ended)).collect(),
             since,
         }

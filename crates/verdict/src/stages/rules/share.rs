@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use model::verdict::Verdict;
 
-use super::outage::outvotes;
+use super::outage::{outvotes, overwhelms};
 use crate::current::CurrentVerdict;
 use crate::labels::RuleId;
 use crate::stages::evidence::{Observation, Sample, Samples, Weight};
@@ -103,8 +103,7 @@ pub(super) fn masked_outage(view: &View, level_index: usize, level: &LevelTally)
     let is_outage = down.count_ones() * 5 >= voters.count_ones() * 3
         && faults >= view.quorum()
         && outvotes(view, down | unsteady, others & !unsteady)
-        && !is_edge_fault(level.ok_steady)
-        && !is_edge_fault(others);
+        && (overwhelms(down, others) || !is_edge_fault(level.ok_steady) && !is_edge_fault(others));
     is_outage.then_some(down)
 }
 
@@ -210,7 +209,9 @@ pub(super) fn share_since(
     level: usize,
     since: Ms,
 ) -> Option<Share> {
-    let samples = samples.level(level).of(!witnesses.last_faulty());
+    let samples = samples
+        .level(level)
+        .of(!witnesses.last_faulty() & !witnesses.blocked);
     let samples = samples.filter(|it| it.began >= since);
     let mut errors = BTreeMap::new();
     for sample in samples.clone() {

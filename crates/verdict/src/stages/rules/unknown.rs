@@ -1,9 +1,10 @@
-//! Rules 2 to 2d: the agents cannot say whether the target works.
+//! Rules 2 to 2d, and 2f: the agents cannot say whether the target works.
 
-use model::verdict::Verdict;
+use model::verdict::{Fault, Verdict};
 
 use super::weak::has_waited_for_answers;
 use super::{Finding, Memory};
+use crate::current::implies_success;
 use crate::labels::{Cause, RuleId};
 use crate::stages::view::{Tally, View};
 
@@ -13,6 +14,29 @@ const MIN_FAILING_WITNESSES: u32 = 2;
 
 pub(super) fn lacks_witnesses(view: &View, _: &Memory) -> bool {
     view.witnesses.too_few_since().is_some() && !view.witnesses.is_single()
+}
+
+/// Rule 2f: a verdict that rests on successes must not outlast the last vote.
+pub(super) fn no_votes(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+    let applies =
+        tally.eligible == 0 && implies_success(view.current.verdict) && have_votes_ended(view);
+    applies.then(|| {
+        Finding::new(Verdict::Unknown, RuleId::NoVotes).with_reason(Cause::WitnessesSilent)
+    })
+}
+
+/// Returns whether every witness has gone silent or let its votes expire. A brief abstention is neither.
+pub(super) fn have_votes_ended(view: &View) -> bool {
+    let mut agents = view
+        .panel
+        .members(view.panel.all() & !view.witnesses.blocked);
+    view.witnesses.has_had_votes
+        && agents.all(|(index, it)| {
+            let (mut votes, ballot) = (view.ballots.votes(index).iter(), &view.ballots[index]);
+            let has_vote =
+                ballot.is_waiting() || votes.any(|it| it.is_fresh(view.policy.ttl(), view.now));
+            !has_vote || view.mesh.fault(&it.agent) == Some(Fault::Silent)
+        })
 }
 
 /// Rule 2: too few witnesses have voted for longer than a vote lasts.

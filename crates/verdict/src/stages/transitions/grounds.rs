@@ -4,12 +4,12 @@ use model::Reason;
 use model::verdict::{Fault, Flag, Verdict};
 
 use crate::current::CurrentVerdict;
-use crate::labels::{Cause, RuleId};
+use crate::labels::{Cause, RuleId, SINGLED_OUT};
 use crate::stages::rules::alternative::with_alternative_votes;
 use crate::stages::rules::outage::span;
 use crate::stages::rules::share::failing_share;
-use crate::stages::rules::{Finding, Memory};
-use crate::stages::view::{Tally, View, tally_without};
+use crate::stages::rules::{Finding, Memory, path};
+use crate::stages::view::{Tally, View, tally};
 use crate::transition::{Abstains, Said, sentence_with_share};
 use crate::witness::{Set, told};
 use crate::{Evidence, Transition, Witness};
@@ -34,15 +34,19 @@ pub(super) fn flags(view: &View, finding: &Finding, tally: &Tally) -> Vec<Flag> 
     if view.quorum() == 2 && is_by_quorum {
         flags.push(Flag::WeakQuorum);
     }
-    let level = &tally.levels[finding.level];
-    if is_by_quorum && finding.failing != 0 && level.attested & finding.failing == 0 {
+    let is_attested = |index| view.ballots.votes(index)[finding.level].is_fully_attested;
+    let attested =
+        tally.levels[finding.level].attested | view.witnesses.blocked & view.set_of(is_attested);
+    let has_failures = finding.failing != 0 && !finding.is_about_paths();
+    if is_by_quorum && has_failures && attested & finding.failing == 0 {
         flags.push(Flag::WeaklyAttested);
     }
     if finding.period.is_some() {
         flags.push(Flag::Flapping);
     }
     let previous = view.current.verdict;
-    let was_accepted = matches!(previous, Verdict::Up | Verdict::Degraded);
+    let was_accepted = matches!(previous, Verdict::Up | Verdict::Degraded)
+        || previous == Verdict::Regional && view.witnesses.blocked != 0;
     let was_refused = view.current.flags.contains(&Flag::CredentialRefused);
     let is_change = was_accepted || (previous == finding.verdict && was_refused);
     // A bot challenge is not about the credential.
@@ -57,8 +61,13 @@ pub(super) fn flags(view: &View, finding: &Finding, tally: &Tally) -> Vec<Flag> 
 /// Computes up-to-date evidence for the current verdict. Returns `None` if the verdict still
 /// holds although no agent fails any more.
 pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Option<Evidence> {
-    let tally = tally_without(view, view.faulty());
+    let tally = tally(view);
     let current = &view.current;
+    if current.is_about_paths() {
+        return Some(evidence(view, &path::troubled(view)?, &tally, memory));
+    } else if current.evidence.is_by(RuleId::AgentsBlocked) {
+        return None;
+    }
     let level_index = current.evidence.level.min(tally.levels.len() - 1);
     let level = &tally.levels[level_index];
     let mut finding = Finding::new(current.verdict, RuleId::Up);
@@ -97,12 +106,13 @@ pub(crate) fn evidence(view: &View, finding: &Finding, tally: &Tally, memory: &M
         let in_a_row = vote.fails().max(u32::from(vote.oks));
         Said::new(witness, vote.observation.error(), vote.began(), in_a_row)
     };
-    let silent = view.panel.all() & !tally.eligible;
+    let silent = view.panel.all() & !tally.eligible & !(finding.failing & view.witnesses.blocked);
     let silent = view.panel.members(silent).map(|(index, witness)| {
         let fault = view.mesh.fault(&witness.agent).map(Fault::as_str);
         let ballot = &view.ballots[index];
         let why = fault.unwrap_or(match ballot.has_reported {
             false => "no_result",
+            true if view.witnesses.blocked >> index & 1 == 1 => SINGLED_OUT,
             true if ballot.is_abstaining => "agent_fault",
             true => "stale",
         });
@@ -113,6 +123,9 @@ pub(crate) fn evidence(view: &View, finding: &Finding, tally: &Tally, memory: &M
     });
     let name = |(_, witness): (usize, &Witness)| witness.agent.clone();
     let explanation = told(&view.panel.explanations(finding.failing)).filter(|it| !it.is_empty());
+    let figures = finding
+        .is_about_paths()
+        .then(|| path::describe(view, finding.failing));
     let evidence = Evidence {
         decided_by: None,
         rule: finding.rule.label().to_owned(),
@@ -127,7 +140,7 @@ pub(crate) fn evidence(view: &View, finding: &Finding, tally: &Tally, memory: &M
         ok: view.panel.members(reach).map(name).collect(),
         abstaining: silent.collect(),
         span_ms: span(view, finding.failing, level),
-        explanations: explanation.into_iter().collect(),
+        explanations: explanation.into_iter().chain(figures).collect(),
         ttl_ms: ttl,
         rhythm_ms: finding.period,
         group: memory

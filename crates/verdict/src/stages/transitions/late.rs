@@ -189,7 +189,7 @@ impl Late {
         backlog.add_success(agent, seen.began);
         *next = (*next).min(backlog.wait_until.unwrap_or(now));
         // A fault that has been reported needs its failures, so that it does not end too soon.
-        let is_unreported = matches!(view.current.verdict, Verdict::Up | Verdict::Unknown);
+        let is_unreported = view.current.is_faultless();
         let is_over = is_waiting && is_sender && is_unreported;
         backlog.senders.retain(|it| !is_over || it != agent);
         is_over
@@ -205,7 +205,7 @@ impl Late {
         if backlog.runs.is_empty() {
             self.clear();
         }
-        let is_up = view.current.verdict == Verdict::Up;
+        let is_up = view.current.verdict == Verdict::Up || view.current.is_about_paths();
         let transition = is_up.then(|| self.past_outage(view))??;
         self.reported_until = view.now;
         self.clear();
@@ -256,7 +256,7 @@ impl Late {
         Some(Transition {
             at: view.now,
             since: ended,
-            previous: Verdict::Up,
+            previous: view.current.verdict,
             verdict: Verdict::Up,
             scope: None,
             reason: Some(Cause::PastOutage.label().to_owned()),

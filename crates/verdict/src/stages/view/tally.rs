@@ -43,7 +43,7 @@ pub(crate) struct LevelTally {
     pub(crate) degraded: Set,
     /// The agents in `degraded` with a failed check that users can notice.
     pub(crate) noticeable: Set,
-    /// Agents with a persistent fault.
+    /// Agents with a persistent fault. Only this set includes agents that are singled out.
     pub(crate) persistent: Set,
     /// Agents that alternate between success and failure.
     pub(crate) intermittent: Set,
@@ -103,6 +103,20 @@ pub(crate) struct Tally {
     pub(crate) levels: Vec<LevelTally>,
     /// Eligible agents for which the target is slower than usual.
     pub(crate) slow: Set,
+}
+
+/// Tallies the votes of the witnesses. An agent that is singled out only keeps its own fault reported.
+pub(crate) fn tally(view: &View) -> Tally {
+    let blocked = view.witnesses.blocked;
+    let mut tally = tally_without(view, view.faulty() | blocked);
+    for (index, _) in view.panel.members(blocked & !view.faulty()) {
+        for (level, vote) in tally.levels.iter_mut().zip(view.ballots.votes(index)) {
+            let is_fault = vote.observation.is_fail() || vote.observation.is_denied();
+            level.persistent |=
+                Set::from(is_fault && vote.is_fresh(view.policy.ttl(), view.now)) << index;
+        }
+    }
+    tally
 }
 
 /// Tallies the votes of all agents except those in `faulty`.

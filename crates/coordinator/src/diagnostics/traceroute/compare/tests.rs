@@ -91,7 +91,7 @@ fn summarises_where_paths_diverge_and_end() {
         ),
         (
             eu(&["203.0.113.9"], TraceEnd::Reached, None),
-            "packets from both agents reach 203.0.113.9:443, so the network path works",
+            "packets from both agents reach 203.0.113.9:443, so the path is not blocked",
         ),
         (
             agent_trace("eu-alpha", "203.0.113.7:443", &[], TraceEnd::Silent, None),

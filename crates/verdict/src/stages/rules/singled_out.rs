@@ -1,0 +1,82 @@
+//! Finds the agents that a target singles out, and rule 2g, for when no other agent is left.
+
+use model::Reason;
+use model::verdict::Verdict;
+
+use super::outage::outvotes;
+use super::{Finding, Memory};
+use crate::Ms;
+use crate::labels::{Cause, RuleId};
+use crate::stages::view::{Tally, View, tally_without};
+use crate::stages::witnesses::singled_out::first_error;
+
+/// How long after an agent's first error another must still get the usual answer. An outage does not
+/// reach all agents at the same moment.
+const MIN_OVERLAP: Ms = 5000;
+/// Successes in a row that rule out a target which refuses all agents at random.
+const STEADY_SUCCESSES: u16 = 5;
+/// Replaces that time for a rate limit, which hits agents in turns if they share it.
+const MIN_LIMITED_INTERVALS: Ms = 3;
+
+/// Returns each witness that is now known to be singled out, with the level and the reason of its error.
+pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize, Reason)> {
+    let suspects = tally
+        .levels
+        .iter()
+        .fold(0, |all, it| all | it.persistent | it.limited);
+    let check = |(index, _)| {
+        let (at, reason) = first_error(view.ballots.votes(index))?;
+        let (vote, level) = (|index| &view.ballots.votes(index)[at], &tally.levels[at]);
+        let (own, verdict) = (vote(index), view.current.verdict);
+        let (since, overlap) = match own.limited_since() {
+            Some(since) => (since, MIN_LIMITED_INTERVALS * view.policy.interval),
+            None => (own.first_fail(), MIN_OVERLAP),
+        };
+        // A monitor without a credential may never get more than a challenge.
+        let may_be_challenged = verdict == Verdict::AuthWalled
+            && !view.policy.holds_credential
+            && !own.observation.is_challenge();
+        let served = tally.eligible
+            & view.set_of(|other| {
+                let has_no_error = first_error(view.ballots.votes(other)).is_none();
+                let other = vote(other);
+                let is_steady = has_no_error
+                    && verdict != Verdict::AuthWalled
+                    && other.observation.is_ok()
+                    && (other.oks >= STEADY_SUCCESSES || other.last_fail().is_none());
+                other.began().min(own.began()) >= since + overlap
+                    && (is_steady
+                        || may_be_challenged
+                            && other.observation.is_challenge()
+                            && other.began() > own.began())
+            });
+        let is_own_fault = if own.observation.is_fail() {
+            // An agent whose tool call fails has reached the server.
+            at == 0 && verdict == Verdict::Regional
+        } else {
+            verdict != Verdict::RateLimited
+                && !outvotes(view, (level.denied | level.limited) & !served, served)
+        };
+        (served != 0 && is_own_fault).then_some((index, at, reason))
+    };
+    view.panel
+        .members(suspects & tally.eligible)
+        .filter_map(check)
+        .collect()
+}
+
+/// Rule 2g: the only agents that report are singled out.
+pub(super) fn only_blocked(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+    let witnesses = view.witnesses;
+    if witnesses.blocked == 0 || tally.eligible != 0 {
+        return None;
+    }
+    // After a restart or an edit, the blocked agent may merely be the first to report.
+    let has_waited = view.now > witnesses.too_few_since()? + view.policy.ttl();
+    let reporting = tally_without(view, view.faulty()).eligible;
+    let (first, _) = view.panel.members(reporting).next()?;
+    let mut finding = Finding::new(Verdict::Unknown, RuleId::AgentsBlocked);
+    (finding.level, finding.failing) = (first_error(view.ballots.votes(first))?.0, reporting);
+    (has_waited || super::unknown::have_votes_ended(view))
+        .then(|| finding.with_reason(Cause::AgentsBlocked))
+}

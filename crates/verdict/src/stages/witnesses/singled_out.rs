@@ -1,0 +1,83 @@
+//! Remembers the agents that a target keeps refusing or failing while it serves others.
+//!
+//! Such an agent sees a firewall or a broken path, and not the server behind it. It is a witness again
+//! when it succeeds, and for as long as it gets another kind of error.
+
+use std::collections::BTreeMap;
+
+use model::verdict::Verdict;
+use model::{Class, Reason};
+
+use crate::current::is_partial;
+use crate::labels::{RuleId, is_refusal};
+use crate::stages::evidence::{Ballots, Vote};
+use crate::witness::Set;
+use crate::{Panel, Transition};
+
+/// The level and the kind of each such agent's error. Names outlast edits and new assignments.
+#[derive(Debug, Default)]
+pub(crate) struct SingledOut(BTreeMap<String, (usize, Class)>);
+
+impl SingledOut {
+    pub(crate) fn add(&mut self, agent: &str, level: usize, reason: Reason) {
+        self.0.insert(agent.to_owned(), (level, kind(reason)));
+    }
+
+    /// Forgets the agents that have got through or left, and returns those that have nothing new to report.
+    pub(super) fn update(&mut self, panel: &Panel, ballots: &Ballots) -> Set {
+        let mut unchanged = 0;
+        self.0.retain(|agent, known| {
+            let Some(index) = panel.find(agent) else {
+                return panel.all() == 0; // a restart assigns the agents later
+            };
+            let votes = ballots.votes(index);
+            let is_blocked = votes.get(known.0).is_some_and(|it| !it.observation.is_ok());
+            let is_same = first_error(votes).is_none_or(|(level, it)| (level, kind(it)) == *known);
+            unchanged |= Set::from(is_blocked && is_same) << index;
+            // A challenge is the best answer that some monitors ever get.
+            is_blocked && (is_same || !votes[0].observation.is_challenge())
+        });
+        unchanged
+    }
+
+    /// Applies the stored transitions, newest first.
+    pub(crate) fn restore(&mut self, past: &[Transition]) {
+        for change in past.iter().rev() {
+            let evidence = &change.evidence;
+            self.0
+                .retain(|agent, _| change.verdict != Verdict::Up && !evidence.ok.contains(agent));
+            let is_own = if is_refusal(change.reason.as_deref()) {
+                is_partial(change.verdict)
+            } else {
+                change.verdict == Verdict::Regional && evidence.level == 0
+            };
+            if is_own && evidence.independent_ok > 0 || evidence.is_by(RuleId::AgentsBlocked) {
+                for (said, reason) in evidence
+                    .failing
+                    .iter()
+                    .filter_map(|it| Some((it, it.reason?)))
+                {
+                    self.add(&said.agent, evidence.level, reason);
+                }
+            }
+        }
+    }
+}
+
+/// Returns the lowest level on which an agent has an error, and that error.
+pub(crate) fn first_error(votes: &[Vote]) -> Option<(usize, Reason)> {
+    let mut levels = votes.iter().enumerate();
+    levels.find_map(|(level, vote)| Some((level, vote.observation.error()?.1)))
+}
+
+/// One broken path causes different errors, depending on which packet it loses. A request for a
+/// credential comes from the server, unlike other refusals.
+fn kind(reason: Reason) -> Class {
+    if reason.is_timeout() {
+        Class::Network
+    } else if matches!(reason, Reason::AuthRequired | Reason::AuthMalformed) {
+        Class::Protocol
+    } else {
+        reason.class()
+    }
+}
