@@ -259,27 +259,6 @@ impl Mesh {
         }
     }
 
-    /// Evaluates the self-test that follows a failure. A bad one removes the agent's vote
-    /// immediately.
-    pub fn attest(&mut self, agent: &str, test: &SelfTest, now: Ms) -> Attested {
-        let attested = self.examine(agent, test);
-        self.update_canary_reachability(agent, test, now);
-        if let Some(member) = self.members.get_mut(agent) {
-            member.pending_failures.clear();
-            member.attestation = Some(Attestation {
-                at: now,
-                reaches_canaries: member.reaches_canaries,
-            });
-            if let Attested::Bad(fault) = attested {
-                member.failed_test = Some((now, fault));
-            }
-        }
-        if let Attested::Bad(fault) = attested {
-            self.record_bad_test(agent, fault, now);
-        }
-        attested
-    }
-
     /// Returns the next change in an agent's health.
     pub fn poll_change(&mut self) -> Option<AgentChange> {
         self.changes.pop_front()

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::verdict::Fault;
 
-use super::{Attested, LAG_THRESHOLD, Mesh, SelfTest};
+use super::{Attestation, Attested, LAG_THRESHOLD, Mesh, SelfTest};
+use crate::Ms;
 
 /// A self-test that covers fewer canaries, other targets and peers than this attests only weakly.
 const MIN_RESPONDERS: u32 = 3;
@@ -14,6 +15,27 @@ const MIN_REPORTERS: usize = 3;
 const MIN_PEERS: u32 = 2;
 
 impl Mesh {
+    /// Evaluates the self-test that follows a failure. A bad one removes the agent's vote
+    /// immediately.
+    pub fn attest(&mut self, agent: &str, test: &SelfTest, now: Ms) -> Attested {
+        let attested = self.examine(agent, test);
+        self.update_canary_reachability(agent, test, now);
+        if let Some(member) = self.members.get_mut(agent) {
+            member.pending_failures.clear();
+            member.attestation = Some(Attestation {
+                at: now,
+                reaches_canaries: member.reaches_canaries,
+            });
+            if let Attested::Bad(fault) = attested {
+                member.failed_test = Some((now, fault));
+            }
+        }
+        if let Attested::Bad(fault) = attested {
+            self.record_bad_test(agent, fault, now);
+        }
+        attested
+    }
+
     /// Evaluates a self-test without changing any state.
     ///
     /// Successful probes of other targets count in the agent's favour. Failed ones do not count

@@ -115,7 +115,14 @@ impl Witnesses {
         } else {
             0
         };
-        let departed = departed.fold(self.blocked, |set, (index, _)| set | 1 << index);
+        let mut departed = departed.fold(0, |set, (index, _)| set | 1 << index);
+        // A block must not end a large fleet's wait for its missing agents.
+        let without = |set: Set| self.panel.matched(self.panel.all() & !set);
+        if self.blocked != 0
+            && (without(departed) <= MAX_SMALL_PANEL || without(faulty) >= MAX_SMALL_PANEL)
+        {
+            departed |= self.blocked;
+        }
         let is_replaced = self.has_default_quorum(policy) && departed != self.panel.all();
         self.panel
             .set_departed(if is_replaced { departed } else { 0 });

@@ -259,7 +259,7 @@ fn inconclusive_and_expired_results_give_an_unknown_state() {
     let mut fixture = fixture();
     assert_eq!(
         fixture.states.view("docs", fixture.now).unwrap().regions[0].reason,
-        Some("no_agent")
+        Some("no_result")
     );
     let trouble = Outcome::Inconclusive {
         reason: Reason::ProberInternal,
@@ -475,7 +475,7 @@ fn evidence_does_not_recreate_an_excluded_region() {
 fn held_slot_blocks_a_region_only_if_the_agent_was_rate_limited() {
     let blocked = (RegionState::Blocked, Some("rate_limited"));
     let ok = (RegionState::Ok, None);
-    let unknown = (RegionState::Unknown, Some("no_agent"));
+    let unknown = (RegionState::Unknown, Some("no_result"));
     let table = [
         (None, true, true, 7, blocked),
         (None, false, true, 7, unknown),
