@@ -55,6 +55,21 @@ async fn negotiated_parameters_are_reported() {
     assert!(report.steps[0].phases_us.contains_key(&Phase::Tls));
 }
 
+/// The coordinator detects packet loss from this count.
+#[tokio::test]
+async fn retransmissions_are_reported_over_http2_even_without_a_response() {
+    let site = site(&Ca::new().unwrap(), Flaw::None).await;
+    for delay_ms in [0, 60_000] {
+        site.server.script(|script| script.delay_ms = delay_ms);
+        let probe = site
+            .probe()
+            .with_step_timeout(std::time::Duration::from_secs(2));
+        let connection = probe.report().await.connection.unwrap();
+        assert_eq!(connection.http_version.as_deref(), Some("2"));
+        assert!(connection.retransmits.is_some(), "{delay_ms}");
+    }
+}
+
 #[tokio::test]
 async fn http1_can_be_selected() {
     let site = site(&Ca::new().unwrap(), Flaw::None).await;

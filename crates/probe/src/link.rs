@@ -72,6 +72,8 @@ pub(crate) struct Link {
     pub(crate) meter: Meter,
     /// The most recent connection failure.
     ended: Arc<watch::Sender<Option<Fault>>>,
+    /// Each open TCP socket holds a receiver.
+    sockets: watch::Sender<()>,
     state: Mutex<State>,
 }
 
@@ -111,6 +113,7 @@ impl Link {
             host: network.host.clone(),
             meter: Meter::new(mcp::limits::MAX_PROBE_BYTES, share),
             ended: Arc::new(watch::Sender::new(None)),
+            sockets: watch::Sender::new(()),
             state: Mutex::new(state),
         }
     }
@@ -176,6 +179,8 @@ impl Link {
             }
         }
         drivers.shutdown().await;
+        // An HTTP/2 socket belongs to a task of hyper, and records its statistics when that ends.
+        let _ = tokio::time::timeout(READY_TIMEOUT, self.sockets.closed()).await;
         Facts {
             deviation: self.deviation.description(),
             fallback: self.fallback.description().map(str::to_owned),
@@ -273,6 +278,7 @@ impl Link {
             timestamps: timestamps.clone(),
             stats,
             is_dirty: false,
+            _open: self.sockets.subscribe(),
         };
         if is_h2 {
             let (sender, connection) = http2::Builder::new(TokioExecutor::new())

@@ -95,6 +95,8 @@ pub(crate) struct Timestamped {
     pub(crate) stats: TcpInfoHandle,
     /// Whether data has been written since the last flush.
     pub(crate) is_dirty: bool,
+    /// Lets the link wait until the stream is dropped.
+    pub(crate) _open: tokio::sync::watch::Receiver<()>,
 }
 
 impl Drop for Timestamped {
