@@ -263,6 +263,8 @@ async fn failures_of_the_agents_own_network_are_excluded() {
     coordinator.put("docs", &spec).await;
     put_slo(&coordinator, "docs", json!({ "monitors": ["docs"] })).await;
     coordinator.until_verdict("docs", "up").await;
+    // A canary counts only once it has responded, and the first probe can precede the first self-test.
+    until_slo(&coordinator, "docs", |slo| slo["good"] != 0).await;
 
     // Only the self-test after the first failure reveals the fault, so the agent has its vote when
     // that probe starts.
