@@ -7,7 +7,7 @@
 //! 4. [`rules`]: which verdict the evidence supports.
 //! 5. [`transitions`]: whether that is a change, and whether it pages.
 //! 6. [`confirmations`]: whom to ask for more evidence, within a budget.
-//! 7. [`reports`]: what the mesh is told, and the state of each region.
+//! 7. [`reports`]: the report to the mesh, and the state of each region.
 
 pub(crate) mod confirmations;
 pub(crate) mod evidence;

@@ -44,6 +44,7 @@ impl Evaluator {
         self.late.restore(past, now);
         self.witnesses.singled_out.restore(past);
         self.witnesses.has_had_votes = false;
+        self.witnesses.has_only_replayed_votes = true;
         if let Some(resumed) = past.iter().find(|it| discards_samples(it)) {
             self.results.samples.retain(|it| it.began >= resumed.at);
         }

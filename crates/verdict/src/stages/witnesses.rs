@@ -37,10 +37,12 @@ pub(crate) struct Witnesses {
     faulty: Cell<(Option<u64>, Set)>,
     turnout: Turnout,
     pub(crate) singled_out: singled_out::SingledOut,
-    /// The agents that are no witnesses at present, because they are singled out.
+    /// The agents that do not count as witnesses at present, because they are singled out.
     pub(crate) blocked: Set,
     /// Whether any agent has had a vote since the last restart, edit or assignment.
     pub(crate) has_had_votes: bool,
+    /// Whether all votes come from a replay. Their expiry does not show that agents have gone silent.
+    pub(crate) has_only_replayed_votes: bool,
     /// In a small fleet, since when some agent has failed or been denied on a level on which none succeeds.
     pub(crate) unopposed_since: Option<Ms>,
 }
@@ -147,7 +149,7 @@ impl Witnesses {
 
     /// Records which agents have a vote.
     pub(crate) fn count(&mut self, eligible: Set, now: Ms) {
-        self.has_had_votes |= eligible != 0;
+        self.has_had_votes |= eligible != 0 && !self.has_only_replayed_votes;
         self.turnout = match self.panel.independent(eligible) {
             2.. => Turnout::TwoOrMore,
             _ => Turnout::TooFew(self.too_few_since().unwrap_or(now)),

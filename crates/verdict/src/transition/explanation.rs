@@ -109,7 +109,7 @@ fn explain_weakness(current: &CurrentVerdict) -> String {
     let is_single = match current.verdict {
         _ if evidence.decided_by.is_some() => false,
         Verdict::Unknown | Verdict::Maintenance => false,
-        // The failing agents report too, although they are no witnesses.
+        // The failing agents report too, although they do not count as witnesses.
         Verdict::Regional | Verdict::Partial => false,
         Verdict::Outage | Verdict::AuthWalled => evidence.is_by(RuleId::WeakOutage),
         Verdict::Up | Verdict::Degraded | Verdict::RateLimited => {

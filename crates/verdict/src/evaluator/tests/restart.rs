@@ -43,6 +43,26 @@ fn restarted(world: &World) -> Evaluator {
     evaluator
 }
 
+#[test]
+fn replayed_votes_that_expire_leave_agents_time_to_reconnect() {
+    let mut world = World::new(8, |_, now| {
+        if now < 60 * SECOND {
+            Behavior::Healthy
+        } else {
+            Behavior::Dead
+        }
+    });
+    world.run(30 * SECOND);
+    world.evaluator = restarted(&world);
+    let ttl = policy().ttl();
+    world.run(50 * SECOND + ttl / 2);
+    world.evaluator.end_reading(&actual(&world), world.now);
+    world.run(world.now + ttl);
+    assert_eq!(world.verdicts(), [UP]);
+    world.run(world.now + 2 * ttl);
+    assert_eq!(world.verdicts(), [UP, (Verdict::Unknown, None)]);
+}
+
 fn actual(world: &World) -> Vec<Transition> {
     world.log.iter().rev().cloned().collect()
 }

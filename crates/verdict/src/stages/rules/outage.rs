@@ -215,7 +215,7 @@ pub(super) fn outvotes(view: &View, fail: Set, ok: Set) -> bool {
     overwhelms(fail, ok) || (fails >= 3 * oks && fail.count_ones() >= 4 * ok.count_ones())
 }
 
-/// Adds the singled-out agents that have the same error. They are no witnesses, but may be the first
+/// Adds the singled-out agents that have the same error. They do not vote, but may be the first
 /// that a spreading outage reached, so they weigh against successes.
 fn with_blocked(view: &View, fail: Set) -> Set {
     let error = |index| first_error(view.ballots.votes(index));
