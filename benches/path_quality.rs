@@ -16,7 +16,7 @@ use verdict::{Attested, Evaluator, Mesh, Ms, Policy, Seen, Witness};
 const MINUTE: Ms = 60_000;
 const MONTH: Ms = 30 * 24 * 60 * MINUTE;
 const TIMEOUT_MARK: f64 = -3.0;
-/// Steps start this far apart, which is no multiple of a day or of a usual interval.
+/// Steps start this far apart, which is not a multiple of a day or of a usual interval.
 const STEP_PERIOD: Ms = 90_007_000;
 const STEP_DURATION: Ms = 30 * MINUTE;
 const STEP_MS: f64 = 250.0;

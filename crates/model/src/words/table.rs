@@ -98,6 +98,10 @@ pub(super) const fn row(reason: Reason) -> Row {
 pub(super) fn verdict_row(code: &str) -> Option<Row> {
     Some(match code {
         "latency" => ("slower than usual", "Check the server's load and the services that it waits for."),
+        "loss" => ("packet loss", "Check the network path from the affected regions."),
+        "new_baseline" => ("slower timing is now usual", "Check whether the server has moved or its route has changed."),
+        "agents_blocked" => ("agents blocked by the server", "Allow the agents in the server's firewall or CDN."),
+        "no_result" => ("awaiting its first result", "Wait for one interval, then check the agents with: parallax agents list"),
         "flapping" => ("failing and recovering repeatedly", CRASH),
         "errors" => ("occasional errors", LOG),
         "mixed_rollout" => ("rollout stuck between versions", "Finish the rollout or roll it back."),
