@@ -35,7 +35,7 @@ route:
 inhibit_rules:
   # An outage suppresses less severe alerts for the same monitor.
   - source_matchers: [alertname = ParallaxOutage]
-    target_matchers: ["alertname =~ 'Parallax(Partial|Regional|Degraded|RegionFailing|ErrorBudgetBurns.+)'"]
+    target_matchers: ["alertname =~ 'Parallax(Partial|Regional|Degraded|RegionFailing|AuthWalled|RateLimited|Unknown|ErrorBudgetBurns.+)'"]
     equal: [job, monitor]
   - source_matchers: ["alertname =~ 'Parallax(Partial|Regional)'"]
     target_matchers: ["alertname =~ 'Parallax(Degraded|RegionFailing)'"]
@@ -43,6 +43,14 @@ inhibit_rules:
   - source_matchers: [alertname = ParallaxAuthWalled]
     target_matchers: [alertname = ParallaxCredentialExpires]
     equal: [job, monitor]
+  - source_matchers: [alertname = ParallaxCriticalIncident, kind = mesh]
+    target_matchers: [alertname = ParallaxUnknown]
+    equal: [job, monitor]
+  # When no agent works, the teams of the monitors are paged. Delete this rule if `scope = mesh` has
+  # its own receiver.
+  - source_matchers: [alertname = ParallaxCriticalIncident, kind = mesh, scope != mesh]
+    target_matchers: [alertname = ParallaxCriticalIncident, reason = mesh_down]
+    equal: [job]
   # A silent agent no longer reports its faults, clock offset or spool size.
   - source_matchers: [alertname = ParallaxAgentSilent]
     target_matchers: ["alertname =~ 'ParallaxAgent(WithoutVote|Clock|Spool)'"]

@@ -87,6 +87,7 @@ groups:
       # and failures in 3 of the last 30 minutes. It also requires at least two regions, because one
       # region cannot distinguish the server's errors from its own network problems. It does not start
       # within 10 minutes of an outage, which has its own alert.
+      # A critical incident of one of the coordinator's own SLOs raises it too, with the value -1.
       # The last term keeps it firing, with the value 0, until probes succeed outside an outage.
       - alert: ParallaxErrorBudgetBurnsFast
         expr: |
@@ -113,6 +114,8 @@ groups:
               and on (job, monitor) count by (job, monitor) (count_over_time(monitor_region:parallax_probe_failures:ratio_rate5m[1h])) > 1
               unless on (job, monitor) (max_over_time(parallax_monitor_state{state="outage"}[10m]) == 1)
             or
+              -1 * group by (job, monitor) (parallax_monitor_critical_incident{kind="slo"})
+            or
               0 * group by (job, monitor) (ALERTS{alertname="ParallaxErrorBudgetBurnsFast",alertstate="firing"})
               unless on (job, monitor) (
                 sum by (job, monitor) (rate(parallax_probe_results_total{outcome=~"ok|degraded"}[5m])) > 0
@@ -124,10 +127,12 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.monitor }} has a high error rate in every region"
+          summary: "{{ $labels.monitor }} has a high error rate{{ if lt $value 0.0 }} for its SLO{{ else }} in every region{{ end }}"
           description: >-
             {{ if eq $value 0.0 -}}
             The server was using its error budget too fast, and probes have not shown a recovery yet.
+            {{- else if lt $value 0.0 -}}
+            Failed or slow probes are using the error budget too fast. Run `parallax incident list` to see the SLO.
             {{- else -}}
             The server is using its monthly error budget {{ $value | humanize }} times as fast as its SLO allows.
             {{ if printf "parallax_monitor_state{job=%q,monitor=%q,state='unknown'} == 1" $labels.job $labels.monitor | query -}}

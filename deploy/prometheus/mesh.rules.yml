@@ -195,10 +195,15 @@ groups:
           runbook_url: https://runbooks.example.com/ParallaxCoordinatorLag.md
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
 
+      # No incident can open, so this pages. While a cluster also lacks shards, ParallaxShardsUnowned
+      # pages instead. Inhibition would not be enough, because that alert starts later.
       - alert: ParallaxStoreRefuses
-        expr: max by (job, instance) (parallax_coordinator_store_ok) == 0
+        expr: |
+          max by (job, instance) (parallax_coordinator_store_ok) == 0
+          unless on (job) sum by (job) (parallax_cluster_shards) < 256
         for: 1m
-        labels: { severity: warning }
+        keep_firing_for: 1m
+        labels: { severity: critical }
         annotations:
           summary: "The coordinator's store is not accepting writes"
           description: "Verdicts are still evaluated, but no incident opens until writes succeed again, and agents buffer their results. The usual cause is a full disk, and the log has the error."

@@ -635,3 +635,85 @@ tests:
               description: "Outages of the monitors in these shards will not raise alerts. If all shards are affected, the usual cause is that PostgreSQL is unavailable. Agents continue to probe and buffer their results."
               runbook_url: https://runbooks.example.com/ParallaxShardsUnowned.md
               dashboard_url: https://grafana.example.com/d/parallax-coordinator
+
+  - name: an availability incident and its verdicts are one alert
+    interval: 1m
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1+0x30" }
+      - { series: 'parallax_mesh_critical_incidents{job="p",instance="a",kind="mesh"}', values: "0+0x30" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="lockout",label_team="web"}', values: "1+0x30" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="lockout",kind="availability"}', values: "_ 1+0x9 stale" }
+      - { series: 'parallax_monitor_state{job="p",instance="b",monitor="lockout",state="auth_walled"}', values: "0 1+0x8 0+0x20" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="issuer",label_team="web"}', values: "1+0x30" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="issuer",kind="availability"}', values: "_ 1+0x9 stale" }
+      - { series: 'parallax_monitor_state{job="p",instance="b",monitor="issuer",state="up"}', values: "1+0x30" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="worse",label_team="web"}', values: "1+0x30" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="worse",kind="availability"}', values: "_ 1+0x9 stale" }
+      - { series: 'parallax_monitor_state{job="p",instance="b",monitor="worse",state="auth_walled"}', values: "0 1+0x3 0+0x25" }
+      - { series: 'parallax_monitor_state{job="p",instance="b",monitor="worse",state="outage"}', values: "0+0x4 1+0x4 0+0x20" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="challenged",label_team="web"}', values: "1+0x30" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="challenged",kind="availability"}', values: "_ 1+0x9 stale" }
+      - { series: 'parallax_monitor_state{job="p",instance="b",monitor="challenged",state="outage"}', values: "0 1 1 0+0x27" }
+      - { series: 'parallax_monitor_state{job="p",instance="b",monitor="challenged",state="auth_walled"}', values: "1 0 0 1+0x27" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="tool",label_team="web"}', values: "1+0x30" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="tool",kind="availability"}', values: "_ 1+0x9 stale" }
+      - { series: 'parallax_monitor_state{job="p",instance="b",monitor="tool",state="outage"}', values: "0 0 1 1 0+0x26" }
+      - { series: 'parallax_monitor_tool_outage{job="p",instance="b",monitor="tool"}', values: "0 0 1 1 0+0x26" }
+    promql_expr_test:
+      # The number of minutes for which each alert has paged.
+      - expr: sum without (job, severity, alertstate) (count_over_time(ALERTS{severity="critical",alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="ParallaxOutage",monitor="lockout",label_team="web",state="outage",scope="protocol"}', value: 10 }
+          - { labels: '{alertname="ParallaxOutage",monitor="issuer",label_team="web",state="outage",scope="protocol"}', value: 10 }
+          - { labels: '{alertname="ParallaxOutage",monitor="worse",label_team="web",state="outage",scope="protocol"}', value: 10 }
+          - { labels: '{alertname="ParallaxOutage",monitor="challenged",label_team="web",state="outage",scope="protocol"}', value: 11 }
+          - { labels: '{alertname="ParallaxOutage",monitor="tool",label_team="web",state="outage",scope="tool"}', value: 10 }
+
+  - name: other critical incidents page, and a drill hides none
+    interval: 1m
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1+0x30" }
+      - { series: 'parallax_mesh_critical_incidents{job="p",instance="a",kind="mesh"}', values: "0+0x30" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="docs",label_team="web"}', values: "1+0x30" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="docs",kind="mesh"}', values: "_ 1+0x9 stale" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="docs",kind="drill"}', values: "_ 1+0x9 stale" }
+      - { series: 'parallax_monitor_info{job="p",instance="b",monitor="slow",label_team="web"}', values: "1+0x30" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="slow",kind="slo"}', values: "_ 1+0x9 stale" }
+      - { series: 'parallax_probe_results_total{job="p",instance="b",monitor="slow",region="eu",outcome="ok"}', values: "0+1x30" }
+      - { series: 'parallax_mesh_critical_incidents{job="p",instance="a",kind="mesh",reason="shards_unserved"}', values: "_ 1+0x9 stale" }
+    promql_expr_test:
+      # The number of minutes for which each alert has paged.
+      - expr: sum without (job, severity, alertstate) (count_over_time(ALERTS{severity="critical",alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="ParallaxCriticalIncident",monitor="docs",label_team="web",kind="mesh"}', value: 11 }
+          - { labels: '{alertname="ParallaxCriticalIncident",monitor="docs",label_team="web",kind="drill"}', value: 11 }
+          - { labels: '{alertname="ParallaxErrorBudgetBurnsFast",monitor="slow",label_team="web"}', value: 8 }
+          - { labels: '{alertname="ParallaxCriticalIncident",kind="mesh",reason="shards_unserved",scope="mesh"}', value: 10 }
+
+  - name: a full disk pages
+    interval: 1m
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1 0+0x9 1+0x19" }
+      - { series: 'parallax_mesh_critical_incidents{job="p",instance="a",kind="mesh"}', values: "0+0x30" }
+    promql_expr_test:
+      # The number of minutes for which each alert has paged.
+      - expr: sum without (job, severity, alertstate) (count_over_time(ALERTS{severity="critical",alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="ParallaxStoreRefuses",instance="a"}', value: 10 }
+
+  - name: a database outage pages once
+    interval: 1m
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1 0+0x9 1+0x19" }
+      - { series: 'parallax_mesh_critical_incidents{job="p",instance="a",kind="mesh"}', values: "0+0x30" }
+      - { series: 'parallax_cluster_shards{job="p",instance="a"}', values: "256 256 0+0x8 256+0x19" }
+      - { series: 'parallax_mesh_critical_incidents{job="p",instance="a",kind="mesh",reason="shards_unserved"}', values: "_x7 1+0x5 stale" }
+    promql_expr_test:
+      # The number of minutes for which each alert has paged.
+      - expr: sum without (job, severity, alertstate) (count_over_time(ALERTS{severity="critical",alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="ParallaxShardsUnowned"}', value: 8 }

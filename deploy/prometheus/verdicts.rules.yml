@@ -16,13 +16,23 @@ groups:
         expr: |
           max by (job, monitor, state) (parallax_monitor_state == 1)
           * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
+      # The kinds of critical incident that each monitor is in. Each kind raises one alert:
+      # `availability` raises ParallaxOutage, `slo` raises ParallaxErrorBudgetBurnsFast, and the others
+      # raise ParallaxCriticalIncident. A fault that a rule also finds by itself is therefore one alert,
+      # whichever finds it first.
+      - record: monitor:parallax_monitor_critical_incident:active
+        expr: |
+          max by (job, monitor, kind) (parallax_monitor_critical_incident)
+          * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
 
       # `keep_firing_for: 1m` prevents alerts from resolving during a coordinator restart.
       # The `scope` label makes the two outage alerts distinct, so that a tool outage that grows
       # into a full outage pages again. The failure reason is in the annotations, because a label
       # would start a new alert, and page again, whenever the reason changes.
-      # An outage alert keeps firing while the server refuses probes or has no verdict, because no
-      # probe has shown a recovery.
+      # An outage alert keeps firing during its incident. While no coordinator exports incidents, it
+      # keeps firing if the server refuses probes or has no verdict, because that shows no recovery.
+      # An incident without an outage verdict, such as a lockout, has the same labels and the value 2.
+      # It waits 30 s, because the verdict of a tool outage may come from a replica that is scraped later.
       - alert: ParallaxOutage
         expr: |
           monitor:parallax_monitor_state:active{state="outage"} == 1
@@ -30,14 +40,23 @@ groups:
           or (
             max without (alertname, alertstate, severity, scope) (ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="protocol"})
             and on (job, monitor, label_team) monitor:parallax_monitor_state:active{state=~"auth_walled|rate_limited|unknown"}
+            unless on (job) parallax_mesh_critical_incidents
+          )
+          or (
+            2 * max without (kind) (label_replace(monitor:parallax_monitor_critical_incident:active{kind="availability"}, "state", "outage", "", ""))
+            and on (job, monitor) parallax_monitor_critical_incident{kind="availability"} offset 30s
+            unless on (job, monitor) parallax_monitor_tool_outage == 1
+            unless on (job, monitor) ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
           )
         keep_firing_for: 1m
         labels: { severity: critical, scope: protocol }
         annotations:
           summary: >-
-            {{ $labels.monitor }} is down{{ with printf "parallax_monitor_reason{job=%q,monitor=%q,reason!=''}" $labels.job $labels.monitor | query }}: {{ . | first | label "reason" }}{{ end }}
+            {{ $labels.monitor }} {{ if eq $value 2.0 }}has a critical incident{{ else }}is down{{ end }}{{ with printf "parallax_monitor_reason{job=%q,monitor=%q,reason!=''}" $labels.job $labels.monitor | query }}: {{ . | first | label "reason" }}{{ end }}
           description: >-
-            {{ if printf "parallax_monitor_weak_evidence{job=%q,monitor=%q} == 1" $labels.job $labels.monitor | query -}}
+            {{ if eq $value 2.0 -}}
+            Clients are refused or cannot log in, or a recovery has not lasted long enough to end the incident.
+            {{- else if printf "parallax_monitor_weak_evidence{job=%q,monitor=%q} == 1" $labels.job $labels.monitor | query -}}
             The server is failing for the agents that can vote.
             This is weak evidence, because the monitor has too few independent agents or canaries to rule out a fault on their side.
             {{- else -}}
@@ -54,14 +73,22 @@ groups:
           or (
             max without (alertname, alertstate, severity, scope) (ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"})
             and on (job, monitor, label_team) monitor:parallax_monitor_state:active{state=~"auth_walled|rate_limited|unknown"}
+            unless on (job) parallax_mesh_critical_incidents
+          )
+          or (
+            2 * max without (kind) (label_replace(monitor:parallax_monitor_critical_incident:active{kind="availability"}, "state", "outage", "", ""))
+            and on (job, monitor) ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+            unless on (job, monitor) monitor:parallax_monitor_state:active{state="outage"}
           )
         keep_firing_for: 1m
         labels: { severity: critical, scope: tool }
         annotations:
           summary: >-
-            A tool on {{ $labels.monitor }} is down{{ with printf "parallax_monitor_reason{job=%q,monitor=%q,reason!=''}" $labels.job $labels.monitor | query }}: {{ . | first | label "reason" }}{{ end }}
+            A tool on {{ $labels.monitor }} {{ if eq $value 2.0 }}has a critical incident{{ else }}is down{{ end }}{{ with printf "parallax_monitor_reason{job=%q,monitor=%q,reason!=''}" $labels.job $labels.monitor | query }}: {{ . | first | label "reason" }}{{ end }}
           description: >-
-            {{ if printf "parallax_monitor_weak_evidence{job=%q,monitor=%q} == 1" $labels.job $labels.monitor | query -}}
+            {{ if eq $value 2.0 -}}
+            Clients are refused or cannot log in, or a recovery has not lasted long enough to end the incident.
+            {{- else if printf "parallax_monitor_weak_evidence{job=%q,monitor=%q} == 1" $labels.job $labels.monitor | query -}}
             One tool is failing for the agents that can vote, but the rest of the server works.
             This is weak evidence, because the monitor has too few independent agents or canaries to rule out a fault on their side.
             {{- else -}}
@@ -70,6 +97,38 @@ groups:
             Run `parallax status {{ $labels.monitor }}` to see the tool and the error.
           runbook_url: https://runbooks.example.com/ParallaxOutage.md
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{ $labels.monitor }}
+
+      - alert: ParallaxCriticalIncident
+        expr: monitor:parallax_monitor_critical_incident:active{kind!~"availability|slo"}
+        keep_firing_for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            {{ if eq $labels.kind "mesh" }}Parallax cannot see {{ $labels.monitor }}
+            {{- else }}{{ $labels.monitor }} has a critical incident ({{ $labels.kind }}){{ end }}
+          description: &incident >-
+            {{ if eq $labels.kind "drill" }}This is a test of alerting. It needs no action.
+            {{- else }}Run `parallax incident list` to see the incident.{{ end }}
+          runbook_url: https://runbooks.example.com/ParallaxCriticalIncident.md
+          dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{ $labels.monitor }}
+
+      # Incidents without a monitor. The delay lets the alerts of unwatched monitors reach Alertmanager
+      # first. Unserved shards are left to the cluster's alerts, until 5 minutes after those end.
+      - alert: ParallaxCriticalIncident
+        expr: |
+          max by (job, kind, reason) (parallax_mesh_critical_incidents) > 0
+          unless on (job, reason) (
+            parallax_mesh_critical_incidents{reason="shards_unserved"}
+            and on (job) last_over_time(ALERTS{alertname=~"Parallax(ShardsUnowned|NoLeader)",alertstate="firing"}[5m])
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels: { severity: critical, scope: mesh }
+        annotations:
+          summary: "Parallax has a critical incident ({{ or $labels.reason $labels.kind }})"
+          description: *incident
+          runbook_url: https://runbooks.example.com/ParallaxCriticalIncident.md
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
 
       - alert: ParallaxPartial
         expr: monitor:parallax_monitor_state:active{state="partial"} == 1

@@ -31,6 +31,7 @@ use model::{Monitor, MonitorId};
 use resource::ResourceSet;
 use store::{CommitOutcome, DynStore, Store as _, StoreError, Transaction};
 use tokio::sync::{Mutex, MutexGuard};
+use verdict::internal::AccessHistory;
 
 pub(crate) use actions::ActionError;
 pub(crate) use counts::Counts;
@@ -142,6 +143,8 @@ impl Edit<'_> {
                 None => access.write().remove(&name),
             };
         }
+        let (engine, now) = (&self.loaded.tracker.engine, self.service.now());
+        self.service.counter.lock().refresh(engine, now);
         *self.slot = Some(self.loaded);
         for header in &headers {
             self.service.counter.lock().update(header);
@@ -258,6 +261,17 @@ impl Incidents {
     /// Returns the values of the metrics.
     pub(crate) fn counts(&self) -> Counts {
         self.counter.lock().counts()
+    }
+
+    /// Returns each monitor that pages, with the kind of its incident or `drill`.
+    pub(crate) fn critical_monitors(&self) -> Vec<(String, &'static str)> {
+        Vec::from_iter(self.counter.lock().critical_monitors.iter().cloned())
+    }
+
+    /// Returns what has been concluded about a monitor's refusals.
+    pub(crate) fn access_history(&self, monitor: &str) -> AccessHistory {
+        let histories = self.sources.access.read();
+        histories.get(monitor).cloned().unwrap_or_default()
     }
 
     fn now(&self) -> incident::Ms {

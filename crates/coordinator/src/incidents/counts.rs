@@ -1,9 +1,13 @@
 //! Counts incidents for the metrics, and logs when they open and resolve.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
-use incident::{Engine, Header};
+use incident::internal::affected::paging;
+use incident::{Engine, Header, Ms};
+
+/// How often the paging subjects are listed. That reads every member, so not every commit does it.
+const LIST_INTERVAL: Ms = 500;
 
 /// The values of the metrics.
 #[derive(Debug, Clone, Default)]
@@ -14,6 +18,8 @@ pub(crate) struct Counts {
     pub(crate) opened: BTreeMap<IncidentKind, u64>,
     /// Resolutions since the coordinator started.
     pub(crate) resolved: BTreeMap<IncidentKind, u64>,
+    /// The paging subjects other than monitors, by the labels `kind` and `reason`.
+    pub(crate) critical_in_mesh: BTreeMap<(&'static str, String), u64>,
 }
 
 /// Follows the committed changes of incidents.
@@ -21,6 +27,9 @@ pub(crate) struct Counts {
 pub(super) struct Counter {
     unresolved: BTreeMap<u64, (IncidentKind, IncidentSeverity)>,
     totals: Counts,
+    /// Each paging monitor with the label `kind`.
+    pub(super) critical_monitors: BTreeSet<(String, &'static str)>,
+    listed_at: Ms,
 }
 
 impl Counter {
@@ -29,6 +38,34 @@ impl Counter {
         let headers = engine.records().map(|record| &record.header);
         let open = headers.filter(|header| header.resolved_at.is_none());
         self.unresolved = open.map(|h| (h.id, (h.kind, h.severity))).collect();
+        self.list_critical(engine);
+    }
+
+    /// Follows the members of a committed engine. Every tick commits, so a skipped call is repeated.
+    pub(super) fn refresh(&mut self, engine: &Engine, now: Ms) {
+        if now.abs_diff(self.listed_at) >= LIST_INTERVAL {
+            self.listed_at = now;
+            self.list_critical(engine);
+        }
+    }
+
+    fn list_critical(&mut self, engine: &Engine) {
+        self.critical_monitors.clear();
+        self.totals.critical_in_mesh.clear();
+        for subject in paging(engine) {
+            // A drill has its own series, so that it neither hides nor imitates a real incident.
+            let kind = if subject.is_drill {
+                "drill"
+            } else {
+                subject.kind.as_str()
+            };
+            if let Some(monitor) = subject.monitor {
+                self.critical_monitors.insert((monitor, kind));
+            } else {
+                let labels = (kind, subject.reason.unwrap_or_default().to_owned());
+                *self.totals.critical_in_mesh.entry(labels).or_default() += 1;
+            }
+        }
     }
 
     pub(super) fn update(&mut self, header: &Header) {

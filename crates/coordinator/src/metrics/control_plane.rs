@@ -94,6 +94,8 @@ pub(super) struct MonitorValues {
     pub(super) credentials: Vec<CredentialSummary>,
     /// The highest objective of each monitor that an SLO selects, as a percentage.
     pub(super) objectives: BTreeMap<String, f64>,
+    /// Each monitor that pages, with the kind of its incident.
+    pub(super) critical: Vec<(String, &'static str)>,
 }
 
 impl ControlPlane {
@@ -127,6 +129,7 @@ impl ControlPlane {
         };
         let mut monitors = MonitorValues {
             objectives: self.slos.objectives_by_monitor(),
+            critical: self.incidents.critical_monitors(),
             ..MonitorValues::default()
         };
         if detail >= MetricsDetail::Standard {
@@ -171,6 +174,7 @@ impl Page<'_> {
     /// Writes the families that the control plane has for each monitor.
     pub(super) fn write_control(&self, out: &mut dyn Sink, values: &MonitorValues) -> Result {
         self.objectives(out, &values.objectives)?;
+        self.critical_incidents(out, &values.critical)?;
         self.credentials(out, &values.credentials)?;
         self.loads(out, &values.loads)
     }

@@ -96,6 +96,9 @@ pub(super) fn scrape(detail: MetricsDetail) -> anyhow::Result<Scrape> {
             Some(WallState::Healthy),
         )],
         objectives: [(DOCS.to_owned(), 99.9)].into(),
+        critical: ["availability", "drill", "manual", "mesh", "slo"]
+            .map(|kind| (DOCS.to_owned(), kind))
+            .into(),
     };
     let data = DataValues {
         targets: vec![push::View {

@@ -6,8 +6,34 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
+use super::MetricsDetail::Minimal;
 use super::Result;
+use super::page::Page;
+use super::sink::{Family, Kind, Sink};
 use crate::incidents::{Counts, Incidents};
+
+const CRITICAL: Family = Family {
+    level: Minimal,
+    kind: Kind::Gauge,
+    name: "parallax_monitor_critical_incident",
+    help: "Always 1. Present while the monitor is critical in an open or acknowledged incident, outside maintenance. A drill has the kind drill.",
+};
+
+impl Page<'_> {
+    pub(super) fn critical_incidents(
+        &self,
+        out: &mut dyn Sink,
+        monitors: &[(String, &'static str)],
+    ) -> Result {
+        self.each_value(
+            out,
+            &CRITICAL,
+            monitors,
+            |(monitor, _)| monitor,
+            |out, monitor, (_, kind)| out.integer(&[monitor, ("kind", kind)], 1),
+        )
+    }
+}
 
 /// The values for one scrape.
 #[derive(Debug, Default)]
@@ -54,6 +80,20 @@ impl Values {
                 let counter = ConstCounter::new(counts.get(kind).copied().unwrap_or_default());
                 counter.encode(family.encode_family(&[("kind", kind.as_str())])?)?;
             }
+        }
+        self.encode_critical(out)
+    }
+
+    fn encode_critical(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+        let help = "Number of critical problems in open or acknowledged incidents that belong to no monitor.";
+        let name = "parallax_mesh_critical_incidents";
+        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        let mut counts = self.0.critical_in_mesh.clone();
+        // One series always exists, from which rules see that critical incidents are exported.
+        counts.entry(("mesh", "mesh_down".to_owned())).or_default();
+        for ((kind, reason), count) in counts {
+            let labels = [("kind", kind), ("reason", &reason)];
+            ConstGauge::new(count).encode(family.encode_family(&labels)?)?;
         }
         Ok(())
     }

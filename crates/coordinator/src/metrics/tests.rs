@@ -124,6 +124,14 @@ fn standard_has_every_metric_of_the_alerts_and_dashboards_except_phases() {
 }
 
 #[test]
+fn critical_incident_is_exported_beyond_the_limit_and_for_another_replica() {
+    let mut scrape = example::scrape(Standard).unwrap();
+    scrape.max_series = 0;
+    let series = "parallax_monitor_critical_incident{monitor=\"docs\",kind=\"mesh\"} 1";
+    assert!(text_of(scrape, &[named("a")]).contains(series));
+}
+
+#[test]
 fn standard_is_a_subset_of_full() {
     let monitors = [named("docs")];
     let (standard, full) = (text(Standard, &monitors), text(Full, &monitors));

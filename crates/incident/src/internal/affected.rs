@@ -1,8 +1,8 @@
-//! Lists the monitors whose failed probes an incident keeps.
+//! Lists the monitors whose failed probes an incident keeps, and the subjects that page.
 
-use api_types::incidents::IncidentKind;
+use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
 
-use crate::{Engine, Member, Ms, Record};
+use crate::{Engine, Member, Ms, Record, Subject};
 
 /// A monitor in an incident about availability.
 #[derive(Debug, Clone)]
@@ -60,4 +60,99 @@ pub fn leads(engine: &Engine, is_wanted: impl Fn(&str) -> bool) -> Vec<Affected>
         Some(describe(record, name, record.members.get(name)?))
     });
     leads.collect()
+}
+
+/// A subject for which an incident pages.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Paging<'a> {
+    /// The kind of the incident.
+    pub kind: IncidentKind,
+    /// Whether the incident is a drill.
+    pub is_drill: bool,
+    /// `None` for a part of the mesh, and for an incident without members.
+    pub monitor: Option<String>,
+    /// The present reason of the problem.
+    pub reason: Option<&'a str>,
+}
+
+/// Returns the active, unmuted, critical members of unresolved incidents, and each unresolved
+/// critical incident that has no members. A snoozed incident counts as resolved until it reopens.
+#[must_use]
+pub fn paging(engine: &Engine) -> Vec<Paging<'_>> {
+    let mut found = Vec::new();
+    for Record {
+        header, members, ..
+    } in engine.records()
+    {
+        if header.resolved_at.is_some() || header.severity != IncidentSeverity::Critical {
+            continue;
+        }
+        let (kind, is_drill) = (header.kind, header.is_drill);
+        let mut add = |monitor, reason| {
+            found.push(Paging {
+                kind,
+                is_drill,
+                monitor,
+                reason,
+            })
+        };
+        if members.is_empty() {
+            add(None, None);
+        }
+        for (name, member) in members {
+            if member.is_active()
+                && member.state != MemberState::Muted
+                && member.severity == IncidentSeverity::Critical
+            {
+                let subject = Subject::new(kind, name);
+                let monitor = member
+                    .monitor
+                    .as_ref()
+                    .map(|_| subject.monitor().unwrap_or(name));
+                add(monitor.map(str::to_owned), member.details.reason.as_deref());
+            }
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Condition, Details, Group, MINUTE, MonitorInfo, Observation, Signal};
+
+    #[test]
+    fn only_critical_members_page_and_not_while_snoozed_or_muted() {
+        let mut engine = Engine::default();
+        let observe = |engine: &mut Engine, name: &str, signal, at| {
+            let mut seen =
+                Observation::new(Subject::new(IncidentKind::Availability, name), signal, at);
+            seen.monitor = Some(MonitorInfo::default());
+            engine.handle_observation(seen, at);
+        };
+        let names = |engine: &Engine| {
+            Vec::from_iter(paging(engine).into_iter().filter_map(|it| it.monitor))
+        };
+        for (name, severity) in [
+            ("down", IncidentSeverity::Critical),
+            ("slow", IncidentSeverity::Warning),
+        ] {
+            let condition = Condition {
+                severity,
+                since: 0,
+                delay: 0,
+                keeps_severity: false,
+                group: Group::Key("both".to_owned()),
+                details: Details::default(),
+            };
+            observe(&mut engine, name, Signal::Failing(condition), 0);
+        }
+        assert_eq!(names(&engine), ["down"]);
+        crate::internal::resolve_for(&mut engine, 1, None, "ada", MINUTE, 0).unwrap();
+        assert_eq!(paging(&engine), []);
+        engine.handle_timeout(2 * MINUTE);
+        assert_eq!(names(&engine), ["down"]);
+        observe(&mut engine, "down", Signal::Muted, 3 * MINUTE);
+        assert_eq!(paging(&engine), []);
+    }
 }

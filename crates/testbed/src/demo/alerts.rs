@@ -12,8 +12,8 @@ use crate::world::notifications::Notification;
 /// Maximum time from a verdict to its notification. It covers a scrape, a rule evaluation and a
 /// slow machine.
 const FIRING_TIMEOUT: Duration = Duration::from_secs(45);
-/// Maximum time until an alert is resolved. Alerts keep firing for a minute after recovery.
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(150);
+/// Maximum time until an alert is resolved. An outage alert outlasts its incident by a minute.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(210);
 /// The Alertmanager receiver for alerts that page.
 const PAGER: &str = "pager";
 
@@ -91,7 +91,7 @@ pub(crate) async fn wait_until_resolved(
     since: u64,
     rows: &mut [Row],
 ) -> anyhow::Result<()> {
-    line("\n · Waiting for the alerts to resolve, which takes a minute after recovery");
+    line("\n · Waiting for the alerts to resolve, which takes two minutes after recovery");
     wait_for(RESOLVE_TIMEOUT, async || {
         let all = world.notifications().await?;
         for alert in rows.iter_mut().flat_map(|row| &mut row.alerts) {

@@ -83,15 +83,18 @@ spec:
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{
             $labels.monitor }}
           description: '{{ if eq $value 0.0 -}} The server was using its error budget
-            too fast, and probes have not shown a recovery yet. {{- else -}} The server
-            is using its monthly error budget {{ $value | humanize }} times as fast as
-            its SLO allows. {{ if printf "parallax_monitor_state{job=%q,monitor=%q,state=''unknown''}
-            == 1" $labels.job $labels.monitor | query -}} It may be down: the agents give
-            too little evidence for a verdict. Run `parallax status {{ $labels.monitor
-            }}`. {{- else -}} No outage has been declared. Look for a broken replica or
-            a bad release. {{- end }} {{- end }}'
+            too fast, and probes have not shown a recovery yet. {{- else if lt $value
+            0.0 -}} Failed or slow probes are using the error budget too fast. Run `parallax
+            incident list` to see the SLO. {{- else -}} The server is using its monthly
+            error budget {{ $value | humanize }} times as fast as its SLO allows. {{ if
+            printf "parallax_monitor_state{job=%q,monitor=%q,state=''unknown''} == 1"
+            $labels.job $labels.monitor | query -}} It may be down: the agents give too
+            little evidence for a verdict. Run `parallax status {{ $labels.monitor }}`.
+            {{- else -}} No outage has been declared. Look for a broken replica or a bad
+            release. {{- end }} {{- end }}'
           runbook_url: https://runbooks.example.com/ParallaxErrorBudgetBurnsFast.md
-          summary: '{{ $labels.monitor }} has a high error rate in every region'
+          summary: '{{ $labels.monitor }} has a high error rate{{ if lt $value 0.0 }}
+            for its SLO{{ else }} in every region{{ end }}'
         expr: |
           (
               (
@@ -115,6 +118,8 @@ spec:
               )
               and on (job, monitor) count by (job, monitor) (count_over_time(monitor_region:parallax_probe_failures:ratio_rate5m[1h])) > 1
               unless on (job, monitor) (max_over_time(parallax_monitor_state{state="outage"}[10m]) == 1)
+            or
+              -1 * group by (job, monitor) (parallax_monitor_critical_incident{kind="slo"})
             or
               0 * group by (job, monitor) (ALERTS{alertname="ParallaxErrorBudgetBurnsFast",alertstate="firing"})
               unless on (job, monitor) (
@@ -426,10 +431,13 @@ spec:
             disk, and the log has the error.
           runbook_url: https://runbooks.example.com/ParallaxStoreRefuses.md
           summary: The coordinator's store is not accepting writes
-        expr: max by (job, instance) (parallax_coordinator_store_ok) == 0
+        expr: |
+          max by (job, instance) (parallax_coordinator_store_ok) == 0
+          unless on (job) sum by (job) (parallax_cluster_shards) < 256
         for: 1m
+        keep_firing_for: 1m
         labels:
-          severity: warning
+          severity: critical
       - alert: ParallaxSeriesDropped
         annotations:
           dashboard_url: https://grafana.example.com/d/parallax-coordinator
@@ -476,19 +484,26 @@ spec:
           max by (job, monitor, state) (parallax_monitor_state == 1)
           * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
         record: monitor:parallax_monitor_state:active
+      - expr: |
+          max by (job, monitor, kind) (parallax_monitor_critical_incident)
+          * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
+        record: monitor:parallax_monitor_critical_incident:active
       - alert: ParallaxOutage
         annotations:
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{
             $labels.monitor }}
-          description: '{{ if printf "parallax_monitor_weak_evidence{job=%q,monitor=%q}
-            == 1" $labels.job $labels.monitor | query -}} The server is failing for the
-            agents that can vote. This is weak evidence, because the monitor has too few
-            independent agents or canaries to rule out a fault on their side. {{- else
-            -}} The server is failing for a quorum of independent agents, and no other
-            independent agent can reach it. {{- end }} Run `parallax status {{ $labels.monitor
-            }}` to see the error.'
+          description: '{{ if eq $value 2.0 -}} Clients are refused or cannot log in,
+            or a recovery has not lasted long enough to end the incident. {{- else if
+            printf "parallax_monitor_weak_evidence{job=%q,monitor=%q} == 1" $labels.job
+            $labels.monitor | query -}} The server is failing for the agents that can
+            vote. This is weak evidence, because the monitor has too few independent agents
+            or canaries to rule out a fault on their side. {{- else -}} The server is
+            failing for a quorum of independent agents, and no other independent agent
+            can reach it. {{- end }} Run `parallax status {{ $labels.monitor }}` to see
+            the error.'
           runbook_url: https://runbooks.example.com/ParallaxOutage.md
-          summary: '{{ $labels.monitor }} is down{{ with printf "parallax_monitor_reason{job=%q,monitor=%q,reason!=''''}"
+          summary: '{{ $labels.monitor }} {{ if eq $value 2.0 }}has a critical incident{{
+            else }}is down{{ end }}{{ with printf "parallax_monitor_reason{job=%q,monitor=%q,reason!=''''}"
             $labels.job $labels.monitor | query }}: {{ . | first | label "reason" }}{{
             end }}'
         expr: |
@@ -497,6 +512,13 @@ spec:
           or (
             max without (alertname, alertstate, severity, scope) (ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="protocol"})
             and on (job, monitor, label_team) monitor:parallax_monitor_state:active{state=~"auth_walled|rate_limited|unknown"}
+            unless on (job) parallax_mesh_critical_incidents
+          )
+          or (
+            2 * max without (kind) (label_replace(monitor:parallax_monitor_critical_incident:active{kind="availability"}, "state", "outage", "", ""))
+            and on (job, monitor) parallax_monitor_critical_incident{kind="availability"} offset 30s
+            unless on (job, monitor) parallax_monitor_tool_outage == 1
+            unless on (job, monitor) ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
           )
         keep_firing_for: 1m
         labels:
@@ -506,15 +528,18 @@ spec:
         annotations:
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{
             $labels.monitor }}
-          description: '{{ if printf "parallax_monitor_weak_evidence{job=%q,monitor=%q}
-            == 1" $labels.job $labels.monitor | query -}} One tool is failing for the
-            agents that can vote, but the rest of the server works. This is weak evidence,
-            because the monitor has too few independent agents or canaries to rule out
-            a fault on their side. {{- else -}} One tool is failing for a quorum of independent
-            agents, but the rest of the server works. {{- end }} Run `parallax status
-            {{ $labels.monitor }}` to see the tool and the error.'
+          description: '{{ if eq $value 2.0 -}} Clients are refused or cannot log in,
+            or a recovery has not lasted long enough to end the incident. {{- else if
+            printf "parallax_monitor_weak_evidence{job=%q,monitor=%q} == 1" $labels.job
+            $labels.monitor | query -}} One tool is failing for the agents that can vote,
+            but the rest of the server works. This is weak evidence, because the monitor
+            has too few independent agents or canaries to rule out a fault on their side.
+            {{- else -}} One tool is failing for a quorum of independent agents, but the
+            rest of the server works. {{- end }} Run `parallax status {{ $labels.monitor
+            }}` to see the tool and the error.'
           runbook_url: https://runbooks.example.com/ParallaxOutage.md
-          summary: 'A tool on {{ $labels.monitor }} is down{{ with printf "parallax_monitor_reason{job=%q,monitor=%q,reason!=''''}"
+          summary: 'A tool on {{ $labels.monitor }} {{ if eq $value 2.0 }}has a critical
+            incident{{ else }}is down{{ end }}{{ with printf "parallax_monitor_reason{job=%q,monitor=%q,reason!=''''}"
             $labels.job $labels.monitor | query }}: {{ . | first | label "reason" }}{{
             end }}'
         expr: |
@@ -523,10 +548,51 @@ spec:
           or (
             max without (alertname, alertstate, severity, scope) (ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"})
             and on (job, monitor, label_team) monitor:parallax_monitor_state:active{state=~"auth_walled|rate_limited|unknown"}
+            unless on (job) parallax_mesh_critical_incidents
+          )
+          or (
+            2 * max without (kind) (label_replace(monitor:parallax_monitor_critical_incident:active{kind="availability"}, "state", "outage", "", ""))
+            and on (job, monitor) ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+            unless on (job, monitor) monitor:parallax_monitor_state:active{state="outage"}
           )
         keep_firing_for: 1m
         labels:
           scope: tool
+          severity: critical
+      - alert: ParallaxCriticalIncident
+        annotations:
+          dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{
+            $labels.monitor }}
+          description: '{{ if eq $labels.kind "drill" }}This is a test of alerting. It
+            needs no action. {{- else }}Run `parallax incident list` to see the incident.{{
+            end }}'
+          runbook_url: https://runbooks.example.com/ParallaxCriticalIncident.md
+          summary: '{{ if eq $labels.kind "mesh" }}Parallax cannot see {{ $labels.monitor
+            }} {{- else }}{{ $labels.monitor }} has a critical incident ({{ $labels.kind
+            }}){{ end }}'
+        expr: monitor:parallax_monitor_critical_incident:active{kind!~"availability|slo"}
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+      - alert: ParallaxCriticalIncident
+        annotations:
+          dashboard_url: https://grafana.example.com/d/parallax-coordinator
+          description: '{{ if eq $labels.kind "drill" }}This is a test of alerting. It
+            needs no action. {{- else }}Run `parallax incident list` to see the incident.{{
+            end }}'
+          runbook_url: https://runbooks.example.com/ParallaxCriticalIncident.md
+          summary: Parallax has a critical incident ({{ or $labels.reason $labels.kind
+            }})
+        expr: |
+          max by (job, kind, reason) (parallax_mesh_critical_incidents) > 0
+          unless on (job, reason) (
+            parallax_mesh_critical_incidents{reason="shards_unserved"}
+            and on (job) last_over_time(ALERTS{alertname=~"Parallax(ShardsUnowned|NoLeader)",alertstate="firing"}[5m])
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          scope: mesh
           severity: critical
       - alert: ParallaxPartial
         annotations:
