@@ -10,7 +10,9 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 5] = [
+const ADDED: [(&str, &str); 7] = [
+    ("ProbeOutcome", "certificate_lifetime_seconds"),
+    ("ProbeOutcome", "states_quota"),
     ("ProbeOutcome", "timing"),
     ("ProbeSpec", "options_json"),
     ("ProbeSpec", "uses_oauth"),

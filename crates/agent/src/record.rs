@@ -66,6 +66,7 @@ pub(crate) fn outcome(
     };
     convert::outcome_into(&report.outcome, &mut record);
     rpc::internal::attach_lifetime(&mut record, report);
+    rpc::internal::attach_quota(&mut record, report);
     if report.outcome != Outcome::Ok {
         record.detail = Some(detail(report));
     } else if trace.is_some() {

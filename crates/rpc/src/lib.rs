@@ -9,6 +9,7 @@ mod lifetime;
 pub mod limits;
 mod outcome;
 mod probe_spec;
+mod quota;
 mod response;
 
 /// Internal to Parallax. These items can change in any release.
@@ -16,6 +17,7 @@ mod response;
 pub mod internal {
     pub use crate::lifetime::{attach_lifetime, lifetime_of};
     pub use crate::probe_spec::{decode_probe, encode_probe, unknown_options};
+    pub use crate::quota::{attach_quota, states_quota};
     pub use crate::response::{
         attach_response, failure_key, finding_of, response_of, without_response,
     };

@@ -1,8 +1,8 @@
-//! Carries the lifetime of a short-lived certificate. The released messages cannot gain a field, so it
-//! uses one that no release has set or read.
+//! Carries the lifetime of a short-lived certificate.
 
 use crate::internal::v1;
 
+/// Releases up to 0.4.0 write and read the lifetime only in the field `credential`, after this text.
 const KEY: &str = "certificate_lifetime=";
 /// Longer lifetimes, in seconds, all get the same notice of their expiry.
 const MAX_LIFETIME: i64 = 28 * 86_400;
@@ -14,6 +14,7 @@ pub fn attach_lifetime(record: &mut v1::ProbeOutcome, report: &model::Report) {
         && let Some(lifetime @ 0..MAX_LIFETIME) =
             model::internal::certificate_lifetime(&tls.chain, responder.certificate_ends_at)
     {
+        record.certificate_lifetime_seconds = lifetime.try_into().ok();
         record.credential = format!("{KEY}{lifetime}");
     }
 }
@@ -21,5 +22,21 @@ pub fn attach_lifetime(record: &mut v1::ProbeOutcome, report: &model::Report) {
 /// Returns that lifetime in seconds.
 #[must_use]
 pub fn lifetime_of(record: &v1::ProbeOutcome) -> Option<u32> {
-    record.credential.strip_prefix(KEY)?.parse().ok()
+    let released = || record.credential.strip_prefix(KEY)?.parse().ok();
+    record.certificate_lifetime_seconds.or_else(released)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_the_text_only_without_the_field() {
+        let mut record = v1::ProbeOutcome::default();
+        assert_eq!(lifetime_of(&record), None);
+        record.credential = "certificate_lifetime=60".to_owned();
+        assert_eq!(lifetime_of(&record), Some(60));
+        record.certificate_lifetime_seconds = Some(90);
+        assert_eq!(lifetime_of(&record), Some(90));
+    }
 }

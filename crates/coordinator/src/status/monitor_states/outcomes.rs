@@ -208,7 +208,7 @@ fn status(record: &v1::ProbeOutcome) -> u16 {
     let detail = record
         .detail
         .as_ref()
-        .filter(|it| !it.text.contains(model::internal::QUOTA_MARK));
+        .filter(|_| !rpc::internal::states_quota(record));
     detail
         .and_then(|it| it.http_status.try_into().ok())
         .unwrap_or(0)
