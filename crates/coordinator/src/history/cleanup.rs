@@ -68,6 +68,7 @@ impl Cleanup {
             store: &self.store,
             intervals: &*self.states,
             admission: &self.admission,
+            is_failed_self_test: &|agent, test| self.states.is_failed_self_test(agent, test),
         };
         let lanes = (0..LANES).filter(|lane| self.ledger.owns(*lane)).collect();
         let now = unix_ms(telemetry::clock::wall());

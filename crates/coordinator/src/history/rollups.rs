@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use rpc::internal::v1;
 use store::{DynStore, EvidenceKey, History as _, Position, StoreError};
 use window::Level;
 
@@ -28,12 +29,14 @@ const HOUR_S: u64 = store::PIECE_MS / 1000;
 const RESCAN_HOURS: u32 = 2;
 
 /// What a pass reads.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub(crate) struct Sources<'a> {
     pub(crate) store: &'a DynStore,
     pub(crate) intervals: &'a dyn Intervals,
     /// Knows nearly all existing monitors, which saves a store call for each.
     pub(crate) admission: &'a Admission,
+    /// Returns whether a self-test shows that the named agent was faulty.
+    pub(crate) is_failed_self_test: &'a (dyn Fn(&str, &v1::Attestation) -> bool + Sync),
 }
 
 /// The progress of rolling up evidence, and statistics on its disk usage.
@@ -143,6 +146,7 @@ impl Rollups {
                 store,
                 intervals,
                 admission,
+                is_failed_self_test: &|_, test| test.canaries_ok == 0,
             },
             lanes,
             now_ms,
@@ -266,6 +270,7 @@ impl Rollups {
                 return Ok(after.position);
             }
             let is_last = !aggregator.is_full();
+            aggregator.finish(through).await;
             for &level in levels {
                 let rollups = if Some(&level) == levels.last() {
                     aggregator.take_rollups(level, self.oldest(level))

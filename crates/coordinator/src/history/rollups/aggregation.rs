@@ -4,21 +4,21 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 
 use foldhash::fast::RandomState;
-use model::MonitorId;
+use model::{MonitorId, Outcome, Reason};
 use prost::Message as _;
 use rpc::internal::v1::record::Kind;
 use rpc::internal::{convert, v1};
-use store::{Kept, RollupKey, Store as _, StoreError};
+use store::{EvidenceKey, History as _, Kept, RollupKey, Store as _, StoreError};
 use window::{Counted, Level, MissedReason, Rollup};
 
-use super::Sources;
 use super::timestamps::{TimestampResolver, by_age};
+use super::{PAGE_SIZE, Sources};
 use crate::base::{gate_slots, latencies};
 use crate::ingest::ledger::is_window;
 
 /// Maximum number of rollups buffered before they are written.
 const MAX_BUFFERED_ROLLUPS: usize = 10_000;
-/// Maximum number of outcome timestamps buffered for dating latency windows.
+/// Maximum number of outcome timestamps buffered for dating latency windows, and of failures.
 const MAX_BUFFERED_TIMES: usize = 300_000;
 /// Maximum duration of a probe, in microseconds. The monitor state also rejects longer ones.
 const MAX_PROBE_US: u64 = 600_000_000;
@@ -35,7 +35,6 @@ struct Origin<'a> {
 }
 
 /// Accumulates rollups in memory until they are written.
-#[derive(Debug)]
 pub(super) struct Aggregator<'a> {
     sources: Sources<'a>,
     level: Level,
@@ -52,6 +51,8 @@ pub(super) struct Aggregator<'a> {
     spools: HashMap<(String, u64), usize, RandomState>,
     /// The time of each outcome in seconds since the Unix epoch, by spool and sequence number.
     outcome_times: BTreeMap<(usize, u64), u64>,
+    /// The counted failures whose self-test has not been read, by spool and sequence number.
+    failures: BTreeMap<(usize, u64), (Key, Reason)>,
     rollups: HashMap<Key, Rollup, RandomState>,
 }
 
@@ -68,13 +69,15 @@ impl<'a> Aggregator<'a> {
             regions: Vec::new(),
             spools: HashMap::default(),
             outcome_times: BTreeMap::new(),
+            failures: BTreeMap::new(),
             rollups: HashMap::default(),
         }
     }
 
     /// Returns whether the buffered rollups should be written now.
     pub(super) fn is_full(&self) -> bool {
-        self.rollups.len() >= MAX_BUFFERED_ROLLUPS || self.outcome_times.len() >= MAX_BUFFERED_TIMES
+        self.rollups.len() >= MAX_BUFFERED_ROLLUPS
+            || self.outcome_times.len().max(self.failures.len()) >= MAX_BUFFERED_TIMES
     }
 
     /// Removes the accumulated rollups, and returns those of `level` that start at or after
@@ -134,16 +137,49 @@ impl<'a> Aggregator<'a> {
                 Some(Kind::Outcome(outcome)) => self.outcome(origin, *seq, boot, &outcome).await?,
                 Some(Kind::Missed(missed)) => self.missed(origin, boot, &missed).await?,
                 Some(Kind::Window(window)) => self.window(origin, window).await?,
-                Some(
-                    Kind::Attestation(_)
-                    | Kind::Gap(_)
-                    | Kind::SurfaceSeen(_)
-                    | Kind::SurfacePart(_),
-                )
-                | None => {}
+                Some(Kind::Attestation(test)) => self.self_test(origin, &test),
+                Some(Kind::Gap(_) | Kind::SurfaceSeen(_) | Kind::SurfacePart(_)) | None => {}
             }
         }
         Ok(())
+    }
+
+    /// Applies the self-tests in the page that follows the last added batch, and in the first page
+    /// of the next hour. A failure whose self-test is not there remains a failure.
+    pub(super) async fn finish(&mut self, last: EvidenceKey) {
+        let store = self.sources.store;
+        for (hour, after) in [(last.hour, last.position), (last.hour + 1, 0)] {
+            if self.failures.is_empty() {
+                return;
+            }
+            // The pass that rolls up this page reports an error.
+            let page = store.lane_evidence(hour, last.lane, after, PAGE_SIZE).await;
+            for batch in &page.unwrap_or_default() {
+                let origin = self.origin(batch);
+                for (_, bytes) in batch.records.iter().filter(|it| !is_window(&it.1)) {
+                    if let Ok(record) = v1::Record::decode(&bytes[..])
+                        && let Some(Kind::Attestation(test)) = record.kind
+                    {
+                        self.self_test(origin, &test);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Counts a failure as inconclusive instead, if the agent's self-test failed too.
+    fn self_test(&mut self, origin: Origin<'_>, test: &v1::Attestation) {
+        if let Some((key, reason)) = self.failures.remove(&(origin.spool, test.of_seq))
+            && (self.sources.is_failed_self_test)(&origin.batch.provenance.agent, test)
+            && let Some(rollup) = self.rollups.get_mut(&key)
+        {
+            rollup
+                .results
+                .entry(Counted::Failed(reason))
+                .and_modify(|count| *count -= 1);
+            rollup.results.retain(|_, count| *count > 0);
+            rollup.count(Counted::Inconclusive(reason));
+        }
     }
 
     fn origin<'b>(&mut self, batch: &'b Kept) -> Origin<'b> {
@@ -199,6 +235,11 @@ impl<'a> Aggregator<'a> {
             && let Some(rollup) = self.rollup(monitor, origin, at)
         {
             rollup.add_outcome(&found, outcome.total_us);
+            if let Outcome::Failed(failure) = found {
+                let key = (monitor, origin.region, self.level.begin(at));
+                self.failures
+                    .insert((origin.spool, seq), (key, failure.reason));
+            }
         }
         Ok(())
     }

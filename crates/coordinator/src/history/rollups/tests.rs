@@ -328,6 +328,7 @@ async fn rolls_up_a_lane_only_once_it_is_owned() {
         store: &store,
         intervals: &budgets,
         admission: &Admission::default(),
+        is_failed_self_test: &|_, _| false,
     };
     let lane = docs().lane();
     for (lanes, rows) in [([lane ^ 1].into(), 0), ([lane ^ 1, lane].into(), 1)] {
@@ -335,6 +336,47 @@ async fn rolls_up_a_lane_only_once_it_is_owned() {
         rollups.pass_over(sources, lanes, now).await.unwrap();
         for level in Level::ALL {
             assert_eq!(stored_rollups(&store, level).await.len(), rows);
+        }
+    }
+}
+
+#[tokio::test]
+async fn failure_is_inconclusive_if_its_self_test_failed() {
+    let reason = Reason::TcpTimeout;
+    let failed = Outcome::Failed(Failure {
+        step: Step::Initialize,
+        phase: Phase::Connect,
+        reason,
+    });
+    for (of_seq, canaries_ok, delay, expected) in [
+        (0, 0, 0, Counted::Inconclusive(reason)),
+        (0, 0, HOUR, Counted::Inconclusive(reason)),
+        (0, 7, 0, Counted::Failed(reason)),
+        (9, 0, 0, Counted::Failed(reason)),
+    ] {
+        let store = store().await;
+        let test = v1::Attestation {
+            of_seq,
+            canaries_ok,
+            ..Default::default()
+        };
+        for (kind, delay) in [
+            (Kind::Outcome(outcome(&failed, 0, 9)), 0),
+            (Kind::Attestation(test), delay),
+        ] {
+            store_batch(
+                &store,
+                DAY_START + delay,
+                0,
+                vec![record_from_boot(kind, "")],
+            )
+            .await;
+        }
+        let (budgets, now) = (RequestBudgets::new(600), DAY_START + 3 * HOUR);
+        rollups().pass(&store, &budgets, now).await.unwrap();
+        for level in Level::ALL {
+            let rows = stored_rollups(&store, level).await;
+            assert_eq!(rows[0].1.results, [(expected, 1)].into());
         }
     }
 }
