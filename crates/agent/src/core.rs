@@ -87,8 +87,7 @@ struct Core {
     timetable: Timetable,
     /// Back-off state and request budgets per origin. Shared with the exporter.
     origins: Arc<Origins>,
-    /// When each monitor last failed, if it has not succeeded since.
-    failed_at: BTreeMap<String, Instant>,
+    pause_limits: backoff::PauseLimits,
     probes: JoinSet<FinishedProbe>,
     /// On-demand probes requested through the coordinator.
     on_demand: OnDemand,
@@ -272,7 +271,7 @@ impl Core {
             eras: EraCache::default(),
             responders: ResponderLog::default(),
             responses: responses::ResponseLog::default(),
-            failed_at: BTreeMap::new(),
+            pause_limits: backoff::PauseLimits::default(),
             windows: Recorder::default(),
             spool: restored.spool,
             disk: restored.disk,

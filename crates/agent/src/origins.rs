@@ -75,6 +75,11 @@ impl Requester {
         }
     }
 
+    /// Returns whether the requests are a monitor's own probes.
+    pub(crate) const fn is_monitor(&self) -> bool {
+        matches!(self.kind, Kind::Monitor)
+    }
+
     /// Returns the origin that the requests go to.
     pub(crate) fn origin(&self) -> &str {
         &self.origin

@@ -1,9 +1,11 @@
 //! Backs off from targets that rate-limit the agent.
 //!
-//! The rate-limited monitor pauses for the full time that the target requested. Other monitors of
-//! the same origin pause for a limited time. A 5xx is a failure and never causes a pause, because
+//! The monitors of a rate-limited origin pause for the time that the target requested, but each still
+//! probes every 5 minutes, or in every slot if those are further apart. Its team has a warning meanwhile.
+//! A 5xx is a failure and never causes a pause, because
 //! the coordinator needs further probes to confirm the outage and to see it end.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use model::expect::HealthSpec;
@@ -15,6 +17,32 @@ use schedule::Held;
 use super::{Core, now};
 use crate::item::Item;
 use crate::origins::{BackoffPolicy, Requester, requests};
+
+/// The longest time that pauses may put between two probes of a monitor.
+const MAX_PROBE_GAP: Duration = Duration::from_secs(300);
+
+/// What keeps pauses from hiding an outage or its end.
+#[derive(Debug, Default)]
+pub(super) struct PauseLimits {
+    /// When each monitor last failed, if it has not succeeded since.
+    failed_at: BTreeMap<String, Instant>,
+    /// The length of the slots that each paused monitor has skipped in a row.
+    skipped: BTreeMap<String, Duration>,
+}
+
+impl PauseLimits {
+    pub(super) fn remove(&mut self, monitor: &str) {
+        self.failed_at.remove(monitor);
+        self.skipped.remove(monitor);
+    }
+
+    /// Counts a skipped slot. Returns `false` if the next one would be too late.
+    fn skip(&mut self, item: &Item) -> bool {
+        let skipped = self.skipped.entry(item.monitor.to_string()).or_default();
+        *skipped += item.interval;
+        *skipped + item.interval <= MAX_PROBE_GAP
+    }
+}
 
 impl Item {
     /// Returns the identity under which rate limits of this monitor's target are tracked.
@@ -35,7 +63,10 @@ impl Item {
 impl Core {
     /// Returns `true`, and records a missed slot, if the monitor is paused.
     pub(super) fn is_held(&mut self, item: &Item, slot: u64) -> bool {
-        let Some(held) = self.origins.held(&item.requester(), now()) else {
+        // Pauses of the monitor, its origin and the coordinator can follow each other.
+        let held = self.origins.held(&item.requester(), now());
+        let Some(held) = held.filter(|_| self.pause_limits.skip(item)) else {
+            self.pause_limits.skipped.remove(item.monitor.as_str());
             return false;
         };
         let is_limited = held == Held::Limited;
@@ -58,7 +89,8 @@ impl Core {
         let backoff = BackoffPolicy {
             default_pause: self.default_pause(item, report),
             probe_cycle: self.longest_interval(&item.origin, item),
-            max_pause: self.max_pause(item, at),
+            // The check without a credential detects no outage, so it waits for the full time.
+            max_pause: requester.is_monitor().then(|| self.max_pause(item, at)),
         };
         self.origins
             .handle_rate_limit(requester, report, backoff, at);
@@ -67,19 +99,22 @@ impl Core {
     /// Records whether a monitor's probe failed or succeeded. A refusal shows neither.
     pub(super) fn track_failure(&mut self, monitor: &str, report: &Report) {
         if is_failure(report) && self.items.contains(monitor) {
-            self.failed_at.insert(monitor.to_owned(), now());
+            self.pause_limits
+                .failed_at
+                .insert(monitor.to_owned(), now());
         } else if matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
-            self.failed_at.remove(monitor);
+            self.pause_limits.failed_at.remove(monitor);
         }
     }
 
     /// Limits the pause of a monitor that has not succeeded since it failed, because a long pause
     /// would hide the recovery. The limit is the time since the failure, so the pauses double until
-    /// they are as long as the target requests.
-    fn max_pause(&self, item: &Item, now: Instant) -> Option<Duration> {
-        let failed_at = self.failed_at.get(item.monitor.as_str())?;
-        let since_failure = now.saturating_duration_since(*failed_at);
-        Some(since_failure.max(item.interval))
+    /// they reach the requested time or [`MAX_PROBE_GAP`].
+    fn max_pause(&self, item: &Item, now: Instant) -> Duration {
+        let failed_at = self.pause_limits.failed_at.get(item.monitor.as_str());
+        let since_failure =
+            failed_at.map_or(Duration::MAX, |at| now.saturating_duration_since(*at));
+        since_failure.max(item.interval).min(MAX_PROBE_GAP)
     }
 
     /// Returns the pause to apply when a rate-limit response has no `Retry-After`.
@@ -109,7 +144,10 @@ impl Core {
         let retry_after = health.retry_after_seconds.map(Duration::from_secs);
         // The pause must not stop the probes of a target that is failing.
         let would_hide_failure = health.url.origin() == item.origin
-            && self.failed_at.contains_key(item.monitor.as_str());
+            && self
+                .pause_limits
+                .failed_at
+                .contains_key(item.monitor.as_str());
         if health.http_status == Some(429) && !would_hide_failure {
             let origin = health.url.origin();
             let pause = retry_after.unwrap_or(item.interval * 9 / 10);
@@ -263,7 +301,7 @@ mod tests {
         for (outcomes, age, expected) in [
             (vec![failed.clone()], 0, 10),
             (vec![failed.clone()], 40, 40),
-            (vec![failed, Outcome::Ok], 0, 3000),
+            (vec![failed, Outcome::Ok], 0, 300),
         ] {
             let (mut core, _inbox) = core(config());
             schedule(&mut core, &format!("{base}/mcp"), &["docs"]);
@@ -275,10 +313,29 @@ mod tests {
             let item = Arc::clone(core.items.get("docs").unwrap());
             let start = now();
             let limit = core.max_pause(&item, start + Duration::from_secs(age));
-            assert_eq!(limit.map_or(3000, |limit| limit.as_secs()), expected);
+            assert_eq!(limit.as_secs(), expected);
             slot(&mut core, "docs", 7).await;
             let until = core.origins.until(&item.requester(), start).unwrap();
-            assert_eq!(until - start >= Duration::from_secs(3000), limit.is_none());
+            assert_eq!(until - start >= Duration::from_secs(300), expected == 300);
+            assert!(until <= now() + MAX_PROBE_GAP);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_paused_monitor_probes_every_five_minutes_or_in_every_slot() {
+        for (interval, gap) in [(10, 300), (60, 300), (120, 240), (300, 300), (900, 900)] {
+            let (mut core, _inbox) = core(config());
+            schedule(&mut core, "http://127.0.0.1:1/mcp", &["docs"]);
+            core.items
+                .change("docs", |item| item.interval = Duration::from_secs(interval));
+            let item = Arc::clone(core.items.get("docs").unwrap());
+            core.origins
+                .hold_from_coordinator(&item.origin, Duration::from_secs(3600), now());
+            let used = (1..100).filter(|slot| !core.is_held(&item, *slot));
+            assert_eq!(
+                Vec::from_iter(used.take(2).map(|slot| slot * interval)),
+                [gap, 2 * gap]
+            );
         }
     }
 

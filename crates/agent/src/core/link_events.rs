@@ -266,7 +266,7 @@ impl Core {
             self.other_monitors.remove(monitor);
             self.responders.remove(monitor);
             self.responses.remove(monitor);
-            self.failed_at.remove(monitor);
+            self.pause_limits.remove(monitor);
             self.slow_detector.remove(monitor);
             self.era_checks.reset(monitor);
             self.auth_checks.forget(monitor);
