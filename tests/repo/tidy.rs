@@ -19,17 +19,26 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("schedule", &["model"]),
     ("verdict", &["model"]),
     ("window", &["model"]),
-    ("incident", &["model", "api-types"]),
+    ("assessment", &["model", "verdict"]),
+    ("incident", &["model", "api-types", "assessment"]),
     ("slo", &["model", "resource", "api-types"]),
     ("deploy-gate", &["model", "api-types"]),
     ("pages", &["model", "resource", "api-types"]),
     (
         "status-page",
-        &["model", "resource", "api-types", "verdict"],
+        &["model", "resource", "api-types", "verdict", "assessment"],
     ),
     (
         "notify",
-        &["input", "model", "resource", "api-types", "dial", "fetch"],
+        &[
+            "input",
+            "model",
+            "resource",
+            "api-types",
+            "assessment",
+            "dial",
+            "fetch",
+        ],
     ),
     (
         "alerting",
@@ -39,6 +48,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "api-types",
             "verdict",
             "slo",
+            "assessment",
             "incident",
             "notify",
         ],
@@ -124,6 +134,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "incident",
             "notify",
             "alerting",
+            "assessment",
             "slo",
             "deploy-gate",
             "pages",
@@ -157,8 +168,9 @@ const IMPORTS: &[(&str, &[&str])] = &[
 ];
 
 /// The sans-IO crates. They may not depend on a library that does IO, sleeps or generates randomness.
-const CORES: [&str; 16] = [
+const CORES: [&str; 17] = [
     "tokens",
+    "assessment",
     "alerting",
     "resource",
     "model",

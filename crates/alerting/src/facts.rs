@@ -1,7 +1,8 @@
 //! What the tracker may ask its caller. No question changes anything.
 
 use api_types::incidents::IncidentDeploy;
-use incident::internal::access::{Access, Known};
+use assessment::internal::Access;
+use incident::internal::access::Known;
 use incident::{MonitorInfo, Ms};
 use model::verdict::Verdict;
 use verdict::Transition;
@@ -44,6 +45,8 @@ pub trait Facts<E> {
     async fn monitor_info(&self, name: &str) -> Result<Option<MonitorInfo>, E>;
     /// Returns the latest deploy at or before `at`.
     async fn latest_deploy(&self, name: &str, at: Ms) -> Result<Option<IncidentDeploy>, E>;
+    /// Describes what keeps a monitor's agents from supplying evidence, with the fix.
+    async fn obstacles(&self, name: &str) -> Result<Option<String>, E>;
     /// Returns the latest stored transition.
     async fn latest_transition(&self, name: &str) -> Result<Option<Transition>, E>;
     /// Describes a monitor at a transition. `known` is what its incident has concluded so far.

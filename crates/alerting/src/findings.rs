@@ -8,11 +8,10 @@ use model::verdict::Fault;
 use notify::internal::Alarm;
 
 use crate::burns::SloAlerts;
+use crate::unseen::Sight;
 
 /// How long an agent must be silent to open an incident.
 const SILENCE_DELAY: Ms = 5 * MINUTE;
-/// How long a monitor must be without a live agent. Noticing that takes another minute.
-const UNWATCHED_DELAY: Ms = 4 * MINUTE + 45_000;
 
 /// How long a shard may be without an owner that reports. It allows a large cluster to fail over.
 const UNSERVED_DELAY: Ms = 5 * MINUTE;
@@ -28,6 +27,10 @@ pub struct Findings {
     pub skipped: BTreeSet<Subject>,
     /// The monitors whose tokens are rejected or cannot be obtained.
     pub troubled: Vec<String>,
+    /// The monitors that may lack evidence. The others can be left out.
+    pub sights: Vec<Sight>,
+    /// Whether agents are enrolled and none can vote.
+    pub(crate) is_mesh_down: bool,
 }
 
 /// An enrolled agent.
@@ -69,8 +72,8 @@ impl Findings {
         self.signals.insert(Subject::new(kind, name), signal);
     }
 
-    /// Adds the silent agents, and a mesh in which no agent can vote although it `has_work`.
-    pub fn add_agents(&mut self, agents: &[AgentState<'_>], has_work: bool, now: Ms) {
+    /// Adds the silent agents, and records whether any agent can vote.
+    pub fn add_agents(&mut self, agents: &[AgentState<'_>], now: Ms) {
         self.kinds.push(IncidentKind::Mesh);
         for agent in agents {
             let (id, (region, provider), (fault, since)) =
@@ -94,44 +97,7 @@ impl Findings {
             };
             self.add(IncidentKind::Mesh, format!("agent {id}"), signal);
         }
-        if has_work && !agents.is_empty() && !agents.iter().any(|it| it.is_voting) {
-            let title = "No agent is working, so outages are not detected";
-            let summary = "Every agent is silent, has failed its self-test or is quarantined, so no \
-                           monitor can page. `parallax agents` shows the state of each";
-            let condition = Condition {
-                severity: IncidentSeverity::Critical,
-                delay: SILENCE_DELAY,
-                ..warning("no_agents", title.to_owned(), summary.to_owned(), now)
-            };
-            self.add(IncidentKind::Mesh, "agents", Signal::Failing(condition));
-        }
-    }
-
-    /// Adds the monitors that have no live agent. Call this after [`Self::add_agents`].
-    pub fn add_unwatched<'a>(&mut self, monitors: impl Iterator<Item = &'a str>, now: Ms) {
-        let headline = "has no live agent, so Parallax cannot see the server".to_owned();
-        let summary = "An outage would not be detected. Start one of the monitor's agents, or add \
-                       one in its regions. `parallax agents` shows the state of each";
-        // A mesh in which no agent works has one alert for all monitors.
-        let signal = if self
-            .signals
-            .contains_key(&Subject::new(IncidentKind::Mesh, "agents"))
-        {
-            Signal::Unknown
-        } else {
-            Signal::Failing(Condition {
-                severity: IncidentSeverity::Critical,
-                delay: UNWATCHED_DELAY,
-                group: Group::Lasting("unwatched".to_owned()),
-                ..warning("no_agents", headline, summary.to_owned(), now)
-            })
-        };
-        for name in monitors {
-            let subject = Subject::new(IncidentKind::Mesh, name);
-            self.signals
-                .entry(subject)
-                .or_insert_with(|| signal.clone());
-        }
+        self.is_mesh_down = !agents.is_empty() && !agents.iter().any(|it| it.is_voting);
     }
 
     /// Adds the shards of a cluster that no replica is known to have evaluated `since` that time.

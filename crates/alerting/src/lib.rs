@@ -1,6 +1,7 @@
 //! The decisions between a verdict and a person, without IO. The coordinator and the paging
 //! simulation both drive this crate. `docs/design/incidents.md` shows how its parts are joined.
 
+mod addresses;
 mod burns;
 mod facts;
 mod findings;
@@ -11,20 +12,20 @@ mod store_alarm;
 mod tests;
 mod tracker;
 mod transitions;
-mod usual;
+mod unseen;
 
 /// Items for other Parallax crates. They are not part of the stable API.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::addresses::BlockedAddress;
     pub use crate::burns::SloAlerts;
     pub use crate::facts::{Diagnosis, Facts, MonitorState};
     pub use crate::findings::{AgentState, Findings, warning};
     pub use crate::pager::Pager;
     pub use crate::periods::{
-        MAX_LEAD_IN, Origin, count_lockout, has_led_to_outage, lead_in, period,
+        MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, lead_in, period,
     };
     pub use crate::store_alarm::{StoreAlarm, StoreHealth};
     pub use crate::tracker::Tracker;
-    pub use crate::transitions::first_failure;
-    pub use crate::usual::{access, needs_history, shows_success};
+    pub use crate::unseen::{Sight, awaited_evidence};
 }

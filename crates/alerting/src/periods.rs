@@ -1,9 +1,10 @@
 //! Decides what a monitor's verdict means for a probe in an SLO.
 
+use assessment::internal::{Assessment, Cause, Grade, Impact};
 use model::verdict::Verdict;
 use model::{Failure, Outcome, Phase, Reason, Step};
 use slo::{Period, Probe, Witness};
-use verdict::internal::{AccessHistory, Cause};
+use verdict::internal::AccessHistory;
 use verdict::{Ms, Transition};
 
 /// Failures belong to an outage for at most this long before it was declared.
@@ -61,15 +62,23 @@ pub fn period(transitions: &[Transition], since: Ms, origin: Origin<'_>) -> Peri
     }
 }
 
-/// Makes a probe that started during a lockout count as part of an outage, whatever it got itself.
-pub fn count_lockout(history: Option<&AccessHistory>, probe: &mut Probe, at: Ms) {
-    if probe.period != Period::Maintenance && history.is_some_and(|it| it.is_locked_out(at)) {
-        probe.period = Period::PagedOutage;
-        probe.outcome = Outcome::Failed(Failure {
-            step: Step::Initialize,
-            phase: Phase::Wait,
-            reason: Reason::Client4xx,
-        });
+/// Makes a probe count by its [`Grade`]. One without evidence keeps its outcome, by which the SLO names
+/// the exclusion.
+pub fn apply_grade(history: Option<&AccessHistory>, probe: &mut Probe, at: Ms) {
+    match Grade::of(&probe.outcome, probe.has_vote, history, at) {
+        _ if probe.period == Period::Maintenance => {}
+        Grade::Good => probe.outcome = Outcome::Ok,
+        Grade::Bad => {
+            probe.outcome = Outcome::Failed(Failure {
+                step: Step::Initialize,
+                phase: Phase::Wait,
+                reason: Reason::Client4xx,
+            });
+            if history.is_some_and(|it| it.is_locked_out(at)) {
+                probe.period = Period::PagedOutage;
+            }
+        }
+        Grade::NoEvidence => {}
     }
 }
 
@@ -81,27 +90,14 @@ fn during(transition: &Transition, origin: Origin<'_>) -> Period {
         // A scope such as `edge:fra` does not name its agents, but the evidence does.
         slo::is_in_scope(scope, origin.witness) || failing.any(|it| it.agent == origin.agent)
     };
-    match transition.verdict {
-        Verdict::Maintenance => Period::Maintenance,
-        // Every outage has a critical incident, whatever its `page` field says.
-        Verdict::Outage => Period::PagedOutage,
-        Verdict::Regional if is_in_scope() => Period::Regional,
-        Verdict::Unknown
-            if Cause::of(transition.reason.as_deref()) == Some(Cause::AgentsBlocked)
-                && is_in_scope() =>
-        {
-            Period::Regional
-        }
-        Verdict::Unknown if transition.reason.as_deref() == Some("mesh_anomaly") => {
-            Period::MeshAnomaly
-        }
-        Verdict::Up
-        | Verdict::Degraded
-        | Verdict::Regional
-        | Verdict::Partial
-        | Verdict::AuthWalled
-        | Verdict::RateLimited
-        | Verdict::Unknown => Period::Normal,
+    let it = Assessment::of_verdict(transition.verdict, transition.reason.as_deref(), None, true);
+    let is_regional = transition.verdict == Verdict::Regional || it.cause == Cause::AgentsBlocked;
+    match (it.impact, it.cause) {
+        (Impact::Maintenance, _) => Period::Maintenance,
+        (Impact::Everybody, _) => Period::PagedOutage,
+        (_, Cause::MeshAnomaly) => Period::MeshAnomaly,
+        _ if is_regional && is_in_scope() => Period::Regional,
+        _ => Period::Normal,
     }
 }
 

@@ -1,61 +1,165 @@
-//! Monitors without a live agent, from the scan to the dispatch.
+//! Monitors without evidence, from the scan to the dispatch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
-use incident::{Engine, MINUTE, MonitorInfo, Ms, Observation};
+use api_types::incidents::{IncidentDeploy, IncidentKind, TimelineEvent};
+use incident::internal::access::Known;
+use incident::{MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
+use model::verdict::Verdict;
 use resource::{Resource, ResourceSet};
 use serde_json::{from_value, json};
+use verdict::Transition;
 
-use crate::internal::{AgentState, Findings, Pager};
+use crate::internal::{
+    AgentState, Diagnosis, Facts, Findings, MonitorState, Pager, Sight, Tracker, warning,
+};
 
 const START: Ms = 1_800_000_000_000;
 
-/// Returns the channels that are paged if `docs` has no live agent. The mesh has one agent for each
-/// of `votes`.
-fn paged(votes: &[bool]) -> Vec<String> {
-    let mut resources = ResourceSet::default();
-    for team in ["docs", "shop"] {
-        let spec = json!({ "type": "pagerduty", "routing_key": team.repeat(8) });
-        let channel = Resource::new(team, from_value(spec).unwrap(), START);
-        resources.channels.insert(team.into(), channel.into());
-        let matcher = json!({ "labels": { "team": team }, "kinds": ["availability"], "min_severity": "critical" });
-        let spec = json!({ "match": matcher, "channels": [team] });
-        let route = Resource::new(team, from_value(spec).unwrap(), START);
-        resources.routes.insert(team.into(), route.into());
+/// The monitors that exist at a time. Each has a team of its own name.
+struct Monitors<'a>(&'a [&'a str], Ms);
+
+type Answer<T> = Result<Option<T>, ()>;
+
+impl Facts<()> for Monitors<'_> {
+    fn now(&self) -> Ms {
+        self.1
     }
-    let agents = votes.iter().map(|is_voting| AgentState {
+    fn state(&self, name: &str) -> Option<MonitorState> {
+        self.0.contains(&name).then_some(MonitorState {
+            generation: 0,
+            is_paused: false,
+            verdict: Verdict::Unknown,
+        })
+    }
+    fn has_slo(&self, _: &str) -> bool {
+        false
+    }
+    fn location(&self, _: &str) -> Option<(String, String)> {
+        None
+    }
+    async fn monitor_info(&self, name: &str) -> Answer<MonitorInfo> {
+        Ok(Some(MonitorInfo {
+            labels: BTreeMap::from([("team".into(), name.into())]),
+            ..MonitorInfo::default()
+        }))
+    }
+    async fn latest_deploy(&self, _: &str, _: Ms) -> Answer<IncidentDeploy> {
+        Ok(None)
+    }
+    async fn obstacles(&self, _: &str) -> Answer<String> {
+        Ok(Some("Use --allow".into()))
+    }
+    async fn latest_transition(&self, _: &str) -> Answer<Transition> {
+        Ok(None)
+    }
+    async fn diagnose(&self, _: &str, _: &Transition, _: Known) -> Answer<Diagnosis> {
+        Ok(None)
+    }
+}
+
+/// Scans for 5 minutes in which `monitors` have no live agent. The mesh has one agent for each of `votes`.
+fn scan(tracker: &mut Tracker, monitors: &[&str], votes: &[bool], from: Ms) {
+    let agents = Vec::from_iter(votes.iter().map(|is_voting| AgentState {
         name: "us",
         location: ("us", "a"),
         fault: (None, None),
         is_connected: true,
         is_voting: *is_voting,
-    });
-    let (mut findings, mut engine) = (Findings::default(), Engine::default());
-    findings.add_agents(&Vec::from_iter(agents), true, START);
-    findings.add_unwatched(["docs"].into_iter(), START);
-    for (subject, signal) in findings.signals {
-        let mut seen = Observation::new(subject, signal, START);
-        seen.monitor = seen.subject.monitor().map(|name| MonitorInfo {
-            labels: BTreeMap::from([("team".into(), name.into())]),
-            ..MonitorInfo::default()
-        });
-        engine.handle_observation(seen, START);
+    }));
+    for now in (0..=5).map(|it| from + it * MINUTE) {
+        let mut findings = Findings::default();
+        findings.add_agents(&agents, now);
+        findings.sights.extend(monitors.iter().map(|name| Sight {
+            name: (*name).into(),
+            has_live_agent: false,
+            awaited: None,
+            since: START,
+        }));
+        let facts = Monitors(monitors, now);
+        let polled = std::pin::pin!(tracker.handle_scan(&facts, findings))
+            .poll(&mut Context::from_waker(Waker::noop()));
+        assert_eq!(polled, Poll::Ready(Ok(())));
+        tracker.handle_timeout(START, now);
     }
-    let (resources, now) = (Arc::new(resources), START + 5 * MINUTE);
-    engine.handle_timeout(now);
+}
+
+/// Returns the channel of each page. Those about a monitor must name it and the fix.
+fn paged(monitors: &[&str], votes: &[bool]) -> Vec<String> {
+    let mut resources = ResourceSet::default();
+    for team in ["agents", "docs", "mesh", "shop"] {
+        let spec = json!({ "type": "pagerduty", "routing_key": team[..4].repeat(8) });
+        let channel = Resource::new(team, from_value(spec).unwrap(), START);
+        resources.channels.insert(team.into(), channel.into());
+        let matcher = match team {
+            "mesh" => json!({ "kinds": ["mesh"] }),
+            _ => json!({ "labels": { "team": team }, "kinds": ["availability"] }),
+        };
+        let spec = json!({ "match": matcher, "channels": [team] });
+        let route = Resource::new(team, from_value(spec).unwrap(), START);
+        resources.routes.insert(team.into(), route.into());
+    }
+    let (mut tracker, resources, now) =
+        (Tracker::default(), Arc::new(resources), START + 5 * MINUTE);
+    tracker.handle_resources(Arc::clone(&resources), START);
+    scan(&mut tracker, monitors, votes, START);
     let mut pager = Pager::new(Arc::clone(&resources), None);
-    let incidents = engine
+    let incidents = tracker
+        .engine
         .records()
         .map(|it| (it.header.id, Some(it.render(|_| true).into())));
     pager.handle_incidents(incidents, Some(&resources), now);
-    let dispatches = pager.outbox.poll_dispatch(u64::MAX, now).into_iter();
-    dispatches.map(|it| it.channel.name.clone()).collect()
+    let dispatches = pager.outbox.poll_dispatch(u64::MAX, now);
+    for it in &dispatches {
+        let (name, headline, text) = (
+            &it.channel.name,
+            it.notification.headline(),
+            it.notification.text(),
+        );
+        if name == "mesh" {
+            assert_eq!(headline.contains("No agent is working"), votes == [false]);
+        } else {
+            assert!(
+                headline.contains(&format!("{name} has no live agent")),
+                "{headline}"
+            );
+            assert!(text.contains("Use --allow"), "{text}");
+        }
+    }
+    let mut names = Vec::from_iter(dispatches.iter().map(|it| it.channel.name.clone()));
+    names.sort();
+    names
 }
 
 #[test]
 fn a_monitor_without_a_live_agent_pages_its_own_team_once() {
-    assert_eq!(paged(&[true]), ["docs"]);
-    assert_eq!(paged(&[]), ["docs"], "every agent is revoked");
-    assert_eq!(paged(&[false]), ["docs", "shop"], "the mesh is down");
+    assert_eq!(paged(&["docs"], &[true]), ["docs", "mesh"]);
+    assert_eq!(paged(&["docs"], &[]), ["docs", "mesh"], "all are revoked");
+    assert_eq!(paged(&["agents"], &[true]), ["agents", "mesh"]);
+}
+
+#[test]
+fn a_mesh_without_agents_pages_each_team_and_its_owner_once() {
+    assert_eq!(paged(&["docs", "shop"], &[false]), ["docs", "mesh", "shop"]);
+}
+
+#[test]
+fn an_earlier_releases_incident_about_all_agents_ends_when_one_returns() {
+    let mut tracker = Tracker::default();
+    let signal = Signal::Failing(warning("no_agents", String::new(), String::new(), START));
+    let seen = Observation::new(Subject::new(IncidentKind::Mesh, "agents"), signal, START);
+    tracker.engine.handle_observation(seen, START);
+    scan(&mut tracker, &["docs"], &[false], START);
+    assert_eq!(tracker.engine.record(1).unwrap().header.resolved_at, None);
+    scan(&mut tracker, &[], &[true], START + 6 * MINUTE);
+    let incident = tracker.engine.record(1).unwrap().render(|_| true);
+    assert!(incident.resolved_at.is_some());
+    assert!(
+        incident
+            .timeline
+            .iter()
+            .all(|it| it.event != TimelineEvent::Left)
+    );
 }

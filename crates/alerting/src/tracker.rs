@@ -12,6 +12,7 @@ use verdict::internal::AccessHistory;
 
 use crate::facts::Facts;
 use crate::findings::Findings;
+use crate::unseen::{Gap, is_gap};
 
 /// How long after a start no delayed problem opens an incident. Its delay may have ended while the
 /// coordinator was stopped, and agents need this time to reconnect and probe.
@@ -34,7 +35,9 @@ pub struct Tracker {
     /// The latest time that the tracker has been given.
     pub(crate) latest: Ms,
     pub(crate) scans: usize,
-    resources: Arc<ResourceSet>,
+    pub(crate) resources: Arc<ResourceSet>,
+    /// The monitors that have no usable evidence.
+    pub(crate) gaps: BTreeMap<Arc<str>, Gap>,
 }
 
 impl Tracker {
@@ -70,6 +73,7 @@ impl Tracker {
             .extract_if(.., |name, _| facts.state(name).is_none());
         self.changed_histories.extend(deleted.map(|(name, _)| name));
         self.refresh_monitors(facts).await?;
+        self.find_gaps(facts, &mut findings);
         self.apply_findings(facts, findings).await?;
         self.find_late_deploys(facts).await?;
         self.review_access(facts, troubled).await
@@ -126,17 +130,21 @@ impl Tracker {
             } else if subject.kind == IncidentKind::Slo && !facts.has_slo(&subject.name) {
                 // The monitor has not recovered: its SLO was deleted or no longer selects it.
                 Signal::Deleted
+            } else if is_gap(&subject)
+                && facts
+                    .state(&subject.name)
+                    .is_some_and(|it| it.verdict == Verdict::Maintenance)
+            {
+                // The verdict does not show whether evidence has returned.
+                Signal::Muted
             } else {
                 Signal::Clear
             };
             // An unseen certificate leaves no doubt about a credential.
             let is_known = is_scanned && self.engine.reason(&subject) == Some("credential_expiry");
-            // The alert about the whole mesh replaces one about a monitor that has not opened yet.
+            // A gap that is not due keeps an alert open, but must not open one that is pending.
             let is_known = is_known
-                || is_scanned
-                    && subject.kind == IncidentKind::Mesh
-                    && subject.monitor().is_some()
-                    && self.engine.reason(&subject).is_none();
+                || is_scanned && is_gap(&subject) && self.engine.reason(&subject).is_none();
             let signal = findings.signals.entry(subject).or_insert(absent);
             if is_known && *signal == Signal::Unknown {
                 *signal = Signal::Clear;
@@ -144,7 +152,10 @@ impl Tracker {
         }
         for (subject, signal) in findings.signals {
             let is_failing = matches!(signal, Signal::Failing(_));
-            let signal = match subject.monitor().map(|name| facts.state(name)) {
+            let monitor = subject
+                .monitor()
+                .filter(|_| !self.is_former_subject(&subject));
+            let signal = match monitor.map(|name| facts.state(name)) {
                 Some(None) => Signal::Deleted,
                 Some(Some(it)) if it.is_paused => Signal::Paused,
                 Some(Some(it)) if is_failing && it.verdict == Verdict::Maintenance => Signal::Muted,
@@ -178,6 +189,13 @@ impl Tracker {
         let Some(name) = observation.subject.monitor() else {
             return Ok(Some(observation));
         };
+        if is_gap(&observation.subject)
+            && let Signal::Failing(condition) = &mut observation.signal
+            && let Some(obstacles) = facts.obstacles(name).await?
+        {
+            observation.text = format!("{}. {obstacles}", observation.text);
+            condition.details.summary.clone_from(&observation.text);
+        }
         observation.deploy = facts.latest_deploy(name, now).await?;
         observation.monitor = facts.monitor_info(name).await?;
         Ok(observation.monitor.is_some().then_some(observation))

@@ -2,15 +2,16 @@
 
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
-use incident::internal::access::{self, Access, Answer, Credential, Lockout};
-use incident::internal::{NEW_BASELINE, record_new_baseline, record_past_outage};
+use assessment::internal::{
+    Access, Answer, Assessment, Credential, Impact, LATE_DEPLOY, first_failure, needs_history,
+};
+use incident::internal::{access, observations, record_closure, record_past_outage};
 use incident::{MonitorInfo, Ms, Observation, VerdictChange};
 use verdict::Transition;
 use verdict::internal::is_past_outage;
 
 use crate::facts::Facts;
 use crate::tracker::Tracker;
-use crate::usual::needs_history;
 
 /// Maximum number of monitors that one scan reviews. Later scans review the others.
 const MAX_REVIEWS: usize = 64;
@@ -69,8 +70,8 @@ impl Tracker {
         for observation in observations {
             self.engine.handle_observation(observation, now);
         }
-        if transition.reason.as_deref() == Some(NEW_BASELINE) {
-            record_new_baseline(&mut self.engine, name, &transition.why, now);
+        if let Some(closure) = Assessment::of(transition).closure {
+            record_closure(&mut self.engine, name, closure, now);
         }
         Ok(())
     }
@@ -79,14 +80,18 @@ impl Tracker {
     fn record_access(&mut self, name: &str, transition: &Transition, access: &Access, at: Ms) {
         let before = self.histories.get(name).cloned().unwrap_or_default();
         let mut history = before.clone();
-        match (lockout(access, transition), &access.credential) {
-            (None, _) => history.end(at),
-            (Some(_), Credential::IssuerDown { since, .. }) => {
-                history.begin(first_failure(transition).max(*since))
-            }
-            (Some(_), _) => history.begin(first_failure(transition)),
+        let it = Assessment::of(transition).with_access(access);
+        if it.lockout().is_some() && it.impact == Impact::Everybody {
+            history.begin(it.since.max(first_failure(transition)));
+        } else {
+            history.end(at);
         }
-        if !matches!(access.answer, Answer::Other | Answer::Unreachable) {
+        let is_challenged = matches!(
+            access.answer,
+            Answer::FirstChallenge | Answer::UsualChallenge
+        );
+        history.set_challenged(is_challenged, if is_challenged { at } else { it.since });
+        if matches!(access.answer, Answer::Usual | Answer::Unsteady) {
             history.add_return(at);
         }
         if access.has_worked || needs_history(transition) {
@@ -105,7 +110,11 @@ impl Tracker {
         facts: &impl Facts<E>,
         troubled: Vec<String>,
     ) -> Result<(), E> {
-        let names = access::under_review(&self.engine, troubled, facts.now());
+        if self.scans == 1 {
+            self.find_challenges(facts).await?;
+        }
+        let mut names = access::under_review(&self.engine, troubled, facts.now());
+        names.retain(|name| self.histories.get(name).is_none_or(|it| !it.is_unproven));
         let pages = names.len().div_ceil(MAX_REVIEWS).max(1);
         let page = names.chunks(MAX_REVIEWS).nth(self.scans % pages);
         for name in page.unwrap_or_default() {
@@ -120,6 +129,26 @@ impl Tracker {
         Ok(())
     }
 
+    /// Completes the histories of releases that did not record the usual challenge.
+    async fn find_challenges<E>(&mut self, facts: &impl Facts<E>) -> Result<(), E> {
+        let lacking = self
+            .histories
+            .iter()
+            .filter(|(_, it)| it.is_unproven && it.challenges.is_empty());
+        for name in Vec::from_iter(lacking.map(|(name, _)| name.clone())) {
+            if let Some(latest) = facts.latest_transition(&name).await?
+                && let Some((_, access)) = self.observations(facts, &name, &latest).await?
+                && matches!(
+                    access.answer,
+                    Answer::FirstChallenge | Answer::UsualChallenge
+                )
+            {
+                self.record_access(&name, &latest, &access, latest.at);
+            }
+        }
+        Ok(())
+    }
+
     /// Returns what a transition shows. Returns `None` for a deleted monitor, which the periodic
     /// scan removes from its incidents.
     async fn observations<E>(
@@ -129,30 +158,35 @@ impl Tracker {
         transition: &Transition,
     ) -> Result<Option<([Observation; 2], Access)>, E> {
         let mut known = access::known(&self.engine, name);
-        known.is_setup_mistake |= self.histories.get(name).is_some_and(|it| it.is_unproven);
+        if let Some(history) = self.histories.get(name) {
+            known.is_setup_mistake = history.is_unproven;
+        }
         let Some(diagnosis) = facts.diagnose(name, transition, known).await? else {
             return Ok(None);
         };
-        let access = diagnosis.access;
+        let mut access = diagnosis.access;
+        access.pages_on_refusal |= model::internal::pages_on_refusal(&diagnosis.monitor.labels);
+        let assessment = Assessment::of(transition).with_access(&access);
         let mut change = change(facts, name, diagnosis.monitor, transition);
         if let Some(cause) = diagnosis.cause {
             change.evidence.why = format!("{}. {cause}", change.evidence.why);
         }
-        let [mut availability, mesh] = access.observations(change);
+        let issuer_error = if let Credential::IssuerDown { detail, .. } = &access.credential {
+            detail.as_deref()
+        } else {
+            None
+        };
+        let [mut availability, mesh] = observations(change, &assessment, issuer_error);
         if let Some(condition) = availability.condition() {
             // A lockout can begin long after the transition, and its deploy can be reported late.
-            let until = match lockout(&access, transition) {
-                Some(_) => transition.at.max(condition.since) + access::LATE_DEPLOY,
+            let until = match assessment.lockout() {
+                Some(_) => transition.at.max(condition.since) + LATE_DEPLOY,
                 None => transition.at,
             };
             availability.deploy = facts.latest_deploy(name, until).await?;
         }
         Ok(Some(([availability, mesh], access)))
     }
-}
-
-fn lockout(access: &Access, it: &Transition) -> Option<Lockout> {
-    access.lockout(it.verdict, it.reason.as_deref(), it.scope.as_deref())
 }
 
 fn change<E>(
@@ -210,19 +244,4 @@ fn evidence<E>(facts: &impl Facts<E>, monitor: &str, transition: &Transition) ->
         independent_ok: evidence.independent_ok,
         witnesses,
     }
-}
-
-/// Returns the start of the first failed probe, or of the verdict if that is earlier.
-#[must_use]
-pub fn first_failure(transition: &Transition) -> Ms {
-    let evidence = &transition.evidence;
-    let latest = evidence.failing.iter().map(|vote| vote.began).max();
-    let first = latest.map(|latest| latest.saturating_sub(evidence.span_ms));
-    // A verdict keeps its start when its scope changes, but that is another failure.
-    let start = if transition.previous == transition.verdict {
-        transition.at
-    } else {
-        transition.since
-    };
-    first.map_or(transition.since, |first| first.min(start))
 }

@@ -3,7 +3,8 @@
 use crate::incidents::{Incident, MemberState};
 
 /// Returns whether an incident is resolved although no probe has shown a recovery: a user closed
-/// it while it failed, a monitor was paused or deleted, or the last failing one has moved.
+/// it while it failed, a monitor was paused, deleted or edited, slower timing has become usual, or the
+/// last failing monitor has moved.
 #[must_use]
 pub fn is_closed_without_recovery(incident: &Incident) -> bool {
     let has = |state| incident.members.iter().any(|member| member.state == state);
@@ -17,8 +18,12 @@ pub fn is_closed_without_recovery(incident: &Incident) -> bool {
     let has_moved =
         has(MemberState::Moved) && (last(MemberState::Moved) >= last(MemberState::Recovered));
     let has_left = has_moved || has(MemberState::Paused) || has(MemberState::Deleted);
+    let is_redefined = incident
+        .members
+        .iter()
+        .any(|it| matches!(it.reason.as_deref(), Some("edited" | "new_baseline")));
     let is_automatic = !incident.drill && !incident.manual;
     incident.is_resolved()
         && is_automatic
-        && (has_left || continues && incident.resolved_by.is_some())
+        && (has_left || is_redefined || continues && incident.resolved_by.is_some())
 }

@@ -29,6 +29,7 @@
 mod assertion;
 mod authorizer;
 mod cache;
+mod cause;
 mod client;
 mod discovery;
 mod discovery_cache;
@@ -51,6 +52,7 @@ mod token_set;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::authorizer::TokenEndpoint;
+    pub use crate::cause::failure_cause;
     pub use crate::login::openid::{LoginSecret, OpenIdError, RelyingParty};
     pub use crate::login_check::{CheckedLogin, LoginCheck, LoginFailure, LoginMemory};
     pub use crate::sdk::{

@@ -209,6 +209,16 @@ pub fn read(status: u16, body: &[u8], secrets: &[&Secret]) -> Result<Token, Refu
     read.map_err(|refusal| Refusal { refresh, ..refusal })
 }
 
+/// Returns the `error` of a response (RFC 6749 §5.2).
+pub(crate) fn oauth_error(status: u16, json: &Value) -> Option<&str> {
+    // Proxies and frameworks put the status's own name into a field of the same name.
+    json["error"].as_str().filter(|error| match status {
+        403 => error.contains('_'),
+        404 | 405 | 410 => error.starts_with("invalid_"),
+        _ => status != 429,
+    })
+}
+
 fn parse_response(status: u16, json: &Value, secrets: &[&Secret]) -> Result<Token, Refusal> {
     let down = |detail: String| Refusal {
         reason: Reason::AuthServerDown,
@@ -216,13 +226,7 @@ fn parse_response(status: u16, json: &Value, secrets: &[&Secret]) -> Result<Toke
         is_final: false,
         refresh: None,
     };
-    // Proxies and frameworks put the status's own name into a field of the same name.
-    let is_oauth = |error: &&str| match status {
-        403 => error.contains('_'),
-        404 | 405 | 410 => error.starts_with("invalid_"),
-        _ => status != 429,
-    };
-    if let Some(error) = json["error"].as_str().filter(is_oauth) {
+    if let Some(error) = oauth_error(status, json) {
         let shown = redact(error, 60, secrets);
         let description = json["error_description"].as_str().unwrap_or_default();
         let description = redact(description, 120, secrets);

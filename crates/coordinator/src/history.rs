@@ -2,6 +2,7 @@
 
 pub(crate) mod aging;
 pub(crate) mod cleanup;
+pub(crate) mod grades;
 pub(crate) mod probes;
 pub(crate) mod retention;
 pub(crate) mod rollups;

@@ -210,7 +210,16 @@ impl Slos {
         status.monitors = monitors.iter().take(MAX_LISTED_MONITORS).cloned().collect();
         let summaries = self.sources.status.summaries();
         let mut rows = monitors.iter().filter_map(|name| summaries.get(name));
-        let stale = if rows.any(|row| is_countable(row.verdict(), row.monitor.is_paused)) {
+        let is_challenged = |name: &str| {
+            self.sources
+                .access
+                .read()
+                .get(name)
+                .is_some_and(|it| it.is_challenged(now_ms()))
+        };
+        let stale = if rows.any(|row| {
+            is_countable(row.verdict(), row.monitor.is_paused) || is_challenged(&row.monitor.name)
+        }) {
             by_counts
         } else {
             Some(Staleness::NoMonitor)

@@ -7,10 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::IncidentKind;
+use assessment::internal::Closure;
 
 pub use crate::engine::notes::revise_note;
 pub use crate::engine::past::record_past_outage;
 pub use crate::engine::rewind::rewind;
+pub use crate::verdicts::observations;
 use crate::{ActionError, Engine, MINUTE, Ms, Note};
 
 /// How long an incident stays resolved while its problem continues, unless the user chooses a time.
@@ -46,11 +48,8 @@ pub fn resolve_for(
     engine.resolve_for(id, note, actor, Some(snooze), now)
 }
 
-/// The reason of a transition to `up`, and then of a member, if slower timing has become usual.
-pub const NEW_BASELINE: &str = "new_baseline";
-
-/// Marks the end of a monitor's path finding as no recovery. Call this after the observations of a
-/// transition with the reason [`NEW_BASELINE`].
-pub fn record_new_baseline(engine: &mut Engine, monitor: &str, why: &str, now: Ms) {
-    engine.record_new_baseline(monitor, why, now);
+/// Records that a monitor's episode has ended without a recovery. Call this after the observations of
+/// the transition that ended it.
+pub fn record_closure(engine: &mut Engine, monitor: &str, closure: Closure, now: Ms) {
+    engine.record_closure(monitor, closure, now);
 }

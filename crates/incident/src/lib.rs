@@ -17,7 +17,6 @@ mod engine;
 pub mod internal;
 mod member;
 mod observation;
-mod paths;
 mod record;
 mod render;
 mod verdicts;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use api_types::incidents::{IncidentDeploy, IncidentEvidence, IncidentKind, IncidentSeverity};
+use assessment::internal::Cause;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 use crate::Ms;
-use crate::verdicts::AGENTS_BLOCKED;
 
 /// Something that can have one kind of problem.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -34,8 +34,8 @@ impl Subject {
     /// Returns the monitor whose deletion or pause ends this subject's problem.
     #[must_use]
     pub fn monitor(&self) -> Option<&str> {
-        // The name of a part of the mesh has a space, apart from that of all agents.
-        if self.kind == IncidentKind::Mesh && (self.name.contains(' ') || self.name == "agents") {
+        // The name of a part of the mesh has a space.
+        if self.kind == IncidentKind::Mesh && self.name.contains(' ') {
             self.name.strip_prefix("anomaly ")
         } else {
             Some(&self.name)
@@ -187,8 +187,9 @@ impl Observation {
 
     /// Returns whether the verdict is `unknown` and reports nothing about the server.
     pub(crate) fn lacks_evidence(&self) -> bool {
-        let reason = self.condition().and_then(|it| it.details.reason.as_deref());
-        self.verdict == Some(Verdict::Unknown) && reason != Some(AGENTS_BLOCKED)
+        let is_blocked =
+            |it: &Condition| it.details.assess(Verdict::Unknown).cause == Cause::AgentsBlocked;
+        self.verdict == Some(Verdict::Unknown) && !self.condition().is_some_and(is_blocked)
     }
 
     pub(crate) fn hosting(&self) -> &str {

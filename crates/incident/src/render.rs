@@ -7,14 +7,12 @@ use api_types::incidents::{
     Incident, IncidentDeploy, IncidentEvidence, IncidentMember, IncidentSeverity, IncidentWitness,
     MemberState, TimelineEntry, WitnessState,
 };
+use assessment::internal::{Part, names};
 use model::verdict::Verdict;
 use model::{Reason, Step};
 
 use crate::verdicts::rank;
 use crate::{Details, Engine, Entry, Header, Member, MonitorInfo, Ms, Record, VerdictChange};
-
-/// Number of names that a title lists in full.
-const MAX_NAMES: usize = 3;
 
 /// A member with the description that applies to it.
 type Described<'a> = (&'a str, &'a Member, &'a Details);
@@ -131,7 +129,7 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
         let mark = if header.is_drill { "DRILL: " } else { "" };
         return format!("{mark}{title}");
     }
-    let Some((_, first, Details { headline, .. })) = leading.first() else {
+    let Some((_, first, details @ Details { headline, .. })) = leading.first() else {
         return String::new();
     };
     if first.monitor.is_none() {
@@ -145,13 +143,18 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
     let predicate = match headline.split_once(' ') {
         Some(("is", rest)) if monitors.len() > 1 => format!("are {rest}"),
         Some(("has", rest)) if monitors.len() > 1 => format!("have {rest}"),
+        Some(("fails", rest)) if monitors.len() > 1 => format!("fail {rest}"),
         Some(_) | None => headline.clone(),
     };
     let subject = names(&monitors, "monitors");
-    // The headline is stored, and identifies this state.
-    let mut title = if headline == crate::internal::access::Lockout::IssuerDown.headline()
-        || headline == crate::verdicts::LOGIN_HEADLINE
-    {
+    let verdict = if **details == first.worst.1 {
+        first.worst.0
+    } else {
+        first.verdict
+    };
+    let is_login =
+        verdict == Some(Verdict::Outage) && details.assess(Verdict::Outage).part == Part::Login;
+    let mut title = if is_login || details.is_about_issuer() {
         format!("Users cannot log in to {subject}")
     } else {
         format!("{subject} {predicate}")
@@ -172,19 +175,6 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
         0 => title,
         1 => title + ", and 1 more monitor is affected",
         more => format!("{title}, and {more} more monitors are affected"),
-    }
-}
-
-/// Joins names with commas and `and`. A long list ends with the number of the remaining `noun`.
-pub(crate) fn names(names: &[impl AsRef<str>], noun: &str) -> String {
-    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
-    match names.as_slice() {
-        [] => String::new(),
-        [only] => (*only).to_owned(),
-        [first, second, rest @ ..] if names.len() > MAX_NAMES => {
-            format!("{first}, {second} and {} more {noun}", rest.len())
-        }
-        [others @ .., last] => format!("{} and {last}", others.join(", ")),
     }
 }
 

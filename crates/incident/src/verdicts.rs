@@ -1,30 +1,16 @@
-//! Decides what a verdict transition means for incidents.
+//! Turns the assessment of a verdict transition into observations.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity, WitnessState};
+use assessment::internal::{
+    Alert, Assessment, Cause, Impact, Lockout, Part, Summary, is_path, is_refusal, share_in,
+};
 use model::Reason;
 use model::internal::failure;
 use model::verdict::Verdict;
 
-use crate::internal::access::is_refusal;
-use crate::paths;
-use crate::{Condition, Details, Group, MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
-
-/// How long `degraded` must last to open an incident, unless probes fail.
-const UNHEALTHY_DELAY: Ms = 10 * MINUTE;
-/// The headline of an outage with the scope `login`.
-pub(crate) const LOGIN_HEADLINE: &str = "has a login that fails";
-/// How long `rate_limited` must last to open an incident.
-const RATE_LIMIT_DELAY: Ms = MINUTE;
-/// How long `unknown` must last to open an incident.
-const UNKNOWN_DELAY: Ms = 15 * MINUTE;
-/// What a refusal means for the monitor.
-const BLIND: &str = "so Parallax cannot see the server";
-/// The reason of `unknown` if the server blocks every agent that reports.
-pub(crate) const AGENTS_BLOCKED: &str = "agents_blocked";
-/// How the explanation of a verdict starts if a credential has stopped working.
-const USED_TO_WORK: &str = "The monitor's credential used to work";
+use crate::{Condition, Details, Group, MonitorInfo, Ms, Observation, Signal, Subject};
 
 /// A transition of a monitor's verdict.
 #[derive(Debug, Clone)]
@@ -53,30 +39,30 @@ impl VerdictChange {
     /// Returns what the transition shows about the monitor's availability, and about the mesh.
     #[must_use]
     pub fn observations(self) -> [Observation; 2] {
-        let name = &self.evidence.monitor;
-        let mut mesh = Observation::new(Subject::anomaly(name), self.mesh_signal(), self.at);
-        mesh.verdict = Some(self.verdict);
-        mesh.text = format!("{name}: {}", mesh.text);
-        let availability = Observation {
-            subject: Subject::new(IncidentKind::Availability, name),
-            at: self.at,
-            signal: self.signal(),
-            text: self.evidence.why.clone(),
-            monitor: Some(self.monitor),
-            verdict: Some(self.verdict),
-            evidence: Some(self.evidence),
-            deploy: None,
-        };
-        [availability, mesh]
+        let assessment = self.assess();
+        observations(self, &assessment, None)
     }
 
-    fn unknown_reason(&self) -> Option<&str> {
-        let reason = self.reason.as_deref();
-        reason.filter(|_| self.verdict == Verdict::Unknown)
+    /// Returns the assessment that the fields of this type allow.
+    pub(crate) fn assess(&self) -> Assessment {
+        let mut it = Assessment::of_verdict(
+            self.verdict,
+            self.reason.as_deref(),
+            self.scope.as_deref(),
+            self.evidence.independent_ok > 0,
+        );
+        let failing = self
+            .evidence
+            .witnesses
+            .iter()
+            .filter(|it| it.state == WitnessState::Failing);
+        it.place.regions = failing.map(|it| it.region.clone()).collect();
+        (it.since, it.is_urgent) = (self.since, self.page);
+        it
     }
 
-    fn mesh_signal(&self) -> Signal {
-        if self.unknown_reason() != Some("mesh_anomaly") {
+    fn mesh_signal(&self, it: &Assessment) -> Signal {
+        if it.cause != Cause::MeshAnomaly {
             return Signal::Clear;
         }
         Signal::Failing(Condition {
@@ -94,135 +80,95 @@ impl VerdictChange {
         })
     }
 
-    fn signal(&self) -> Signal {
-        let regions = self.regions();
-        let from = match regions.as_slice() {
-            [] => String::new(),
-            regions => format!(" from {}", crate::render::names(regions, "regions")),
+    fn signal(&self, it: &Assessment, issuer_error: Option<&str>) -> Signal {
+        let response = it.response();
+        let severity = match response.alert {
+            // The mesh has one alert for all the monitors that it cannot judge.
+            _ if it.cause == Cause::MeshAnomaly => return Signal::Unknown,
+            Alert::Clear => return Signal::Clear,
+            Alert::Muted => return Signal::Muted,
+            Alert::Closed => return Signal::Paused,
+            Alert::Warning => IncidentSeverity::Warning,
+            Alert::Critical => IncidentSeverity::Critical,
         };
-        let same_hosting = || Group::Key(format!("{} {}", self.verdict, self.monitor.hosting));
-        let reason = self.reason.as_deref();
-        let (headline, delay, group) = match self.verdict {
-            Verdict::Up => return Signal::Clear,
-            Verdict::Maintenance if reason == Some("recovered") => return Signal::Clear,
-            Verdict::Maintenance => return Signal::Muted,
-            Verdict::Outage => (self.outage_headline(), 0, Group::Hosting),
-            Verdict::Partial => (format!("is partly down{from}"), 0, Group::Hosting),
-            Verdict::Regional => {
-                let is_hosting_failing = self.is_hosting_failing;
-                let group = Group::Scope { is_hosting_failing };
-                (format!("is failing{from}"), 0, group)
-            }
-            Verdict::AuthWalled => (format!("is denying access, {BLIND}"), 0, same_hosting()),
-            // Without a scope, the verdict only remembers failures that are over.
-            Verdict::Degraded if reason == Some("flapping") => match self.scope {
-                Some(_) => ("has repeated short failures".into(), 0, same_hosting()),
-                None => return Signal::Clear,
-            },
-            // The verdict already rests on several minutes of probes.
-            Verdict::Degraded if paths::is_path(reason, self.scope.as_deref()) => {
-                let scope = self.scope.as_deref().unwrap_or_default();
-                let group = Group::Key(format!("path {scope}"));
-                (paths::headline(reason, scope, &regions), 0, group)
-            }
-            // The verdict already rests on a minute of failures.
-            Verdict::Degraded if self.has_failing_probes() => {
-                ("fails some requests".into(), 0, same_hosting())
-            }
-            Verdict::Degraded => ("is degraded".into(), UNHEALTHY_DELAY, same_hosting()),
-            Verdict::RateLimited => {
-                let headline = format!("is rate-limiting probes, {BLIND}");
-                (headline, RATE_LIMIT_DELAY, same_hosting())
-            }
-            Verdict::Unknown => match self.unknown_reason().unwrap_or_default() {
-                "paused" => return Signal::Paused,
-                "mesh_anomaly" => return Signal::Unknown,
-                "too_few_to_tell" => (format!("is probably down{from}"), 0, Group::Hosting),
-                AGENTS_BLOCKED => {
-                    let headline = format!("is blocking every agent that reports, {BLIND}");
-                    (headline, 0, same_hosting())
-                }
-                reason => {
-                    let group = Group::Key(format!("unknown {reason}"));
-                    ("has no verdict".into(), UNKNOWN_DELAY, group)
-                }
-            },
-        };
-        self.failing(headline, delay, group)
-    }
-
-    fn failing(&self, headline: String, delay: Ms, group: Group) -> Signal {
         Signal::Failing(Condition {
-            // `page` withholds repeats. Incidents limit noise by keeping an alert open instead.
-            severity: if self.page || self.verdict == Verdict::Outage {
-                IncidentSeverity::Critical
-            } else {
-                IncidentSeverity::Warning
-            },
-            since: self.since,
-            delay,
-            // Only a verdict that rests on successful probes can show an improvement.
-            keeps_severity: !matches!(
-                self.verdict,
-                Verdict::Degraded | Verdict::Regional | Verdict::Partial
-            ) || self.evidence.independent_ok == 0 && self.is_refused(),
-            group,
-            details: Details {
-                headline,
-                summary: self.summary(),
-                reason: self.reason.clone(),
-                scope: self.scope.clone(),
-                regions: self.regions(),
-            },
+            severity,
+            since: it.since,
+            delay: response.delay,
+            keeps_severity: !it.is_answered,
+            group: self.group(it),
+            details: self.details(it, issuer_error),
         })
     }
 
-    fn is_refused(&self) -> bool {
-        let reason = self
-            .reason
-            .as_deref()
-            .and_then(|it| it.parse::<Reason>().ok());
-        reason.is_some_and(|it| it.class() == model::Class::Refused)
+    fn group(&self, it: &Assessment) -> Group {
+        let hosting = &self.monitor.hosting;
+        let [reason, scope] =
+            [&self.reason, &self.scope].map(|it| it.as_deref().unwrap_or_default());
+        Group::Key(match (it.cause, self.verdict) {
+            (Cause::Lockout(_), _) => format!("lockout {hosting}"),
+            (Cause::Unconfirmed, _) | (_, Verdict::Outage | Verdict::Partial) => {
+                return Group::Hosting;
+            }
+            (_, Verdict::Regional) => {
+                return Group::Scope {
+                    is_hosting_failing: self.is_hosting_failing,
+                };
+            }
+            // It lasts until an edit, so it must not share an alert with a passing refusal.
+            (Cause::Unaccepted, _) => format!("setup {hosting}"),
+            (Cause::SlowPath | Cause::LossyPath, _) => format!("path {scope}"),
+            (Cause::NoVerdict, _) => format!("unknown {reason}"),
+            (_, verdict) => format!("{verdict} {hosting}"),
+        })
     }
 
-    /// Returns whether the verdict's reason is the error of a probe.
-    fn has_failing_probes(&self) -> bool {
-        let is_reason = |it: &Reason| self.reason.as_deref() == Some(it.as_str());
-        Reason::ALL.iter().any(is_reason)
-    }
-
-    /// Returns the sentence of the explanation that states the share of failing probes.
-    fn share(&self) -> Option<&str> {
-        let mut sentences = self.evidence.why.split(". ");
-        sentences.find(|it| it.starts_with("About ") && it.contains("% of probes fail"))
-    }
-
-    fn outage_headline(&self) -> String {
-        let scope = self.scope.as_deref().unwrap_or_default();
-        match scope.strip_prefix("tool ") {
-            Some(tool) => format!("is failing calls to {}", model::text::line(tool, 64)),
-            None if scope == model::internal::login::SCOPE => LOGIN_HEADLINE.to_owned(),
-            None if self.share().is_some() => "is down for most requests".to_owned(),
-            None => "is down".to_owned(),
+    fn details(&self, it: &Assessment, issuer_error: Option<&str>) -> Details {
+        let mut headline = it.headline();
+        if it.lockout() == Some(Lockout::IssuerDown) {
+            let error = issuer_error
+                .map(|it| format!(" ({it})"))
+                .unwrap_or_default();
+            return Details {
+                headline,
+                summary: format!(
+                    "The coordinator's requests to it fail, so users probably cannot sign in{error}"
+                ),
+                reason: Some(Reason::AuthServerDown.to_string()),
+                ..Details::default()
+            };
+        }
+        let share = share_in(&self.evidence.why).filter(|_| self.verdict != Verdict::Partial);
+        if share.is_some()
+            && (it.impact, it.cause, &it.part) == (Impact::Everybody, Cause::Failures, &Part::Whole)
+        {
+            headline += " for most requests";
+        }
+        let remark = it.remark().unwrap_or_default();
+        let summary = match (
+            self.count().filter(|_| share.is_none()),
+            share.unwrap_or(&self.evidence.why),
+        ) {
+            (Some((ref error, ref count)), _) => Summary {
+                error,
+                count,
+                remark,
+            }
+            .to_string(),
+            (None, text) if remark.is_empty() => text.to_owned(),
+            (None, text) => format!("{text}. {remark}"),
+        };
+        Details {
+            headline,
+            summary,
+            reason: self.reason.clone(),
+            scope: self.scope.clone(),
+            regions: it.place.regions.iter().cloned().collect(),
         }
     }
 
-    fn regions(&self) -> Vec<String> {
-        let witnesses = self.evidence.witnesses.iter();
-        let failing = witnesses.filter(|witness| witness.state == WitnessState::Failing);
-        let regions: BTreeSet<_> = failing.map(|witness| witness.region.clone()).collect();
-        regions.into_iter().collect()
-    }
-
-    /// Returns the most common error with the count of witnesses, or the verdict's own explanation
-    /// where a count would mislead. Messages divide the text at `, seen by`.
-    fn summary(&self) -> String {
-        if paths::is_path(self.reason.as_deref(), self.scope.as_deref()) {
-            return self.evidence.why.clone();
-        }
-        if let Some(share) = self.share().filter(|_| self.verdict != Verdict::Partial) {
-            return share.to_owned();
-        }
+    /// Returns the most common error and the count of its witnesses, unless a count would mislead.
+    fn count(&self) -> Option<(String, String)> {
         let evidence = &self.evidence;
         let mut errors: BTreeMap<String, usize> = BTreeMap::new();
         for witness in &evidence.witnesses {
@@ -236,29 +182,66 @@ impl VerdictChange {
         let is_counted = failing > 0
             && (is_refusal(self.verdict)
                 || matches!(self.verdict, Verdict::Outage | Verdict::Regional));
-        let Some((mut error, _)) = error.filter(|_| is_counted) else {
-            return evidence.why.clone();
-        };
+        let (mut error, _) = error.filter(|_| is_counted)?;
         if let Some(first) = error.get_mut(..1) {
             first.make_ascii_uppercase();
         }
         let witnesses = if all == 1 { "witness" } else { "witnesses" };
-        let summary = format!("{error}, seen by {failing} of {all} independent {witnesses}");
-        if evidence.why.starts_with(USED_TO_WORK) {
-            return format!(
-                "{summary}. The server no longer accepts the credential that the monitor has been using"
-            );
+        Some((error, format!("{failing} of {all} independent {witnesses}")))
+    }
+}
+
+/// Like [`VerdictChange::observations`], with the full assessment and the latest error of the
+/// authorization server.
+#[must_use]
+pub fn observations(
+    change: VerdictChange,
+    it: &Assessment,
+    issuer_error: Option<&str>,
+) -> [Observation; 2] {
+    let name = &change.evidence.monitor;
+    let mut mesh = Observation::new(Subject::anomaly(name), change.mesh_signal(it), change.at);
+    mesh.verdict = Some(change.verdict);
+    mesh.text = format!("{name}: {}", mesh.text);
+    let signal = change.signal(it, issuer_error);
+    let text = match (&signal, it.cause) {
+        (Signal::Failing(Condition { details, .. }), Cause::Lockout(_)) => {
+            format!("{name} {}. {}", details.headline, details.summary)
         }
-        let is_one_tool = self
-            .scope
-            .as_ref()
-            .is_some_and(|it| it.starts_with("tool "));
-        if is_one_tool && self.verdict == Verdict::Outage {
-            return format!(
-                "{summary}. This tool fails, but the server still connects and lists its tools"
-            );
+        (_, Cause::UsualChallenge) => {
+            "The server responds again. It asks for a credential, which the monitor lacks"
+                .to_owned()
         }
-        summary
+        _ => change.evidence.why.clone(),
+    };
+    let availability = Observation {
+        subject: Subject::new(IncidentKind::Availability, name),
+        at: change.at,
+        signal,
+        text,
+        monitor: Some(change.monitor),
+        verdict: Some(change.verdict),
+        evidence: Some(change.evidence),
+        deploy: None,
+    };
+    [availability, mesh]
+}
+
+impl Details {
+    pub(crate) fn is_path(&self) -> bool {
+        is_path(self.reason.as_deref(), self.scope.as_deref())
+    }
+
+    /// Returns the assessment of a stored problem.
+    pub(crate) fn assess(&self, verdict: Verdict) -> Assessment {
+        Assessment::of_verdict(verdict, self.reason.as_deref(), self.scope.as_deref(), true)
+    }
+
+    /// Returns whether the coordinator, and not an agent, has found the authorization server down.
+    pub(crate) fn is_about_issuer(&self) -> bool {
+        self.reason.as_deref() == Some(Reason::AuthServerDown.as_str())
+            && self.scope.is_none()
+            && self.regions.is_empty()
     }
 }
 

@@ -26,8 +26,7 @@ pub(crate) struct Context {
 
 /// Returns whether an incident is about a path that is slow or loses packets for only some agents.
 pub(crate) fn is_about_path(incident: &Incident) -> bool {
-    let reason = incident.reason.as_deref();
-    matches!(reason, Some("latency" | "loss" | "new_baseline")) && incident.scope.is_some()
+    assessment::internal::is_path(incident.reason.as_deref(), incident.scope.as_deref())
 }
 
 impl Context {

@@ -3,6 +3,7 @@
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, MemberState, TimelineEntry, TimelineEvent};
 use api_types::internal::is_closed_without_recovery;
+use assessment::internal::Closure;
 use serde::{Deserialize, Serialize};
 
 /// Why a destination receives a resolution. Webhooks receive it as `data.resolution`.
@@ -20,12 +21,12 @@ pub(crate) enum Ending {
     ChannelChanged,
     ChannelDeleted,
     NewBaseline,
+    Edited,
 }
 
-/// Returns whether a member's warning has ended only because its slower timing became usual.
-pub(crate) fn has_new_baseline(incident: &Incident) -> bool {
-    let mut members = incident.members.iter();
-    members.any(|it| it.reason.as_deref() == Some("new_baseline"))
+/// Returns why a member that is no longer failing has not recovered.
+pub(crate) fn closure_of(member: &IncidentMember) -> Option<Closure> {
+    Closure::from_code(member.reason.as_deref())
 }
 
 /// Returns whether a member's problem continues.
@@ -59,11 +60,7 @@ impl Ending {
         let members = &incident.members;
         let has = |state| members.iter().any(|member| member.state == state);
         if !is_closed_without_recovery(incident) {
-            if has_new_baseline(incident) {
-                Self::NewBaseline
-            } else {
-                Self::Recovered
-            }
+            Self::Recovered
         } else if incident.resolved_by.is_some()
             && (members.is_empty() || members.iter().any(is_ongoing))
         {
@@ -73,13 +70,17 @@ impl Ending {
         } else if has(MemberState::Paused) {
             Self::Paused
         } else {
-            Self::Deleted
+            match members.iter().find_map(closure_of) {
+                Some(Closure::NewBaseline) => Self::NewBaseline,
+                Some(Closure::Edited) => Self::Edited,
+                None => Self::Deleted,
+            }
         }
     }
 
-    /// Returns the value that a thread stores. Earlier releases cannot read `new_baseline`.
-    pub(crate) fn stored(self) -> Self {
-        if self == Self::NewBaseline {
+    /// Returns the value that a thread stores. Earlier releases cannot read `new_baseline` or `edited`.
+    pub(crate) const fn stored(self) -> Self {
+        if matches!(self, Self::NewBaseline | Self::Edited) {
             Self::Recovered
         } else {
             self
@@ -103,9 +104,8 @@ impl Ending {
     pub(crate) const fn text(self) -> &'static str {
         match self {
             Self::Recovered => "the problem has ended",
-            Self::NewBaseline => {
-                "the slower timing has become the usual one, or is no longer measured"
-            }
+            Self::NewBaseline => Closure::NewBaseline.text(),
+            Self::Edited => Closure::Edited.text(),
             Self::Paused => "the monitor was paused",
             Self::Deleted => "the monitor was deleted",
             Self::Moved => "the problem has moved to another incident",

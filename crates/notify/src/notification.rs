@@ -180,9 +180,7 @@ impl DigestEntry {
     #[must_use]
     pub fn of(incident: &Incident) -> Self {
         let mut title = incident.title.clone();
-        if api_types::internal::is_closed_without_recovery(incident)
-            || incident.is_resolved() && crate::ending::has_new_baseline(incident)
-        {
+        if api_types::internal::is_closed_without_recovery(incident) {
             title += CLOSED;
         }
         Self {

@@ -96,7 +96,7 @@ pub(crate) struct Timestamped {
     /// Whether data has been written since the last flush.
     pub(crate) is_dirty: bool,
     /// Lets the link wait until the stream is dropped.
-    pub(crate) _open: tokio::sync::watch::Receiver<()>,
+    pub(crate) _open: watch::Receiver<()>,
 }
 
 impl Drop for Timestamped {

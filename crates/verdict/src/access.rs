@@ -19,22 +19,47 @@ pub struct AccessHistory {
     pub lockouts: Vec<Range<Ms>>,
     /// When the monitor's usual refusal returned after a failure.
     pub returns: Vec<Ms>,
+    /// When a monitor without a credential steadily got its usual challenge, in the form of `lockouts`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub challenges: Vec<Range<Ms>>,
 }
 
 impl AccessHistory {
     /// Starts a lockout, unless one continues.
     pub fn begin(&mut self, at: Ms) {
-        let start = self.lockouts.last().map_or(at, |last| last.end.max(at));
-        if start < Ms::MAX {
-            push(&mut self.lockouts, start..Ms::MAX);
-        }
+        begin(&mut self.lockouts, at);
     }
 
     /// Ends the lockout that continues, if there is one.
     pub fn end(&mut self, at: Ms) {
-        if let Some(last) = self.lockouts.last_mut().filter(|it| it.end == Ms::MAX) {
-            last.end = at.max(last.start);
+        end(&mut self.lockouts, at);
+    }
+
+    /// Starts or ends a period of the usual challenge.
+    pub fn set_challenged(&mut self, is_challenged: bool, at: Ms) {
+        if is_challenged {
+            begin(&mut self.challenges, at);
+        } else {
+            end(&mut self.challenges, at);
         }
+    }
+
+    /// Returns whether the monitor steadily got its usual challenge at a time.
+    #[must_use]
+    pub fn is_challenged(&self, at: Ms) -> bool {
+        covering(&self.challenges, at).is_some()
+    }
+
+    /// Returns whether a challenge was the usual answer at a time, also between failures.
+    #[must_use]
+    pub fn expects_challenge(&self, at: Ms) -> bool {
+        self.is_challenged(at) || self.is_unproven && !self.challenges.is_empty()
+    }
+
+    /// Returns the start of the lockout at a time.
+    #[must_use]
+    pub fn locked_out_since(&self, at: Ms) -> Option<Ms> {
+        covering(&self.lockouts, at).map(|it| it.start)
     }
 
     /// Records a return of the usual refusal.
@@ -47,23 +72,52 @@ impl AccessHistory {
     /// Returns whether users were locked out at a time.
     #[must_use]
     pub fn is_locked_out(&self, at: Ms) -> bool {
-        let later = self.lockouts.partition_point(|it| it.end <= at);
-        self.lockouts.get(later).is_some_and(|it| it.start <= at)
+        self.locked_out_since(at).is_some()
     }
 
     /// Adds what is new in `later`, which can belong to a new monitor of the same name. Returns
     /// `true` if there was anything.
     pub fn merge(&mut self, later: &Self) -> bool {
-        let latest = |it: &Self| (it.lockouts.last().cloned(), it.returns.last().copied());
+        let latest = |it: &Self| {
+            (
+                it.lockouts.last().cloned(),
+                it.returns.last().copied(),
+                it.challenges.last().cloned(),
+            )
+        };
         let before = latest(self);
-        let known = self.lockouts.last().map_or(0, |it| it.start);
-        for lockout in later.lockouts.iter().filter(|it| it.start >= known) {
-            self.lockouts.pop_if(|it| it.start == lockout.start);
-            self.end(lockout.start);
-            push(&mut self.lockouts, lockout.clone());
-        }
+        merge(&mut self.lockouts, &later.lockouts);
+        merge(&mut self.challenges, &later.challenges);
         later.returns.iter().for_each(|at| self.add_return(*at));
         before != latest(self)
+    }
+}
+
+fn begin(periods: &mut Vec<Range<Ms>>, at: Ms) {
+    let start = periods.last().map_or(at, |last| last.end.max(at));
+    if start < Ms::MAX {
+        push(periods, start..Ms::MAX);
+    }
+}
+
+fn end(periods: &mut [Range<Ms>], at: Ms) {
+    if let Some(last) = periods.last_mut().filter(|it| it.end == Ms::MAX) {
+        last.end = at.max(last.start);
+    }
+}
+
+fn covering(periods: &[Range<Ms>], at: Ms) -> Option<&Range<Ms>> {
+    periods
+        .get(periods.partition_point(|it| it.end <= at))
+        .filter(|it| it.start <= at)
+}
+
+fn merge(periods: &mut Vec<Range<Ms>>, later: &[Range<Ms>]) {
+    let known = periods.last().map_or(0, |it| it.start);
+    for period in later.iter().filter(|it| it.start >= known) {
+        periods.pop_if(|it| it.start == period.start);
+        end(periods, period.start);
+        push(periods, period.clone());
     }
 }
 

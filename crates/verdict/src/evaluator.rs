@@ -58,12 +58,14 @@ macro_rules! view {
             last_request: $it.confirmations.budget.last_request(),
             is_replaying: $it.is_replaying,
             in_maintenance: $it.in_maintenance,
+            is_deploying: $it.deploy.is_some(),
         }
     };
 }
 
-mod changes;
+pub(crate) mod changes;
 mod decide;
+pub(crate) mod deploy;
 pub(crate) mod input;
 
 pub use crate::current::CurrentVerdict;
@@ -91,6 +93,7 @@ pub struct Evaluator {
     regions: Regions,
     timer: decide::Timer,
     in_maintenance: bool,
+    deploy: Option<deploy::Deploy>,
     /// Whether stored results are being replayed. The verdict does not change during a replay.
     is_replaying: bool,
 }
@@ -127,6 +130,7 @@ impl Evaluator {
                 ..Default::default()
             },
             in_maintenance: false,
+            deploy: None,
             is_replaying: false,
         }
     }

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Ms, Witness};
 
-mod explanation;
-mod share;
+pub(crate) mod explanation;
+pub(crate) mod share;
 
 pub use explanation::{sentence, sentence_with_share};
 pub use share::Share;
@@ -82,7 +82,8 @@ pub struct Evidence {
     /// Time from the first to the latest failed probe, in milliseconds.
     pub span_ms: Ms,
     /// Faults outside the target that would explain the failures, such as `region:eu`. For rules 5c
-    /// and 5d, a description of what was measured follows.
+    /// and 5d, and for latency, a description of what was measured follows. `monitor:edited` means that
+    /// the failures ended with an edit of the monitor.
     pub explanations: Vec<String>,
     /// How long a vote is valid, in milliseconds.
     pub ttl_ms: Ms,

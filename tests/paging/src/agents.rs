@@ -87,6 +87,12 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         Target::Unavailable => UNAVAILABLE.clone(),
         Target::Forbidding => FORBIDDING.clone(),
         Target::Refusing(share) if roll < share => FORBIDDING.clone(),
+        Target::MISDIRECTED => (
+            Outcome::Inconclusive {
+                reason: Reason::DnsBlockedAddr,
+            },
+            None,
+        ),
         Target::LockedOut(status) => LOCKED_OUT[&status].clone(),
         Target::Reworded => {
             let checks = vec![CheckId::ContractBaseline];

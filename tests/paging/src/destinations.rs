@@ -27,6 +27,8 @@ pub(crate) struct Content {
     pub(crate) text: String,
     /// The monitors that the message names.
     pub(crate) monitors: Monitors,
+    /// The same for a message that Parallax cannot see them. `monitors` is then empty.
+    pub(crate) unseen: Monitors,
     pub(crate) incident: Option<u64>,
     /// When the problem began, if the message has a field for it.
     pub(crate) start: Option<Ms>,
@@ -37,10 +39,16 @@ impl Content {
     fn new(headline: &str, facts: impl Iterator<Item = String>) -> Self {
         let text = facts.fold(headline.to_owned(), |text, fact| text + "\n" + &fact);
         let number = text.split("\nIncident: ").nth(1);
+        let is_about_channel = headline.contains(": Channel ");
+        let is_unseen = !is_about_channel
+            && ["no live agent", "no usable evidence"]
+                .iter()
+                .any(|it| headline.contains(it));
         Self {
             headline: headline.to_owned(),
+            unseen: if is_unseen { named_monitors(&text) } else { 0 },
             // A report about a channel quotes the incidents that the channel has missed.
-            monitors: if headline.contains(": Channel ") {
+            monitors: if is_unseen || is_about_channel {
                 0
             } else {
                 named_monitors(&text)
@@ -49,6 +57,11 @@ impl Content {
             text,
             ..Self::default()
         }
+    }
+
+    const fn include(&mut self, update: &Self) {
+        self.monitors |= update.monitors;
+        self.unseen |= update.unseen;
     }
 
     pub(crate) fn is_about_slo(&self) -> bool {
@@ -209,7 +222,7 @@ impl Service {
                     ..Content::new(text(&payload["summary"]), facts)
                 };
                 match self.find(key) {
-                    Some(alert) => alert.content.monitors |= content.monitors,
+                    Some(alert) => alert.content.include(&content),
                     None => self.open(key, content, Ms::MAX, now),
                 }
             }
@@ -260,7 +273,7 @@ impl Service {
         if headline.starts_with("RESOLVED") || headline.starts_with("CLOSED") {
             self.close(&key, headline);
         } else if let Some(alert) = self.find(&key) {
-            alert.content.monitors |= content.monitors;
+            alert.content.include(&content);
             if has_severity {
                 (alert.content.is_critical, alert.notified_at) = (content.is_critical, now);
                 self.notices.push(Notice::Notified(content));

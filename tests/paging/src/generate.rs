@@ -140,7 +140,27 @@ pub fn generate(seed: u64) -> History {
     if rng.u8(..3) == 0 {
         add_lockouts(rng, &mut history);
     }
+    if rng.u8(..4) == 0 {
+        add_obstacles(rng, &mut history);
+    }
     history
+}
+
+/// Makes rate limits long, and replaces some steps with firewalls and with changes of `--allow`.
+fn add_obstacles(rng: &mut Rng, history: &mut History) {
+    let setup = history.setup;
+    for (_, step) in &mut history.steps {
+        let monitor = rng.usize(..setup.monitors);
+        *step = match rng.u8(..16) {
+            // For a single agent, a firewall is a lockout.
+            0 | 1 if setup.agents > 1 => Step::Block(monitor, rng.bool()),
+            2 | 3 => Step::Disallow(monitor, rng.bool()),
+            _ => *step,
+        };
+    }
+    history
+        .steps
+        .insert(0, (0, Step::RetryAfter(pick(rng, &[60, 600, 3600]))));
 }
 
 /// Gives the first server a login, and turns some failures into lockouts.

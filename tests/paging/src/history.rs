@@ -85,7 +85,7 @@ pub enum Target {
     LockedOut(u16),
     /// Every response has status 403, and says that the caller's address is blocked.
     Forbidding,
-    /// Every response has status 429 and `Retry-After: 60`.
+    /// Every response has status 429 and `Retry-After: 60`, unless [`Step::RetryAfter`] changes that.
     RateLimiting,
     /// The first agent cannot connect.
     Regional,
@@ -102,6 +102,9 @@ pub enum Target {
 }
 
 impl Target {
+    /// A lockout without a response: the server's name leads to an address that no agent may reach.
+    pub(crate) const MISDIRECTED: Self = Self::LockedOut(0);
+
     /// Returns whether every request is served.
     pub(crate) const fn serves(self) -> bool {
         matches!(self, Self::Healthy | Self::Reworded)
@@ -234,6 +237,10 @@ pub enum Step {
     SetAll(Target),
     /// A firewall in front of a server starts or stops answering the first agent with a plain 403.
     Block(usize, bool),
+    /// The agents restart without the `--allow` that a server needs, or with it again.
+    Disallow(usize, bool),
+    /// Rate limits ask for a pause of this many seconds from now on.
+    RetryAfter(u64),
     /// A deploy of a server is recorded.
     Deploy(usize),
     /// A pipeline deploys and gates a release that behaves as the target says.

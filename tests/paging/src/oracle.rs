@@ -5,12 +5,14 @@
 //! somebody acts, a gate's answer, the SLO's figures and the status page. Every deadline starts only when Parallax could have met it.
 
 mod alerts;
+mod episodes;
 mod figures;
 mod mesh;
 mod messages;
 mod noise;
 mod public;
 mod releases;
+mod unseen;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -121,6 +123,8 @@ pub(crate) struct Oracle {
     releases: Vec<Releases>,
     visitor: Visitor,
     ledger: Ledger,
+    gaps: [unseen::Gap; 8],
+    episodes: [episodes::Episodes; 8],
     /// When a destination first showed each incident.
     first_shown: BTreeMap<Option<u64>, Ms>,
     outlets: [Outlet; Destination::COUNT],
@@ -172,6 +176,8 @@ impl Oracle {
             releases: truth.monitors.iter().map(|_| Releases::default()).collect(),
             visitor: Visitor::default(),
             ledger: Ledger::default(),
+            gaps: Default::default(),
+            episodes: Default::default(),
             first_shown: BTreeMap::new(),
             outlets: Default::default(),
             running_since: START,
@@ -247,10 +253,13 @@ impl Oracle {
         } else {
             Ms::MAX
         };
-        self.update_mesh(truth, now);
+
         for (index, watch) in self.watches.iter_mut().enumerate() {
             watch.update(truth, index, now);
         }
+        self.update_gaps(truth, now);
+        self.update_mesh(truth, now);
+        self.update_episodes(truth, now);
     }
 
     /// Returns the monitors for which the person behind `responder` answers: those that reach their
@@ -295,6 +304,7 @@ impl Oracle {
             self.update_outlet(truth, service, now);
             for notice in std::mem::take(&mut service.notices) {
                 self.check_notice(truth, service.destination, &notice, now)?;
+                self.check_episode(truth, service.destination, &notice, now)?;
             }
         }
         if self.watches.is_empty() {
@@ -311,12 +321,14 @@ impl Oracle {
         for service in &*services {
             self.check_leftovers(truth, service, now)?;
         }
+        self.check_gaps(truth, services, now)?;
         self.check_failing_channels(truth, services, now)
     }
 
     /// Checks the status page and the gates. Call this every few seconds.
     pub(crate) fn check_outputs(&self, truth: &Truth, now: Ms) -> Result<(), Violation> {
         self.check_components(truth, now)?;
+        self.check_endings(truth, now)?;
         self.check_gates(truth, now)
     }
 

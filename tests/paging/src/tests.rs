@@ -1,11 +1,13 @@
 //! A sample of seeded histories, the limits on noise, and histories that once broke a promise.
 
 mod blocked;
+mod endings;
 mod episodes;
 mod handovers;
 mod lockouts;
 mod outputs;
 mod regressions;
+mod unseen;
 
 use crate::Channel::{PagerA, PagerB};
 use crate::Destination::{PagerDuty, Slack};

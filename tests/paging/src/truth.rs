@@ -6,6 +6,9 @@ use crate::{MINUTE, Ms, SECOND, START};
 /// How long an incident stays unacknowledged before a team's route escalates it.
 pub(crate) const ESCALATE_AFTER: Ms = 5 * MINUTE;
 
+/// The longest time between an agent's probes of a target that rate-limits it.
+pub(crate) const MAX_PROBE_GAP: Ms = 5 * MINUTE;
+
 /// The timeout of a probe.
 pub(crate) const PROBE_TIMEOUT: Ms = 10 * SECOND;
 
@@ -37,6 +40,12 @@ pub(crate) struct Monitor {
     pub(crate) issuer_down_since: Option<Ms>,
     /// Whether a firewall keeps the first agent from the server.
     pub(crate) is_blocked: bool,
+    /// Whether the agents' `--allow` lacks the server's address.
+    pub(crate) is_disallowed: bool,
+    /// The start and the outcome of each probe, with a number for the agent's process.
+    pub(crate) probes: Vec<(Ms, (usize, u32), model::Outcome)>,
+    /// How often the agents have restarted to change whether they may reach the server.
+    pub(crate) agent_restarts: u32,
     pub(crate) exists: bool,
     pub(crate) is_paused: bool,
     pub(crate) in_maintenance: bool,
@@ -102,6 +111,8 @@ pub(crate) struct Truth {
     pub(crate) absences: [Ms; 4],
     /// Whether any server has been set to flap.
     pub(crate) has_flapped: bool,
+    /// The pause that a rate limit asks for.
+    pub(crate) retry_after: Ms,
     /// Whether the coordinator is running.
     pub(crate) is_running: bool,
     /// By [`Channel`]. `None` if the channel is deleted.
@@ -119,6 +130,9 @@ impl Truth {
             login: if index == 0 { setup.login } else { Login::None },
             issuer_down_since: None,
             is_blocked: false,
+            is_disallowed: false,
+            probes: Vec::new(),
+            agent_restarts: 0,
             exists: true,
             is_paused: false,
             in_maintenance: false,
@@ -153,6 +167,7 @@ impl Truth {
             agents: vec![Link::Connected; setup.agents],
             absences: [0; 4],
             has_flapped: false,
+            retry_after: MINUTE,
             is_running: true,
             channels: Channel::ALL.map(channel),
             routes: Route::ALL.map(|route| setup.has_routes && route != Route::Rollback),

@@ -35,6 +35,7 @@ pub struct Report {
     /// The length of the history, in seconds.
     pub seconds: u64,
     pub(crate) pages: [u32; Destination::COUNT],
+    pub(crate) unseen_pages: [u32; Destination::COUNT],
     pub(crate) resolutions: [u32; Destination::COUNT],
     /// How often a monitor had been down for long enough that a destination had to hold an alert.
     pub alerts_due: u32,
@@ -51,6 +52,12 @@ impl Report {
     #[must_use]
     pub const fn pages(&self, destination: Destination) -> u32 {
         self.pages[destination.index()]
+    }
+
+    /// Returns how many of those pages reported that Parallax cannot see a server.
+    #[must_use]
+    pub const fn unseen_pages(&self, destination: Destination) -> u32 {
+        self.unseen_pages[destination.index()]
     }
 
     /// Returns how many critical alerts ended at a destination.
@@ -163,6 +170,14 @@ impl World {
         }
         self.advance(STILL_PERIOD)?;
         self.apply(Step::SetAll(Target::Healthy))?;
+        for index in 0..self.truth.monitors.len() {
+            if self.truth.monitors[index].is_blocked {
+                self.apply(Step::Block(index, false))?;
+            }
+            if self.truth.monitors[index].is_disallowed {
+                self.apply(Step::Disallow(index, false))?;
+            }
+        }
         for index in 0..Destination::COUNT {
             if self.services[index].receiver != Receiver::Working {
                 let destination = Destination::from_index(index);

@@ -15,12 +15,15 @@ use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use model::MonitorId;
 use store::{DynStore, History as _, Store as _};
+use verdict::internal::AccessHistory;
 use window::{Distribution, Level, QUANTILE_ERROR, Rollup};
 
 use super::Shared;
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::query::Query;
+use crate::base::clock::unix_ms;
+use crate::history::grades::graded;
 use params::HistoryQuery;
 
 pub(super) async fn history(
@@ -34,8 +37,8 @@ pub(super) async fn history(
     let spec = known.ok_or_else(|| Problem::no_monitor(&id))?.spec;
     let interval = state.scheduling.budgets.interval(&monitor);
     let interval = interval.unwrap_or_else(|| spec.interval.duration());
-    let summary = |rollup| HistorySummary {
-        uptime: window::internal::uptime(rollup, interval, spec.total_timeout.duration()),
+    let summary = |rollup, graded| HistorySummary {
+        uptime: window::internal::uptime(graded, interval, spec.total_timeout.duration()),
         ..summary(rollup)
     };
     let now = telemetry::clock::wall();
@@ -47,6 +50,7 @@ pub(super) async fn history(
         state.evidence.rollups.complete_until(),
     )?;
     let mut aggregate = Aggregate {
+        access: state.features.incidents.access_history(monitor.as_str()),
         by_region: by_region.map(|_| BTreeMap::new()),
         ..Aggregate::default()
     };
@@ -57,7 +61,7 @@ pub(super) async fn history(
     }
     let points = aggregate.points.iter().map(|(at, rollup)| HistoryPoint {
         at: Time::from_unix_ms(at * 1000),
-        summary: summary(rollup),
+        summary: summary(rollup, &aggregate.graded_points[at]),
     });
     let history = History {
         monitor: id,
@@ -66,7 +70,7 @@ pub(super) async fn history(
         to: Time::from_unix_ms(query.range.end * 1000),
         step_seconds: query.step,
         points: points.collect(),
-        total: summary(&aggregate.total),
+        total: summary(&aggregate.total, &aggregate.graded_total),
         region: query.region,
         regions: std::mem::take(&mut aggregate.regions),
         percentile_error: QUANTILE_ERROR,
@@ -86,6 +90,10 @@ pub(crate) struct Aggregate {
     /// Keyed by the start of the interval, in seconds since the Unix epoch.
     pub(crate) points: BTreeMap<u64, Rollup>,
     pub(crate) total: Rollup,
+    access: AccessHistory,
+    /// The points and the total as they count towards uptime.
+    graded_points: BTreeMap<u64, Rollup>,
+    graded_total: Rollup,
     /// The points of each region.
     pub(crate) by_region: Option<BTreeMap<String, BTreeMap<u64, Rollup>>>,
 }
@@ -100,6 +108,7 @@ impl Aggregate {
         level: Level,
         part: Range<u64>,
     ) -> Result<(), Problem> {
+        let now_ms = unix_ms(telemetry::clock::wall());
         let mut at = part.start;
         while at < part.end {
             let piece_ends = at - at % level.piece_seconds() + level.piece_seconds();
@@ -119,6 +128,10 @@ impl Aggregate {
                 self.total.merge(&rollup);
                 let begin = key.begin - key.begin % query.step;
                 self.points.entry(begin).or_default().merge(&rollup);
+                let period = key.begin * 1000..now_ms.min((key.begin + level.seconds()) * 1000);
+                let graded = graded(&rollup, &period, &self.access);
+                self.graded_total.merge(&graded);
+                self.graded_points.entry(begin).or_default().merge(&graded);
                 if let Some(regions) = &mut self.by_region {
                     let points = regions.entry(region).or_default();
                     points.entry(begin).or_default().merge(&rollup);

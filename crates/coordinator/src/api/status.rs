@@ -69,7 +69,7 @@ fn login_note(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> Stri
     let is_challenged =
         view.verdict.reason.as_deref() == Some(model::Reason::AuthRequired.as_str());
     if state.scheduling.assignments.checks_only_login(&monitor.id) {
-        let is_serving = incident::internal::access::is_serving(view.verdict.verdict);
+        let is_serving = assessment::internal::is_serving(view.verdict.verdict);
         if is_serving {
             return format!(". {ONLY_LOGIN}, because the monitor has no credential");
         }

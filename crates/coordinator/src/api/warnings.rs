@@ -7,7 +7,6 @@ use model::{Monitor, MonitorDefinition, MonitorOptions, Reason};
 use store::StoreError;
 use verdict::{Panel, Witness};
 
-use crate::identity::roster::Location;
 use crate::monitors::warnings::agents::{self, Watcher};
 use crate::monitors::warnings::{for_spec, selection, unwatched};
 use crate::resources::warnings::for_monitor;
@@ -77,8 +76,7 @@ pub(super) fn from_detail(
     let witnesses = detail.witnesses.clone();
     let mut watchers = watchers(state, &witnesses);
     for watcher in &mut watchers {
-        watcher.rejection = state.agents.fleet.reports.rejection(&watcher.name, monitor);
-        watcher.last_probe = detail.last_probes.get(&watcher.name).cloned();
+        watcher.add_results(&state.agents.fleet, monitor, detail);
     }
     let mut warnings = collect(state, monitor, witnesses, &watchers);
     warnings.extend(blocked_token_request(state, monitor));
@@ -109,19 +107,12 @@ fn collect(
 
 /// Returns what is known about each agent, regardless of the monitor.
 fn watchers(state: &AppState, witnesses: &[Witness]) -> Vec<Watcher> {
-    let (fleet, members) = (&state.agents.fleet, state.scheduling.assignments.members());
-    let watcher = |Witness { agent, .. }: &Witness| Watcher {
-        name: agent.clone(),
-        is_local: members.locations.get(agent).is_some_and(Location::is_local),
-        is_connected: fleet.is_connected(agent),
-        fault: state.monitors.status.fault(agent).0,
-        settings: fleet.reports.settings(agent),
-        rejection: None,
-        last_probe: None,
-    };
-    let mut watchers: Vec<Watcher> = witnesses.iter().map(watcher).collect();
-    watchers.sort_by(|a, b| a.name.cmp(&b.name));
-    watchers
+    Watcher::all(
+        &state.agents.fleet,
+        &state.monitors.status,
+        &state.scheduling.assignments,
+        witnesses,
+    )
 }
 
 /// Returns a warning if the coordinator's own address policy prevents it from obtaining the

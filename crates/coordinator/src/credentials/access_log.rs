@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use assessment::internal::Credential;
 use auth::renewal::Ms;
-use incident::internal::access::Credential;
 use model::credential::CredentialState;
 use model::monitor::Grant;
 use model::{Monitor, MonitorId, MonitorSpec, Reason};
@@ -112,11 +112,10 @@ impl AccessLog {
     }
 
     /// Records the result of a check. `error` is `None` if the authorization server responded.
-    fn record_check(&mut self, id: &MonitorId, error: Option<&str>, at: Ms) {
-        let failure = error.map(|error| cause(Reason::AuthServerDown, error));
-        self.record_request(id, failure, at);
+    fn record_check(&mut self, id: &MonitorId, error: Option<(Reason, &str)>, at: Ms) {
+        self.record_request(id, error.map(|(cause, _)| cause), at);
         match error {
-            Some(error) => drop(self.check_errors.insert(id.clone(), error.to_owned())),
+            Some((_, error)) => drop(self.check_errors.insert(id.clone(), error.to_owned())),
             None => drop(self.issuer_responses.insert(id.clone(), at)),
         }
     }
@@ -133,21 +132,6 @@ impl AccessLog {
         let previous = self.rejections.get(id).and_then(|it| it.previous);
         previous.is_some_and(|at| at + REFUSAL_MARGIN >= since)
     }
-}
-
-/// Returns why a token request failed. A refusal of the coordinator alone, or one of its own limits,
-/// does not show that the authorization server is down.
-pub(super) fn cause(reason: Reason, detail: &str) -> Reason {
-    let own = [
-        Reason::TlsUnsupported,
-        Reason::ProxyFailed,
-        Reason::DnsBlockedAddr,
-    ];
-    let own = own.into_iter().find(|it| detail.contains(it.as_str()));
-    let wall = detail
-        .contains("without an OAuth error")
-        .then_some(Reason::Forbidden);
-    own.or(wall).unwrap_or(reason)
 }
 
 /// Returns whether a monitor sends a credential, also in its URL or in a header of any name.
@@ -192,7 +176,7 @@ impl Credentials {
     }
 
     /// Records the result of a check. `error` is `None` if the authorization server responded.
-    pub(super) fn record_check(&self, id: &MonitorId, error: Option<&str>, at: Ms) {
+    pub(super) fn record_check(&self, id: &MonitorId, error: Option<(Reason, &str)>, at: Ms) {
         self.lock().log.record_check(id, error, at);
     }
 

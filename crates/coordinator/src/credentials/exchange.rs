@@ -13,7 +13,22 @@ pub(super) struct FinishedRequest {
     pub(super) version: u64,
     /// The refresh token that was sent.
     pub(super) sent: Option<Secret>,
-    pub(super) answer: Result<Token, Refusal>,
+    pub(super) answer: Result<Token, FailedRequest>,
+}
+
+/// A token request that returned no token.
+#[derive(Debug)]
+pub(super) struct FailedRequest {
+    pub(super) refusal: Refusal,
+    /// Differs from the refusal's reason if only the coordinator may be affected.
+    pub(super) cause: Reason,
+}
+
+impl From<Refusal> for FailedRequest {
+    fn from(refusal: Refusal) -> Self {
+        let cause = refusal.reason;
+        Self { refusal, cause }
+    }
 }
 
 /// Returns a retryable refusal for an error in the coordinator itself.
@@ -29,12 +44,12 @@ pub(super) const fn internal_error(detail: String) -> Refusal {
 /// Runs a token request and converts a panic into a refusal. The renewal would otherwise wait
 /// forever.
 pub(super) async fn catch_panic(
-    ask: impl Future<Output = Result<Token, Refusal>>,
-) -> Result<Token, Refusal> {
+    ask: impl Future<Output = Result<Token, FailedRequest>>,
+) -> Result<Token, FailedRequest> {
     let answer = AssertUnwindSafe(ask).catch_unwind().await;
     answer.unwrap_or_else(|_| {
         tracing::error!("a token request panicked");
-        Err(internal_error("the token request panicked".to_owned()))
+        Err(internal_error("the token request panicked".to_owned()).into())
     })
 }
 
@@ -45,7 +60,7 @@ mod tests {
     #[tokio::test]
     async fn a_panic_in_a_token_request_is_retryable() {
         let answer = catch_panic(async { panic!("boom") }).await;
-        let refusal = answer.unwrap_err();
+        let refusal = answer.unwrap_err().refusal;
         assert_eq!(refusal.reason, Reason::ProberInternal);
         assert!(!refusal.is_final);
     }

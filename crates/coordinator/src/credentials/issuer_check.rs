@@ -2,6 +2,7 @@
 
 use auth::Net;
 use auth::internal::TokenEndpoint;
+use model::{Class, Reason};
 
 use super::challenge::challenge;
 use super::token_source::TokenSource;
@@ -11,8 +12,8 @@ use super::token_source::TokenSource;
 pub(super) enum Checked {
     /// The endpoint responds.
     Up(TokenEndpoint),
-    /// The endpoint has stopped responding. Contains the error.
-    Down(String),
+    /// The endpoint has stopped responding. Contains the cause and the error.
+    Down(Reason, String),
     /// The endpoint was not found, has never responded, or is no longer the one in the metadata.
     Unusable,
     /// A firewall blocks the coordinator, or its own network may be at fault.
@@ -51,6 +52,9 @@ pub(super) async fn again(
         Ok(false) => return Checked::Inconclusive,
         Err(problem) => problem,
     };
+    // A limit of the coordinator does not show that the authorization server is down.
+    let fault = net.exchanges().last().and_then(|it| it.reason);
+    let own_limit = fault.filter(|it| it.class() == Class::Ours);
     let challenge = challenge(&mut net).await;
     if net.exchanges().iter().all(|it| it.http_status.is_none()) {
         return Checked::Inconclusive;
@@ -62,5 +66,5 @@ pub(super) async fn again(
     {
         return Checked::Unusable;
     }
-    Checked::Down(problem)
+    Checked::Down(own_limit.unwrap_or(Reason::AuthServerDown), problem)
 }

@@ -5,7 +5,6 @@ use auth::renewal::{Ms, Renewal};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::{Monitor, Reason};
 
-use super::access_log::cause;
 use super::entry::Entry;
 use super::token_source::{self, SourceError, TokenSource};
 use super::view::RenewalStatus;
@@ -27,6 +26,8 @@ pub(super) struct ManagedCredential {
     pub(super) endpoint: Option<TokenEndpoint>,
     /// The earliest time for a check while there is no `endpoint`.
     pub(super) first_check_at: Ms,
+    /// Whether a proxy or firewall may have refused the latest token request.
+    pub(super) may_be_blocked: bool,
 }
 
 impl ManagedCredential {
@@ -79,6 +80,7 @@ impl ManagedCredential {
             version,
             endpoint: None,
             first_check_at: 0,
+            may_be_blocked: false,
         }
     }
 
@@ -86,11 +88,10 @@ impl ManagedCredential {
     /// authorization server.
     pub(super) fn needs_checks(&self) -> bool {
         let renewal = &self.renewal;
-        let is_unclear = |reason, detail| cause(reason, detail) == Reason::Forbidden;
         let is_quiet = !renewal.is_busy()
             && renewal
                 .trouble()
-                .is_none_or(|it| is_unclear(it.reason, &it.detail));
+                .is_none_or(|it| it.reason == Reason::AuthServerDown && self.may_be_blocked);
         let has_worked = renewal.access().is_some() || self.endpoint.is_some();
         is_quiet
             && has_worked

@@ -20,9 +20,8 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::access_log;
 use super::entry::Entry;
-use super::exchange::{FinishedRequest, catch_panic, internal_error};
+use super::exchange::{FailedRequest, FinishedRequest, catch_panic, internal_error};
 use super::managed::ManagedCredential;
 use super::{Credentials, Replace, TokenRequestResult, auth_check, token_source};
 use crate::base::clock::unix_ms;
@@ -247,7 +246,7 @@ impl Renewer {
                                     token_source::ask(dialer, &spec, source, refresh, seconds);
                                 catch_panic(ask).await
                             }
-                            Err(detail) => Err(internal_error(detail)),
+                            Err(detail) => Err(internal_error(detail).into()),
                         };
                         FinishedRequest {
                             id,
@@ -289,8 +288,8 @@ impl Renewer {
         else {
             return; // the credential was replaced or removed
         };
-        let failure = answer.as_ref().err();
-        let failure = failure.map(|refusal| access_log::cause(refusal.reason, &refusal.detail));
+        let failure = answer.as_ref().err().map(|it| it.cause);
+        managed.may_be_blocked = failure == Some(Reason::Forbidden);
         let was_down = self.credentials.record_request(&id, failure, at);
         match answer {
             Ok(token) => {
@@ -301,7 +300,7 @@ impl Renewer {
                     managed.endpoint = None;
                 }
             }
-            Err(refusal) => {
+            Err(FailedRequest { refusal, .. }) => {
                 let is_refused = refusal.reason == Reason::AuthCredentialRefused;
                 let result = if is_refused {
                     TokenRequestResult::Refused

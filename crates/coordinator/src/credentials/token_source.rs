@@ -14,6 +14,7 @@ use model::{MonitorSpec, Reason, TargetUrl};
 
 use super::certificate;
 use super::challenge::challenge;
+use super::exchange::FailedRequest;
 
 /// The credential with which tokens are requested.
 #[derive(Debug, Clone)]
@@ -202,9 +203,9 @@ pub(super) async fn ask(
     source: TokenSource,
     refresh: Option<Secret>,
     now: i64,
-) -> Result<Token, Refusal> {
+) -> Result<Token, FailedRequest> {
     let mut net = net(dialer, spec, &source);
-    match (source, refresh) {
+    let answer = match (source, refresh) {
         (TokenSource::Client(authorizer), _) => {
             let was_cached = authorizer.knows_the_way();
             let mut token = obtain(&authorizer, &mut net, now).await;
@@ -223,5 +224,9 @@ pub(super) async fn ask(
             is_final: true,
             refresh: None,
         }),
-    }
+    };
+    answer.map_err(|refusal| FailedRequest {
+        cause: auth::internal::failure_cause(&net, refusal.reason),
+        refusal,
+    })
 }

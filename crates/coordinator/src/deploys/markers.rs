@@ -98,7 +98,7 @@ impl Deploys {
             }
             let transaction = Records::put(Transaction::new(), &deploy)?;
             self.commit(transaction).await?;
-            self.stats.lock().mark(&deploy);
+            self.publish_marker(&deploy);
             return Ok((deploy, Written::Updated));
         }
         let (id, transaction) = self.deploys.allocate().await?;
@@ -110,6 +110,7 @@ impl Deploys {
         self.commit(self.notifier.publish(transaction, event))
             .await?;
         self.notifier.wake();
+        self.publish_marker(&deploy);
         self.stats.lock().count_deploy(&deploy);
         Ok((deploy, Written::Created))
     }

@@ -1,11 +1,15 @@
 //! Collects the facts that decide whether a refusal pages and rolls back a deploy. The rules are in
-//! [`incident::internal::access`].
+//! [`assessment`].
 
-use alerting::internal::{access, first_failure, needs_history, shows_success};
-use incident::internal::access::{AFTER_DEPLOY, Access, Answer, Known, LATE_DEPLOY};
+use alerting::internal::BlockedAddress;
+use api_types::deploys::DeployKind;
+use assessment::internal::{
+    AFTER_DEPLOY, Access, Answer, Assessment, LATE_DEPLOY, access, first_failure, needs_history,
+    shows_success,
+};
+use incident::internal::access::Known;
 use model::{Monitor, MonitorId, Outcome};
 use store::StoreError;
-use verdict::internal::RuleId;
 use verdict::{Ms, Transition};
 
 use super::Deploys;
@@ -52,9 +56,10 @@ impl Deploys {
         let access = self
             .access_after(monitor, latest, &past, Known::default())
             .await?;
-        let (reason, scope) = (latest.reason.as_deref(), latest.scope.as_deref());
-        let lockout = access.lockout(latest.verdict, reason, scope);
-        Ok(lockout.map(|it| format!("The server {}. {}.", it.headline(), latest.why)))
+        let it = Assessment::of(latest).with_access(&access);
+        Ok(it
+            .lockout()
+            .map(|_| format!("The server {}. {}.", it.headline(), latest.why)))
     }
 
     /// Returns a monitor's transitions, newest first, at least back to its latest success.
@@ -74,23 +79,15 @@ impl Deploys {
         past: &[Transition],
         known: Known,
     ) -> Result<Access, StoreError> {
-        // Without a name to resolve, only the agents' policy can have changed.
-        let is_policy = RuleId::BlockedAddress.decided(&current.evidence)
-            && monitor
-                .spec
-                .url
-                .as_url()
-                .domain()
-                .is_none_or(|it| it == "localhost");
-        let (mut is_unproven, mut is_near_deploy) = (known.is_setup_mistake, false);
+        let (mut is_unproven, mut deploy) = (known.is_setup_mistake, None);
         if let Some(served) = past
             .iter()
             .find(|it| shows_success(it))
             .filter(|_| !is_unproven)
         {
             let first = first_denial(past).unwrap_or(current);
-            is_unproven = is_policy || self.is_broken_by_edit(&monitor.id, served, first).await?;
-            is_near_deploy = self.is_near_deploy(monitor.id.as_str(), first).await?;
+            is_unproven = self.is_broken_by_edit(&monitor.id, served, first).await?;
+            deploy = self.deploy_near(monitor.id.as_str(), first).await?;
         }
         let credential = self
             .credentials
@@ -98,28 +95,38 @@ impl Deploys {
         let mut access = access(current, past, credential, is_unproven);
         let edit = self.credentials.access_edit(&monitor.id);
         let is_edited = edit.is_some_and(|it| current.at < it.at + MAX_EDIT_AGE);
-        if access.answer == Answer::Unreachable && (is_policy || is_edited) {
+        if access.answer == Answer::Unreachable && is_edited {
             access.answer = Answer::Other;
         }
+        if let Some(mut block) = BlockedAddress::at(current, past) {
+            let period = block.period.clone();
+            let visit = |it: StoredProbe<'_>| block.add(it.from.boot_id.clone(), &it.outcome);
+            probes::read(&self.store, &monitor.id, period, visit).await?;
+            block.apply(&mut access);
+        }
         Ok(Access {
-            is_near_deploy,
+            is_near_deploy: deploy.is_some(),
+            is_near_rotation: deploy == Some(DeployKind::Secret),
             ..access
         })
     }
 
-    /// Returns whether a monitor's URL or credential was edited between the transitions `served`
-    /// and `refusal`, and no probe has succeeded since.
+    /// Returns whether a monitor's URL or credential was edited after the transition `served`,
+    /// and no probe has succeeded since. `refusal` is the first refusal after `served`.
     async fn is_broken_by_edit(
         &self,
         id: &MonitorId,
         served: &Transition,
         refusal: &Transition,
     ) -> Result<bool, StoreError> {
-        let between = served.at.max(refusal.at.saturating_sub(MAX_EDIT_AGE))..=refusal.at;
+        let earliest = served.at.max(refusal.at.saturating_sub(MAX_EDIT_AGE));
         let edit = self.credentials.access_edit(id);
-        let Some(edit) = edit.filter(|edit| between.contains(&edit.at)) else {
+        let Some(edit) = edit.filter(|edit| edit.at >= earliest) else {
             return Ok(false);
         };
+        if edit.at > refusal.at {
+            return Ok(true);
+        }
         if let Some(has_worked) = edit.has_worked {
             return Ok(!has_worked);
         }
@@ -132,16 +139,22 @@ impl Deploys {
         Ok(!has_worked)
     }
 
-    /// Returns whether a marker, or the start of a gate, shows a deploy close to a refusal.
-    async fn is_near_deploy(&self, name: &str, refusal: &Transition) -> Result<bool, StoreError> {
+    /// Returns the kind of deploy that a marker, or the start of a gate, shows close to a refusal.
+    async fn deploy_near(
+        &self,
+        name: &str,
+        refusal: &Transition,
+    ) -> Result<Option<DeployKind>, StoreError> {
         let from = first_failure(refusal).saturating_sub(AFTER_DEPLOY);
         let until = refusal.at + LATE_DEPLOY;
         let marker = self.latest(name, until).await?;
-        if marker.is_some_and(|marker| marker.at_ms() >= from) {
-            return Ok(true);
+        if let Some(marker) = marker.filter(|it| it.at_ms() >= from) {
+            return Ok(Some(marker.kind.known().copied().unwrap_or_default()));
         }
         let gate = self.gates.until(Some(name), until, 1).await?.pop();
-        Ok(gate.is_some_and(|gate| gate.at_ms() >= from))
+        Ok(gate
+            .is_some_and(|gate| gate.at_ms() >= from)
+            .then_some(DeployKind::Deploy))
     }
 }
 

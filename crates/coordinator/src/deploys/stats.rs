@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api_types::deploys::{Deploy, DeployKind};
+use api_types::deploys::{Deploy, DeployKind, DeployResult};
 use api_types::gate_evidence::Decision;
 use store::StoreError;
 
@@ -51,7 +51,6 @@ impl DeployStats {
     }
 
     pub(super) fn count_deploy(&mut self, deploy: &Deploy) {
-        self.mark(deploy);
         let kind = deploy.kind.known().copied().map_or("", DeployKind::as_str);
         *self.deploys.entry(kind).or_default() += 1;
     }
@@ -76,6 +75,24 @@ impl Deploys {
         }
     }
 
+    /// Passes a stored deploy to the metrics, and to the evaluators of the monitors that have no
+    /// later one.
+    pub(super) fn publish_marker(&self, deploy: &Deploy) {
+        let at_ms = deploy.at_ms();
+        let running_since = (deploy.result == DeployResult::Running).then_some(at_ms);
+        let mut stats = self.stats.lock();
+        stats.mark(deploy);
+        for name in &deploy.monitors {
+            if stats.latest.get(name).is_some_and(|it| it.at_ms == at_ms)
+                && let Ok(id) = name.parse()
+            {
+                self.assigner
+                    .placement
+                    .set_deploy(id, running_since, now_ms());
+            }
+        }
+    }
+
     pub(super) async fn restore_stats(&self) -> Result<(), StoreError> {
         let mut places = self
             .deploys
@@ -84,7 +101,7 @@ impl Deploys {
         let oldest_ms = now_ms().saturating_sub(EXPORT_MS);
         places.retain(|(at_ms, _)| *at_ms > oldest_ms);
         for deploy in self.deploys.read_all(&places).await?.iter().rev() {
-            self.stats.lock().mark(deploy);
+            self.publish_marker(deploy);
         }
         Ok(())
     }

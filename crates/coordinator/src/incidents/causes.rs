@@ -1,57 +1,58 @@
-//! Names the causes that only the latest probes show, and that a transition does not record.
+//! Names the causes that only the latest probes and the agents' settings show.
 
+use assessment::internal::{Access, Assessment, Lockout};
 use model::verdict::Verdict;
-use model::{MonitorId, Outcome, Reason};
+use model::{Monitor, Reason};
 use verdict::Transition;
+use verdict::internal::Cause;
 
-use super::Incidents;
-use crate::status::detail::LatestProbe;
+use super::{Incidents, Sources};
+use crate::monitors::warnings::agents::{Watcher, obstacles};
 
 impl Incidents {
     /// Returns which clients fail if checks degrade the monitor, or why its agents cannot judge the
     /// target if their probes are inconclusive.
     pub(super) async fn probe_cause(
         &self,
-        monitor: &MonitorId,
+        monitor: &Monitor,
         transition: &Transition,
+        access: &Access,
     ) -> Option<String> {
-        if transition.reason.as_deref() == Some("checks") {
-            let detail = self.sources.status.detail(monitor, None).await.ok()??;
-            return detail.failing_clients().map(str::to_owned);
+        let detail = async || self.sources.status.detail(&monitor.id, None).await.ok()?;
+        if Cause::of(transition.reason.as_deref()) == Some(Cause::Checks) {
+            return detail().await?.failing_clients().map(str::to_owned);
+        }
+        if Assessment::of(transition).with_access(access).lockout() == Some(Lockout::BlockedAddress)
+        {
+            let mut probes = detail().await?.last_probes.into_iter();
+            let (agent, probe) =
+                probes.find(|(_, it)| it.outcome.reason() == Some(Reason::DnsBlockedAddr))?;
+            let host = monitor.spec.url.as_url().host_str()?;
+            return Some(format!(
+                "Check the DNS records on which {host} depends. The probe of agent {agent} was {}",
+                probe.detail?
+            ));
         }
         let mut abstaining = transition.evidence.abstaining.iter();
         if transition.verdict != Verdict::Unknown || !abstaining.any(|it| it.why == "agent_fault") {
             return None;
         }
-        let detail = self.sources.status.detail(monitor, None).await.ok()??;
-        let mut probes = detail.last_probes.iter();
-        if verdict::internal::RuleId::BlockedAddress.decided(&transition.evidence) {
-            let spec = self.monitor(monitor.as_str()).await.ok()??.spec;
-            if let Some(host) = spec.url.as_url().domain() {
-                let (_, found) = probes
-                    .find_map(|(_, it)| it.detail.as_deref()?.split_once("dns_blocked_addr: "))?;
-                let found = found.split(';').next()?;
-                // A login check names the URL that it could not reach.
-                let host = if found.contains("://") {
-                    "the login"
-                } else {
-                    host
-                };
-                return Some(format!("Check the DNS record of {host}: {found}"));
-            }
-        }
-        probes.find_map(|(agent, probe)| cause(agent, probe))
+        self.obstacles(monitor).await
     }
-}
 
-fn cause(agent: &str, probe: &LatestProbe) -> Option<String> {
-    let Outcome::Inconclusive { reason } = probe.outcome else {
-        return None;
-    };
-    let detail = probe.detail.as_deref().unwrap_or(reason.as_str());
-    let detail = detail.strip_prefix("inconclusive: ").unwrap_or(detail);
-    // A probe is cancelled whenever its agent stops.
-    (reason != Reason::Cancelled).then(|| {
-        format!("An outage would not be detected. The probes of agent {agent} are inconclusive: {detail}")
-    })
+    /// Returns what keeps each of a monitor's agents from probing it, with the fix.
+    pub(super) async fn obstacles(&self, monitor: &Monitor) -> Option<String> {
+        let Sources {
+            fleet,
+            status,
+            assignments,
+            ..
+        } = &self.sources;
+        let detail = status.detail(&monitor.id, None).await.ok()??;
+        let mut watchers = Watcher::all(fleet, status, assignments, &detail.witnesses);
+        for watcher in &mut watchers {
+            watcher.add_results(fleet, monitor, &detail);
+        }
+        obstacles(&monitor.spec, &watchers).map(|it| format!("Check {it}"))
+    }
 }

@@ -43,10 +43,7 @@ impl Scan {
             is_connected: it.connected,
             is_voting: voters.contains(&it.id),
         });
-        let classes = status.summaries().counts();
-        let has_work = classes.iter().any(|(class, _)| !class.is_paused);
-        self.findings
-            .add_agents(&Vec::from_iter(agents), has_work, now);
+        self.findings.add_agents(&Vec::from_iter(agents), now);
         self.findings.add_unserved(status.unserved_since(), now);
         self.findings.add_alarms(sources.notifier.alarms(), now);
     }

@@ -6,6 +6,7 @@ use alerting::internal::{Diagnosis, Facts, MonitorState};
 use api_types::incidents::IncidentDeploy;
 use incident::internal::access::Known;
 use incident::{MonitorInfo, Ms};
+use model::verdict::Verdict;
 use model::{Monitor, MonitorId};
 use store::{Store as _, StoreError};
 use verdict::Transition;
@@ -71,6 +72,20 @@ impl Facts<StoreError> for Lookup<'_> {
         Some((identity.region, identity.provider))
     }
 
+    async fn obstacles(&self, name: &str) -> Result<Option<String>, StoreError> {
+        let Some(monitor) = self.monitor(name).await? else {
+            return Ok(None);
+        };
+        let latest = self.latest_transition(name).await?;
+        let why = latest
+            .filter(|it| it.verdict == Verdict::Unknown)
+            .map(|it| it.why);
+        let parts = why
+            .into_iter()
+            .chain(self.service.obstacles(&monitor).await);
+        Ok(parts.reduce(|why, fix| format!("{why}. {fix}")))
+    }
+
     async fn latest_transition(&self, name: &str) -> Result<Option<Transition>, StoreError> {
         let Ok(id) = name.parse() else {
             return Ok(None);
@@ -102,8 +117,11 @@ impl Facts<StoreError> for Lookup<'_> {
             .get(name)
             .page_on_refusal;
         Ok(Some(Diagnosis {
+            cause: self
+                .service
+                .probe_cause(&monitor, transition, &access)
+                .await,
             access,
-            cause: self.service.probe_cause(&monitor.id, transition).await,
             monitor: describe(monitor),
         }))
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alerting::internal::Findings;
-use incident::internal::access::is_refusal;
+use assessment::internal::is_refusal;
 use incident::{MINUTE, Ms, Observation, Subject};
 use store::{Store as _, StoreError, Transaction};
 
@@ -108,6 +108,7 @@ impl Incidents {
             tracker
                 .handle_scan(&Lookup::new(self), scan.findings)
                 .await?;
+            self.unwatched.lock().blind = Arc::new(tracker.blind_monitors());
         }
         let started_at = self.sources.status.clock().wall_at(started_at);
         tracker.handle_timeout(started_at, self.now());
@@ -124,8 +125,7 @@ impl Incidents {
         let (sources, now) = (&self.sources, self.now());
         let mut scan = Scan::default();
         scan.scan_mesh(sources, now);
-        scan.findings
-            .add_unwatched(self.unwatched.lock().names(sources), now);
+        self.unwatched.lock().add_to(&mut scan.findings, sources);
         scan.findings.add_slos(sources.slos.alerts(), now);
         scan.findings.troubled = sources.credentials.troubled(now);
         let mut chosen = sources.assignments.options.names(|it| it.page_on_refusal);

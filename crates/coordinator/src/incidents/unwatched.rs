@@ -1,43 +1,78 @@
-//! Finds the monitors that have no live agent.
+//! Lists the monitors that may have no usable evidence.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use alerting::internal::{Findings, Sight};
+use api_types::incidents::IncidentKind;
+use incident::Subject;
 use model::verdict::Verdict;
 use tokio::time::Instant;
 
-use super::Sources;
+use super::{Incidents, Sources};
 use crate::control::voters::live_voters;
 
 /// How long a list is used. Making one reads every monitor.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The latest list, and when it was made.
+/// The latest list.
 #[derive(Debug, Default)]
-pub(super) struct Unwatched(Option<(Instant, Vec<Arc<str>>)>);
+pub(super) struct Unwatched {
+    made_at: Option<Instant>,
+    sights: Vec<Sight>,
+    /// The monitors that no replica reports. The alert about the cluster covers them until one does.
+    stale: Vec<Subject>,
+    /// The tracker's conclusion from the latest scan.
+    pub(super) blind: Arc<BTreeSet<Arc<str>>>,
+}
 
-impl Unwatched {
-    pub(super) fn names(&mut self, sources: &Sources) -> impl Iterator<Item = &str> {
-        self.0.take_if(|(at, _)| at.elapsed() >= REFRESH_INTERVAL);
-        let (_, names) = self
-            .0
-            .get_or_insert_with(|| (Instant::now(), find(sources)));
-        names.iter().map(|name| &**name)
+impl Incidents {
+    /// Returns the monitors whose live agents supply no usable results.
+    pub(crate) fn blind_monitors(&self) -> Arc<BTreeSet<Arc<str>>> {
+        Arc::clone(&self.unwatched.lock().blind)
     }
 }
 
-fn find(sources: &Sources) -> Vec<Arc<str>> {
-    let Sources { fleet, status, .. } = sources;
-    let voters = live_voters(fleet, status);
-    let are_all_live = voters.len() == fleet.views(Instant::now().into_std()).len();
-    let rows = status.summaries().rows().filter(|row| {
-        let is_judged = row.summary.independent > 0 && row.verdict() != Verdict::Unknown;
-        if row.monitor.is_paused || are_all_live && is_judged {
-            return false;
+impl Unwatched {
+    pub(super) fn add_to(&mut self, findings: &mut Findings, sources: &Sources) {
+        if self
+            .made_at
+            .is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL)
+        {
+            self.refresh(sources);
         }
-        let id = row.monitor.name.parse().ok();
-        let agents = id.and_then(|id| sources.assignments.watchers(&id));
-        !agents.iter().flatten().any(|it| voters.contains(it))
-    });
-    rows.map(|row| Arc::clone(&row.monitor.name)).collect()
+        findings.sights.clone_from(&self.sights);
+        findings.skipped.extend(self.stale.iter().cloned());
+    }
+
+    fn refresh(&mut self, sources: &Sources) {
+        let Sources { fleet, status, .. } = sources;
+        let voters = live_voters(fleet, status);
+        let are_all_live = voters.len() == fleet.views(Instant::now().into_std()).len();
+        (self.made_at, self.sights, self.stale) = (Some(Instant::now()), Vec::new(), Vec::new());
+        for row in status.summaries().rows() {
+            let is_judged = row.summary.independent > 0 && row.verdict() != Verdict::Unknown;
+            if row.monitor.is_paused || are_all_live && is_judged {
+                continue;
+            }
+            let name = Arc::clone(&row.monitor.name);
+            let agents = name
+                .parse()
+                .ok()
+                .and_then(|id| sources.assignments.watchers(&id));
+            let has_live_agent = agents.iter().flatten().any(|it| voters.contains(it));
+            let (awaited, since) = (row.summary.awaited, row.summary.since);
+            if has_live_agent && row.is_stale {
+                self.stale.push(Subject::new(IncidentKind::Mesh, &*name));
+            } else if !has_live_agent || awaited.is_some() {
+                self.sights.push(Sight {
+                    name,
+                    has_live_agent,
+                    awaited,
+                    since,
+                });
+            }
+        }
+    }
 }

@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use rpc::v1;
 use serde::{Deserialize, Deserializer, Serialize};
 use store::{DynStore, StoreError};
-use verdict::Witness;
+use verdict::internal::MAX_DEPLOY_DURATION;
+use verdict::{Ms, Witness};
 
 use crate::fleet::connections::Identity;
 use crate::ingest::admission::{Admission, PreviousInterval};
@@ -42,6 +43,11 @@ pub(crate) enum Update {
     Interval { id: MonitorId, interval: Duration },
     /// Maintenance began or ended.
     Maintenance { id: MonitorId, is_declared: bool },
+    /// A deploy has been running since this Unix time, or has ended.
+    Deploy {
+        id: MonitorId,
+        running_since: Option<Ms>,
+    },
     /// A monitor was deleted.
     Remove(MonitorId),
     /// An agent's quarantine began or ended.
@@ -70,6 +76,7 @@ impl Update {
             | Self::Agents { id, .. }
             | Self::Interval { id, .. }
             | Self::Maintenance { id, .. }
+            | Self::Deploy { id, .. }
             | Self::SlowProbe { id, .. }
             | Self::Remove(id) => Some(id),
             Self::Quarantine { .. } | Self::RemoveAgent(_) | Self::Started => None,
@@ -111,6 +118,8 @@ pub(crate) struct Placement {
     owners: Option<Arc<dyn RemoteOwners>>,
     /// The monitors that are in maintenance. The assigner cannot derive this when it resends one.
     in_maintenance: Mutex<BTreeSet<MonitorId>>,
+    /// The start of each running deploy. It is sent after every spec, so that a new owner gets it.
+    deploys: Mutex<BTreeMap<MonitorId, Ms>>,
     /// The earlier intervals that [`Self::flush`] must store.
     unstored: Mutex<BTreeMap<MonitorId, PreviousInterval>>,
 }
@@ -123,6 +132,7 @@ impl Placement {
             admission,
             owners: None,
             in_maintenance: Mutex::default(),
+            deploys: Mutex::default(),
             unstored: Mutex::default(),
         }
     }
@@ -145,7 +155,33 @@ impl Placement {
         } else if let Update::Maintenance { id, .. } | Update::Remove(id) = &update {
             in_maintenance.remove(id);
         }
+        let mut deploys = self.deploys.lock();
+        let mut deploy = None;
+        if let Update::Spec(monitor) = &update {
+            deploy = deploys.get(&monitor.id).map(|since| Update::Deploy {
+                id: monitor.id.clone(),
+                running_since: Some(*since),
+            });
+        } else if let Update::Remove(id) = &update {
+            deploys.remove(id);
+        }
         self.deliver(update);
+        if let Some(deploy) = deploy {
+            self.deliver(deploy);
+        }
+    }
+
+    /// Sets the Unix time at which a monitor's running deploy started, or `None` if none is running.
+    pub(crate) fn set_deploy(&self, id: MonitorId, running_since: Option<Ms>, now: Ms) {
+        let running_since = running_since.filter(|since| now < since + MAX_DEPLOY_DURATION);
+        let mut deploys = self.deploys.lock();
+        let before = match running_since {
+            Some(since) => deploys.insert(id.clone(), since),
+            None => deploys.remove(&id),
+        };
+        if before != running_since {
+            self.deliver(Update::Deploy { id, running_since });
+        }
     }
 
     /// Starts or ends an agent's quarantine.
@@ -201,6 +237,9 @@ impl Placement {
             Update::Interval { id, interval } => states.set_interval(id.as_str(), interval, now),
             Update::Maintenance { id, is_declared } => {
                 states.set_maintenance(id.as_str(), is_declared, now);
+            }
+            Update::Deploy { id, running_since } => {
+                states.set_deploy(id.as_str(), running_since, now)
             }
             Update::Remove(id) => {
                 states.remove(id.as_str());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use alerting::internal::{Origin, count_lockout};
+use alerting::internal::{Origin, apply_grade};
 use model::Outcome;
 use prost::Message as _;
 use rpc::internal::v1::record::Kind;
@@ -190,7 +190,7 @@ impl LaneScan<'_> {
             is_single_witness: current.independent == 1,
             period,
         };
-        count_lockout(self.sources.access.read().get(monitor), &mut probe, at);
+        apply_grade(self.sources.access.read().get(monitor), &mut probe, at);
         let timing = Timing {
             at: at / 1000,
             received_at: from.received_at_ms / 1000,

@@ -154,6 +154,7 @@ impl MonitorStates {
         self.operations.set(monitor);
         let spec = &monitor.spec;
         let at = self.clock.ms(now);
+        let probe_hash = evaluation::probe_hash(spec);
         let id = monitor.id.as_str();
         let mut guard = self.lock();
         let state = &mut *guard;
@@ -177,6 +178,9 @@ impl MonitorStates {
                 .values_mut()
                 .for_each(Region::clear_last_probes);
             entry.evaluator.handle_policy(policy, at);
+        }
+        if std::mem::replace(&mut entry.probe_hash, probe_hash) != probe_hash {
+            verdict::internal::handle_probe_edit(&mut entry.evaluator);
         }
         entry.evaluator.set_strict(spec.policy.is_strict());
         entry.generation = monitor.generation;

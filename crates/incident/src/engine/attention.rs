@@ -25,12 +25,11 @@ impl Engine {
         let is_covered = is_burst && !is_worse;
         self.edit(id, now, |header| {
             header.failed_at = Some(now);
-            if is_worse {
-                header.is_narrow = member.is_narrow();
-            }
+
             if is_covered {
                 header.since = header.since.min(member.since);
             } else {
+                header.is_narrow = member.is_narrow();
                 header.restart_at(member.since);
             }
         });

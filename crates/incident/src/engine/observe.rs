@@ -1,6 +1,6 @@
 //! Applies observations to subjects and their incidents.
 
-use api_types::incidents::{IncidentKind, MemberState, TimelineEvent};
+use api_types::incidents::{MemberState, TimelineEvent};
 use model::verdict::Verdict;
 
 use super::{Engine, Track};
@@ -82,6 +82,9 @@ impl Engine {
             return;
         }
         if let Some(condition) = observation.condition() {
+            if self.ends_episode(&observation, condition) {
+                return self.end_episode(observation, now);
+            }
             let is_over = |it: &Member| it.until.is_some() && it.awaits_flap(observation.at);
             let continues = self
                 .member(subject)
@@ -93,6 +96,7 @@ impl Engine {
             }
             return;
         }
+        let had_track = self.tracks.contains_key(subject);
         self.put_track(subject, None);
         let Some((id, member)) = self.member(subject) else {
             return;
@@ -103,6 +107,8 @@ impl Engine {
             Signal::Paused => return self.leave(&observation, MemberState::Paused, now),
             Signal::Deleted => return self.leave(&observation, MemberState::Deleted, now),
             Signal::Clear if member.state != MemberState::Recovered => member.recover(at),
+            // The lesser problem that had remained is over too.
+            Signal::Clear if was_active && had_track => {}
             Signal::Unknown if was_active => member.hold(),
             Signal::Muted if member.state == MemberState::Failing => member.mute(),
             // The repair has not lasted.
@@ -119,21 +125,6 @@ impl Engine {
         self.log(id, entry(TimelineEvent::Transition, &observation, &member));
         self.put_member(id, &subject.name, member);
         self.evaluate(id, "", now);
-    }
-
-    /// Records that a monitor's path finding has ended without a recovery. A member that had a
-    /// worse problem keeps that description, because it did recover from that problem.
-    pub(crate) fn record_new_baseline(&mut self, monitor: &str, why: &str, now: Ms) {
-        let subject = Subject::new(IncidentKind::Availability, monitor);
-        let has_ended = |it: &Member| it.state == MemberState::Recovered && it.worst.1.is_path();
-        let Some((id, _)) = self.member(&subject).filter(|(_, it)| has_ended(it)) else {
-            return;
-        };
-        self.update_member(&subject, |member| {
-            member.worst.1.reason = Some(crate::internal::NEW_BASELINE.to_owned());
-            why.clone_into(&mut member.worst.1.summary);
-        });
-        self.edit(id, now, |_| {});
     }
 
     /// Returns whether a transition is the one that was last applied, as it can be when the caller
@@ -157,7 +148,7 @@ impl Engine {
     }
 
     /// Starts or continues the delay of a problem that does not open an incident at once.
-    fn postpone(&mut self, mut observation: Observation) {
+    pub(super) fn postpone(&mut self, mut observation: Observation) {
         let Signal::Failing(condition) = &mut observation.signal else {
             return;
         };
@@ -270,7 +261,7 @@ impl Engine {
     }
 }
 
-fn entry(event: TimelineEvent, observation: &Observation, member: &Member) -> Entry {
+pub(super) fn entry(event: TimelineEvent, observation: &Observation, member: &Member) -> Entry {
     let is_monitor = member.monitor.is_some();
     Entry {
         monitor: is_monitor.then(|| observation.subject.name.clone()),

@@ -1,9 +1,10 @@
 //! The changes that happen when time passes.
 
 use api_types::incidents::TimelineEvent;
+use assessment::internal::Closure;
 
 use super::{Engine, Track};
-use crate::internal::NEW_BASELINE;
+
 use crate::{
     DRILL_DURATION, Entry, FLAP_HOLD, FLAP_WINDOW, Header, MINUTE, Ms, SETTLE_DELAY, Subject,
 };
@@ -11,10 +12,10 @@ use crate::{
 /// Something that may be due.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
-    /// A pending problem opens an incident.
-    Open(Subject),
     /// A member's recovery or lower severity takes effect, or its failure outlasts a flap.
     Member(Subject),
+    /// A pending problem opens an incident. It follows a recovery that is due at the same time.
+    Open(Subject),
     /// A drill resolves, a snooze ends, or a resolved incident becomes final.
     End(u64),
 }
@@ -89,8 +90,9 @@ impl Engine {
             self.log(id, entry);
             self.announce(id, &member, false, now);
         }
-        let resolution = if member.worst.1.reason.as_deref() == Some(NEW_BASELINE) {
-            "The slower timing has become the usual one, or is no longer measured".to_owned()
+        let resolution = if let Some(closure) = Closure::from_code(member.worst.1.reason.as_deref())
+        {
+            format!("Closed, because {}", closure.text())
         } else {
             format!("The problem has been absent for {absence}")
         };

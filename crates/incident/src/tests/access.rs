@@ -1,5 +1,7 @@
+use assessment::internal::{Access, Answer, Assessment, Credential, Lockout};
+
 use super::*;
-use crate::internal::access::{Access, Answer, Credential, Lockout, known, review, under_review};
+use crate::internal::access::{known, review, under_review};
 
 fn access(credential: Credential, is_near_deploy: bool) -> Access {
     Access {
@@ -7,6 +9,7 @@ fn access(credential: Credential, is_near_deploy: bool) -> Access {
         credential,
         is_near_deploy,
         pages_on_refusal: false,
+        is_near_rotation: false,
         is_total_limit: false,
         answer: Answer::Other,
     }
@@ -19,9 +22,20 @@ fn issuer_down() -> Credential {
     }
 }
 
+fn observe(change: VerdictChange, access: &Access) -> [crate::Observation; 2] {
+    let assessment = change.assess().with_access(access);
+    crate::internal::observations(change, &assessment, Some("returned 500"))
+}
+
+fn lockout(access: &Access, verdict: Verdict, reason: Option<&str>) -> Option<Lockout> {
+    Assessment::of_verdict(verdict, reason, None, false)
+        .with_access(access)
+        .lockout()
+}
+
 impl World {
     fn set_with(&mut self, change: VerdictChange, access: &Access) {
-        let [seen, _] = access.observations(change);
+        let [seen, _] = observe(change, access);
         self.engine.handle_observation(seen, self.now());
         self.commit();
         self.restart();
@@ -31,7 +45,7 @@ impl World {
     fn scan(&mut self, change: &VerdictChange, access: &Access, troubled: &[&str]) -> bool {
         let (now, troubled) = (self.now(), troubled.iter().map(ToString::to_string));
         let is_due = under_review(&self.engine, troubled.collect(), now) == ["a"];
-        let [seen, _] = access.observations(change.clone());
+        let [seen, _] = observe(change.clone(), access);
         let is_news = is_due && review(&mut self.engine, seen, now);
         self.commit();
         self.restart();
@@ -70,20 +84,14 @@ fn only_refusals_that_affect_users_are_lockouts() {
     for (credential, reason, without, with) in table {
         for (is_near_deploy, expected) in [(false, without), (true, with)] {
             let mut access = access(credential.clone(), is_near_deploy);
-            let found = access.lockout(Verdict::AuthWalled, Some(reason), None);
+            let found = lockout(&access, Verdict::AuthWalled, Some(reason));
             assert_eq!(found, expected, "{reason} {access:?}");
             access.has_worked = false;
-            assert_eq!(
-                access.lockout(Verdict::AuthWalled, Some(reason), None),
-                None
-            );
+            assert_eq!(lockout(&access, Verdict::AuthWalled, Some(reason)), None);
         }
     }
     for verdict in [Verdict::Outage, Verdict::Maintenance, Verdict::Unknown] {
-        assert_eq!(
-            access(issuer_down(), true).lockout(verdict, None, None),
-            None
-        );
+        assert_eq!(lockout(&access(issuer_down(), true), verdict, None), None);
     }
 }
 
@@ -135,7 +143,7 @@ fn failing_authorization_server_pages_while_the_last_token_still_works() {
 }
 
 #[test]
-fn label_pages_for_any_refusal_of_a_monitor_that_has_worked() {
+fn option_pages_for_any_refusal_of_a_monitor_that_has_worked() {
     for (state, has_worked, expected) in [
         ("auth_walled waf_challenge", true, "critical"),
         ("rate_limited", true, "critical"),
@@ -143,9 +151,9 @@ fn label_pages_for_any_refusal_of_a_monitor_that_has_worked() {
         ("auth_walled auth_required", false, "warning"),
     ] {
         let mut world = World::default();
-        let mut change = world.change("a", state);
-        change.monitor.labels = [("page_on_refusal".to_owned(), "true".to_owned())].into();
+        let change = world.change("a", state);
         let access = Access {
+            pages_on_refusal: true,
             has_worked,
             ..access(Credential::Absent, false)
         };

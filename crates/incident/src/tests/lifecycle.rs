@@ -50,10 +50,12 @@ fn resolves_only_after_a_clear_minute() {
 fn severity_rises_at_once_and_falls_after_a_minute() {
     run_all(&[
         "a regional r; ack; 1; a regional r; = acknowledged; a outage!; = critical",
-        "a outage!; a regional r; 59; = critical; 1; = warning",
+        "a outage!; a regional r; 59; = critical; 1; = resolved warning",
+        "a outage!; a degraded latency; 60; = resolved; 539; = resolved; 1; = resolved warning",
+        "a outage!; a degraded latency; 240; a up; 999; = resolved",
         "a outage!; a regional r; 30; a degraded; 30; = warning",
         "a outage!; a regional r; 30; a outage; 600; = critical",
-        "a outage!; ack; a regional r; 60; = acknowledged; a outage!; = critical",
+        "a outage!; ack; a partial; 60; = acknowledged; a outage!; = critical",
         "a@h outage!; b@h partial; a@h up; 59; = critical; 1; = warning",
         "a outage!; ack; a maintenance; 600; a outage!; = critical",
     ]);
@@ -95,7 +97,7 @@ fn resolving_a_problem_that_continues_is_a_snooze() {
         "a outage; snooze 999999; 86400; = critical",
         // A resynchronisation repeats the last transition, and another error is no worse.
         "a outage; resolve; a outage; 9; a outage timeout; 9; a auth_walled; = resolved",
-        "a outage; resolve; a regional r; 300; = warning; pages 1",
+        "a outage; resolve; a regional r; 300; = resolved warning; pages 1",
         "a outage tool x; snooze 7200; 9; a outage; = critical",
         "a regional r; snooze 7200; 9; a outage; = critical",
         "a outage; resolve; a up; 9999; = resolved; pages 1",

@@ -1,7 +1,7 @@
 //! Slow, lossy and blocked paths.
 
 use super::*;
-use crate::internal::record_new_baseline;
+use crate::internal::record_closure;
 
 const SLOW: &str = "degraded latency in region:eu";
 
@@ -48,12 +48,17 @@ fn a_path_warning_does_not_hide_another_finding() {
 fn a_new_baseline_is_recorded_in_the_resolution() {
     let mut world = World::run(&format!("a {SLOW}; 9000; a up new_baseline"));
     let now = world.now();
-    record_new_baseline(&mut world.engine, "a", "420 ms is now usual", now);
+    record_closure(
+        &mut world.engine,
+        "a",
+        assessment::internal::Closure::NewBaseline,
+        now,
+    );
     world.wait(60);
     let incident = world.incident(1);
     assert!(incident.is_resolved());
     assert_eq!(incident.members[0].reason.as_deref(), Some("new_baseline"));
-    assert_eq!(incident.summary, "420 ms is now usual");
+    assert!(api_types::internal::is_closed_without_recovery(&incident));
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub struct Watched {
     pub name: Arc<str>,
     /// Its labels.
     pub labels: Arc<BTreeMap<String, String>>,
-    /// Number of its agents that are reporting and are eligible to vote.
+    /// Number of its agents that are reporting and are eligible to vote, or 0 if their results are unusable.
     pub live_agents: usize,
     /// Number of independent witnesses among all of its agents.
     pub independent: u32,
@@ -42,7 +42,8 @@ impl Watched {
 pub enum Unready {
     /// No monitor has enough live agents.
     #[error(
-        "no outage could be seen, because no monitor has enough live agents; see `parallax agents`"
+        "no outage could be seen, because no monitor has enough live agents with usable \
+         results; see `parallax agents` and `parallax status`"
     )]
     NoAgents,
     /// Routes send outages, but not those of any monitor that can be judged.

@@ -9,11 +9,12 @@ use api_types::incidents::{
     WitnessState,
 };
 use model::internal::{hosted, phrase_of_code};
+use model::verdict::Verdict;
 
 use super::problem::Problem;
 use super::{Message, Tone, clock, elapsed};
 use crate::context::{Context, is_about_path};
-use crate::ending::{Ending, has_new_baseline, over_since};
+use crate::ending::{Ending, closure_of, over_since};
 use crate::notification::Change;
 use crate::text::list;
 
@@ -42,6 +43,7 @@ pub(super) fn message(
         problem.describe(&mut message);
     } else {
         problem.recall(&mut message);
+        message.fact("Remaining", remaining(incident).as_deref());
     }
     affected(&mut message, incident);
     if is_current && is_about_path(incident) {
@@ -78,8 +80,21 @@ pub(super) fn message(
 
 /// Creates a message whose first line gives the state and what failed.
 fn heading(change: Change, incident: &Incident, cause: Option<&str>, now: Time) -> Message {
-    let severity = incident.severity.to_string().to_uppercase();
-    let urgent = if incident.severity == IncidentSeverity::Critical {
+    // The title is about the members that fail. One that is recovering can keep the incident critical.
+    let failing = incident
+        .members
+        .iter()
+        .filter(|it| it.state == MemberState::Failing);
+    let is_recovering = incident
+        .members
+        .iter()
+        .any(|it| it.state == MemberState::Recovered);
+    let own = failing.map(|it| &it.severity).max_by_key(|it| it.known());
+    let level = own
+        .filter(|_| change == Change::Updated && is_recovering)
+        .unwrap_or(&incident.severity);
+    let severity = level.to_string().to_uppercase();
+    let urgent = if *level == IncidentSeverity::Critical {
         Tone::Critical
     } else {
         Tone::Warning
@@ -134,6 +149,21 @@ fn heading(change: Change, incident: &Incident, cause: Option<&str>, now: Time) 
         (None, _, None) => String::new(),
     };
     Message::new(tone, &title, &continuation)
+}
+
+/// Describes the lesser problem that a recovered member still has.
+fn remaining(incident: &Incident) -> Option<String> {
+    let is_impaired = |it: &&IncidentMember| {
+        let verdict = it.verdict.as_ref().and_then(|it| it.known());
+        it.state == MemberState::Recovered
+            && !matches!(verdict, None | Some(Verdict::Up | Verdict::Maintenance))
+    };
+    let name = &incident.members.iter().find(is_impaired)?.monitor;
+    let entry = incident
+        .timeline
+        .iter()
+        .rfind(|it| it.monitor.as_ref() == Some(name) && it.verdict.is_some())?;
+    Some(format!("{name}: {}", entry.text))
 }
 
 /// Returns when the last member recovered, if all did. The resolution follows a minute later.
@@ -247,7 +277,7 @@ fn affected(message: &mut Message, incident: &Incident) {
     } else {
         "Failing"
     };
-    let over = if has_new_baseline(incident) {
+    let over = if incident.members.iter().any(|it| closure_of(it).is_some()) {
         "No longer reported"
     } else {
         "Recovered"

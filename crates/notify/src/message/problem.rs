@@ -2,6 +2,7 @@
 
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind};
+use assessment::internal::{Assessment, Cause, Part, Summary, weakness_in};
 use model::Reason;
 use model::internal::{login, next_step, phrase};
 use model::verdict::Verdict;
@@ -13,10 +14,9 @@ use crate::context::{Context, is_about_path};
 pub(super) const QUOTE: &str = "Server said";
 /// The maximum length of the list of changes to tools, in characters.
 const MAX_CHANGES: usize = 1_200;
-/// Divides a summary that counts witnesses into the error and the count.
-const SEEN_BY: &str = ", seen by ";
-/// Starts the sentence in which a verdict doubts its own evidence.
-const WEAK: &str = "This is weak evidence";
+/// What else can cause a timeout.
+const COLD_START: &str = "If the server scales to zero, this may be a cold start: keep it warm, or raise \
+                          the monitor's step_timeout.";
 /// The first step when only some regions or providers fail.
 const REGIONAL: &str = "The server works from elsewhere, so check the network path, DNS and any \
                         CDN or replica that serves the failing regions.";
@@ -26,6 +26,30 @@ const PATH: &str = "The server is normal from elsewhere, so check the network pa
 /// The first step when the server blocks every agent that reports.
 const BLOCKED: &str = "Allow the blocked agents in the server's firewall or CDN, and check the \
                        other agents with: parallax agents list";
+
+/// Returns the assessment of the member that an incident describes.
+fn assess(incident: &Incident) -> Assessment {
+    let lead = incident
+        .members
+        .iter()
+        .find(|it| it.reason == incident.reason);
+    let verdict = lead.and_then(|it| {
+        if it.until.is_some() {
+            &it.worst_verdict
+        } else {
+            &it.verdict
+        }
+        .as_ref()?
+        .known()
+        .copied()
+    });
+    Assessment::of_verdict(
+        verdict.unwrap_or(Verdict::Degraded),
+        incident.reason.as_deref(),
+        incident.scope.as_deref(),
+        true,
+    )
+}
 
 /// The problem of one incident.
 pub(super) struct Problem<'a> {
@@ -47,19 +71,16 @@ impl<'a> Problem<'a> {
         let own: Option<Reason> = own.and_then(|code| code.parse().ok());
         let has_no_error = is_about_path(incident)
             || matches!(
-                incident.reason.as_deref(),
-                Some("latency" | "checks" | "agents_blocked")
+                assess(incident).cause,
+                Cause::Latency | Cause::Checks | Cause::AgentsBlocked
             );
         // An earlier failure of another kind would mislead.
         let mut failures = context.failures.iter();
         let failure = failures.find(|it| own.map_or(!has_no_error, |reason| it.reason == reason));
         let summary = incident.summary.as_str();
-        let (count, remark) = match summary.split_once(SEEN_BY).filter(|_| own.is_some()) {
-            Some((_, rest)) => {
-                let (count, remark) = rest.split_once(". ").unwrap_or((rest, ""));
-                (Some(count), remark)
-            }
-            None if is_probed => (None, summary.split(WEAK).next().unwrap_or(summary)),
+        let (count, remark) = match Summary::read(summary).filter(|_| own.is_some()) {
+            Some(it) => (Some(it.count), it.remark),
+            None if is_probed => (None, weakness_in(summary).map_or(summary, |it| it.0)),
             None => (None, summary),
         };
         Self {
@@ -155,7 +176,8 @@ impl<'a> Problem<'a> {
         if is_about_path(incident) {
             return format!("{PATH} To compare the regions: parallax status {monitor}");
         }
-        if incident.reason.as_deref() == Some("agents_blocked") {
+        let assessment = assess(incident);
+        if assessment.cause == Cause::AgentsBlocked {
             return BLOCKED.to_owned();
         }
         let mut steps = Vec::new();
@@ -174,10 +196,15 @@ impl<'a> Problem<'a> {
         let verdict = incident.evidence.as_ref().map(|it| &it.verdict);
         if verdict.is_some_and(|it| *it == Verdict::Regional) {
             steps.push(REGIONAL.to_owned());
-        } else if incident.scope.as_deref() == Some(login::SCOPE) {
+        } else if assessment.part == Part::Login {
             steps.push(login::NEXT_STEP.to_owned());
         } else {
             steps.extend(advice.map(str::to_owned));
+            if self.reason == Some(Reason::HttpTimeoutHeaders) {
+                steps.push(COLD_START.to_owned());
+            } else if incident.kind == IncidentKind::Slo {
+                steps.push(format!("Look for timeouts among them. {COLD_START}"));
+            }
         }
         if self.reason.is_some() {
             steps.push(format!("To try it now: parallax monitor probe {monitor}"));
@@ -188,7 +215,7 @@ impl<'a> Problem<'a> {
     /// Returns the one line about witnesses.
     pub(super) fn evidence(&self) -> String {
         let why = self.incident.evidence.as_ref().map_or("", |it| &it.why);
-        let weakness = why.split(". ").find(|sentence| sentence.starts_with(WEAK));
+        let weakness = weakness_in(why).map(|it| it.1);
         let count = self.count.map(|count| format!("seen by {count}"));
         let parts = count.into_iter().chain(weakness.map(str::to_owned));
         parts.collect::<Vec<_>>().join(". ")

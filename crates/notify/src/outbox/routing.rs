@@ -14,6 +14,10 @@ use super::{Ms, Subject, duration_ms};
 /// The start of the scope of an incident about a channel.
 const CHANNEL_SCOPE: &str = "channel:";
 
+/// The reason of the incidents about a mesh in which no agent works. There is one for each team, and
+/// one without members for the [`mesh_owners`].
+pub const MESH_DOWN: &str = "mesh_down";
+
 /// What the matching routes ask for one channel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Audience {
@@ -65,7 +69,7 @@ pub(super) fn is_about_channel(incident: &Incident) -> bool {
     incident.kind == IncidentKind::Mesh && scope.starts_with(CHANNEL_SCOPE)
 }
 
-/// Returns whether an incident is about monitors that have no live agent.
+/// Returns whether an incident is about monitors that have no usable evidence.
 fn is_unwatched(incident: &Incident) -> bool {
     incident.kind == IncidentKind::Mesh && !incident.manual && !incident.members.is_empty()
 }
@@ -87,6 +91,30 @@ pub(super) fn incident_channels(resources: &ResourceSet) -> BTreeMap<String, boo
         }
     }
     channels
+}
+
+/// Returns the channels that receive incidents about the whole mesh, and no monitor's outages.
+#[must_use]
+pub fn mesh_owners(resources: &ResourceSet) -> BTreeSet<String> {
+    let (mut owners, mut teams) = (BTreeSet::new(), BTreeSet::new());
+    for (_, route) in incident_routes(resources) {
+        let (matcher, channels) = (
+            &route.matcher,
+            route
+                .channel_references()
+                .into_iter()
+                .map(|(_, name)| name.clone()),
+        );
+        if has_kind(matcher, IncidentKind::Availability) {
+            teams.extend(channels);
+        } else if has_kind(matcher, IncidentKind::Mesh)
+            && matcher.monitors.is_empty()
+            && matcher.labels.is_empty()
+        {
+            owners.extend(channels);
+        }
+    }
+    &owners - &teams
 }
 
 /// Returns the names of the channels that wake people.
@@ -164,7 +192,12 @@ pub(super) fn route_incident(
             }
         }
     }
-    if incident.kind == IncidentKind::Mesh && !is_unwatched(incident) {
+    if incident.reason.as_deref() == Some(MESH_DOWN) {
+        let owners = mesh_owners(resources);
+        routed
+            .audiences
+            .retain(|channel, _| owners.contains(channel) == incident.members.is_empty());
+    } else if incident.kind == IncidentKind::Mesh && !is_unwatched(incident) {
         route_alarm(resources, incident, &mut routed);
     }
     routed

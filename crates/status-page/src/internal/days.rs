@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use verdict::Ms;
 
-use super::log::Service;
+use super::log::{self, Service};
 use super::{Gaps, Log, time};
 use crate::Change;
 
@@ -84,7 +84,7 @@ pub(super) fn changes<'a>(
         let worst = worst.map_or(Service::Unmonitored, |(service, _)| *service);
         Change {
             at: time(at),
-            state: worst.state(),
+            state: log::state(worst),
         }
     });
     changes.collect()

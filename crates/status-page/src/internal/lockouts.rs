@@ -5,24 +5,30 @@ use verdict::internal::AccessHistory;
 
 use super::log::{Entry, Service};
 
-/// Returns `entries` with each lockout as an outage. The return of a usual refusal ends an outage,
-/// without claiming that the service works.
+/// Returns `entries` with each lockout as an outage, and the usual challenge as a success. The return of
+/// another usual refusal ends an outage, without claiming that the service works.
 pub(super) fn overlay(entries: Vec<Entry>, access: &AccessHistory) -> Vec<Entry> {
-    let edges = access.lockouts.iter().flat_map(|it| [it.start, it.end]);
+    let edges = access
+        .lockouts
+        .iter()
+        .chain(&access.challenges)
+        .flat_map(|it| [it.start, it.end]);
     let edges = edges.chain(access.returns.iter().copied());
     let mut edges = edges.filter(|at| *at < Ms::MAX).peekable();
     if edges.peek().is_none() {
         return entries;
     }
-    let declared = entries.iter().map(|it| (it.at, it.from, Some(it.service)));
+    let declared = entries.iter().map(|it| (it.at, it.from, Some(*it)));
     let mut events: Vec<_> = declared.chain(edges.map(|at| (at, at, None))).collect();
     events.sort_by_key(|(at, ..)| *at);
     let (mut declared, mut result) = (Service::Unmonitored, Vec::<Entry>::new());
     for (at, from, change) in events {
-        declared = change.unwrap_or(declared);
+        declared = change.map_or(declared, |it| it.service);
         let is_watched = !matches!(declared, Service::Unmonitored | Service::Maintenance);
         let service = if is_watched && access.is_locked_out(at) {
             Service::Down
+        } else if declared == Service::Unseen && access.is_challenged(at) {
+            Service::Up
         } else if declared == Service::Unseen && access.returns.contains(&at) {
             Service::Unmonitored
         } else {
@@ -31,7 +37,15 @@ pub(super) fn overlay(entries: Vec<Entry>, access: &AccessHistory) -> Vec<Entry>
         let last = result.last();
         if last.is_none_or(|it| it.service != service) {
             let from = last.map_or(from, |it| it.at.max(from));
-            result.push(Entry { at, from, service });
+            let began = access
+                .locked_out_since(at)
+                .or(change.and_then(|it| it.began));
+            result.push(Entry {
+                at,
+                from,
+                service,
+                began,
+            });
         }
     }
     result

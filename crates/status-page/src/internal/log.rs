@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
+pub(super) use assessment::internal::Service;
+use assessment::internal::{Assessment, Closure};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use verdict::internal::{AccessHistory, Cause, RuleId, is_refusal};
+use verdict::internal::AccessHistory;
 use verdict::{Ms, Transition};
 
 use super::Gaps;
@@ -13,61 +15,28 @@ use crate::State;
 /// Maximum number of entries, and of late outages, in a log. The oldest are dropped.
 const MAX_ENTRIES: usize = 2000;
 
-/// The public meaning of a verdict, ordered from best to worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Service {
-    /// The monitor is paused or deleted, or has left its component.
-    Unmonitored,
-    /// The monitor cannot see the target. If this outweighed another monitor's uptime, a component's
-    /// history would consist of its outages alone.
-    Unseen,
-    Up,
-    Degraded,
-    Maintenance,
-    Partial,
-    Down,
+/// Returns the state that a page shows.
+pub(super) const fn state(service: Service) -> State {
+    match service {
+        Service::Up => State::Operational,
+        Service::Unmonitored | Service::Unseen => State::NoData,
+        Service::Degraded => State::Degraded,
+        Service::Maintenance => State::Maintenance,
+        Service::Partial => State::PartialOutage,
+        Service::Down => State::Outage,
+    }
 }
 
-impl Service {
-    /// A degradation that users do not notice is not one. Only its transition tells which it is.
-    pub(super) fn of(verdict: Verdict, transition: Option<&Transition>) -> Self {
-        let reason = transition.and_then(|it| it.reason.as_deref());
-        match verdict {
-            Verdict::Degraded if transition.is_some_and(affects_users) => Self::Degraded,
-            Verdict::Up | Verdict::Degraded => Self::Up,
-            // A firewall that blocks some agents says nothing about users, so the others decide.
-            Verdict::Regional | Verdict::Partial if is_refusal(reason) => {
-                let is_reached = transition.is_some_and(|it| it.evidence.independent_ok > 0);
-                if is_reached { Self::Up } else { Self::Unseen }
-            }
-            Verdict::Regional | Verdict::Partial => Self::Partial,
-            Verdict::Outage => Self::Down,
-            Verdict::Maintenance => Self::Maintenance,
-            Verdict::Unknown if reason == Some("paused") => Self::Unmonitored,
-            Verdict::AuthWalled | Verdict::RateLimited | Verdict::Unknown => Self::Unseen,
-        }
-    }
-
-    pub(super) const fn state(self) -> State {
-        match self {
-            Self::Up => State::Operational,
-            Self::Unmonitored | Self::Unseen => State::NoData,
-            Self::Degraded => State::Degraded,
-            Self::Maintenance => State::Maintenance,
-            Self::Partial => State::PartialOutage,
-            Self::Down => State::Outage,
-        }
-    }
-
-    /// Returns whether the target serves all its users.
-    pub(super) const fn is_serving(self) -> bool {
-        matches!(self, Self::Up | Self::Degraded)
-    }
-
-    /// Returns whether the target is unavailable to some or all users.
-    pub(super) const fn is_failing(self) -> bool {
-        matches!(self, Self::Partial | Self::Down)
+/// Returns the public state of a verdict whose transition is not at hand. Only that tells whether users
+/// notice a degradation.
+pub(super) fn service_of(verdict: Verdict) -> Service {
+    let service = Assessment::of_verdict(verdict, None, None, true)
+        .response()
+        .service;
+    if service == Service::Degraded {
+        Service::Up
+    } else {
+        service
     }
 }
 
@@ -79,6 +48,20 @@ pub(super) struct Entry {
     /// When the evidence for the previous state ended, which can be earlier.
     pub(super) from: Ms,
     pub(super) service: Service,
+    /// The first failed probe, if it precedes `from`. That time keeps its own state in the history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) began: Option<Ms>,
+}
+
+impl Entry {
+    pub(super) const fn new(at: Ms, from: Ms, service: Service) -> Self {
+        Self {
+            at,
+            from,
+            service,
+            began: None,
+        }
+    }
 }
 
 /// The public history of a monitor. It outlives the monitor, and continues with a new monitor of
@@ -106,11 +89,19 @@ pub struct Log {
 impl Log {
     /// Applies the monitor's next transition, including those of a pause.
     pub fn handle_transition(&mut self, transition: &Transition) {
-        let service = Service::of(transition.verdict, Some(transition));
-        self.push(transition.at, evidence_ended(transition), service);
+        let it = Assessment::of(transition);
+        if it.closure == Some(Closure::Edited) {
+            // The former probe is no longer made, which closes its outage.
+            self.push(transition.at, transition.at, Service::Unmonitored);
+        }
+        self.push(
+            transition.at,
+            it.since.min(transition.at),
+            it.response().service,
+        );
         self.latest = Some((transition.verdict, transition.since));
         if verdict::internal::is_past_outage(transition) {
-            let from = evidence_ended(transition).min(transition.since);
+            let from = it.since.min(transition.since);
             self.late.push((transition.at, from..transition.since));
             self.late
                 .drain(..self.late.len().saturating_sub(MAX_ENTRIES));
@@ -127,6 +118,7 @@ impl Log {
     pub fn handle_deletion(&mut self, now: Ms) -> bool {
         self.push(now, now, Service::Unmonitored);
         self.access.end(now);
+        self.access.set_challenged(false, now);
         self.stale_since = None;
         self.latest.take().is_some()
     }
@@ -140,7 +132,7 @@ impl Log {
             return false;
         };
         let is_ahead = self.latest.is_none_or(|(_, known)| known < since);
-        let service = Service::of(verdict, None);
+        let service = service_of(verdict);
         self.unstored = self.next(since, since, service).filter(|_| is_ahead);
         let stale_since = self.stale_since.take();
         stale_since.is_some_and(|since| self.gaps.add(since..now))
@@ -160,17 +152,13 @@ impl Log {
     pub(super) fn entries(&self, left_at: Option<Ms>) -> impl Iterator<Item = Entry> {
         let all = self.entries.iter().copied().chain(self.unstored);
         let all = super::lockouts::overlay(all.collect(), &self.access).into_iter();
-        let end = left_at.map(|at| Entry {
-            at,
-            from: at,
-            service: Service::Unmonitored,
-        });
+        let end = left_at.map(|at| Entry::new(at, at, Service::Unmonitored));
         all.take_while(move |entry| left_at.is_none_or(|end| entry.at < end))
             .chain(end)
     }
 
     pub(super) fn last(&self) -> Option<Entry> {
-        if self.access.lockouts.is_empty() {
+        if self.access.lockouts.is_empty() && self.access.challenges.is_empty() {
             self.unstored.or(self.entries.last().copied())
         } else {
             self.entries(None).last()
@@ -182,13 +170,15 @@ impl Log {
         let last = self.entries.last();
         // A clock that was set back must not reorder the entries.
         let earliest = last.map_or(0, |last| last.at);
-        // Only time that would count as success is taken back.
+        // Time is taken back from success, and a failure also takes it from missing data.
         let was_serving = last.is_some_and(|last| last.service.is_serving());
-        let is_backdated = was_serving && !service.is_serving();
+        let was_unseen = last.is_some_and(|last| last.service == Service::Unseen);
+        let is_backdated =
+            was_serving && !service.is_serving() || was_unseen && service.is_failing();
+        let from = if is_backdated { evidence_ended } else { at }.max(earliest);
         let entry = Entry {
-            at: at.max(earliest),
-            from: if is_backdated { evidence_ended } else { at }.max(earliest),
-            service,
+            began: Some(evidence_ended).filter(|it| *it < from && service.is_failing()),
+            ..Entry::new(at.max(earliest), from, service)
         };
         (last.map_or(Service::Unmonitored, |last| last.service) != service).then_some(entry)
     }
@@ -200,35 +190,4 @@ impl Log {
         }
         self.unstored = None;
     }
-}
-
-/// Returns whether users can notice the degradation that a transition reports.
-fn affects_users(transition: &Transition) -> bool {
-    // Earlier releases stored a stuck rollout under rule 5.
-    !RuleId::Unnoticed.decided(&transition.evidence)
-        && !RuleId::SlowPath.decided(&transition.evidence)
-        && Cause::of(transition.reason.as_deref()) != Some(Cause::MixedRollout)
-}
-
-/// Returns until when the verdict before `transition` had evidence.
-fn evidence_ended(transition: &Transition) -> Ms {
-    let evidence = &transition.evidence;
-    // The failures of blocked agents can be much older than the last success of the others.
-    if RuleId::NoVotes.decided(evidence)
-        || Cause::of(transition.reason.as_deref()) == Some(Cause::AgentsBlocked)
-    {
-        return transition.at.saturating_sub(evidence.ttl_ms);
-    }
-    if transition.verdict == Verdict::Unknown
-        && matches!(
-            transition.reason.as_deref(),
-            Some("witnesses_silent" | "too_few_witnesses")
-        )
-    {
-        // The last votes expire, and the verdict then waits as long again.
-        return transition.at.saturating_sub(2 * evidence.ttl_ms);
-    }
-    let latest = evidence.failing.iter().map(|vote| vote.began).max();
-    let first = latest.map(|latest| latest.saturating_sub(evidence.span_ms));
-    first.unwrap_or(transition.at).min(transition.at)
 }

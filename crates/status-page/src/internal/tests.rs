@@ -237,7 +237,11 @@ fn outages_within_a_long_degradation_have_their_own_times() {
     let incidents = world.page().incidents;
     let periods = incidents.iter().map(|it| (it.started, it.resolved));
     let at = |minutes| time(START + minutes * MINUTE);
-    let expected = [(at(95), Some(at(97))), (at(30), Some(at(35)))];
+    let expected = [
+        (at(95), Some(at(97))),
+        (at(33), Some(at(35))),
+        (at(30), Some(at(32))),
+    ];
     assert_eq!(periods.collect::<Vec<_>>(), expected);
     assert_ne!(incidents[0].id, incidents[1].id);
 }

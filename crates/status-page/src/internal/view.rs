@@ -84,7 +84,7 @@ impl View<'_> {
         let log = self.logs.get(monitor).filter(is_current);
         let last = log.and_then(Log::last);
         let last = last.filter(|_| self.gaps.open(self.now).is_none());
-        last.map_or(State::NoData, |entry| entry.service.state())
+        last.map_or(State::NoData, |entry| super::log::state(entry.service))
     }
 
     fn component(&self, spec: &ComponentSpec, id: &str) -> Component {

@@ -100,6 +100,9 @@ impl Evaluator {
             AlternativeRule::for_policy(&policy, self.witnesses.panel.witnesses().len());
         let is_intermittent = self.is_unsteady();
         let old = std::mem::replace(&mut self.policy, policy);
+        if let Some(deploy) = self.deploy.take() {
+            self.begin_deploy(deploy.until);
+        }
         self.results.samples.retain_levels(|level| {
             is_intermittent
                 && (level == 0 || old.calls.get(level - 1) == self.policy.calls.get(level - 1))
@@ -184,4 +187,9 @@ impl Evaluator {
     pub const fn set_strict(&mut self, is_strict: bool) {
         self.witnesses.is_strict = is_strict;
     }
+}
+
+/// Records an edit that changes what the monitor's probes do or accept.
+pub fn handle_probe_edit(evaluator: &mut Evaluator) {
+    evaluator.memory.episode.handle_edit(&evaluator.current);
 }

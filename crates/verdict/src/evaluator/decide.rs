@@ -21,6 +21,9 @@ const ACTIVE_EVALUATION_INTERVAL: Ms = 5000;
 /// Longest time between evaluations while the target is healthy.
 const IDLE_EVALUATION_INTERVAL: Ms = 60_000;
 
+/// An evaluation that is later than this shows that the coordinator has stalled.
+const MAX_TIMER_LAG: Ms = 2000;
+
 /// Failures that recur are remembered for this many probes, so that the verdict lasts between them.
 const PROBES_OF_MEMORY: Ms = 30;
 
@@ -47,6 +50,10 @@ impl Evaluator {
     /// Evaluates the votes and emits a transition if the verdict changes.
     pub(super) fn decide(&mut self, mesh: &Mesh, now: Ms) {
         self.timer.evaluations += 1;
+        self.expire_deploy(now);
+        // Results may be queued behind a stall of the coordinator.
+        self.witnesses.has_had_votes &=
+            now <= self.timer.next_evaluation.saturating_add(MAX_TIMER_LAG);
         self.weigh_evidence(mesh, now);
         if self.is_replaying {
             // A replay restores only the region states and the flap history. For the flaps, the

@@ -88,6 +88,9 @@ impl Evaluator {
             (ballot.is_abstaining, ballot.is_failing) = (true, false);
             return self.decide(mesh, now);
         };
+        self.memory
+            .episode
+            .track(&view!(self, mesh, now), index, seen, &observations);
         if is_success(&observations) {
             self.handle_success(arrival, &observations);
             if self.can_skip_evaluation(index, seen, now) {

@@ -17,6 +17,7 @@ mod background_faults;
 mod backoff;
 mod causes;
 mod confirm;
+mod deploys;
 mod few_witnesses;
 mod flap;
 mod invariants;

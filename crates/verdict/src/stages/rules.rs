@@ -9,7 +9,8 @@
 
 pub(crate) mod alternative;
 mod block;
-mod degraded;
+pub(crate) mod degraded;
+pub(crate) mod episode;
 pub(crate) mod flap;
 mod maintenance;
 pub(crate) mod outage;
@@ -83,6 +84,7 @@ pub(crate) struct Memory {
     pub(crate) block: block::TotalBlock,
     pub(crate) flaps: flap::Flaps,
     pub(crate) repair: Repair,
+    pub(crate) episode: episode::Episode,
     pub(crate) alternative_rule: Option<Box<alternative::AlternativeRule>>,
     /// When a quorum was last rate-limited.
     limited_at: Ms,
@@ -112,6 +114,7 @@ impl Memory {
             self.outage.global_since = change.at;
         }
         self.repair = self.repair.after(change);
+        self.episode.handle_transition(change);
     }
 
     /// Applies the stored transitions, newest first. The current verdict began at `since`.

@@ -86,6 +86,7 @@ impl Transitions {
             evidence: evidence(view, finding, tally, memory),
         };
         change.why = explain(view, &change);
+        memory.episode.annotate(&mut change);
         Some(change)
     }
 
@@ -156,7 +157,7 @@ pub(crate) fn refresh(current: &mut CurrentVerdict, finding: &Finding) {
     }
 }
 
-/// Returns `false` if the verdict's meaning changes: why it is `unknown` or a refusal, whether the
+/// Returns `false` if the verdict's meaning changes: why it is `unknown`, degraded or a refusal, whether the
 /// target is healthy during maintenance or between flaps, whether some agents fail or are only
 /// refused, and in that case whether any other still succeeds.
 fn has_same_meaning(view: &View, finding: &Finding, tally: &Tally) -> bool {
@@ -174,7 +175,9 @@ fn has_same_meaning(view: &View, finding: &Finding, tally: &Tally) -> bool {
         return is_same && finding.rule.is_unsteady() == view.current.evidence.is_unsteady();
     } else if !is_partial(finding.verdict) {
         return !matches!(finding.verdict, Verdict::Unknown | Verdict::Maintenance)
-            && ![new, old].contains(&Some(Cause::Flapping))
+            && ![new, old]
+                .iter()
+                .any(|it| matches!(it, Some(Cause::Flapping | Cause::Latency | Cause::Checks)))
             || new == old;
     }
     let is_reached = tally.levels[finding.level].ok & !finding.failing != 0;

@@ -49,6 +49,7 @@ pub(crate) struct View<'a> {
     pub(crate) last_request: Ms,
     pub(crate) is_replaying: bool,
     pub(crate) in_maintenance: bool,
+    pub(crate) is_deploying: bool,
 }
 
 impl View<'_> {

@@ -39,7 +39,7 @@ pub(crate) struct Witnesses {
     pub(crate) singled_out: singled_out::SingledOut,
     /// The agents that do not count as witnesses at present, because they are singled out.
     pub(crate) blocked: Set,
-    /// Whether any agent has had a vote since the last restart, edit or assignment.
+    /// Whether any agent has had a vote since the last restart, stall, edit or assignment.
     pub(crate) has_had_votes: bool,
     /// Whether all votes come from a replay. Their expiry does not show that agents have gone silent.
     pub(crate) has_only_replayed_votes: bool,

@@ -154,6 +154,13 @@ fn explain_weakness(current: &CurrentVerdict) -> String {
     }
 }
 
+/// Returns the text before the sentence about weak evidence, and that sentence, to be shown apart.
+#[must_use]
+pub fn weakness_in(why: &str) -> Option<(&str, &str)> {
+    let (before, rest) = why.split_at(why.find("This is weak evidence")?);
+    Some((before, rest.split(". ").next()?))
+}
+
 fn explain_outage(current: &CurrentVerdict) -> String {
     let count = current.evidence.independent_failing;
     let (failing, error) = (witnesses(count), common_error(current));
@@ -215,7 +222,12 @@ fn explain_degraded(current: &CurrentVerdict) -> String {
     let evidence = &current.evidence;
     match current.cause() {
         Some(Cause::Latency) => {
-            "The target is slower than usual for at least half of the agents".to_owned()
+            let figures = evidence
+                .explanations
+                .last()
+                .map(|it| format!(". {it}"))
+                .unwrap_or_default();
+            format!("The target is slower than usual for at least half of the agents{figures}")
         }
         Some(Cause::Flapping) => format!(
             "The target is flapping: it fails about every {} s, and {}",

@@ -50,3 +50,10 @@ impl fmt::Display for Share {
         )
     }
 }
+
+/// Returns the sentence of a stored explanation that states a [`Share`], to be shown by itself.
+#[must_use]
+pub fn share_in(why: &str) -> Option<&str> {
+    why.split(". ")
+        .find(|it| it.starts_with("About ") && it.contains("% of probes fail"))
+}

@@ -2,11 +2,12 @@
 
 use std::task::{Context, Poll, Waker};
 
-use alerting::internal::{Diagnosis, Facts, MonitorState, access};
+use alerting::internal::{BlockedAddress, Diagnosis, Facts, MonitorState};
 use api_types::Time;
 use api_types::incidents::IncidentDeploy;
+use assessment::internal::{Credential, access};
 use incident::MonitorInfo;
-use incident::internal::access::{Credential, Known};
+use incident::internal::access::Known;
 use verdict::Transition;
 
 use super::resources;
@@ -86,6 +87,10 @@ impl Facts<()> for Moment<'_> {
         }))
     }
 
+    async fn obstacles(&self, _: &str) -> Answer<String> {
+        Ok(None)
+    }
+
     async fn latest_transition(&self, name: &str) -> Answer<Transition> {
         Ok(self.1.transitions(index_of(name)).first().cloned())
     }
@@ -94,9 +99,18 @@ impl Facts<()> for Moment<'_> {
         let past = self.1.transitions(index_of(name));
         let past = &past[past.partition_point(|it| it.at > current.at)..];
         let credential = credential(&self.0.monitors[index_of(name)], self.2);
+        let mut access = access(current, past, credential, known.is_setup_mistake);
+        if let Some(mut block) = BlockedAddress::at(current, past) {
+            for (at, process, outcome) in &self.0.monitors[index_of(name)].probes {
+                if block.period.contains(at) {
+                    block.add(process, outcome);
+                }
+            }
+            block.apply(&mut access);
+        }
         Ok(self.monitor_info(name).await?.map(|monitor| Diagnosis {
             monitor,
-            access: access(current, past, credential, known.is_setup_mistake),
+            access,
             cause: None,
         }))
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use alerting::internal::Findings;
-use incident::internal::access::Credential;
+use assessment::internal::Credential;
 use notify::internal::{Coverage, Watched, channel_alarms};
 
 use super::facts::credential;
@@ -16,15 +16,13 @@ use crate::truth::{Monitor, Truth};
 impl Coordinator {
     pub(super) fn scan(&mut self, truth: &Truth, now: Ms) {
         let mut findings = Findings::default();
-        let has_work = truth.monitors.iter().any(Monitor::is_probed);
+
         let agents = self.verdicts.agents(truth, now);
-        findings.add_agents(&agents, has_work, now);
-        let is_blind = !agents.iter().any(|it| it.is_voting);
-        let unwatched = truth
-            .monitors
-            .iter()
-            .filter(|it| is_blind && it.is_probed());
-        findings.add_unwatched(unwatched.map(|it| it.name.as_str()), now);
+        findings.add_agents(&agents, now);
+        let has_live_agent = agents.iter().any(|it| it.is_voting);
+        findings.sights.extend(
+            (0..truth.monitors.len()).filter_map(|it| self.verdicts.sight(it, has_live_agent)),
+        );
         findings.add_alarms(channel_alarms(&self.pager.outbox, now), now);
         findings.add_slos(self.slo.found.clone(), now);
         let is_troubled =
@@ -43,6 +41,7 @@ impl Coordinator {
     pub(crate) fn sends_heartbeat(&mut self, truth: &Truth, now: Ms) -> bool {
         let agents = self.verdicts.agents(truth, now);
         let monitors = truth.monitors.iter().enumerate();
+        let blind = self.tracker.blind_monitors();
         let watched = monitors
             .filter(|(_, it)| it.is_probed())
             .map(|(index, monitor)| {
@@ -50,7 +49,10 @@ impl Coordinator {
                 Watched {
                     name: monitor.name.as_str().into(),
                     labels: Arc::new(labels(monitor.team)),
-                    live_agents: agents.iter().filter(|it| it.is_voting).count(),
+                    live_agents: agents
+                        .iter()
+                        .filter(|it| it.is_voting && !blind.contains(monitor.name.as_str()))
+                        .count(),
                     independent,
                     quorum,
                 }

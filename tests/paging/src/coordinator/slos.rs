@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use alerting::internal::{
-    MAX_LEAD_IN, Origin, SloAlerts, Tracker, count_lockout, has_led_to_outage, lead_in, period,
+    MAX_LEAD_IN, Origin, SloAlerts, Tracker, apply_grade, has_led_to_outage, lead_in, period,
 };
 use model::Outcome;
 use slo::internal::{Alerts, Grade, Timing, count, is_countable, mark_paged, staleness};
@@ -133,7 +133,7 @@ impl SloCounter {
                 received_at: it.received_at,
             };
             it.probe.period = period(verdicts.transitions(it.monitor), now, origin);
-            count_lockout(tracker.histories.get(name), &mut it.probe, it.at);
+            apply_grade(tracker.histories.get(name), &mut it.probe, it.at);
             let mut counts = Counts::default();
             let timing = it.timing(truth);
             let grade = count(Criteria::default(), name, &it.probe, timing, &mut counts);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use alerting::internal::AgentState;
+use alerting::internal::{AgentState, Sight, awaited_evidence};
 use model::verdict::Verdict;
 use verdict::{Ask, Attested, Call, Evaluator, Mesh, Policy, Seen, SelfTest, Transition, Witness};
 
@@ -262,6 +262,16 @@ impl Verdicts {
     pub(super) fn standing(&self, index: usize) -> Option<(Verdict, Ms)> {
         let standing = self.entries[index].evaluator.as_ref()?.standing();
         Some((standing.verdict, standing.since))
+    }
+
+    pub(super) fn sight(&self, index: usize, has_live_agent: bool) -> Option<Sight> {
+        let evaluator = self.entries[index].evaluator.as_ref()?;
+        Some(Sight {
+            name: self.names[index].as_str().into(),
+            has_live_agent,
+            awaited: awaited_evidence(evaluator),
+            since: evaluator.standing().since,
+        })
     }
 
     pub(super) fn evidence(&self, index: usize) -> impl Iterator<Item = &Seen> {

@@ -11,7 +11,7 @@ use crate::{MINUTE, Ms, SECOND};
 const DELIVERY: Ms = 20 * SECOND;
 
 /// How long an open alert may take to name a further monitor, because updates are a minute apart.
-const UPDATE: Ms = MINUTE + DELIVERY;
+pub(super) const UPDATE: Ms = MINUTE + DELIVERY;
 
 /// Monitors that fail within this time after a page can be one hosting fault, which pages once.
 const ONE_FAULT: Ms = 2 * MINUTE + DELIVERY;
@@ -236,6 +236,11 @@ impl Oracle {
             let mut named = named.filter(|(index, _)| alert.content.monitors >> index & 1 == 1);
             let rule = if is_unused {
                 "an alert stays open at a channel's former destination"
+            } else if alert.content.unseen != 0 {
+                if !self.have_gaps_ended(truth, alert, now) {
+                    continue;
+                }
+                "an alert calls monitors unseen that have long been probed"
             } else if alert.content.monitors == 0 {
                 let troubled_at = self.troubled_at.unwrap_or_default();
                 if !has_lasted(troubled_at, FLAP_HOLD + MINUTE, now) {

@@ -26,6 +26,9 @@ struct Bounds {
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
+    /// The regular slots in which a server was known to be healthy, and the most recent of them.
+    up_slots: u64,
+    recent_up_slots: VecDeque<Ms>,
     bounds: [Bounds; 8],
     /// The regular slots in which a server was known to be down, and the most recent of them.
     down_slots: u64,
@@ -41,6 +44,8 @@ pub(crate) struct SloFigures {
 
 impl Ledger {
     pub(super) fn handle_change(&mut self, now: Ms) {
+        let at_risk = self.recent_up_slots.drain(..);
+        self.up_slots -= at_risk.filter(|at| now < at + SLOT_AT_RISK).count() as u64;
         let at_risk = self.recent_slots.drain(..);
         self.down_slots -= at_risk.filter(|at| now < at + SLOT_AT_RISK).count() as u64;
     }
@@ -55,6 +60,16 @@ impl Oracle {
 
     /// Records a slot of the regular schedule, whether or not the agent is free to use it.
     pub(crate) fn handle_slot(&mut self, truth: &Truth, index: usize, agent: usize, now: Ms) {
+        let is_up = |it: &super::Watch| {
+            it.condition == Condition::Healthy && now > it.harmed_at + 21 * MINUTE
+        };
+        if self.watches.get(index).is_some_and(is_up)
+            && self.is_known(truth, index, now)
+            && truth.agents[agent] == Link::Connected
+        {
+            self.ledger.up_slots += 1;
+            self.ledger.recent_up_slots.push_back(now);
+        }
         let is_down = |it: &super::Watch| it.condition == Condition::Down(Scope::Server);
         if self.watches.get(index).is_some_and(is_down)
             && self.is_known(truth, index, now)
@@ -77,8 +92,7 @@ impl Oracle {
                 bounds.min_down += duration;
             }
             let is_settled = now > watch.harmed_at + 21 * MINUTE;
-            if is_known && is_settled && monitor.target == Target::Healthy && monitor.can_succeed()
-            {
+            if is_known && is_settled && monitor.target == Target::Healthy {
                 bounds.min_up += duration;
                 bounds.recent_up = (bounds.recent_up + duration).min(5 * MINUTE);
             } else {
@@ -136,6 +150,19 @@ impl Oracle {
         if slo.good > successes {
             fail(
                 "an SLO counts more successes than its regular probes had",
+                subject,
+            )
+        } else if slo.good
+            + (self
+                .ledger
+                .recent_up_slots
+                .iter()
+                .filter(|at| now < *at + MINUTE)
+                .count() as u64)
+            < self.ledger.up_slots
+        {
+            fail(
+                "an SLO leaves out slots in which a server gave its usual answer",
                 subject,
             )
         } else if slo.bad < self.ledger.down_slots {

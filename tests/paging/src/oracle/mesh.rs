@@ -23,7 +23,9 @@ fn has_channels(truth: &Truth) -> bool {
 
 impl Oracle {
     pub(super) fn update_mesh(&mut self, truth: &Truth, now: Ms) {
-        if truth.agents.iter().any(|link| *link != Link::Connected) {
+        if truth.agents.iter().any(|link| *link != Link::Connected)
+            || truth.monitors.iter().any(|it| it.is_disallowed)
+        {
             self.troubled_at = Some(now);
         }
         let is_blind = truth.is_running
@@ -105,7 +107,12 @@ impl Oracle {
             .max(self.running_since);
         let rule = match is_sent {
             _ if probed.clone().next().is_none() => return Ok(()),
-            true if has_lasted(blind_since, BLIND_LIMIT, now) => {
+            true if has_lasted(blind_since, BLIND_LIMIT, now)
+                || has_lasted(edited_at, BLIND_LIMIT, now)
+                    && probed
+                        .clone()
+                        .all(|it| self.gaps[it].is_due(truth, 2 * MINUTE, now)) =>
+            {
                 "heartbeats continue, although no outage could be seen"
             }
             true if has_channels(truth)

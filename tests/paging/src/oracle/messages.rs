@@ -3,7 +3,7 @@
 use super::watch::{Condition, detection};
 use super::{Oracle, Promise, Violation};
 use crate::destinations::{Alert, Content, Monitors, Notice, named_monitors};
-use crate::history::Destination;
+use crate::history::{Channel, Destination};
 use crate::truth::Truth;
 use crate::{MINUTE, Ms, SECOND};
 
@@ -13,7 +13,7 @@ const HANDFUL: u32 = 5;
 /// How long before a failure a deploy must be named.
 const DEPLOY_WINDOW: Ms = 10 * MINUTE;
 
-fn indices(monitors: Monitors) -> impl Iterator<Item = usize> {
+pub(super) fn indices(monitors: Monitors) -> impl Iterator<Item = usize> {
     (0..64).filter(move |index| monitors >> index & 1 == 1)
 }
 
@@ -31,6 +31,7 @@ impl Oracle {
         let (result, headline) = match notice {
             Notice::Notified(content) if content.is_critical => {
                 self.report.pages[destination.index()] += 1;
+                self.report.unseen_pages[destination.index()] += u32::from(content.unseen != 0);
                 let result = self.check_page(truth, destination, content, now);
                 (result, &content.headline)
             }
@@ -91,9 +92,15 @@ impl Oracle {
         if self.watches.is_empty() {
             return Ok(());
         }
-        if page.monitors == 0 {
-            let rule = "a page names no monitor, although the mesh has had no fault";
-            return self.troubled_at.map(drop).ok_or((promise, rule));
+        if page.unseen != 0 {
+            return self.check_unseen_page(destination, page, now);
+        } else if page.monitors == 0 {
+            let has_failed = self.outlets.iter().any(|it| it.failed_at.is_some());
+            let is_named = Channel::ALL.into_iter().any(|it| page.names_channel(it));
+            let rule = "a page names neither a monitor nor a channel that has failed";
+            return (has_failed && is_named)
+                .then_some(())
+                .ok_or((promise, rule));
         }
         let failures = || indices(page.monitors).map(|it| truth.monitors[it].failed_probes);
         if indices(named_monitors(&page.headline)).any(|it| truth.monitors[it].failed_probes == 0) {
@@ -175,6 +182,7 @@ impl Oracle {
         headline: &str,
         now: Ms,
     ) -> Result<(), (Promise, &'static str)> {
+        self.check_unseen_ending(destination, alert, headline, now)?;
         let shown_at = self.first_shown[&alert.content.incident];
         let is_prompt = self.reachable_since(destination) < shown_at - 3 * MINUTE;
         if self.watches.is_empty()

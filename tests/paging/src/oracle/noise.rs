@@ -53,6 +53,8 @@ pub(super) fn page_budget(step: Step, truth: &Truth) -> u32 {
         Step::Delete(_)
         | Step::Edit(_)
         | Step::Block(..)
+        | Step::Disallow(..)
+        | Step::RetryAfter(_)
         | Step::Announce(_)
         | Step::AcknowledgeAtPager(_)
         | Step::Answer(..)

@@ -139,8 +139,7 @@ impl Oracle {
             "a component shows an outage that has ended",
         )?;
         require(
-            !is_served_for(SETTLING.max(proof))
-                || component.is_operational == monitor.can_succeed() && incident.is_none(),
+            !is_served_for(SETTLING.max(proof)) || component.is_operational && incident.is_none(),
             promise,
             "the page reports a problem that has ended",
         )

@@ -2,12 +2,8 @@
 
 use super::{has_lasted, is_escalated, is_routed};
 use crate::history::{Channel, Destination, Login, Target};
-use crate::truth::{Link, PROBE_TIMEOUT, SHORT_RESTART, Truth};
+use crate::truth::{Link, MAX_PROBE_GAP, PROBE_TIMEOUT, SHORT_RESTART, Truth};
 use crate::{MINUTE, Ms, SECOND};
-
-/// How long agents may stay away from a target that has stopped rate-limiting them. Each agent can
-/// receive `Retry-After: 60` and then be asked to pause for the others.
-const RATE_LIMIT_PAUSE: Ms = 2 * MINUTE;
 
 /// How long the mesh may take to notice that agents have left, and to let their votes expire.
 const MESH_CHANGE: Ms = 2 * MINUTE;
@@ -108,8 +104,8 @@ pub(super) struct Watch {
     /// Until when an earlier change can delay the verdict.
     obscured_until: Ms,
     /// Whether the first agent has been unable to connect since a regional fault.
-    is_cut_off: bool,
-    /// When the server last failed for one region.
+    pub(super) is_cut_off: bool,
+    /// When the server last failed for one region, or blocked its agent.
     pub(super) regional_at: Ms,
     /// When users last had a problem, and when the monitor was first turned away. 0 for never.
     pub(super) harmed_at: Ms,
@@ -195,11 +191,21 @@ impl Watch {
         if matches!(monitor.target, Target::Failing(_)) && self.target_since == now {
             self.visible_since = Ms::MAX;
         }
+        self.update_visibility(truth, index, connected, now);
+        self.update_routes(truth, index, now);
+    }
+
+    fn update_visibility(&mut self, truth: &Truth, index: usize, connected: u8, now: Ms) {
+        let monitor = &truth.monitors[index];
+        let is_lockout = matches!(monitor.target, Target::LockedOut(_));
+        if monitor.target == Target::Regional || monitor.is_blocked {
+            self.regional_at = now;
+        }
         // An agent that never reached the server sees no change when it stops.
         self.is_cut_off = monitor.target == Target::Regional
             || self.is_cut_off && matches!(monitor.target, Target::Stopped);
-        let is_blind =
-            connected == 1 && truth.agents.len() > 1 && (monitor.is_blocked || self.is_cut_off);
+        let is_blind = monitor.is_disallowed
+            || connected == 1 && truth.agents.len() > 1 && (monitor.is_blocked || self.is_cut_off);
         let is_visible =
             !is_blind && monitor.is_probed() && !monitor.in_maintenance && can_confirm(truth);
         if is_lockout && (self.target_since == now || !is_visible) {
@@ -208,7 +214,9 @@ impl Watch {
                 .max(now + time_to_confirm_lockout(truth, monitor.target));
         }
         if monitor.target == Target::RateLimiting {
-            self.obscured_until = self.obscured_until.max(now + RATE_LIMIT_PAUSE);
+            // Each agent can pause by itself, and then be asked to pause for the others.
+            let pause = (2 * truth.retry_after).min(MAX_PROBE_GAP);
+            self.obscured_until = self.obscured_until.max(now + pause);
         }
         let before = std::mem::replace(&mut self.view, (monitor.generation, connected));
         if before.1 & !connected != 0 && truth.is_running {
@@ -226,7 +234,6 @@ impl Watch {
         } else {
             self.unprobed_at = now;
         }
-        self.update_routes(truth, index, now);
     }
 
     pub(super) fn is_snoozed(&self, now: Ms) -> bool {
@@ -300,9 +307,6 @@ impl Watch {
         }
         if target.refuses() && self.first_refused_at == 0 {
             self.first_refused_at = now;
-        }
-        if target == Target::Regional {
-            self.regional_at = now;
         }
     }
 

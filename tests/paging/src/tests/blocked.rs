@@ -40,7 +40,7 @@ fn an_outage_behind_a_firewall_pages() {
 }
 
 #[test]
-fn a_blocked_agent_that_is_left_alone_does_not_page() {
+fn a_blocked_agent_that_is_left_alone_pages_as_unseen_and_not_as_an_outage() {
     for (start, end) in [
         (Block(0, true), Block(0, false)),
         (Set(0, Regional), Set(0, Healthy)),
@@ -53,7 +53,22 @@ fn a_blocked_agent_that_is_left_alone_does_not_page() {
                 (900, Return(1)),
                 (200, end),
             ];
-            assert_eq!(play(TWO, &steps).pages(PagerDuty(0)), 0, "{steps:?}");
+            let report = play(TWO, &steps);
+            assert_eq!(
+                (
+                    report.pages(PagerDuty(0)),
+                    report.unseen_pages(PagerDuty(0))
+                ),
+                (1, 1),
+                "{steps:?}"
+            );
         }
     }
+}
+
+/// A known fault: without a success of the other agent, the blocked one is not singled out.
+#[test]
+#[should_panic(expected = "there is no critical alert")]
+fn an_outage_that_starts_together_with_a_block_pages() {
+    play(TWO, &[(540, Block(0, true)), (1, Set(0, Stopped))]);
 }

@@ -1,11 +1,11 @@
 //! The agents: their probes, their pauses, and the results that they buffer.
 
-use verdict::Ask;
+use verdict::{Ask, Seen};
 
 use super::{Event, World};
 use crate::coordinator::{Request, Upload};
 use crate::history::{Login, Target};
-use crate::truth::Link;
+use crate::truth::{Link, MAX_PROBE_GAP};
 use crate::{Ms, SECOND, agents};
 
 /// How long a message takes between an agent and the coordinator.
@@ -21,6 +21,8 @@ pub(super) struct Prober {
     limited_until: Ms,
     /// The end of the pause that the coordinator asked for.
     told_until: Ms,
+    /// When the latest scheduled probe started.
+    probed_at: Ms,
     /// The results that wait for a connection.
     spool: Vec<Upload>,
     /// When the latest scheduled probe ends. The agent skips the slots until then.
@@ -65,7 +67,8 @@ impl World {
         if link == Link::Stopped || !server.is_probed() || is_busy {
             return;
         }
-        if now < prober.limited_until.max(prober.told_until) {
+        let is_overdue = ask.is_none() && prober.next_slot > prober.probed_at + MAX_PROBE_GAP;
+        if now < prober.limited_until.max(prober.told_until) && !is_overdue {
             if ask.is_none() && link == Link::Connected {
                 let is_limited = now < prober.limited_until;
                 self.coordinator
@@ -73,18 +76,50 @@ impl World {
             }
             return;
         }
+        let generation = server.generation;
+        let seen = self.probe(monitor, agent, ask, is_extra);
+        let (prober, took) = (&mut self.probers[monitor][agent], seen.took);
+        if ask.is_none() {
+            (prober.probed_at, prober.busy_until) = (now, now + took);
+        }
+        if took > SLOW_AFTER && ask.is_none() {
+            self.schedule(SLOW_AFTER, Event::Slow(monitor, agent, now));
+        }
+        let upload = Upload {
+            generation,
+            is_extra,
+            seen,
+        };
+        let result = Event::Result(monitor, agent, Box::new(upload));
+        self.schedule(took + NETWORK_DELAY, result);
+    }
+
+    /// Returns the result of a probe that starts now, and records it in the truth.
+    fn probe(&mut self, monitor: usize, agent: usize, ask: Option<&Ask>, is_extra: bool) -> Seen {
+        let (now, server) = (self.now, &mut self.truth.monitors[monitor]);
         // The last token outlasts its issuer.
         let target = server
             .issuer_down_since
             .map_or(server.target, |_| Target::Healthy);
         let is_blocked = server.is_blocked && agent == 0;
-        let target = if is_blocked {
+        let target = if server.is_disallowed {
+            Target::MISDIRECTED
+        } else if is_blocked {
             Target::LockedOut(403)
         } else {
             target
         };
         let mut seen = agents::probe(target, agent, ask, self.rng.u8(..100), now);
         seen.seq = self.sequence;
+        server
+            .probes
+            .push((now, (agent, server.agent_restarts), seen.outcome.clone()));
+        if target == Target::MISDIRECTED {
+            server.failed_probes += u32::from(!server.is_disallowed);
+            return seen;
+        } else if target == Target::RateLimiting {
+            seen.retry_after = Some(self.truth.retry_after);
+        }
         let has_failed = agents::has_failed(&seen);
         if server.login == Login::Challenged && !has_failed {
             seen.outcome = agents::probe(Target::LockedOut(401), agent, ask, 0, now).outcome;
@@ -106,20 +141,7 @@ impl World {
         if !(has_failed && server.target.refuses()) {
             server.answered_at = now;
         }
-        let (generation, took) = (server.generation, seen.took);
-        if ask.is_none() {
-            prober.busy_until = now + took;
-        }
-        if took > SLOW_AFTER && ask.is_none() {
-            self.schedule(SLOW_AFTER, Event::Slow(monitor, agent, now));
-        }
-        let upload = Upload {
-            generation,
-            is_extra,
-            seen,
-        };
-        let result = Event::Result(monitor, agent, Box::new(upload));
-        self.schedule(took + NETWORK_DELAY, result);
+        seen
     }
 
     pub(super) fn report_slow(&mut self, monitor: usize, agent: usize, began: Ms) {
@@ -132,7 +154,7 @@ impl World {
     pub(super) fn end_probe(&mut self, monitor: usize, agent: usize, upload: Upload) {
         let prober = &mut self.probers[monitor][agent];
         if let Some(pause) = agents::pause(&upload.seen, self.truth.interval()) {
-            prober.limited_until = self.now + pause;
+            prober.limited_until = self.now + pause.min(MAX_PROBE_GAP);
         }
         match self.truth.agents[agent] {
             Link::Connected => self.upload(monitor, agent, upload),

@@ -29,7 +29,12 @@ impl World {
         let agents = self.truth.agents.len();
         match step {
             Step::Set(monitor, target) => self.set_target(monitor, target),
-            Step::Block(monitor, is_on) => self.truth.monitors[monitor].is_blocked = is_on,
+            Step::Block(monitor, is_on) => self.obstruct(monitor, |it| it.is_blocked = is_on),
+            Step::Disallow(monitor, is_on) => self.obstruct(monitor, |it| {
+                it.agent_restarts += u32::from(it.is_disallowed != is_on);
+                it.is_disallowed = is_on;
+            }),
+            Step::RetryAfter(seconds) => self.truth.retry_after = seconds * SECOND,
             Step::SetAll(target) => {
                 for monitor in 0..self.truth.monitors.len() {
                     self.set_target(monitor, target);
@@ -87,6 +92,13 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Changes what lies between the agents and a server.
+    fn obstruct(&mut self, index: usize, change: impl FnOnce(&mut Monitor)) {
+        if let Some(monitor) = self.truth.monitors.get_mut(index) {
+            change(monitor);
+        }
     }
 
     fn replace_agents(&mut self) {

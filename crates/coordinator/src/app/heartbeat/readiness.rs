@@ -6,6 +6,7 @@ use notify::internal::{Unready, Watched};
 
 use crate::control::voters::live_voters;
 use crate::fleet::connections::Fleet;
+use crate::incidents::Incidents;
 use crate::notifications::Notifier;
 use crate::scheduling::assignment::Assignments;
 use crate::state::AppState;
@@ -19,6 +20,7 @@ pub(in crate::app) struct Readiness {
     status: StatusReader,
     assignments: Arc<Assignments>,
     notifier: Arc<Notifier>,
+    incidents: Arc<Incidents>,
 }
 
 impl Readiness {
@@ -28,6 +30,7 @@ impl Readiness {
             status: state.monitors.status.clone(),
             assignments: Arc::clone(&state.scheduling.assignments),
             notifier: Arc::clone(&state.features.notifier),
+            incidents: Arc::clone(&state.features.incidents),
         }
     }
 
@@ -46,6 +49,7 @@ impl Readiness {
 
     fn examine(&self) -> Option<Unready> {
         let voters = live_voters(&self.fleet, &self.status);
+        let blind = self.incidents.blind_monitors();
         let watched = |Row {
                            monitor, summary, ..
                        }| {
@@ -55,7 +59,11 @@ impl Readiness {
             Watched {
                 name: Arc::clone(&monitor.name),
                 labels: Arc::clone(&monitor.labels),
-                live_agents: live.count(),
+                live_agents: if blind.contains(&monitor.name) {
+                    0
+                } else {
+                    live.count()
+                },
                 independent: summary.independent,
                 quorum: summary.quorum,
             }

@@ -130,8 +130,11 @@ impl Renewer {
                         tracing::warn!(%error, monitor = %id, "failed to store the token endpoint");
                     }
                 }
-                Checked::Down(_) if managed.endpoint.is_none() => {}
-                Checked::Down(problem) => self.credentials.record_check(&id, Some(problem), at),
+                Checked::Down(..) if managed.endpoint.is_none() => {}
+                Checked::Down(cause, problem) => {
+                    self.credentials
+                        .record_check(&id, Some((*cause, problem)), at);
+                }
                 Checked::Unusable => {
                     if managed.endpoint.take().is_none() {
                         managed.first_check_at = at + FIRST_CHECK_RETRY_DELAY;

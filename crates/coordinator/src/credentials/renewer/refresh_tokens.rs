@@ -75,7 +75,7 @@ impl Renewer {
         self.sent.retain(|token| token != sent);
         let next = match &done.answer {
             Ok(token) => &token.refresh,
-            Err(refusal) => &refusal.refresh,
+            Err(failed) => &failed.refusal.refresh,
         };
         if next.as_ref().is_none_or(|next| next == sent) {
             return;

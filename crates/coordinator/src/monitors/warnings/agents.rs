@@ -6,12 +6,17 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use dial::{AddressPolicy, Allow, Origin};
 use model::monitor::{FieldError, OutageRule};
 use model::verdict::Fault;
-use model::{MonitorSpec, Outcome, Reason};
+use model::{Monitor, MonitorSpec, Outcome, Reason};
 use url::Host;
+use verdict::Witness;
 
 use super::{list, unwatched};
+use crate::fleet::connections::Fleet;
 use crate::fleet::reports::AgentSettings;
-use crate::status::detail::LatestProbe;
+use crate::identity::roster::Location;
+use crate::scheduling::assignment::Assignments;
+use crate::status::detail::{LatestProbe, MonitorDetail};
+use crate::status::reader::StatusReader;
 
 /// The number of canaries with which a self-test counts fully.
 const FULL_SELF_TEST: usize = 3;
@@ -53,12 +58,17 @@ pub(crate) fn warnings(
 fn reach_warning(spec: &MonitorSpec, agents: &[Watcher]) -> Option<FieldError> {
     let any_obstacle = |agent: &Watcher| agent.obstacle(spec).or_else(|| agent.absence());
     if agents.iter().all(|agent| any_obstacle(agent).is_some()) {
-        return by_cause(agents, any_obstacle).map(|cause| unwatched("/url", &cause));
+        return obstacles(spec, agents).map(|cause| unwatched("/url", &cause));
     }
     // An absent agent is not a property of this monitor, and has its own alert.
     let cause = by_cause(agents, |agent| agent.obstacle(spec))?;
     let detail = format!("some agents cannot watch this monitor: {cause}");
     Some(FieldError::new("/url", detail))
+}
+
+/// Lists the agents that give no usable results, with the causes and their fixes.
+pub(crate) fn obstacles(spec: &MonitorSpec, agents: &[Watcher]) -> Option<String> {
+    by_cause(agents, |it| it.obstacle(spec).or_else(|| it.absence()))
 }
 
 /// Lists each cause after the names of the agents that have it. Returns `None` if there is none.
@@ -78,6 +88,34 @@ fn by_cause(agents: &[Watcher], cause: impl Fn(&Watcher) -> Option<String>) -> O
 }
 
 impl Watcher {
+    /// Returns what is known about each agent, regardless of the monitor.
+    pub(crate) fn all(
+        fleet: &Fleet,
+        status: &StatusReader,
+        assignments: &Assignments,
+        witnesses: &[Witness],
+    ) -> Vec<Self> {
+        let members = assignments.members();
+        let watcher = |Witness { agent, .. }: &Witness| Self {
+            name: agent.clone(),
+            is_local: members.locations.get(agent).is_some_and(Location::is_local),
+            is_connected: fleet.is_connected(agent),
+            fault: status.fault(agent).0,
+            settings: fleet.reports.settings(agent),
+            rejection: None,
+            last_probe: None,
+        };
+        let mut watchers: Vec<Self> = witnesses.iter().map(watcher).collect();
+        watchers.sort_by(|a, b| a.name.cmp(&b.name));
+        watchers
+    }
+
+    /// Adds what the agent has reported about one monitor.
+    pub(crate) fn add_results(&mut self, fleet: &Fleet, monitor: &Monitor, detail: &MonitorDetail) {
+        self.rejection = fleet.reports.rejection(&self.name, monitor);
+        self.last_probe = detail.last_probes.get(&self.name).cloned();
+    }
+
     /// Returns the program whose settings apply to this agent.
     const fn program(&self) -> &'static str {
         if self.is_local {

@@ -2,6 +2,7 @@
 
 mod agents;
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
 use model::{MonitorSpec, RegionState};
@@ -180,6 +181,19 @@ impl MonitorStates {
         parking_lot::MutexGuard::unlock_fair(state);
         Some(view)
     }
+}
+
+/// Returns a hash of the settings that decide whether a probe succeeds.
+pub(super) fn probe_hash(spec: &MonitorSpec) -> u64 {
+    let (all, mut hasher) = (
+        serde_json::to_value(spec).unwrap_or_default(),
+        DefaultHasher::new(),
+    );
+    let fields = all.as_object().into_iter().flatten();
+    fields
+        .filter(|(name, _)| model::internal::affects_result(name))
+        .for_each(|it| it.hash(&mut hasher));
+    hasher.finish()
 }
 
 #[cfg(test)]

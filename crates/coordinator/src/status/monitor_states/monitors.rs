@@ -23,6 +23,8 @@ pub(super) struct MonitorEntry {
     pub(super) name: Arc<str>,
     pub(super) lane: u16,
     pub(super) generation: u64,
+    /// A hash of the settings that decide whether a probe succeeds.
+    pub(super) probe_hash: u64,
     pub(super) is_paused: bool,
     /// Whether stored evidence is being replayed, during which the evaluator has no deadline.
     pub(super) is_replaying: bool,
@@ -54,6 +56,7 @@ impl MonitorEntry {
             name: monitor.id.as_str().into(),
             lane: monitor.id.lane(),
             generation: monitor.generation,
+            probe_hash: 0,
             is_paused: false,
             is_replaying: false,
             interval: None,

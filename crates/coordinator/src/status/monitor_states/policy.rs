@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use model::MonitorSpec;
 use model::monitor::OutageRule;
-use verdict::{Policy, Rule, Witness};
+use verdict::{Ms, Policy, Rule, Witness};
 
 use super::MonitorStates;
 use crate::base::clock::duration_ms;
@@ -46,6 +46,14 @@ impl MonitorStates {
             entry.evaluator.handle_maintenance(is_declared, at);
             state.collect_output(monitor);
             self.unlock_and_wake(state);
+        }
+    }
+
+    /// Sets the Unix time at which a monitor's running deploy started, or `None` if none is running.
+    pub(crate) fn set_deploy(&self, monitor: &str, running_since: Option<Ms>, now: Instant) {
+        let since = running_since.map(|wall| self.clock.monotonic(wall));
+        if let Some(entry) = self.lock().monitors.get_mut(monitor) {
+            verdict::internal::handle_deploy(&mut entry.evaluator, since, self.clock.ms(now));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use alerting::internal::lead_in;
+use alerting::internal::{awaited_evidence, lead_in};
 use model::RegionState;
 
 use super::{MonitorStates, State};
@@ -23,6 +23,7 @@ impl State {
             verdict: standing.verdict,
             since: standing.since,
             lead_in: lead_in(&standing.evidence),
+            awaited: awaited_evidence(evaluator),
             independent: evaluator.panel().usual(),
             quorum: evaluator.quorum(),
             is_drifting: drift.is_some(),

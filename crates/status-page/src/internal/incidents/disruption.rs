@@ -6,7 +6,7 @@ use verdict::Ms;
 
 use super::episode::Episode;
 use super::{Published, closed};
-use crate::internal::log::Service;
+use crate::internal::log::{self, Service};
 use crate::internal::{MINUTE, time};
 use crate::{Incident, State, Text, Update, UpdateKind, wording};
 
@@ -54,8 +54,8 @@ impl<'a> Disruption<'a> {
         for (at, index, service) in changes {
             if service.is_failing() {
                 unrecovered.remove(self.0[index].monitor);
-                open.insert(index, (service.state(), true));
-                worst = worst.max(service.state());
+                open.insert(index, (log::state(service), true));
+                worst = worst.max(log::state(service));
             } else if service.is_serving() || service == Service::Unmonitored {
                 unrecovered.extend((!service.is_serving()).then_some(self.0[index].monitor));
                 open.remove(&index);

@@ -4,7 +4,7 @@ use api_types::incidents::{Incident, IncidentKind, IncidentMember, IncidentSever
 use model::verdict::Verdict;
 use verdict::Ms;
 
-use crate::internal::log::{Entry, Service};
+use crate::internal::log::{Entry, Service, service_of};
 use crate::internal::{Log, ms};
 
 /// The time from a monitor's failure until it recovers or is no longer monitored.
@@ -36,24 +36,27 @@ impl<'a> Episode<'a> {
             later,
         };
         let mut episodes = Vec::<Self>::new();
-        for entry in log.entries(left_at) {
+        let mut served_at = 0;
+        for mut entry in log.entries(left_at) {
+            if entry.service.is_serving() || entry.service == Service::Unmonitored {
+                served_at = entry.at;
+            }
             match episodes.last_mut().filter(|last| last.end().is_none()) {
                 Some(open) => open.later.push(entry),
-                None if entry.service.is_failing() => episodes.push(new(entry, Vec::new())),
+                None if entry.service.is_failing() => {
+                    entry.from = entry.began.map_or(entry.from, |it| it.max(served_at));
+                    episodes.push(new(entry, Vec::new()));
+                }
                 None => {}
             }
         }
-        let entry = |at, service| Entry {
-            at,
-            from: at,
-            service,
-        };
+        let entry = |at, service| Entry::new(at, at, service);
         let declared = episodes.len();
         for &(at, ref late) in &log.late {
             let overlaps = |it: &Self| it.first.from <= late.end && late.start <= it.until();
             let is_member = left_at.is_none_or(|end| late.end < end);
             if is_member && !episodes[..declared].iter().any(overlaps) {
-                let entry = |from, service| Entry { at, from, service };
+                let entry = |from, service| Entry::new(at, from, service);
                 let recovery = entry(late.end, Service::Up);
                 episodes.push(new(entry(late.start, Service::Down), vec![recovery]));
             }
@@ -92,17 +95,19 @@ impl<'a> Episode<'a> {
         // The incident of a late outage opens after its end.
         let overlaps = ms(member.since).max(ms(incident.opened_at)) <= until && from < left_at
             || self.end().is_some_and(|end| end.from == left_at);
+        // A lockout has no verdict of its own.
+        let has_paged = is_measured(incident) && incident.severity == IncidentSeverity::Critical;
         // A member's row describes only its latest failure.
         let is_recorded = || {
             let entries = incident.timeline.iter();
             let mut own = entries.filter(|it| it.monitor.as_deref() == Some(self.monitor));
             own.any(|entry| {
                 let verdict = entry.verdict.as_ref().and_then(|it| it.known());
-                (from..until).contains(&ms(entry.at)) && unavailable(verdict).is_some()
+                (from..until).contains(&ms(entry.at))
+                    && (unavailable(verdict).is_some() || has_paged && verdict.is_some())
             })
         };
-        // A lockout has no verdict of its own.
-        let has_paged = is_measured(incident) && incident.severity == IncidentSeverity::Critical;
+
         overlaps && (has_paged || failure(incident, member).is_some())
             || is_measured(incident) && is_recorded()
     }
@@ -112,11 +117,7 @@ impl<'a> Episode<'a> {
         let last = self.later.last().copied().unwrap_or(self.first);
         if self.end().is_none() && !last.service.is_failing() {
             let at = at.max(last.at);
-            self.later.push(Entry {
-                at,
-                from: at,
-                service: Service::Unmonitored,
-            });
+            self.later.push(Entry::new(at, at, Service::Unmonitored));
         }
     }
 }
@@ -127,7 +128,7 @@ fn is_measured(incident: &Incident) -> bool {
 }
 
 fn unavailable(verdict: Option<&Verdict>) -> Option<Service> {
-    Some(Service::of(*verdict?, None)).filter(|service| service.is_failing())
+    Some(service_of(*verdict?)).filter(|service| service.is_failing())
 }
 
 /// Returns the worst state of a member, if it was unavailable to some or all users.

@@ -50,7 +50,7 @@ fn skipped_slots_do_not_count_as_silence() {
             &[0, 3],
             Behavior::BackedOff,
             5 * minute,
-            vec![UP],
+            vec![UP, limited, UP],
         ),
         // The other agents are down, so their votes expire.
         (

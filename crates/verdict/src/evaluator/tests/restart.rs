@@ -63,6 +63,16 @@ fn replayed_votes_that_expire_leave_agents_time_to_reconnect() {
     assert_eq!(world.verdicts(), [UP, (Verdict::Unknown, None)]);
 }
 
+#[test]
+fn votes_that_expire_while_the_coordinator_stalls_do_not_end_the_verdict() {
+    let mut world = World::new(8, |_, _| Behavior::Healthy);
+    world.run(60 * SECOND);
+    world
+        .evaluator
+        .handle_timeout(&world.mesh, world.now + policy().ttl() + 5 * SECOND);
+    assert_eq!(world.evaluator.standing().verdict, Verdict::Up);
+}
+
 fn actual(world: &World) -> Vec<Transition> {
     world.log.iter().rev().cloned().collect()
 }

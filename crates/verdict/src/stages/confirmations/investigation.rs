@@ -105,7 +105,13 @@ impl Confirmations {
             return;
         }
         let is_explained = view.current.is_explained() && !awaits_weak_outage(view);
-        let fails = view.ballots.votes(index).iter().map(Vote::fails).max();
+        // A tool's long run of failures does not confirm a new one of the whole server.
+        let fails = view
+            .ballots
+            .votes(index)
+            .iter()
+            .map(Vote::fails)
+            .find(|it| *it > 0);
         let is_conclusive = fails.unwrap_or(0) >= CONCLUSIVE_FAILURES && is_explained;
         if !is_conclusive {
             let gap = match age {

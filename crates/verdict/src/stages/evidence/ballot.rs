@@ -242,10 +242,12 @@ impl Ballots {
     }
 
     /// Returns whether the observations would turn a fresh vote from success to an error, or from
-    /// denied to failed.
+    /// refused to failed.
     pub(crate) fn would_flip(&self, index: usize, new: &Observations, ttl: Ms, now: Ms) -> bool {
         self.changes(index, new).any(|(vote, new)| {
-            let is_worse = new.is_fail() && vote.observation.is_denied();
+            let is_worse = new.is_fail()
+                && (vote.observation.is_denied()
+                    || vote.observation.is_limited() && vote.fails() == 0);
             (!new.is_ok() && vote.observation.is_ok() || is_worse) && vote.is_fresh(ttl, now)
         })
     }

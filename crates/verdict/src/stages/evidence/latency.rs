@@ -154,6 +154,14 @@ impl Latency {
         }
     }
 
+    /// Returns the duration of a probe before the present slowdown, in milliseconds.
+    pub(crate) fn before_slowdown(&self) -> Option<f32> {
+        let Self::Tracking(it) = self else {
+            return None;
+        };
+        it.is_slow.then(|| it.usual.min(it.baseline.get()).exp())
+    }
+
     pub(crate) const fn is_slow(&self) -> bool {
         matches!(self, Self::Tracking(Tracker { is_slow: true, .. }))
     }

@@ -36,3 +36,18 @@ pub(super) fn mixed_rollout(view: &View, _: &Tally, _: &Memory) -> Option<Findin
     finding.scope = Some(Scope::Listed(versions));
     Some(finding)
 }
+
+/// States the present and the usual duration for the median of the slow agents.
+pub(crate) fn describe_latency(view: &View, tally: &Tally) -> Option<String> {
+    let figures = |(index, _): (usize, _)| {
+        view.ballots[index]
+            .took()
+            .zip(view.ballots[index].latency.before_slowdown())
+    };
+    let mut all: Vec<_> = view.panel.members(tally.slow).filter_map(figures).collect();
+    all.sort_by_key(|it| it.0);
+    let (took, usual) = all.get(all.len() / 2)?;
+    Some(format!(
+        "A probe takes {took} ms, and usually {usual:.0} ms"
+    ))
+}

@@ -19,6 +19,8 @@ use crate::witness::Set;
 /// An outage ends if its conditions have not been met for this long and some agent succeeds. The
 /// agents that still fail are assumed to have a separate problem.
 const UNCONFIRMED_OUTAGE_TIMEOUT: Ms = 600_000;
+/// Replaces that time if one of two witnesses succeeds, because no third can break the tie.
+const TIE_TIMEOUT: Ms = 20_000;
 
 /// This many failing agents for each successful one are an outage, wherever they are.
 const OVERWHELMING: u32 = 8;
@@ -340,7 +342,11 @@ pub(crate) fn ongoing_outage(view: &View, tally: &Tally, memory: &Memory) -> Opt
         && (memory.outage.has_ended || !view.ballots.iter().any(Ballot::is_waiting))
         && eligible < view.quorum()
         && view.now.saturating_sub(memory.outage.confirmed_at) > view.policy.ttl();
-    let timeout = UNCONFIRMED_OUTAGE_TIMEOUT.max(2 * view.policy.ttl());
+    let timeout = if (fails, oks, eligible) == (1, 1, 2) {
+        TIE_TIMEOUT
+    } else {
+        UNCONFIRMED_OUTAGE_TIMEOUT.max(2 * view.policy.ttl())
+    };
     let has_timed_out = oks > 0 && view.now.saturating_sub(memory.outage.confirmed_at) > timeout;
     let is_proven = is_recovery_proven(view, level_index, tally);
     if ((has_recovered || has_timed_out) && is_proven) || is_limited || has_expired {

@@ -57,6 +57,10 @@ fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Finding>
     if faults == 0 || !is_known && persistent & !level.ok == 0 {
         return None;
     }
+    // A deploy's restart that is still too short for an outage is not a lesser fault either.
+    if view.is_deploying && view.current.is_faultless() && level.span < view.policy.span {
+        return None;
+    }
     let others = level.ok_confirmed & !persistent;
     // A shared agent version or transit does not weaken a success.
     let reach = view.panel.matched(others);

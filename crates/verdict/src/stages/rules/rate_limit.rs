@@ -25,7 +25,13 @@ pub(super) fn fully_limited(view: &View, tally: &Tally, memory: &Memory) -> Opti
 pub(super) fn limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
     let found = tally.levels.iter().enumerate().find(|(_, level)| {
         let outnumber_successes = level.limited.count_ones() > level.ok.count_ones();
-        level.limited != 0 && outnumber_successes && view.is_quorum(level.limited, tally)
+        // The pause that the limit has caused keeps the other agents' old successes valid.
+        let is_recent = |it| view.ballots.votes(it)[0].began() + view.policy.ttl() >= view.now;
+        let has_paused_all = level.limited.count_ones() >= 2
+            && level.ok != 0
+            && tally.eligible & !level.limited & view.set_of(is_recent) == 0;
+        has_paused_all
+            || level.limited != 0 && outnumber_successes && view.is_quorum(level.limited, tally)
     });
     let (level_index, level) = found?;
     let rule = memory.block.rule().unwrap_or(RuleId::Persistent);

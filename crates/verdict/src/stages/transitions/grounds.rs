@@ -8,7 +8,7 @@ use crate::labels::{Cause, RuleId, SINGLED_OUT};
 use crate::stages::rules::alternative::with_alternative_votes;
 use crate::stages::rules::outage::span;
 use crate::stages::rules::share::failing_share;
-use crate::stages::rules::{Finding, Memory, path};
+use crate::stages::rules::{Finding, Memory, degraded, path};
 use crate::stages::view::{Tally, View, tally};
 use crate::transition::{Abstains, Said, sentence_with_share};
 use crate::witness::{Set, told};
@@ -123,9 +123,13 @@ pub(crate) fn evidence(view: &View, finding: &Finding, tally: &Tally, memory: &M
     });
     let name = |(_, witness): (usize, &Witness)| witness.agent.clone();
     let explanation = told(&view.panel.explanations(finding.failing)).filter(|it| !it.is_empty());
-    let figures = finding
-        .is_about_paths()
-        .then(|| path::describe(view, finding.failing));
+    let figures = if finding.is_about_paths() {
+        Some(path::describe(view, finding.failing))
+    } else if finding.reason == Some(Cause::Latency) {
+        degraded::describe_latency(view, tally)
+    } else {
+        None
+    };
     let evidence = Evidence {
         decided_by: None,
         rule: finding.rule.label().to_owned(),

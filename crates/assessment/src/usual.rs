@@ -1,10 +1,11 @@
 //! Compares a refusal with what the server usually says to its monitor.
 
-use incident::internal::access::{Access, Answer, Credential, is_refusal, is_serving};
-use model::Reason;
 use model::verdict::Verdict;
 use verdict::Transition;
 use verdict::internal::RuleId;
+
+use crate::access::{Access, Answer, Credential, is_refusal, is_serving};
+use crate::grade::is_challenge;
 
 /// Returns whether probes succeeded at a transition. A partial fault can be declared without any.
 #[must_use]
@@ -38,6 +39,7 @@ pub fn access(
         has_worked,
         credential,
         is_near_deploy: false,
+        is_near_rotation: false,
         pages_on_refusal: false,
         is_total_limit: RuleId::TotalLimit.decided(&current.evidence),
         answer,
@@ -47,8 +49,7 @@ pub fn access(
 fn answer(current: &Transition, past: &[Transition], credential: &Credential) -> Answer {
     let is_challenge = |it: &Transition| {
         let reason = it.reason.as_deref().and_then(|it| it.parse().ok());
-        *credential == Credential::Absent
-            && matches!(reason, Some(Reason::AuthRequired | Reason::AuthMalformed))
+        *credential == Credential::Absent && reason.is_some_and(is_challenge)
     };
     let is_failure = |it: &Transition| {
         matches!(it.verdict, Verdict::Outage | Verdict::Partial)
@@ -56,7 +57,11 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
             || RuleId::BlockedAddress.decided(&it.evidence)
     };
     let Some(failure) = past.iter().position(is_failure) else {
-        return Answer::Other;
+        return if is_challenge(current) {
+            Answer::FirstChallenge
+        } else {
+            Answer::Other
+        };
     };
     let was_challenged = past[failure..].iter().any(is_challenge);
     // A refusal that has only ever followed an outage may be a part of it, unless no other is known.

@@ -1,0 +1,186 @@
+//! Tells a refusal that locks out a server's users from one that only hides the server from its monitor.
+
+use model::Reason;
+use model::verdict::Verdict;
+use verdict::Ms;
+
+use crate::MINUTE;
+use crate::impact::Impact;
+use crate::state::{Assessment, Cause, Part};
+
+/// How long after a deploy the rejection of a stored credential is attributed to the deploy.
+pub const AFTER_DEPLOY: Ms = 10 * MINUTE;
+/// How long after a refusal a deploy can still be recorded as its cause, because pipelines often
+/// report a deploy when it has finished. A later deploy is more likely the fix.
+pub const LATE_DEPLOY: Ms = 2 * MINUTE;
+
+/// What is known about a monitor's credential.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Credential {
+    /// The monitor has none.
+    Absent,
+    /// A key, token or certificate that Parallax cannot replace.
+    Stored,
+    /// The credential has passed its known expiry date.
+    Expired,
+    /// Parallax can obtain another token, which may still be accepted.
+    Renewable,
+    /// The target has also rejected the token that replaced a rejected one.
+    NewTokenRejected,
+    /// The authorization server does not issue tokens.
+    IssuerDown {
+        /// Time of the first failed token request.
+        since: Ms,
+        /// The error of the latest request, if it is known.
+        detail: Option<String>,
+    },
+}
+
+/// What is known about a monitor's access, which decides whether a refusal affects users.
+#[derive(Debug, Clone)]
+pub struct Access {
+    /// Whether a probe with the monitor's current URL and credential has ever succeeded.
+    pub has_worked: bool,
+    /// The state of the credential.
+    pub credential: Credential,
+    /// Whether the refusal began within [`AFTER_DEPLOY`] after a deploy, or [`LATE_DEPLOY`] before.
+    pub is_near_deploy: bool,
+    /// Whether that deploy was the rotation of a secret.
+    pub is_near_rotation: bool,
+    /// Whether every probe gets a 429 that states no quota and no delay.
+    pub is_total_limit: bool,
+    /// Whether the monitor has set `page_on_refusal`. The label of that name has the same effect.
+    pub pages_on_refusal: bool,
+    /// How the refusal compares with the earlier answers, if the monitor has not worked.
+    pub answer: Answer,
+}
+
+/// What a refusal is for a monitor that has never had a success.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Answer {
+    /// It does not end a failure.
+    Other,
+    /// A monitor without a credential is challenged, and has seen no failure.
+    FirstChallenge,
+    /// The usual refusal follows a failure. The monitor's settings still need attention.
+    Usual,
+    /// A monitor without a credential is challenged after a failure, which is all that it can get.
+    UsualChallenge,
+    /// Some probes get that challenge, and the others fail.
+    Unsteady,
+    /// The server gave that challenge, and now has no address that agents may reach.
+    Unreachable,
+}
+
+/// A reason to conclude that a server's users cannot sign in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lockout {
+    /// The authorization server does not issue tokens.
+    IssuerDown,
+    /// The server rejects tokens that were just issued.
+    NewTokenRejected,
+    /// The server needed no credential, and now demands one.
+    NewDemand,
+    /// The server has rejected a working credential since a deploy.
+    AfterDeploy,
+    /// The same since the rotation of a secret, which is meant to have that effect.
+    AfterRotation,
+    /// The server needed no credential, and now refuses callers without singling one out.
+    RefusesAll,
+    /// The server's name leads only to addresses that clients outside its network cannot use.
+    BlockedAddress,
+}
+
+impl Access {
+    /// Returns why users are locked out, if they are.
+    fn lockout(&self, it: &Assessment) -> Option<Lockout> {
+        if !self.has_worked && self.answer != Answer::Unreachable {
+            return None;
+        }
+        if it.error == Some(Reason::DnsBlockedAddr) {
+            return Some(Lockout::BlockedAddress);
+        } else if self.is_total_limit && self.credential == Credential::Absent {
+            return Some(Lockout::RefusesAll);
+        } else if matches!(self.credential, Credential::IssuerDown { .. }) {
+            return (is_serving(it.verdict) || is_refusal(it.verdict))
+                .then_some(Lockout::IssuerDown);
+        }
+        let reason = it.error.filter(|_| it.verdict == Verdict::AuthWalled)?;
+        let is_about_token = matches!(reason, Reason::AuthTokenRejected | Reason::AuthScope);
+        let is_about_tool = matches!(it.part, Part::Tool(_));
+        match self.credential {
+            // A tool can ask one user for consent.
+            _ if reason == Reason::Forbidden && is_about_tool => None,
+            _ if matches!(reason, Reason::WafChallenge | Reason::RateLimited) => None,
+            Credential::Absent if reason == Reason::Forbidden => Some(Lockout::RefusesAll),
+            Credential::Absent => Some(Lockout::NewDemand),
+            Credential::NewTokenRejected if is_about_token => Some(Lockout::NewTokenRejected),
+            // A restart can invalidate the tokens of a server that accepts new ones.
+            Credential::Renewable if is_about_token => None,
+            Credential::Expired | Credential::IssuerDown { .. } => None,
+            Credential::Stored if self.is_near_rotation => Some(Lockout::AfterRotation),
+            Credential::Stored | Credential::Renewable | Credential::NewTokenRejected => {
+                self.is_near_deploy.then_some(Lockout::AfterDeploy)
+            }
+        }
+    }
+}
+
+impl Assessment {
+    /// Judges a refusal by what the server usually says to the monitor.
+    #[must_use]
+    pub fn with_access(mut self, access: &Access) -> Self {
+        if let Some(lockout) = access.lockout(&self) {
+            if let (Lockout::IssuerDown, Credential::IssuerDown { since, .. }) =
+                (lockout, &access.credential)
+            {
+                self.since = *since;
+            }
+            // Users have the new secret, and only the monitor is known to lack it.
+            self.impact = if lockout == Lockout::AfterRotation {
+                Impact::Unseen
+            } else {
+                Impact::Everybody
+            };
+            (self.cause, self.is_urgent, self.is_answered) = (Cause::Lockout(lockout), true, false);
+        } else if is_refusal(self.verdict) {
+            (self.impact, self.cause, self.is_answered) = match access.answer {
+                Answer::UsualChallenge => (Impact::Healthy, Cause::UsualChallenge, true),
+                Answer::FirstChallenge => (Impact::Nobody, Cause::Unaccepted, false),
+                Answer::Unsteady => (Impact::SomeRequests, Cause::Failures, true),
+                Answer::Usual => (Impact::Unseen, Cause::Unaccepted, true),
+                Answer::Other | Answer::Unreachable if access.has_worked => {
+                    self.is_urgent |= access.pages_on_refusal;
+                    return self;
+                }
+                Answer::Other | Answer::Unreachable => (Impact::Unseen, Cause::Unaccepted, false),
+            };
+        }
+        self
+    }
+
+    /// Returns why the server's users, or after a rotation only its monitor, cannot sign in.
+    #[must_use]
+    pub const fn lockout(&self) -> Option<Lockout> {
+        if let Cause::Lockout(it) = self.cause {
+            Some(it)
+        } else {
+            None
+        }
+    }
+}
+
+/// Returns whether a verdict rests on successful probes.
+#[must_use]
+pub const fn is_serving(verdict: Verdict) -> bool {
+    matches!(
+        verdict,
+        Verdict::Up | Verdict::Degraded | Verdict::Regional | Verdict::Partial
+    )
+}
+
+/// Returns whether a verdict means that the target refuses the monitor's probes.
+#[must_use]
+pub const fn is_refusal(verdict: Verdict) -> bool {
+    matches!(verdict, Verdict::AuthWalled | Verdict::RateLimited)
+}

@@ -1,0 +1,82 @@
+//! When an episode starts, and whether its end is a recovery.
+
+use verdict::internal::{Cause, RuleId, follows_edit};
+use verdict::{Ms, Transition};
+
+/// Why an episode has ended without a recovery.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Closure {
+    /// Slower timing has become usual.
+    NewBaseline,
+    /// The monitor no longer makes the probe that failed.
+    Edited,
+}
+
+impl Closure {
+    pub(crate) fn of(transition: &Transition) -> Option<Self> {
+        let is_new_baseline = Cause::of(transition.reason.as_deref()) == Some(Cause::NewBaseline);
+        follows_edit(&transition.evidence)
+            .then_some(Self::Edited)
+            .or(is_new_baseline.then_some(Self::NewBaseline))
+    }
+
+    /// Returns the `reason` of an incident's member that has ended in this way.
+    #[must_use]
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::NewBaseline => "new_baseline",
+            Self::Edited => "edited",
+        }
+    }
+
+    /// Reads a member's `reason`.
+    #[must_use]
+    pub fn from_code(code: Option<&str>) -> Option<Self> {
+        [Self::NewBaseline, Self::Edited]
+            .into_iter()
+            .find(|it| Some(it.code()) == code)
+    }
+
+    /// Returns the explanation for users.
+    #[must_use]
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::NewBaseline => {
+                "the slower timing has become the usual one, or is no longer measured"
+            }
+            Self::Edited => "the monitor was edited, and its new probes succeed",
+        }
+    }
+}
+
+/// Returns until when the state before `transition` had evidence.
+pub(crate) fn start(transition: &Transition) -> Ms {
+    let (evidence, cause) = (
+        &transition.evidence,
+        Cause::of(transition.reason.as_deref()),
+    );
+    // The failures of blocked agents can be much older than the last success of the others.
+    if RuleId::NoVotes.decided(evidence) || cause == Some(Cause::AgentsBlocked) {
+        transition.at.saturating_sub(evidence.ttl_ms)
+    } else if matches!(cause, Some(Cause::WitnessesSilent | Cause::TooFewWitnesses)) {
+        // The last votes expire, and the verdict then waits as long again.
+        transition.at.saturating_sub(2 * evidence.ttl_ms)
+    } else {
+        first_failure(transition)
+    }
+}
+
+/// Returns the start of the first failed probe, or of the verdict if that is earlier.
+#[must_use]
+pub fn first_failure(transition: &Transition) -> Ms {
+    let evidence = &transition.evidence;
+    let latest = evidence.failing.iter().map(|vote| vote.began).max();
+    let first = latest.map(|latest| latest.saturating_sub(evidence.span_ms));
+    // A verdict keeps its start when its scope changes, but that is another failure.
+    let start = if transition.previous == transition.verdict {
+        transition.at
+    } else {
+        transition.since
+    };
+    first.map_or(transition.since, |first| first.min(start))
+}

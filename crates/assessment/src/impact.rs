@@ -1,0 +1,114 @@
+//! Who is harmed, and the one table of what follows from that.
+
+use serde::{Deserialize, Serialize};
+use verdict::Ms;
+
+use crate::MINUTE;
+
+/// Who is harmed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Impact {
+    /// No user is served.
+    Everybody,
+    /// Users in some regions or networks are not served.
+    SomePlaces,
+    /// Some requests fail, or exceed their time limit.
+    SomeRequests,
+    /// Some kinds of client are affected.
+    SomeClients,
+    /// Answers are slower than usual.
+    Slow,
+    /// Operators should act, but users notice nothing.
+    Nobody,
+    /// Parallax cannot see the server.
+    Unseen,
+    /// There is no problem.
+    Healthy,
+    /// Failures are expected.
+    Maintenance,
+    /// The monitor is paused.
+    Paused,
+}
+
+/// What a team is told.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Alert {
+    /// A page.
+    Critical,
+    /// A warning.
+    Warning,
+    /// That the problem has ended, if there was one.
+    Clear,
+    /// Nothing until the maintenance ends.
+    Muted,
+    /// That the pause has closed its alert.
+    Closed,
+}
+
+/// A row of the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Response {
+    /// What the team is told.
+    pub alert: Alert,
+    /// How long the state must last for that.
+    pub delay: Ms,
+    /// What the public is told.
+    pub service: Service,
+}
+
+impl Impact {
+    pub(crate) const fn response(self) -> Response {
+        let (alert, minutes, service) = match self {
+            Self::Everybody => (Alert::Critical, 0, Service::Down),
+            Self::SomePlaces => (Alert::Warning, 0, Service::Partial),
+            Self::SomeRequests | Self::SomeClients | Self::Slow => {
+                (Alert::Warning, 10, Service::Degraded)
+            }
+            Self::Nobody => (Alert::Warning, 10, Service::Up),
+            Self::Unseen => (Alert::Warning, 15, Service::Unseen),
+            Self::Healthy => (Alert::Clear, 0, Service::Up),
+            Self::Maintenance => (Alert::Muted, 0, Service::Maintenance),
+            Self::Paused => (Alert::Closed, 0, Service::Unmonitored),
+        };
+        Response {
+            alert,
+            delay: minutes * MINUTE,
+            service,
+        }
+    }
+}
+
+/// The public state of a monitor, ordered from best to worst. This is a stored format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Service {
+    /// The monitor is paused or deleted, or has left its component.
+    Unmonitored,
+    /// The monitor cannot see the target. If this outweighed another monitor's uptime, a component's
+    /// history would consist of its outages alone.
+    Unseen,
+    /// The target works.
+    Up,
+    /// It works less well than usual.
+    Degraded,
+    /// It is in maintenance.
+    Maintenance,
+    /// It is unavailable to some users.
+    Partial,
+    /// It is unavailable.
+    Down,
+}
+
+impl Service {
+    /// Returns whether the target serves all its users.
+    #[must_use]
+    pub const fn is_serving(self) -> bool {
+        matches!(self, Self::Up | Self::Degraded)
+    }
+
+    /// Returns whether the target is unavailable to some or all users.
+    #[must_use]
+    pub const fn is_failing(self) -> bool {
+        matches!(self, Self::Partial | Self::Down)
+    }
+}

@@ -1,0 +1,31 @@
+//! Decides, once and without IO, what a result counts as and what a monitor's state means for the
+//! server's users. `docs/design/assessment.md` lists who reads these decisions.
+
+mod access;
+mod episode;
+mod grade;
+mod impact;
+mod state;
+mod summary;
+#[cfg(test)]
+mod tests;
+mod title;
+mod usual;
+
+/// Items for other Parallax crates. They are not part of the stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::access::{
+        AFTER_DEPLOY, Access, Answer, Credential, LATE_DEPLOY, Lockout, is_refusal, is_serving,
+    };
+    pub use crate::episode::{Closure, first_failure};
+    pub use crate::grade::Grade;
+    pub use crate::impact::{Alert, Impact, Response, Service};
+    pub use crate::state::{Assessment, Cause, Part, Place, is_path};
+    pub use crate::summary::Summary;
+    pub use crate::title::{UNACCEPTED, names};
+    pub use crate::usual::{access, needs_history, shows_success};
+    pub use verdict::internal::{share_in, weakness_in};
+}
+
+const MINUTE: verdict::Ms = 60_000;

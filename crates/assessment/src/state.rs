@@ -1,0 +1,254 @@
+//! Reads a verdict into an assessment. No consumer reads its labels again.
+
+use std::collections::BTreeSet;
+
+use model::verdict::{Flag, Verdict};
+use model::{Class, Reason};
+use verdict::internal::{Cause as Label, RuleId};
+use verdict::{Ms, Transition};
+
+use crate::MINUTE;
+use crate::access::{Lockout, is_serving};
+use crate::episode::{self, Closure};
+use crate::impact::{Alert, Impact, Response};
+
+/// What a monitor's state means.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Assessment {
+    /// Who is harmed.
+    pub impact: Impact,
+    /// Why.
+    pub cause: Cause,
+    /// The most common error of the probes.
+    pub error: Option<Reason>,
+    /// The part of the server that is affected.
+    pub part: Part,
+    /// From where.
+    pub place: Place,
+    /// The start of the episode: its first failed probe, or the end of the last evidence.
+    pub since: Ms,
+    /// Why the previous episode has ended, unless it is by a recovery.
+    pub closure: Option<Closure>,
+    /// Whether some probes get their usual answer. Nothing else can end a worse episode.
+    pub is_answered: bool,
+    /// Whether the state pages whatever its impact, as it does with `page_on_refusal`.
+    pub is_urgent: bool,
+    pub(crate) verdict: Verdict,
+}
+
+/// The kind of problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// There is none.
+    None,
+    /// A fault from before the maintenance has ended.
+    Repaired,
+    /// A monitor without a credential is challenged again after a failure.
+    UsualChallenge,
+    /// Probes fail.
+    Failures,
+    /// Short failures recur.
+    Flapping,
+    /// All agents are slower than usual.
+    Latency,
+    /// Some agents are.
+    SlowPath,
+    /// Some agents lose packets.
+    LossyPath,
+    /// Checks fail.
+    Checks,
+    /// A rollout is stuck.
+    MixedRollout,
+    /// The server denies the monitor access.
+    Refusal,
+    /// It rejects a credential that worked.
+    CredentialRejected,
+    /// It rate-limits the monitor.
+    RateLimit,
+    /// It has never accepted the monitor.
+    Unaccepted,
+    /// It refuses more than the monitor.
+    Lockout(Lockout),
+    /// Only agents that it singles out report.
+    AgentsBlocked,
+    /// Too few agents confirm its failures.
+    Unconfirmed,
+    /// The agents' own networks fail.
+    MeshAnomaly,
+    /// Too few agents vote.
+    NoVerdict,
+}
+
+/// A part of a server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Part {
+    /// All of it.
+    Whole,
+    /// Its login.
+    Login,
+    /// One tool.
+    Tool(String),
+}
+
+/// Where a problem is seen.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Place {
+    /// The regions of the affected agents.
+    pub regions: BTreeSet<String>,
+    /// Their providers, if nothing else explains the problem.
+    pub providers: Vec<String>,
+    /// The number of affected agents, or 0 if it is unknown.
+    pub agents: usize,
+}
+
+impl Assessment {
+    /// Assesses a transition. A refusal also needs [`Self::with_access`].
+    #[must_use]
+    pub fn of(transition: &Transition) -> Self {
+        let Transition {
+            verdict,
+            reason,
+            scope,
+            evidence,
+            ..
+        } = transition;
+        let mut it = Self::of_verdict(
+            *verdict,
+            reason.as_deref(),
+            scope.as_deref(),
+            evidence.independent_ok > 0,
+        );
+        if RuleId::Unnoticed.decided(evidence) || RuleId::SlowPath.decided(evidence) {
+            it.impact = Impact::Nobody;
+        } else if RuleId::HarmfulPath.decided(evidence) {
+            it.impact = Impact::SomeRequests;
+        }
+        if it.cause == Cause::Refusal && transition.flags.contains(&Flag::CredentialRefused) {
+            it.cause = Cause::CredentialRejected;
+        }
+        it.place.regions = evidence
+            .failing
+            .iter()
+            .map(|it| it.region.clone())
+            .collect();
+        it.place.agents = evidence.failing.len();
+        (it.since, it.closure) = (episode::start(transition), Closure::of(transition));
+        it
+    }
+
+    /// Assesses a verdict without its evidence. `is_reached` tells whether any witness succeeds.
+    #[must_use]
+    pub fn of_verdict(
+        verdict: Verdict,
+        reason: Option<&str>,
+        scope: Option<&str>,
+        is_reached: bool,
+    ) -> Self {
+        let (label, error) = (
+            Label::of(reason),
+            reason.and_then(|it| it.parse::<Reason>().ok()),
+        );
+        let is_refused = error.is_some_and(|it| it.class() == Class::Refused);
+        let (impact, cause) = match (verdict, label) {
+            (Verdict::Up, _) => (Impact::Healthy, Cause::None),
+            (Verdict::Maintenance, Some(Label::Recovered)) => {
+                (Impact::Maintenance, Cause::Repaired)
+            }
+            (Verdict::Maintenance, _) => (Impact::Maintenance, Cause::None),
+            (Verdict::Outage, _) => (Impact::Everybody, Cause::Failures),
+            (Verdict::Regional | Verdict::Partial, _) if !is_refused => {
+                (Impact::SomePlaces, Cause::Failures)
+            }
+            // A firewall that blocks some agents says nothing about users, so the others decide.
+            (Verdict::Regional | Verdict::Partial, _) if is_reached => {
+                (Impact::Nobody, Cause::Failures)
+            }
+            (Verdict::Regional | Verdict::Partial, _) => (Impact::Unseen, Cause::Failures),
+            (Verdict::Degraded, _) => degradation(label, scope.is_some()),
+            (Verdict::AuthWalled, _) => (Impact::Unseen, Cause::Refusal),
+            (Verdict::RateLimited, _) => (Impact::Unseen, Cause::RateLimit),
+            (Verdict::Unknown, Some(Label::Paused)) => (Impact::Paused, Cause::None),
+            (Verdict::Unknown, Some(Label::MeshAnomaly)) => (Impact::Unseen, Cause::MeshAnomaly),
+            (Verdict::Unknown, Some(Label::TooFewToTell)) => (Impact::Unseen, Cause::Unconfirmed),
+            (Verdict::Unknown, Some(Label::AgentsBlocked)) => {
+                (Impact::Unseen, Cause::AgentsBlocked)
+            }
+            (Verdict::Unknown, _) => (Impact::Unseen, Cause::NoVerdict),
+        };
+        let scope = scope.unwrap_or_default();
+        let providers: Option<Vec<_>> = scope
+            .split(" + ")
+            .map(|it| it.strip_prefix("provider:").map(str::to_owned))
+            .collect();
+        Self {
+            impact,
+            cause,
+            error,
+            part: match scope.strip_prefix("tool ") {
+                Some(tool) => Part::Tool(tool.to_owned()),
+                None if scope == model::internal::login::SCOPE => Part::Login,
+                None => Part::Whole,
+            },
+            place: Place {
+                providers: providers
+                    .filter(|_| !scope.contains(" or "))
+                    .unwrap_or_default(),
+                ..Place::default()
+            },
+            since: 0,
+            closure: None,
+            is_answered: is_serving(verdict) && (is_reached || !is_refused),
+            is_urgent: false,
+            verdict,
+        }
+    }
+
+    /// Returns the impact's row of the table. A cause that the verdict has already proven needs no delay.
+    #[must_use]
+    pub fn response(&self) -> Response {
+        let mut row = self.impact.response();
+        if self.verdict == Verdict::RateLimited && self.lockout().is_none() {
+            row.delay = MINUTE;
+        } else if !self.may_pass() {
+            row.delay = 0;
+        }
+        if self.cause == Cause::Repaired {
+            row.alert = Alert::Clear;
+        } else if self.is_urgent && row.alert == Alert::Warning {
+            row.alert = Alert::Critical;
+        }
+        row
+    }
+
+    /// Returns whether the cause often ends by itself soon after its verdict.
+    fn may_pass(&self) -> bool {
+        matches!(
+            self.cause,
+            Cause::Latency | Cause::Checks | Cause::MixedRollout | Cause::NoVerdict
+        ) || (self.impact, self.cause, self.error) == (Impact::SomeRequests, Cause::Failures, None)
+    }
+}
+
+const fn degradation(label: Option<Label>, has_scope: bool) -> (Impact, Cause) {
+    match (label, has_scope) {
+        (Some(Label::Flapping), true) => (Impact::SomeRequests, Cause::Flapping),
+        // The verdict only remembers failures that are over.
+        (Some(Label::Flapping), false) => (Impact::Healthy, Cause::None),
+        (Some(Label::Latency), true) => (Impact::Nobody, Cause::SlowPath),
+        (Some(Label::Latency), false) => (Impact::Slow, Cause::Latency),
+        (Some(Label::Loss), _) => (Impact::Nobody, Cause::LossyPath),
+        (Some(Label::Checks), _) => (Impact::SomeClients, Cause::Checks),
+        (Some(Label::MixedRollout), _) => (Impact::Nobody, Cause::MixedRollout),
+        _ => (Impact::SomeRequests, Cause::Failures),
+    }
+}
+
+/// Returns whether an incident's reason and scope are about a slow or lossy path of some agents.
+#[must_use]
+pub fn is_path(reason: Option<&str>, scope: Option<&str>) -> bool {
+    scope.is_some()
+        && matches!(
+            Label::of(reason),
+            Some(Label::Latency | Label::Loss | Label::NewBaseline)
+        )
+}

@@ -1,0 +1,123 @@
+//! Puts an assessment into words.
+
+use model::verdict::Verdict;
+
+use crate::access::Lockout;
+use crate::impact::Impact;
+use crate::state::{Assessment, Cause, Part};
+
+/// The headline of [`Cause::Unaccepted`]. Releases without an access history stored that state only so.
+pub const UNACCEPTED: &str = "has not accepted the monitor yet, so Parallax cannot see the server";
+const BLIND: &str = "so Parallax cannot see the server";
+/// Number of names that a title lists in full.
+const MAX_NAMES: usize = 3;
+
+impl Assessment {
+    /// Returns what follows the monitor's name in a title.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        let from = self.regions();
+        match self.cause {
+            Cause::None | Cause::Repaired | Cause::UsualChallenge => "has no problem".into(),
+            Cause::Failures => match (self.impact, &self.part) {
+                (Impact::Everybody, Part::Whole) => "is down".into(),
+                (Impact::Everybody, Part::Login) => "has a login that fails".into(),
+                (Impact::Everybody, Part::Tool(tool)) => {
+                    format!("is failing calls to {}", model::text::line(tool, 64))
+                }
+                (Impact::SomeRequests, _) => "fails some requests".into(),
+                _ if self.verdict == Verdict::Partial => format!("is partly down{from}"),
+                _ => format!("is failing{from}"),
+            },
+            Cause::Flapping => "has repeated short failures".into(),
+            Cause::Latency => "is slower than usual".into(),
+            Cause::SlowPath => format!("is slow{}", self.path()),
+            Cause::LossyPath => format!("is losing packets{}", self.path()),
+            Cause::Checks if self.impact == Impact::Nobody => {
+                "is working, but failing checks".into()
+            }
+            Cause::Checks => "is failing checks that affect clients".into(),
+            Cause::MixedRollout => "has a rollout that is stuck between versions".into(),
+            Cause::Refusal | Cause::CredentialRejected => format!("is denying access, {BLIND}"),
+            Cause::RateLimit => format!("is rate-limiting probes, {BLIND}"),
+            Cause::Unaccepted => UNACCEPTED.into(),
+            Cause::Lockout(Lockout::RefusesAll) if self.place.agents == 1 => {
+                "is refusing the only agent that reports, and perhaps its users".into()
+            }
+            Cause::Lockout(lockout) => lockout.headline().into(),
+            Cause::AgentsBlocked => format!("is blocking every agent that reports, {BLIND}"),
+            Cause::Unconfirmed => format!("is probably down{from}"),
+            Cause::MeshAnomaly | Cause::NoVerdict => "has no verdict".into(),
+        }
+    }
+
+    /// Returns what a reader must know besides the headline and the error.
+    #[must_use]
+    pub const fn remark(&self) -> Option<&'static str> {
+        Some(match (self.cause, self.impact, &self.part) {
+            (Cause::Failures, Impact::Everybody, Part::Tool(_)) => {
+                "This tool fails, but the server still connects and lists its tools"
+            }
+            (
+                Cause::CredentialRejected
+                | Cause::Lockout(Lockout::AfterDeploy | Lockout::NewTokenRejected),
+                ..,
+            ) => "The server no longer accepts the credential that the monitor has been using",
+            (Cause::Lockout(Lockout::AfterRotation), ..) => {
+                "Give the monitor the new secret. Until then, an outage may go unnoticed"
+            }
+            (Cause::Lockout(Lockout::NewDemand), ..) => {
+                "If the login is intended, set `login_check: true` on the monitor or give it a credential"
+            }
+            (Cause::Unaccepted, ..) => {
+                "No probe has succeeded with this URL and credential, so check them"
+            }
+            _ => return None,
+        })
+    }
+
+    fn regions(&self) -> String {
+        match &Vec::from_iter(&self.place.regions)[..] {
+            [] => String::new(),
+            all => format!(" from {}", names(all, "regions")),
+        }
+    }
+
+    fn path(&self) -> String {
+        match &self.place.providers[..] {
+            [] if self.place.regions.is_empty() => " for some agents".into(),
+            [] => self.regions(),
+            all => format!(" from agents at {}", names(all, "providers")),
+        }
+    }
+}
+
+impl Lockout {
+    const fn headline(self) -> &'static str {
+        match self {
+            Self::IssuerDown => "has an authorization server that is down",
+            Self::NewTokenRejected => "is rejecting tokens that were just issued",
+            Self::NewDemand => "is demanding a credential that was not needed before",
+            Self::AfterDeploy => "is rejecting a credential that worked before a deploy",
+            Self::AfterRotation => {
+                "is rejecting the monitor's credential since a secret was rotated"
+            }
+            Self::RefusesAll => "is refusing every client",
+            Self::BlockedAddress => "no longer resolves to a reachable address",
+        }
+    }
+}
+
+/// Joins names with commas and `and`. A long list ends with the number of the remaining `noun`.
+#[must_use]
+pub fn names(names: &[impl AsRef<str>], noun: &str) -> String {
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+    match names.as_slice() {
+        [] => String::new(),
+        [only] => (*only).to_owned(),
+        [first, second, rest @ ..] if names.len() > MAX_NAMES => {
+            format!("{first}, {second} and {} more {noun}", rest.len())
+        }
+        [others @ .., last] => format!("{} and {last}", others.join(", ")),
+    }
+}

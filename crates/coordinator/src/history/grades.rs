@@ -1,0 +1,115 @@
+//! Applies a monitor's lockouts and its usual challenge to a rollup, for uptime.
+
+use std::ops::Range;
+
+use assessment::internal::Grade;
+use model::{Class, Failure, Outcome, Phase, Reason, Step};
+use verdict::Ms;
+use verdict::internal::AccessHistory;
+use window::{Counted, MissedReason, Rollup};
+
+/// Returns the rollup of `period` with each good result as a success and each bad one as a failure.
+/// Other results keep their category, so that a target gains no uptime by refusing probes.
+///
+/// A rollup has no times. Lockouts therefore get a share of its results that equals their share of
+/// the period, starting with the unsuccessful ones.
+pub(crate) fn graded(rollup: &Rollup, period: &Range<Ms>, history: &AccessHistory) -> Rollup {
+    let locked_ms: Ms = within(&history.lockouts, period)
+        .map(|it| it.end - it.start)
+        .sum();
+    let locked_at = within(&history.lockouts, period).map(|it| it.start).next();
+    let challenges = within(&history.challenges, period).map(|it| it.start);
+    let usual_at = challenges
+        .chain([period.start, period.end])
+        .find(|at| !history.is_locked_out(*at));
+    let witnessed = rollup.results.iter().filter(|it| outcome(*it.0).is_some());
+    let total: u64 = witnessed.map(|(_, count)| count).sum();
+    let length = period.end.saturating_sub(period.start).max(1);
+    let mut left = (total * locked_ms + length / 2) / length;
+    let mut graded = Rollup {
+        duration: rollup.duration.clone(),
+        ..Rollup::default()
+    };
+    // Successes come first in the order of categories.
+    for (&category, &count) in rollup.results.iter().rev() {
+        let Some(outcome) = outcome(category) else {
+            graded.results.insert(category, count);
+            continue;
+        };
+        let locked = left.min(count);
+        left -= locked;
+        let parts = [(locked_at, locked), (usual_at, count - locked)];
+        for (at, count) in parts.into_iter().filter(|(_, count)| *count > 0) {
+            let category = match at.map(|at| Grade::of(&outcome, true, Some(history), at)) {
+                Some(Grade::Good) => Counted::Ok,
+                Some(Grade::Bad) => Counted::Failed(Reason::Client4xx),
+                Some(Grade::NoEvidence) | None => category,
+            };
+            *graded.results.entry(category).or_default() += count;
+        }
+    }
+    graded
+}
+
+/// Returns the parts of `ranges` that are in `period`.
+fn within(ranges: &[Range<Ms>], period: &Range<Ms>) -> impl Iterator<Item = Range<Ms>> {
+    let parts = ranges
+        .iter()
+        .map(|it| it.start.max(period.start)..it.end.min(period.end));
+    parts.filter(|it| !it.is_empty())
+}
+
+/// Returns an outcome of a category, or `None` if no probe ran or the agent failed its self-test.
+fn outcome(category: Counted) -> Option<Outcome> {
+    let reason = match category {
+        Counted::Ok | Counted::Degraded => return Some(Outcome::Ok),
+        Counted::Failed(reason) => reason,
+        Counted::Inconclusive(reason) if reason.class() == Class::Ours => reason,
+        // The target asked for this pause.
+        Counted::Missed(MissedReason::Held) => Reason::RateLimited,
+        Counted::Inconclusive(_) | Counted::Missed(_) => return None,
+    };
+    Some(Outcome::of_failure(Failure {
+        step: Step::Initialize,
+        phase: Phase::Wait,
+        reason,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lockout_is_bad_and_the_usual_challenge_is_good() {
+        let [challenge, error] = [Reason::AuthRequired, Reason::Server5xx].map(Counted::Failed);
+        let (ok, offline) = (Counted::Ok, Counted::Inconclusive(Reason::TcpTimeout));
+        for (results, lockout, challenged, expected) in [
+            ([(challenge, 9), (error, 1)], None, Some(50..100), Some(0.9)),
+            ([(challenge, 9), (offline, 1)], None, None, None),
+            (
+                [(challenge, 9), (offline, 1)],
+                Some(0..Ms::MAX),
+                None,
+                Some(0.0),
+            ),
+            ([(ok, 8), (challenge, 2)], Some(0..20), None, Some(0.8)),
+            ([(ok, 8), (challenge, 2)], None, None, Some(0.8)),
+            // The last token still works while its issuer is down.
+            ([(ok, 10), (offline, 5)], Some(70..200), None, Some(0.7)),
+            ([(ok, 10), (offline, 5)], Some(100..200), None, Some(1.0)),
+        ] {
+            let history = AccessHistory {
+                lockouts: Vec::from_iter(lockout),
+                challenges: Vec::from_iter(challenged),
+                ..AccessHistory::default()
+            };
+            let rollup = Rollup {
+                results: results.into(),
+                ..Rollup::default()
+            };
+            let found = graded(&rollup, &(0..100), &history).uptime();
+            assert_eq!(found, expected, "{results:?} {history:?}");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Ends an episode with its own probes, whatever lesser problem remains.
+
+use api_types::incidents::{IncidentKind, MemberState, TimelineEvent};
+use assessment::internal::{Closure, Impact};
+use model::verdict::Verdict;
+
+use super::Engine;
+use super::observe::entry;
+use crate::verdicts::rank;
+use crate::{Condition, Member, Ms, Observation, Signal, Subject};
+
+impl Engine {
+    /// Returns whether a problem is so much smaller than the member's that the latter is over.
+    pub(super) fn ends_episode(&self, seen: &Observation, condition: &Condition) -> bool {
+        let member = self
+            .member(&seen.subject)
+            .filter(|_| seen.subject.kind == IncidentKind::Availability);
+        // An outage that eases into a share of failures continues at a lower severity.
+        let is_served = seen.verdict.is_some_and(|it| {
+            matches!(it, Verdict::Regional | Verdict::Degraded)
+                && condition.details.assess(it).impact != Impact::SomeRequests
+        });
+        member.is_some_and(|(_, it)| {
+            let is_proven = !condition.keeps_severity && is_served
+                || it.until.is_some()
+                    && !seen.lacks_evidence()
+                    && it.awaits_flap(seen.at)
+                    && condition.keeps_severity;
+            let is_lesser = condition.severity < it.severity
+                || condition.delay > 0
+                    && !condition.keeps_severity
+                    && rank(seen.verdict) < rank(it.worst.0);
+            it.is_active() && is_proven && is_lesser
+        })
+    }
+
+    /// Records the recovery. The remaining problem opens its own incident once that has settled.
+    pub(super) fn end_episode(&mut self, mut seen: Observation, now: Ms) {
+        let (Some((id, member)), Signal::Failing(condition)) =
+            (self.member(&seen.subject), &mut seen.signal)
+        else {
+            return;
+        };
+        let mut member = member.clone();
+        if member.state != MemberState::Recovered {
+            member.recover(seen.at);
+        }
+        (member.verdict, member.observed_at) = (seen.verdict, seen.at);
+        condition.since = condition.since.max(member.until.unwrap_or_default());
+        let settles_at = member.deadline().unwrap_or_default();
+        condition.delay = condition.delay.max(settles_at.saturating_sub(seen.at));
+        self.log(id, entry(TimelineEvent::Transition, &seen, &member));
+        self.put_member(id, &seen.subject.name, member);
+        self.put_track(&seen.subject, None);
+        self.postpone(seen);
+        self.evaluate(id, "", now);
+    }
+
+    pub(crate) fn record_closure(&mut self, monitor: &str, closure: Closure, now: Ms) {
+        let subject = Subject::new(IncidentKind::Availability, monitor);
+        // A member that had a worse problem than a slow path did recover from that problem.
+        let has_ended = |it: &Member| {
+            it.state == MemberState::Recovered
+                && it.is_active()
+                && (closure != Closure::NewBaseline || it.worst.1.is_path())
+        };
+        let Some((id, _)) = self.member(&subject).filter(|(_, it)| has_ended(it)) else {
+            return;
+        };
+        self.update_member(&subject, |it| {
+            it.worst.1.reason = Some(closure.code().to_owned())
+        });
+        self.edit(id, now, |_| {});
+    }
+}
