@@ -49,7 +49,7 @@ inhibit_rules:
   # When no agent works, the teams of the monitors are paged. Delete this rule if `scope = mesh` has
   # its own receiver.
   - source_matchers: [alertname = ParallaxCriticalIncident, kind = mesh, scope != mesh]
-    target_matchers: [alertname = ParallaxCriticalIncident, reason = mesh_down]
+    target_matchers: [alertname = ParallaxCriticalIncident, reason = no_agents]
     equal: [job]
   # A silent agent no longer reports its faults, clock offset or spool size.
   - source_matchers: [alertname = ParallaxAgentSilent]

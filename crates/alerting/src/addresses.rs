@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use assessment::internal::{Access, Answer};
+use assessment::internal::Access;
 use incident::{MINUTE, Ms};
 use model::verdict::Verdict;
 use model::{Outcome, Reason};
@@ -67,8 +67,6 @@ impl<P: Ord> BlockedAddress<P> {
 
     /// Rules out a lockout if the agents' settings can explain the block.
     pub fn apply(&self, access: &mut Access) {
-        if self.blocked.is_disjoint(&self.reached) {
-            (access.has_worked, access.answer) = (false, Answer::Other);
-        }
+        access.is_disallowed = self.blocked.is_disjoint(&self.reached);
     }
 }

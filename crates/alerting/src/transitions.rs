@@ -3,7 +3,8 @@
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
 use assessment::internal::{
-    Access, Answer, Assessment, Credential, Impact, LATE_DEPLOY, first_failure, needs_history,
+    Access, Answer, Assessment, Credential, Impact, LATE_DEPLOY, first_failure, is_refusal,
+    needs_history, shows_success,
 };
 use incident::internal::{access, observations, record_closure, record_past_outage};
 use incident::{MonitorInfo, Ms, Observation, VerdictChange};
@@ -86,11 +87,19 @@ impl Tracker {
         } else {
             history.end(at);
         }
+        history.awaits_success = !shows_success(transition)
+            && (history.awaits_success || it.lockout().is_some() && access.has_worked);
         let is_challenged = matches!(
             access.answer,
             Answer::FirstChallenge | Answer::UsualChallenge
         );
-        history.set_challenged(is_challenged, if is_challenged { at } else { it.since });
+        // Another refusal continues the challenges' own run, so it has no start of its own.
+        let until = if is_refusal(transition.verdict) {
+            it.since.max(at.saturating_sub(transition.evidence.ttl_ms))
+        } else {
+            it.since
+        };
+        history.set_challenged(is_challenged, if is_challenged { at } else { until });
         if matches!(access.answer, Answer::Usual | Answer::Unsteady) {
             history.add_return(at);
         }
@@ -129,13 +138,14 @@ impl Tracker {
         Ok(())
     }
 
-    /// Completes the histories of releases that did not record the usual challenge.
+    /// Completes the histories of releases that did not record the usual challenge. Those beyond the
+    /// limit follow with their next transition.
     async fn find_challenges<E>(&mut self, facts: &impl Facts<E>) -> Result<(), E> {
         let lacking = self
             .histories
             .iter()
             .filter(|(_, it)| it.is_unproven && it.challenges.is_empty());
-        for name in Vec::from_iter(lacking.map(|(name, _)| name.clone())) {
+        for name in Vec::from_iter(lacking.take(MAX_REVIEWS).map(|(name, _)| name.clone())) {
             if let Some(latest) = facts.latest_transition(&name).await?
                 && let Some((_, access)) = self.observations(facts, &name, &latest).await?
                 && matches!(
@@ -165,6 +175,9 @@ impl Tracker {
             return Ok(None);
         };
         let mut access = diagnosis.access;
+        if self.histories.get(name).is_some_and(|it| it.awaits_success) {
+            access.answer = Answer::Other;
+        }
         access.pages_on_refusal |= model::internal::pages_on_refusal(&diagnosis.monitor.labels);
         let assessment = Assessment::of(transition).with_access(&access);
         let mut change = change(facts, name, diagnosis.monitor, transition);

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
+use assessment::internal::WHOLE_MESH;
 use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Verdict;
-use notify::internal::{MESH_DOWN, mesh_owners};
+use notify::internal::mesh_owners;
 use verdict::Evaluator;
 use verdict::internal::Cause;
 
@@ -66,7 +67,7 @@ impl Obstacle {
     fn condition(self, since: Ms) -> Condition {
         let (reason, lack, fix) = match self {
             Self::MeshDown => (
-                MESH_DOWN,
+                "no_agents",
                 "no live agent left in the mesh",
                 "Every agent is silent, has failed its self-test or is quarantined. `parallax agents` shows the state of each",
             ),
@@ -82,7 +83,7 @@ impl Obstacle {
             ),
         };
         let headline = format!("has {lack}, so Parallax cannot see the server");
-        Condition {
+        let mut condition = Condition {
             severity: IncidentSeverity::Critical,
             // Any delay makes the engine wait for the agents after a start of the coordinator.
             delay: 1,
@@ -93,7 +94,9 @@ impl Obstacle {
                 format!("An outage would not be detected. {fix}"),
                 since,
             )
-        }
+        };
+        condition.details.scope = (self == Self::MeshDown).then(|| WHOLE_MESH.to_owned());
+        condition
     }
 }
 

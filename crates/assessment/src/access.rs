@@ -47,6 +47,8 @@ pub struct Access {
     pub is_near_deploy: bool,
     /// Whether that deploy was the rotation of a secret.
     pub is_near_rotation: bool,
+    /// Whether the agents' `--allow` can explain that they may not reach the server.
+    pub is_disallowed: bool,
     /// Whether every probe gets a 429 that states no quota and no delay.
     pub is_total_limit: bool,
     /// Whether the monitor has set `page_on_refusal`. The label of that name has the same effect.
@@ -94,7 +96,7 @@ pub enum Lockout {
 impl Access {
     /// Returns why users are locked out, if they are.
     fn lockout(&self, it: &Assessment) -> Option<Lockout> {
-        if !self.has_worked && self.answer != Answer::Unreachable {
+        if self.is_disallowed || !self.has_worked && self.answer != Answer::Unreachable {
             return None;
         }
         if it.error == Some(Reason::DnsBlockedAddr) {

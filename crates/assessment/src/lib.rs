@@ -21,7 +21,7 @@ pub mod internal {
     pub use crate::episode::{Closure, first_failure};
     pub use crate::grade::Grade;
     pub use crate::impact::{Alert, Impact, Response, Service};
-    pub use crate::state::{Assessment, Cause, Part, Place, is_path};
+    pub use crate::state::{Assessment, Cause, Part, Place, WHOLE_MESH, is_path};
     pub use crate::summary::Summary;
     pub use crate::title::{UNACCEPTED, names};
     pub use crate::usual::{access, needs_history, shows_success};

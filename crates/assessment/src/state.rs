@@ -12,6 +12,9 @@ use crate::access::{Lockout, is_serving};
 use crate::episode::{self, Closure};
 use crate::impact::{Alert, Impact, Response};
 
+/// The scope of an incident about a mesh in which no agent works.
+pub const WHOLE_MESH: &str = "mesh";
+
 /// What a monitor's state means.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assessment {

@@ -14,6 +14,7 @@ fn refused(reason: &str, credential: Credential, is_near_rotation: bool) -> Asse
         is_near_rotation,
         is_total_limit: false,
         pages_on_refusal: false,
+        is_disallowed: false,
         answer: Answer::Other,
     };
     Assessment::of_verdict(Verdict::AuthWalled, Some(reason), None, false).with_access(&access)

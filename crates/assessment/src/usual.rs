@@ -41,6 +41,7 @@ pub fn access(
         is_near_deploy: false,
         is_near_rotation: false,
         pages_on_refusal: false,
+        is_disallowed: false,
         is_total_limit: RuleId::TotalLimit.decided(&current.evidence),
         answer,
     }

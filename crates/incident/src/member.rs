@@ -167,7 +167,11 @@ impl Member {
             member.details = condition.details.clone();
         }
         // A lockout and a mere refusal share a verdict, and differ in severity.
-        if (rank(seen.verdict), condition.severity) >= (rank(member.worst.0), member.severity) {
+        let was_closed =
+            assessment::internal::Closure::from_code(member.worst.1.reason.as_deref()).is_some();
+        if was_closed
+            || (rank(seen.verdict), condition.severity) >= (rank(member.worst.0), member.severity)
+        {
             member.worst = (seen.verdict, condition.details.clone());
         }
         member.monitor.clone_from(&seen.monitor);
@@ -326,7 +330,11 @@ impl Member {
 }
 
 fn scope(details: &Details) -> &str {
-    details.scope.as_deref().unwrap_or(WHOLE)
+    details
+        .scope
+        .as_deref()
+        .filter(|it| *it != assessment::internal::WHOLE_MESH)
+        .unwrap_or(WHOLE)
 }
 
 /// Returns what an alert announces. A path finding does not cover a failure of the same scope.

@@ -16,7 +16,7 @@ pub use crate::outbox::alarms::{Alarm, channel_alarms};
 pub use crate::outbox::attempts::is_for_former_destination;
 pub use crate::outbox::incidents::{pause_routing, resume_routing};
 pub use crate::outbox::rewind::rewind;
-pub use crate::outbox::routing::{MESH_DOWN, has_labels, mesh_owners};
+pub use crate::outbox::routing::{has_labels, mesh_owners};
 
 /// The number of the incident that reports that no incident can be stored.
 pub const UNSTORED_INCIDENT: u64 = 0;

@@ -15,6 +15,9 @@ const MAX_ITEMS: usize = 500;
 pub struct AccessHistory {
     /// Whether the monitor has only been refused since it got its URL and credential.
     pub is_unproven: bool,
+    /// Whether no probe has succeeded since a lockout. An edit then cannot make a refusal the usual answer.
+    #[serde(default)]
+    pub awaits_success: bool,
     /// When users were locked out, oldest first. A lockout that continues ends at `Ms::MAX`.
     pub lockouts: Vec<Range<Ms>>,
     /// When the monitor's usual refusal returned after a failure.

@@ -90,7 +90,7 @@ impl Values {
         let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         let mut counts = self.0.critical_in_mesh.clone();
         // One series always exists, from which rules see that critical incidents are exported.
-        counts.entry(("mesh", "mesh_down".to_owned())).or_default();
+        counts.entry(("mesh", "no_agents".to_owned())).or_default();
         for ((kind, reason), count) in counts {
             let labels = [("kind", kind), ("reason", &reason)];
             ConstGauge::new(count).encode(family.encode_family(&labels)?)?;

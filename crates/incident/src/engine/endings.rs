@@ -17,8 +17,11 @@ impl Engine {
             .filter(|_| seen.subject.kind == IncidentKind::Availability);
         // An outage that eases into a share of failures continues at a lower severity.
         let is_served = seen.verdict.is_some_and(|it| {
-            matches!(it, Verdict::Regional | Verdict::Degraded)
-                && condition.details.assess(it).impact != Impact::SomeRequests
+            it == Verdict::Regional
+                || matches!(
+                    condition.details.assess(it).impact,
+                    Impact::Slow | Impact::SomeClients | Impact::Nobody
+                )
         });
         member.is_some_and(|(_, it)| {
             let is_proven = !condition.keeps_severity && is_served

@@ -9,6 +9,7 @@ fn access(credential: Credential, is_near_deploy: bool) -> Access {
         credential,
         is_near_deploy,
         pages_on_refusal: false,
+        is_disallowed: false,
         is_near_rotation: false,
         is_total_limit: false,
         answer: Answer::Other,

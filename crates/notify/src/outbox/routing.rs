@@ -14,10 +14,6 @@ use super::{Ms, Subject, duration_ms};
 /// The start of the scope of an incident about a channel.
 const CHANNEL_SCOPE: &str = "channel:";
 
-/// The reason of the incidents about a mesh in which no agent works. There is one for each team, and
-/// one without members for the [`mesh_owners`].
-pub const MESH_DOWN: &str = "mesh_down";
-
 /// What the matching routes ask for one channel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Audience {
@@ -192,7 +188,7 @@ pub(super) fn route_incident(
             }
         }
     }
-    if incident.reason.as_deref() == Some(MESH_DOWN) {
+    if incident.scope.as_deref() == Some(assessment::internal::WHOLE_MESH) {
         let owners = mesh_owners(resources);
         routed
             .audiences

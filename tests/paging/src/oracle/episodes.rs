@@ -19,8 +19,8 @@ const CHANCE: Ms = 10 * MINUTE;
 #[derive(Debug, Default)]
 pub(super) struct Episodes {
     outage: Option<Outage>,
-    /// The server's behaviour, whether it blocks an agent, and whether it is in maintenance.
-    state: Option<(Target, bool, bool)>,
+    /// The server's behaviour, and whether it blocks an agent, is disallowed or is in maintenance.
+    state: Option<(Target, [bool; 3])>,
     /// The monitor's generation, the connected agents, and the times of the latest actions of people.
     surroundings: [u64; 4],
     /// When anything but a healthy server in a steady mesh was last seen.
@@ -79,7 +79,14 @@ impl Oracle {
             .is_some_and(|it| self.reachable_since(it) <= now);
         for (index, (monitor, own)) in truth.watched().iter().zip(&mut self.episodes).enumerate() {
             let (watch, target) = (&self.watches[index], monitor.target);
-            let state = (target, monitor.is_blocked, monitor.in_maintenance);
+            let state = (
+                target,
+                [
+                    monitor.is_blocked,
+                    monitor.is_disallowed,
+                    monitor.in_maintenance,
+                ],
+            );
             let surroundings = [
                 monitor.generation,
                 connected as u64,
@@ -104,7 +111,8 @@ impl Oracle {
                 && !has_moved
                 && connected == truth.agents.len()
                 && monitor.is_probed()
-                && !monitor.is_blocked;
+                && !monitor.is_blocked
+                && !monitor.is_disallowed;
             let is_served = target.serves()
                 || target == Target::Slow
                 || target == Target::Regional && connected > 1;

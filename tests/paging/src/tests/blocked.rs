@@ -66,9 +66,7 @@ fn a_blocked_agent_that_is_left_alone_pages_as_unseen_and_not_as_an_outage() {
     }
 }
 
-/// A known fault: without a success of the other agent, the blocked one is not singled out.
 #[test]
-#[should_panic(expected = "there is no critical alert")]
 fn an_outage_that_starts_together_with_a_block_pages() {
     play(TWO, &[(540, Block(0, true)), (1, Set(0, Stopped))]);
 }

@@ -110,9 +110,7 @@ fn a_first_verdict_that_needs_several_slow_probes_is_not_a_gap() {
     assert_eq!(report.unseen_pages(PagerDuty(0)), 0);
 }
 
-/// A known fault: the block makes the monitor count as one that has never worked.
 #[test]
-#[should_panic(expected = "there is no critical alert")]
 fn a_lockout_that_began_while_agents_lacked_allow_pages() {
     play(
         Setup::PLAIN,

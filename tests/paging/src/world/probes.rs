@@ -128,6 +128,10 @@ impl World {
         let is_refused = server.target.refuses() || matches!(server.target, Target::LockedOut(_));
         if is_refused && !self.oracle.has_worked(monitor) {
             server.succeeded_at = now;
+            if server.target == Target::LockedOut(401) {
+                server.passed_at = now;
+                server.regular_successes += 1;
+            }
         }
         if has_failed {
             server.failed_probes += 1;

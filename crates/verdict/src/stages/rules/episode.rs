@@ -39,7 +39,8 @@ impl Episode {
         self.is_edited = matches!(
             current.verdict,
             Verdict::Outage | Verdict::Regional | Verdict::Partial
-        ) || current.cause() == Some(Cause::Checks);
+        ) || current.verdict == Verdict::Degraded
+            && matches!(current.cause(), Some(Cause::Checks | Cause::Reason(_)));
     }
 
     pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, found: &Observations) {

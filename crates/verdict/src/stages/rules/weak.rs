@@ -67,6 +67,23 @@ pub(super) fn weak_outage(view: &View, tally: &Tally) -> Option<Finding> {
     } else {
         view.available()
     };
+    // A firewall's answer to one witness does not show that the server behind it works. Without a
+    // success since the block began, that witness has not been singled out.
+    let walled = tally.levels[0].denied
+        & view.set_of(|it| !view.ballots.votes(it)[0].observation.is_challenge());
+    let rest = live & !walled;
+    if walled != 0
+        && live == answering
+        && view.current.verdict != Verdict::AuthWalled
+        && view.panel.independent(rest) == 1
+        && walled.count_ones() <= rest.count_ones()
+    {
+        let found =
+            (0..tally.levels.len()).find_map(|level| weak_finding(view, level, rest, tally));
+        if let Some(outage) = found.filter(|it| it.verdict == Verdict::Outage) {
+            return Some(outage);
+        }
+    }
     let is_single = view.panel.independent(live) == 1 && live == answering;
     if !is_single
         || !view
