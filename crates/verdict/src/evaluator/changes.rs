@@ -44,7 +44,8 @@ impl Evaluator {
         self.late.restore(past, now);
         self.witnesses.singled_out.restore(past);
         self.witnesses.has_had_votes = false;
-        self.witnesses.has_only_replayed_votes = true;
+        self.witnesses
+            .expect_backlog(now + RECONNECT_GRACE + self.policy.ttl());
         if let Some(resumed) = past.iter().find(|it| discards_samples(it)) {
             self.results.samples.retain(|it| it.began >= resumed.at);
         }

@@ -21,8 +21,10 @@ const ACTIVE_EVALUATION_INTERVAL: Ms = 5000;
 /// Longest time between evaluations while the target is healthy.
 const IDLE_EVALUATION_INTERVAL: Ms = 60_000;
 
-/// An evaluation that is later than this shows that the coordinator has stalled.
+/// An evaluation that is this late shows that the coordinator has stalled.
 const MAX_TIMER_LAG: Ms = 2000;
+/// Time that the coordinator gets to read the queued results after a stall.
+const CATCH_UP_TIME: Ms = 10_000;
 
 /// Failures that recur are remembered for this many probes, so that the verdict lasts between them.
 const PROBES_OF_MEMORY: Ms = 30;
@@ -51,9 +53,9 @@ impl Evaluator {
     pub(super) fn decide(&mut self, mesh: &Mesh, now: Ms) {
         self.timer.evaluations += 1;
         self.expire_deploy(now);
-        // Results may be queued behind a stall of the coordinator.
-        self.witnesses.has_had_votes &=
-            now <= self.timer.next_evaluation.saturating_add(MAX_TIMER_LAG);
+        if now >= self.timer.next_evaluation.saturating_add(MAX_TIMER_LAG) {
+            self.witnesses.expect_backlog(now + CATCH_UP_TIME);
+        }
         self.weigh_evidence(mesh, now);
         if self.is_replaying {
             // A replay restores only the region states and the flap history. For the flaps, the
@@ -208,11 +210,16 @@ impl Evaluator {
             .iter()
             .map(|it| it.refreshed_at())
             .max();
-        let starts = [self.witnesses.too_few_since(), last_vote]
-            .into_iter()
-            .flatten();
-        let expiries = starts.map(|at| at + ttl + 1).filter(|at| *at > now);
-        self.timer.next_evaluation = expiries.fold(deadline.min(now + wait), Ms::min);
+        let expiry = last_vote.map(|at| at + ttl + 1);
+        let times = [
+            self.witnesses.too_few_since().map(|at| at + ttl + 1),
+            // The earlier timer reveals a stall that ends just after the last vote expires.
+            expiry.map(|at| at.saturating_sub(MAX_TIMER_LAG)),
+            expiry,
+            Some(self.witnesses.backlog_until),
+        ];
+        let future = times.into_iter().flatten().filter(|at| *at > now);
+        self.timer.next_evaluation = future.fold(deadline.min(now + wait), Ms::min);
     }
 
     /// Returns whether every agent reports a healthy result on every level.

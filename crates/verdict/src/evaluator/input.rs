@@ -52,7 +52,6 @@ impl Evaluator {
         if now.saturating_sub(seen.began) > ttl || is_cancelled {
             return;
         }
-        self.witnesses.has_only_replayed_votes = self.is_replaying;
         let observations = classify(&self.policy, seen);
         if seen.outcome.reason().is_some_and(Reason::is_timeout) {
             self.results.hang_time = seen.took.min(self.policy.timeout);

@@ -39,10 +39,10 @@ pub(crate) struct Witnesses {
     pub(crate) singled_out: singled_out::SingledOut,
     /// The agents that do not count as witnesses at present, because they are singled out.
     pub(crate) blocked: Set,
-    /// Whether any agent has had a vote since the last restart, stall, edit or assignment.
+    /// Whether any agent has had a vote since the last restart, edit or assignment.
     pub(crate) has_had_votes: bool,
-    /// Whether all votes come from a replay. Their expiry does not show that agents have gone silent.
-    pub(crate) has_only_replayed_votes: bool,
+    /// Until this time, missing results may be queued behind a restart or a stall of the coordinator.
+    pub(crate) backlog_until: Ms,
     /// In a small fleet, since when some agent has failed or been denied on a level on which none succeeds.
     pub(crate) unopposed_since: Option<Ms>,
 }
@@ -147,9 +147,13 @@ impl Witnesses {
         live != 0 && missing <= MAX_MISSING_AGENTS.max(live.count_ones())
     }
 
+    pub(crate) fn expect_backlog(&mut self, until: Ms) {
+        self.backlog_until = self.backlog_until.max(until);
+    }
+
     /// Records which agents have a vote.
     pub(crate) fn count(&mut self, eligible: Set, now: Ms) {
-        self.has_had_votes |= eligible != 0 && !self.has_only_replayed_votes;
+        self.has_had_votes |= eligible != 0;
         self.turnout = match self.panel.independent(eligible) {
             2.. => Turnout::TwoOrMore,
             _ => Turnout::TooFew(self.too_few_since().unwrap_or(now)),

@@ -168,3 +168,29 @@ fn maintenance_does_not_repair_a_block() {
         assert_eq!(rules, ["6", "4", "0", "4"]);
     }
 }
+
+#[test]
+fn results_queued_behind_a_stall_keep_the_verdict() {
+    for stall in (20 * SECOND..50 * SECOND).step_by(500) {
+        let mut world = World::new(8, |_, _| Healthy);
+        world.run(60 * SECOND);
+        let (evaluator, mut now) = (&mut world.evaluator, world.now + stall);
+        evaluator.handle_timeout(&world.mesh, now);
+        for began in (world.now..now).step_by(500) {
+            let seen = Seen {
+                began,
+                seq: began,
+                outcome: Outcome::Ok,
+                ..Seen::default()
+            };
+            evaluator.handle_outcome("agent-0", &seen, &world.mesh, now);
+            evaluator.handle_timeout(&world.mesh, now + 10);
+            now += 10;
+        }
+        assert_eq!(
+            evaluator.poll_transition().map(|it| it.verdict),
+            None,
+            "{stall}"
+        );
+    }
+}

@@ -31,6 +31,7 @@ pub(super) fn have_votes_ended(view: &View) -> bool {
         .panel
         .members(view.panel.all() & !view.witnesses.blocked);
     view.witnesses.has_had_votes
+        && view.now >= view.witnesses.backlog_until
         && agents.all(|(index, it)| {
             let (mut votes, ballot) = (view.ballots.votes(index).iter(), &view.ballots[index]);
             let has_vote =
