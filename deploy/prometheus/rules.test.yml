@@ -656,9 +656,14 @@ tests:
       - { series: 'parallax_monitor_state{job="p",instance="b",monitor="challenged",state="outage"}', values: "0 1 1 0+0x27" }
       - { series: 'parallax_monitor_state{job="p",instance="b",monitor="challenged",state="auth_walled"}', values: "1 0 0 1+0x27" }
       - { series: 'parallax_monitor_info{job="p",instance="b",monitor="tool",label_team="web"}', values: "1+0x30" }
-      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="tool",kind="availability"}', values: "_ 1+0x9 stale" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="tool",kind="availability",scope="tool"}', values: "_ 1+0x9 stale" }
       - { series: 'parallax_monitor_state{job="p",instance="b",monitor="tool",state="outage"}', values: "0 0 1 1 0+0x26" }
       - { series: 'parallax_monitor_tool_outage{job="p",instance="b",monitor="tool"}', values: "0 0 1 1 0+0x26" }
+      - { series: 'parallax_monitor_info{job="p",instance="a",monitor="wider",label_team="web"}', values: "1+0x30" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="wider",kind="availability",scope="tool"}', values: "_ 1 1 1 stale" }
+      - { series: 'parallax_monitor_critical_incident{job="p",instance="a",monitor="wider",kind="availability",scope="protocol"}', values: "_x4 1+0x6 stale" }
+      - { series: 'parallax_monitor_state{job="p",instance="a",monitor="wider",state="outage"}', values: "0 1 1 1 0+0x26" }
+      - { series: 'parallax_monitor_tool_outage{job="p",instance="a",monitor="wider"}', values: "0 1 1 1 0+0x26" }
     promql_expr_test:
       # The number of minutes for which each alert has paged.
       - expr: sum without (job, severity, alertstate) (count_over_time(ALERTS{severity="critical",alertstate="firing"}[30m]))
@@ -669,6 +674,8 @@ tests:
           - { labels: '{alertname="ParallaxOutage",monitor="worse",label_team="web",state="outage",scope="protocol"}', value: 10 }
           - { labels: '{alertname="ParallaxOutage",monitor="challenged",label_team="web",state="outage",scope="protocol"}', value: 11 }
           - { labels: '{alertname="ParallaxOutage",monitor="tool",label_team="web",state="outage",scope="tool"}', value: 10 }
+          - { labels: '{alertname="ParallaxOutage",monitor="wider",label_team="web",state="outage",scope="tool"}', value: 5 }
+          - { labels: '{alertname="ParallaxOutage",monitor="wider",label_team="web",state="outage",scope="protocol"}', value: 7 }
 
   - name: other critical incidents page, and a drill hides none
     interval: 1m

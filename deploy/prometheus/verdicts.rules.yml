@@ -27,8 +27,8 @@ groups:
 
       # `keep_firing_for: 1m` prevents alerts from resolving during a coordinator restart.
       # The `scope` label makes the two outage alerts distinct, so that a tool outage that grows
-      # into a full outage pages again. The failure reason is in the annotations, because a label
-      # would start a new alert, and page again, whenever the reason changes.
+      # into a full outage or a lockout pages again. The failure reason is in the annotations, because
+      # a label would start a new alert, and page again, whenever the reason changes.
       # An outage alert keeps firing during its incident. While no coordinator exports incidents, it
       # keeps firing if the server refuses probes or has no verdict, because that shows no recovery.
       # An incident without an outage verdict, such as a lockout, has the same labels and the value 2.
@@ -46,7 +46,10 @@ groups:
             2 * max without (kind) (label_replace(monitor:parallax_monitor_critical_incident:active{kind="availability"}, "state", "outage", "", ""))
             and on (job, monitor) parallax_monitor_critical_incident{kind="availability"} offset 30s
             unless on (job, monitor) parallax_monitor_tool_outage == 1
-            unless on (job, monitor) ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+            unless on (job, monitor) (
+              ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+              unless on (job, monitor) parallax_monitor_critical_incident{kind="availability",scope="protocol"} offset 30s
+            )
           )
         keep_firing_for: 1m
         labels: { severity: critical, scope: protocol }
@@ -77,7 +80,10 @@ groups:
           )
           or (
             2 * max without (kind) (label_replace(monitor:parallax_monitor_critical_incident:active{kind="availability"}, "state", "outage", "", ""))
-            and on (job, monitor) ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+            and on (job, monitor) (
+              ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+              unless on (job, monitor) parallax_monitor_critical_incident{kind="availability",scope="protocol"} offset 30s
+            )
             unless on (job, monitor) monitor:parallax_monitor_state:active{state="outage"}
           )
         keep_firing_for: 1m

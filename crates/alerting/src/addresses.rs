@@ -14,16 +14,15 @@ use model::{Outcome, Reason};
 use verdict::Transition;
 use verdict::internal::RuleId;
 
-/// Limits the probes that are read after a long pause or maintenance.
-const MAX_PERIOD: Ms = 24 * 60 * MINUTE;
 /// Allows for agents that were pausing or reconnecting before the verdict changed.
 const MARGIN: Ms = 10 * MINUTE;
 
 /// The probes around the start of a block. `P` identifies a process of an agent.
 #[derive(Debug)]
 pub struct BlockedAddress<P> {
-    /// The start times of the probes to add.
-    pub period: Range<Ms>,
+    /// The start times of the probes to add: those before the last verdict ended, and those before the
+    /// block was reported. A long pause or maintenance can lie between them.
+    pub periods: [Range<Ms>; 2],
     reached: BTreeSet<P>,
     blocked: BTreeSet<P>,
 }
@@ -43,17 +42,22 @@ impl<P: Ord> BlockedAddress<P> {
                 .last()
                 .unwrap_or(current)
                 .at;
-            let start = unjudged
-                .last()
-                .unwrap_or(current)
-                .at
-                .max(end.saturating_sub(MAX_PERIOD));
-            Self {
-                period: start.saturating_sub(3 * current.evidence.ttl_ms + MARGIN)..end,
-                reached: BTreeSet::new(),
-                blocked: BTreeSet::new(),
-            }
+            Self::new(
+                unjudged.last().unwrap_or(current).at,
+                end,
+                current.evidence.ttl_ms,
+            )
         })
+    }
+
+    fn new(start: Ms, end: Ms, ttl: Ms) -> Self {
+        let lead_in = |at: Ms| at.saturating_sub(3 * ttl + MARGIN);
+        let split = start.min(end.saturating_sub(ttl));
+        Self {
+            periods: [lead_in(start)..split, split.max(lead_in(end))..end],
+            reached: BTreeSet::new(),
+            blocked: BTreeSet::new(),
+        }
     }
 
     /// Adds a probe.
@@ -67,6 +71,31 @@ impl<P: Ord> BlockedAddress<P> {
 
     /// Rules out a lockout if the agents' settings can explain the block.
     pub fn apply(&self, access: &mut Access) {
-        access.is_disallowed = self.blocked.is_disjoint(&self.reached);
+        access.is_disallowed = self.is_disallowed();
+    }
+
+    /// Returns whether a process is blocked, and none that is blocked has reached the server.
+    fn is_disallowed(&self) -> bool {
+        !self.blocked.is_empty() && self.blocked.is_disjoint(&self.reached)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_only_the_edges_of_a_pause_and_needs_a_blocked_probe() {
+        let mut block = BlockedAddress::new(100 * MINUTE, 900 * MINUTE, MINUTE);
+        assert_eq!(
+            block.periods,
+            [87 * MINUTE..100 * MINUTE, 887 * MINUTE..900 * MINUTE]
+        );
+        assert!(!block.is_disallowed());
+        let reason = Reason::DnsBlockedAddr;
+        block.add(1, &Outcome::Inconclusive { reason });
+        assert!(block.is_disallowed());
+        block.add(1, &Outcome::Ok);
+        assert!(!block.is_disallowed());
     }
 }

@@ -15,6 +15,7 @@ use verdict::Transition;
 use crate::internal::{
     AgentState, Diagnosis, Facts, Findings, MonitorState, Pager, Sight, Tracker, warning,
 };
+use crate::tracker::{MAX_DETAILED_GAPS, MAX_NEW_GAPS};
 
 const START: Ms = 1_800_000_000_000;
 
@@ -101,6 +102,9 @@ fn paged(monitors: &[&str], votes: &[bool]) -> Vec<String> {
         let route = Resource::new(team, from_value(spec).unwrap(), START);
         resources.routes.insert(team.into(), route.into());
     }
+    let spec = json!({ "match": { "labels": { "team": "platform" } }, "channels": ["mesh"] });
+    let route = Resource::new("platform", from_value(spec).unwrap(), START);
+    resources.routes.insert("platform".into(), route.into());
     let (mut tracker, resources, now) =
         (Tracker::default(), Arc::new(resources), START + 5 * MINUTE);
     tracker.handle_resources(Arc::clone(&resources), START);
@@ -143,6 +147,7 @@ fn a_monitor_without_a_live_agent_pages_its_own_team_once() {
 #[test]
 fn a_mesh_without_agents_pages_each_team_and_its_owner_once() {
     assert_eq!(paged(&["docs", "shop"], &[false]), ["docs", "mesh", "shop"]);
+    assert_eq!(paged(&["docs", "platform"], &[false]), ["docs", "mesh"]);
 }
 
 #[test]
@@ -161,5 +166,28 @@ fn an_earlier_releases_incident_about_all_agents_ends_when_one_returns() {
             .timeline
             .iter()
             .all(|it| it.event != TimelineEvent::Left)
+    );
+}
+
+#[test]
+fn a_scan_reads_a_limited_number_of_unseen_monitors() {
+    let names = Vec::from_iter((0..=MAX_NEW_GAPS).map(|it| format!("m{it}")));
+    let names = Vec::from_iter(names.iter().map(String::as_str));
+    let mut tracker = Tracker::default();
+    scan(&mut tracker, &names, &[false], START);
+    let first = tracker.engine.record(1).unwrap().render(|_| true);
+    let detailed = first
+        .members
+        .iter()
+        .filter(|it| it.summary.contains("--allow"));
+    assert_eq!(
+        (first.members.len(), detailed.count()),
+        (MAX_NEW_GAPS, MAX_DETAILED_GAPS)
+    );
+    scan(&mut tracker, &names, &[false], START + 5 * MINUTE + 2000);
+    let later = tracker.engine.record(1).unwrap().render(|_| true);
+    assert_eq!(
+        (later.members.len(), later.raised_at),
+        (names.len(), first.raised_at)
     );
 }

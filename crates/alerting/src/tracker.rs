@@ -19,6 +19,11 @@ use crate::unseen::{Gap, is_gap};
 const STARTUP_GRACE: Ms = 2 * MINUTE;
 /// Maximum number of incidents, and of members of each, for which a scan looks for a late deploy.
 const MAX_DEPLOY_LOOKUPS: usize = 20;
+/// Maximum number of monitors without evidence that one scan reports. Each needs a read of the store,
+/// during which no outage can page. Later scans report the others.
+pub(crate) const MAX_NEW_GAPS: usize = 512;
+/// How many of those get their obstacles and their deploy, which need further reads.
+pub(crate) const MAX_DETAILED_GAPS: usize = 32;
 
 /// The incident engine and the rules that feed it. A method fails only if [`Facts`] does, and the
 /// tracker must then be restored from the store.
@@ -150,6 +155,7 @@ impl Tracker {
                 *signal = Signal::Clear;
             }
         }
+        let mut gaps = 0;
         for (subject, signal) in findings.signals {
             let is_failing = matches!(signal, Signal::Failing(_));
             let monitor = subject
@@ -161,8 +167,17 @@ impl Tracker {
                 Some(Some(it)) if is_failing && it.verdict == Verdict::Maintenance => Signal::Muted,
                 Some(Some(_)) | None => signal,
             };
-            if self.engine.is_news(&subject, &signal)
-                && let Some(observation) = Self::observation(facts, subject, signal, now).await?
+            if !self.engine.is_news(&subject, &signal) {
+                continue;
+            }
+            let is_new_gap = is_gap(&subject) && matches!(signal, Signal::Failing(_));
+            gaps += usize::from(is_new_gap);
+            if is_new_gap && gaps > MAX_NEW_GAPS {
+                continue;
+            }
+            let is_detailed = !is_new_gap || gaps <= MAX_DETAILED_GAPS;
+            if let Some(observation) =
+                Self::observation(facts, subject, signal, is_detailed, now).await?
             {
                 self.engine.handle_observation(observation, now);
             }
@@ -175,6 +190,7 @@ impl Tracker {
         facts: &impl Facts<E>,
         subject: Subject,
         signal: Signal,
+        is_detailed: bool,
         now: Ms,
     ) -> Result<Option<Observation>, E> {
         let mut observation = Observation::new(subject, signal, now);
@@ -191,12 +207,20 @@ impl Tracker {
         };
         if is_gap(&observation.subject)
             && let Signal::Failing(condition) = &mut observation.signal
-            && let Some(obstacles) = facts.obstacles(name).await?
         {
+            let obstacles = if is_detailed {
+                facts.obstacles(name).await?
+            } else {
+                None
+            };
+            let obstacles =
+                obstacles.unwrap_or_else(|| "`parallax status` shows the cause".to_owned());
             observation.text = format!("{}. {obstacles}", observation.text);
             condition.details.summary.clone_from(&observation.text);
         }
-        observation.deploy = facts.latest_deploy(name, now).await?;
+        if is_detailed {
+            observation.deploy = facts.latest_deploy(name, now).await?;
+        }
         observation.monitor = facts.monitor_info(name).await?;
         Ok(observation.monitor.is_some().then_some(observation))
     }

@@ -69,19 +69,20 @@ impl Obstacle {
             Self::MeshDown => (
                 "no_agents",
                 "no live agent left in the mesh",
-                "Every agent is silent, has failed its self-test or is quarantined. `parallax agents` shows the state of each",
+                Some(
+                    "Every agent is silent, has failed its self-test or is quarantined. `parallax agents` shows the state of each",
+                ),
             ),
             Self::NoAgent => (
                 "no_agents",
                 "no live agent",
-                "Start one of the monitor's agents, or add one in its regions. `parallax agents` shows the state of each",
+                Some(
+                    "Start one of the monitor's agents, or add one in its regions. `parallax agents` shows the state of each",
+                ),
             ),
-            Self::UnusableResults => (
-                "no_usable_evidence",
-                "no usable evidence",
-                "Agents are running, but their results allow no verdict",
-            ),
+            Self::UnusableResults => ("no_usable_evidence", "no usable evidence", None),
         };
+        let fix = fix.map(|it| format!(". {it}")).unwrap_or_default();
         let headline = format!("has {lack}, so Parallax cannot see the server");
         let mut condition = Condition {
             severity: IncidentSeverity::Critical,
@@ -91,7 +92,7 @@ impl Obstacle {
             ..warning(
                 reason,
                 headline,
-                format!("An outage would not be detected. {fix}"),
+                format!("An outage would not be detected{fix}"),
                 since,
             )
         };
@@ -108,6 +109,8 @@ pub(crate) struct Gap {
     obstacle_since: Ms,
     /// Whether the obstacle has outlasted the wait for a first result or a reconnection.
     is_confirmed: bool,
+    /// Whether the monitor has had no live agent at some time in the gap.
+    has_lost_agents: bool,
 }
 
 /// Returns whether a subject is the lack of evidence about a monitor.
@@ -193,7 +196,19 @@ impl Tracker {
             false if is_mesh_down => (Obstacle::MeshDown, MIN_ABSENCE),
             false => (Obstacle::NoAgent, MIN_ABSENCE),
         };
-        let known = self.gaps.get(&sight.name);
+        // If results were still on their way to a verdict, the loss of the agents starts a new gap.
+        // That happens only once, or agents that keep crashing would prevent the page.
+        let has_evidence_ended = |it: &Gap| {
+            !sight.has_live_agent && !it.has_lost_agents && now < it.since + DELAY && {
+                let subject = Subject::new(IncidentKind::Availability, &*sight.name);
+                !it.is_confirmed
+                    || Cause::of(self.engine.reason(&subject)) == Some(Cause::TooFewToTell)
+            }
+        };
+        let known = self
+            .gaps
+            .get(&sight.name)
+            .filter(|it| !has_evidence_ended(it));
         // The verdict carries a gap over a restart. At other times its start can be that of a pause.
         let start = if self.scans == 1 && sight.awaited.is_some() {
             sight.since
@@ -208,6 +223,7 @@ impl Tracker {
             obstacle,
             obstacle_since,
             is_confirmed: now >= obstacle_since + wait,
+            has_lost_agents: !sight.has_live_agent || known.is_some_and(|it| it.has_lost_agents),
         })
     }
 }

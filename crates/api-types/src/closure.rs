@@ -1,10 +1,20 @@
 //! Tells an incident that was closed from one whose problem ended.
 
-use crate::incidents::{Incident, MemberState};
+use crate::incidents::{Incident, IncidentMember, MemberState};
+
+/// Ends the `summary` of a member whose failure ended with an edit. The released type cannot gain a
+/// field. Summaries are stored, so this text must not change.
+pub const EDIT_NOTE: &str = ". The monitor was then edited";
+
+/// Returns whether a member's failure ended with an edit of its monitor.
+#[must_use]
+pub fn is_ended_by_edit(member: &IncidentMember) -> bool {
+    member.state == MemberState::Recovered && member.summary.ends_with(EDIT_NOTE)
+}
 
 /// Returns whether an incident is resolved although no probe has shown a recovery: a user closed
-/// it while it failed, a monitor was paused, deleted or edited, slower timing has become usual, or the
-/// last failing monitor has moved.
+/// it while it failed, a monitor was paused or deleted, slower timing has become usual, or the
+/// last failing monitor has moved or was edited.
 #[must_use]
 pub fn is_closed_without_recovery(incident: &Incident) -> bool {
     let has = |state| incident.members.iter().any(|member| member.state == state);
@@ -18,10 +28,15 @@ pub fn is_closed_without_recovery(incident: &Incident) -> bool {
     let has_moved =
         has(MemberState::Moved) && (last(MemberState::Moved) >= last(MemberState::Recovered));
     let has_left = has_moved || has(MemberState::Paused) || has(MemberState::Deleted);
-    let is_redefined = incident
+    let ends = incident
         .members
         .iter()
-        .any(|it| matches!(it.reason.as_deref(), Some("edited" | "new_baseline")));
+        .map(|it| (it.until, is_ended_by_edit(it)));
+    let is_redefined = ends.max().is_some_and(|(_, is_edited)| is_edited)
+        || incident
+            .members
+            .iter()
+            .any(|it| it.reason.as_deref() == Some("new_baseline"));
     let is_automatic = !incident.drill && !incident.manual;
     incident.is_resolved()
         && is_automatic

@@ -47,9 +47,10 @@ pub struct HistoryPoint {
 /// Aggregated probe results for a period of time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct HistorySummary {
-    /// Fraction of conclusive probes that found the target working, 0 to 1. Refused probes lower
-    /// it, and a slot that the target caused to be skipped counts like the probe before it. Null if
-    /// no probe was conclusive, or all were refused.
+    /// Fraction of conclusive probes that got the usual answer, 0 to 1. A lockout of users counts as
+    /// downtime. Other refusals lower it unless they single out a region, and a slot that the target
+    /// caused to be skipped counts like the probe before it. Null if no probe was conclusive, or
+    /// there were only such refusals.
     pub uptime: Option<f64>,
     /// Number of results for each outcome and reason.
     pub results: Vec<HistoryCount>,

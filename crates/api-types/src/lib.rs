@@ -62,7 +62,7 @@ pub mod transitions;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::closure::is_closed_without_recovery;
+    pub use crate::closure::{EDIT_NOTE, is_closed_without_recovery, is_ended_by_edit};
     pub use crate::local_time::{local_time, time_zone};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};
     pub use crate::phases::{

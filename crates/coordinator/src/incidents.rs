@@ -263,8 +263,8 @@ impl Incidents {
         self.counter.lock().counts()
     }
 
-    /// Returns each monitor that pages, with the kind of its incident or `drill`.
-    pub(crate) fn critical_monitors(&self) -> Vec<(String, &'static str)> {
+    /// Returns each monitor that pages, with the kind of its incident or `drill`, and its scope.
+    pub(crate) fn critical_monitors(&self) -> Vec<(String, [&'static str; 2])> {
         Vec::from_iter(self.counter.lock().critical_monitors.iter().cloned())
     }
 

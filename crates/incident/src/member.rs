@@ -167,9 +167,7 @@ impl Member {
             member.details = condition.details.clone();
         }
         // A lockout and a mere refusal share a verdict, and differ in severity.
-        let was_closed =
-            assessment::internal::Closure::from_code(member.worst.1.reason.as_deref()).is_some();
-        if was_closed
+        if member.closure().is_some()
             || (rank(seen.verdict), condition.severity) >= (rank(member.worst.0), member.severity)
         {
             member.worst = (seen.verdict, condition.details.clone());

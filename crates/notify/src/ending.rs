@@ -2,7 +2,7 @@
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, MemberState, TimelineEntry, TimelineEvent};
-use api_types::internal::is_closed_without_recovery;
+use api_types::internal::{is_closed_without_recovery, is_ended_by_edit};
 use assessment::internal::Closure;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,8 @@ pub(crate) enum Ending {
 
 /// Returns why a member that is no longer failing has not recovered.
 pub(crate) fn closure_of(member: &IncidentMember) -> Option<Closure> {
-    Closure::from_code(member.reason.as_deref())
+    let edited = is_ended_by_edit(member).then_some(Closure::Edited);
+    edited.or(Closure::from_code(member.reason.as_deref()))
 }
 
 /// Returns whether a member's problem continues.

@@ -23,7 +23,7 @@ use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::query::Query;
 use crate::base::clock::unix_ms;
-use crate::history::grades::graded;
+use crate::history::grades::{excuse_block, graded, is_served};
 use params::HistoryQuery;
 
 pub(super) async fn history(
@@ -99,6 +99,17 @@ pub(crate) struct Aggregate {
 }
 
 impl Aggregate {
+    /// Adds each region's graded rollup of one period to a point and to the total.
+    fn add_graded(&mut self, point: u64, mut regions: Vec<Rollup>) {
+        if regions.iter().any(is_served) {
+            regions.iter_mut().for_each(excuse_block);
+        }
+        for graded in &regions {
+            self.graded_total.merge(graded);
+            self.graded_points.entry(point).or_default().merge(graded);
+        }
+    }
+
     /// Merges the rollups of one level within `part`. Yields to other tasks between store reads.
     async fn read(
         &mut self,
@@ -113,6 +124,7 @@ impl Aggregate {
         while at < part.end {
             let piece_ends = at - at % level.piece_seconds() + level.piece_seconds();
             let end = piece_ends.min(part.end);
+            let mut periods = BTreeMap::<u64, Vec<Rollup>>::new();
             for (key, mut rollup) in store.rollups(level, monitor, at, end).await? {
                 // Rollups from release 0.1.0 have the region as it was typed.
                 let region = key.region.to_ascii_lowercase();
@@ -130,12 +142,14 @@ impl Aggregate {
                 self.points.entry(begin).or_default().merge(&rollup);
                 let period = key.begin * 1000..now_ms.min((key.begin + level.seconds()) * 1000);
                 let graded = graded(&rollup, &period, &self.access);
-                self.graded_total.merge(&graded);
-                self.graded_points.entry(begin).or_default().merge(&graded);
+                periods.entry(key.begin).or_default().push(graded);
                 if let Some(regions) = &mut self.by_region {
                     let points = regions.entry(region).or_default();
                     points.entry(begin).or_default().merge(&rollup);
                 }
+            }
+            for (begin, regions) in periods {
+                self.add_graded(begin - begin % query.step, regions);
             }
             tokio::task::yield_now().await;
             at = end;

@@ -99,9 +99,10 @@ impl Deploys {
             access.answer = Answer::Other;
         }
         if let Some(mut block) = BlockedAddress::at(current, past) {
-            let period = block.period.clone();
-            let visit = |it: StoredProbe<'_>| block.add(it.from.boot_id.clone(), &it.outcome);
-            probes::read(&self.store, &monitor.id, period, visit).await?;
+            for period in block.periods.clone() {
+                let visit = |it: StoredProbe<'_>| block.add(it.from.boot_id.clone(), &it.outcome);
+                probes::read_prompt(&self.store, &monitor.id, period, visit).await?;
+            }
             block.apply(&mut access);
         }
         Ok(Access {

@@ -51,6 +51,26 @@ pub(crate) fn graded(rollup: &Rollup, period: &Range<Ms>, history: &AccessHistor
     graded
 }
 
+/// Returns whether a region's graded rollup has successes and no refusals.
+pub(crate) fn is_served(graded: &Rollup) -> bool {
+    graded.results.contains_key(&Counted::Ok) && !graded.results.keys().any(|it| is_refusal(*it))
+}
+
+/// Removes the refusals of a region that had no success. Call this if another region [`is_served`]
+/// in the same period, because the server then singles this one out.
+pub(crate) fn excuse_block(graded: &mut Rollup) {
+    if !graded.results.contains_key(&Counted::Ok) {
+        let held = Counted::Missed(MissedReason::Held);
+        graded
+            .results
+            .retain(|it, _| !is_refusal(*it) && *it != held);
+    }
+}
+
+fn is_refusal(category: Counted) -> bool {
+    matches!(category, Counted::Failed(reason) if reason.class() == Class::Refused)
+}
+
 /// Returns the parts of `ranges` that are in `period`.
 fn within(ranges: &[Range<Ms>], period: &Range<Ms>) -> impl Iterator<Item = Range<Ms>> {
     let parts = ranges
@@ -79,6 +99,20 @@ fn outcome(category: Counted) -> Option<Outcome> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_refusals_of_a_region_without_successes_are_excused() {
+        let [refused, error] = [Reason::Forbidden, Reason::Server5xx].map(Counted::Failed);
+        for (other, left) in [(Counted::Ok, 2), (error, 1)] {
+            let mut rollup = Rollup {
+                results: [(refused, 9), (other, 1)].into(),
+                ..Rollup::default()
+            };
+            assert!(!is_served(&rollup));
+            excuse_block(&mut rollup);
+            assert_eq!(rollup.results.len(), left);
+        }
+    }
 
     #[test]
     fn lockout_is_bad_and_the_usual_challenge_is_good() {

@@ -26,6 +26,8 @@ const MAX_PROBE_US: u64 = 600_000_000;
 const APPEND_DELAY_MS: u64 = 60_000;
 /// How long after its start a probe is still expected to arrive, in milliseconds.
 const UPLOAD_DELAY_MS: u64 = 600_000;
+/// Number of records, of any monitor, after which [`read_prompt`] stops.
+const MAX_PROMPT_RECORDS: usize = 50_000;
 
 /// A scheduled probe. The extra probes of gates are included, and confirmations are not.
 #[derive(Debug)]
@@ -101,6 +103,37 @@ pub(crate) async fn read(
         Stored::Probe(_) | Stored::SelfTest { .. } => {}
     };
     cursor.read(store, monitor, until_ms, visit).await
+}
+
+/// Like [`read`], for a caller that a page waits for. It seeks to the range, skips late uploads and
+/// reads a limited number of records.
+pub(crate) async fn read_prompt(
+    store: &DynStore,
+    monitor: &MonitorId,
+    range: Range<u64>,
+    mut visit: impl FnMut(StoredProbe<'_>) + Send,
+) -> Result<(), StoreError> {
+    let mut visit = |record: Stored<'_>| match record {
+        Stored::Probe(probe) if range.contains(&probe.at_ms) => visit(probe),
+        Stored::Probe(_) | Stored::SelfTest { .. } => {}
+    };
+    let (mut after, mut records) = (None, 0);
+    while records < MAX_PROMPT_RECORDS {
+        let page = store.lane_evidence_since(monitor.lane(), range.start, after, PAGE_SIZE);
+        let page = page.await?;
+        for batch in &page {
+            visit_batch(batch, monitor.as_str(), &mut visit);
+            records += batch.records.len();
+        }
+        match page.last() {
+            Some(last) if last.provenance.received_at_ms < range.end + APPEND_DELAY_MS => {
+                after = Some(last.key)
+            }
+            Some(_) | None => break,
+        }
+        tokio::task::yield_now().await;
+    }
+    Ok(())
 }
 
 /// Like [`read`], but starts with the newest hour. Once it has covered an hour of the range, it stops

@@ -27,8 +27,8 @@ pub(crate) struct Counts {
 pub(super) struct Counter {
     unresolved: BTreeMap<u64, (IncidentKind, IncidentSeverity)>,
     totals: Counts,
-    /// Each paging monitor with the label `kind`.
-    pub(super) critical_monitors: BTreeSet<(String, &'static str)>,
+    /// Each paging monitor with the labels `kind` and `scope`.
+    pub(super) critical_monitors: BTreeSet<(String, [&'static str; 2])>,
     listed_at: Ms,
 }
 
@@ -60,7 +60,12 @@ impl Counter {
                 subject.kind.as_str()
             };
             if let Some(monitor) = subject.monitor {
-                self.critical_monitors.insert((monitor, kind));
+                let scope = if subject.is_about_tool {
+                    "tool"
+                } else {
+                    "protocol"
+                };
+                self.critical_monitors.insert((monitor, [kind, scope]));
             } else {
                 let labels = (kind, subject.reason.unwrap_or_default().to_owned());
                 *self.totals.critical_in_mesh.entry(labels).or_default() += 1;

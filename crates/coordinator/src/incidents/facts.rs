@@ -10,6 +10,7 @@ use model::verdict::Verdict;
 use model::{Monitor, MonitorId};
 use store::{Store as _, StoreError};
 use verdict::Transition;
+use verdict::internal::RuleId;
 
 use super::Incidents;
 use crate::control::transitions;
@@ -77,12 +78,13 @@ impl Facts<StoreError> for Lookup<'_> {
             return Ok(None);
         };
         let latest = self.latest_transition(name).await?;
+        let fix = self.service.obstacles(&monitor).await;
+        // The fix for a blocked address already names the cause.
         let why = latest
             .filter(|it| it.verdict == Verdict::Unknown)
+            .filter(|it| fix.is_none() || !RuleId::BlockedAddress.decided(&it.evidence))
             .map(|it| it.why);
-        let parts = why
-            .into_iter()
-            .chain(self.service.obstacles(&monitor).await);
+        let parts = why.into_iter().chain(fix);
         Ok(parts.reduce(|why, fix| format!("{why}. {fix}")))
     }
 

@@ -95,7 +95,7 @@ pub(super) struct MonitorValues {
     /// The highest objective of each monitor that an SLO selects, as a percentage.
     pub(super) objectives: BTreeMap<String, f64>,
     /// Each monitor that pages, with the kind of its incident.
-    pub(super) critical: Vec<(String, &'static str)>,
+    pub(super) critical: Vec<(String, [&'static str; 2])>,
 }
 
 impl ControlPlane {

@@ -97,7 +97,7 @@ pub(super) fn scrape(detail: MetricsDetail) -> anyhow::Result<Scrape> {
         )],
         objectives: [(DOCS.to_owned(), 99.9)].into(),
         critical: ["availability", "drill", "manual", "mesh", "slo"]
-            .map(|kind| (DOCS.to_owned(), kind))
+            .map(|kind| (DOCS.to_owned(), [kind, "protocol"]))
             .into(),
     };
     let data = DataValues {

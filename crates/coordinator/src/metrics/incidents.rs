@@ -16,21 +16,23 @@ const CRITICAL: Family = Family {
     level: Minimal,
     kind: Kind::Gauge,
     name: "parallax_monitor_critical_incident",
-    help: "Always 1. Present while the monitor is critical in an open or acknowledged incident, outside maintenance. A drill has the kind drill.",
+    help: "Always 1. Present while the monitor is critical in an open or acknowledged incident, outside maintenance. A drill has the kind drill. The scope is tool if only tools fail, and otherwise protocol.",
 };
 
 impl Page<'_> {
     pub(super) fn critical_incidents(
         &self,
         out: &mut dyn Sink,
-        monitors: &[(String, &'static str)],
+        monitors: &[(String, [&'static str; 2])],
     ) -> Result {
         self.each_value(
             out,
             &CRITICAL,
             monitors,
             |(monitor, _)| monitor,
-            |out, monitor, (_, kind)| out.integer(&[monitor, ("kind", kind)], 1),
+            |out, monitor, (_, [kind, scope])| {
+                out.integer(&[monitor, ("kind", kind), ("scope", scope)], 1)
+            },
         )
     }
 }

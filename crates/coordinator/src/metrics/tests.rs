@@ -127,7 +127,8 @@ fn standard_has_every_metric_of_the_alerts_and_dashboards_except_phases() {
 fn critical_incident_is_exported_beyond_the_limit_and_for_another_replica() {
     let mut scrape = example::scrape(Standard).unwrap();
     scrape.max_series = 0;
-    let series = "parallax_monitor_critical_incident{monitor=\"docs\",kind=\"mesh\"} 1";
+    let series =
+        "parallax_monitor_critical_incident{monitor=\"docs\",kind=\"mesh\",scope=\"protocol\"} 1";
     assert!(text_of(scrape, &[named("a")]).contains(series));
 }
 

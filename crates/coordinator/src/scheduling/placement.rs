@@ -48,6 +48,8 @@ pub(crate) enum Update {
         id: MonitorId,
         running_since: Option<Ms>,
     },
+    /// The preceding [`Self::Spec`] also changed options that decide whether a probe succeeds.
+    OptionsEdited(MonitorId),
     /// A monitor was deleted.
     Remove(MonitorId),
     /// An agent's quarantine began or ended.
@@ -78,6 +80,7 @@ impl Update {
             | Self::Maintenance { id, .. }
             | Self::Deploy { id, .. }
             | Self::SlowProbe { id, .. }
+            | Self::OptionsEdited(id)
             | Self::Remove(id) => Some(id),
             Self::Quarantine { .. } | Self::RemoveAgent(_) | Self::Started => None,
         }
@@ -241,6 +244,7 @@ impl Placement {
             Update::Deploy { id, running_since } => {
                 states.set_deploy(id.as_str(), running_since, now)
             }
+            Update::OptionsEdited(id) => states.record_probe_edit(id.as_str()),
             Update::Remove(id) => {
                 states.remove(id.as_str());
                 admission.remove(&id);

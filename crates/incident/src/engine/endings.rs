@@ -1,6 +1,7 @@
 //! Ends an episode with its own probes, whatever lesser problem remains.
 
 use api_types::incidents::{IncidentKind, MemberState, TimelineEvent};
+use api_types::internal::EDIT_NOTE;
 use assessment::internal::{Closure, Impact};
 use model::verdict::Verdict;
 
@@ -65,14 +66,28 @@ impl Engine {
         let has_ended = |it: &Member| {
             it.state == MemberState::Recovered
                 && it.is_active()
+                && it.closure().is_none()
                 && (closure != Closure::NewBaseline || it.worst.1.is_path())
         };
         let Some((id, _)) = self.member(&subject).filter(|(_, it)| has_ended(it)) else {
             return;
         };
-        self.update_member(&subject, |it| {
-            it.worst.1.reason = Some(closure.code().to_owned())
+        self.update_member(&subject, |it| match closure {
+            Closure::Edited => it.worst.1.summary += EDIT_NOTE,
+            Closure::NewBaseline => it.worst.1.reason = Some(closure.code().to_owned()),
         });
         self.edit(id, now, |_| {});
+    }
+}
+
+impl Member {
+    /// Returns what [`Engine::record_closure`] has recorded.
+    pub(crate) fn closure(&self) -> Option<Closure> {
+        let worst = &self.worst.1;
+        let edited = worst
+            .summary
+            .ends_with(EDIT_NOTE)
+            .then_some(Closure::Edited);
+        edited.or(Closure::from_code(worst.reason.as_deref()))
     }
 }

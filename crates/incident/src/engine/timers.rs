@@ -1,12 +1,12 @@
 //! The changes that happen when time passes.
 
-use api_types::incidents::TimelineEvent;
-use assessment::internal::Closure;
+use api_types::incidents::{IncidentKind, TimelineEvent};
 
 use super::{Engine, Track};
 
 use crate::{
-    DRILL_DURATION, Entry, FLAP_HOLD, FLAP_WINDOW, Header, MINUTE, Ms, SETTLE_DELAY, Subject,
+    DRILL_DURATION, Entry, FLAP_HOLD, FLAP_WINDOW, Header, MINUTE, Ms, Observation, SETTLE_DELAY,
+    Subject,
 };
 
 /// Something that may be due.
@@ -53,6 +53,14 @@ impl Engine {
         }
     }
 
+    /// Returns the problems that are waiting out their delay.
+    pub(crate) fn pending(&self) -> impl Iterator<Item = &Observation> {
+        self.tracks.values().filter_map(|track| match track {
+            Track::Pending { observation, .. } => Some(&**observation),
+            Track::Dismissed { .. } => None,
+        })
+    }
+
     pub(super) fn schedule_end(&mut self, id: u64) {
         if let Some(due) = self.header(id).and_then(ends_at) {
             self.timers.insert((due, Timer::End(id)));
@@ -64,7 +72,16 @@ impl Engine {
             && *due == fired
         {
             let observation = observation.clone();
-            self.fail(&observation, now);
+            // The page about a monitor without evidence covers the warning that it has no verdict.
+            let gap = self.member(&Subject::new(IncidentKind::Mesh, &subject.name));
+            let is_covered =
+                observation.lacks_evidence() && gap.is_some_and(|(_, it)| it.is_active());
+            if let Some(condition) = observation.condition().filter(|_| is_covered) {
+                let due = now + condition.delay.max(MINUTE);
+                self.put_track(subject, Some(Track::Pending { due, observation }));
+            } else {
+                self.fail(&observation, now);
+            }
         }
     }
 
@@ -90,8 +107,7 @@ impl Engine {
             self.log(id, entry);
             self.announce(id, &member, false, now);
         }
-        let resolution = if let Some(closure) = Closure::from_code(member.worst.1.reason.as_deref())
-        {
+        let resolution = if let Some(closure) = member.closure() {
             format!("Closed, because {}", closure.text())
         } else {
             format!("The problem has been absent for {absence}")

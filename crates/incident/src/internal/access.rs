@@ -54,6 +54,10 @@ pub fn under_review(engine: &Engine, troubled: Vec<String>, now: Ms) -> Vec<Stri
     let members = engine.records().flat_map(|record| &record.members);
     let members = members.filter(|(_, member)| may_change(member));
     names.extend(members.map(|(name, _)| name.clone()));
+    let refused = engine
+        .pending()
+        .filter(|it| it.verdict.is_some_and(is_refusal));
+    names.extend(refused.map(|it| it.subject.name.clone()));
     names.sort_unstable();
     names.dedup();
     names

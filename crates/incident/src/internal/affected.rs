@@ -1,6 +1,8 @@
 //! Lists the monitors whose failed probes an incident keeps, and the subjects that page.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
+use assessment::internal::Part;
+use model::verdict::Verdict;
 
 use crate::{Engine, Member, Ms, Record, Subject};
 
@@ -73,6 +75,14 @@ pub struct Paging<'a> {
     pub monitor: Option<String>,
     /// The present reason of the problem.
     pub reason: Option<&'a str>,
+    /// Whether the page is only about tools.
+    pub is_about_tool: bool,
+}
+
+/// Also reads the worst problem, because a lesser one can have replaced the details of the page.
+fn is_about_tool(member: &Member) -> bool {
+    let mut known = [&member.details, &member.worst.1].into_iter();
+    member.is_narrow() && known.any(|it| matches!(it.assess(Verdict::Outage).part, Part::Tool(_)))
 }
 
 /// Returns the active, unmuted, critical members of unresolved incidents, and each unresolved
@@ -88,16 +98,17 @@ pub fn paging(engine: &Engine) -> Vec<Paging<'_>> {
             continue;
         }
         let (kind, is_drill) = (header.kind, header.is_drill);
-        let mut add = |monitor, reason| {
+        let mut add = |monitor, reason, is_about_tool| {
             found.push(Paging {
                 kind,
                 is_drill,
                 monitor,
                 reason,
+                is_about_tool,
             })
         };
         if members.is_empty() {
-            add(None, None);
+            add(None, None, false);
         }
         for (name, member) in members {
             if member.is_active()
@@ -109,7 +120,11 @@ pub fn paging(engine: &Engine) -> Vec<Paging<'_>> {
                     .monitor
                     .as_ref()
                     .map(|_| subject.monitor().unwrap_or(name));
-                add(monitor.map(str::to_owned), member.details.reason.as_deref());
+                add(
+                    monitor.map(str::to_owned),
+                    member.details.reason.as_deref(),
+                    is_about_tool(member),
+                );
             }
         }
     }

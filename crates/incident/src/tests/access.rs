@@ -164,3 +164,22 @@ fn option_pages_for_any_refusal_of_a_monitor_that_has_worked() {
         assert_eq!(known(&world.engine, "a").is_setup_mistake, !has_worked);
     }
 }
+
+#[test]
+fn a_refusal_is_reviewed_before_it_opens_an_incident() {
+    let world = World::run("a rate_limited; =");
+    assert_eq!(under_review(&world.engine, Vec::new(), world.now()), ["a"]);
+}
+
+#[test]
+fn a_lockout_widens_the_page_about_a_tool_and_a_mere_refusal_does_not() {
+    for (credential, is_about_tool) in [(Credential::Absent, false), (Credential::Stored, true)] {
+        let mut world = World::run("a outage server_5xx in tool x; 60");
+        world.set_with(
+            world.change("a", "auth_walled forbidden"),
+            &access(credential, false),
+        );
+        let paging = crate::internal::affected::paging(&world.engine);
+        assert_eq!(paging[0].is_about_tool, is_about_tool);
+    }
+}

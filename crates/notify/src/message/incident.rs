@@ -8,6 +8,7 @@ use api_types::incidents::{
     Incident, IncidentMember, IncidentSeverity, IncidentState, MemberState, TimelineEvent,
     WitnessState,
 };
+use api_types::internal::is_ended_by_edit;
 use model::internal::{hosted, phrase_of_code};
 use model::verdict::Verdict;
 
@@ -191,6 +192,7 @@ fn explain(ending: Ending, incident: &Incident) -> String {
         states
             .iter()
             .any(|(own, state)| *own == ending && it.state == *state)
+            || ending == Ending::Edited && is_ended_by_edit(it)
     });
     let names: Vec<_> = left.map(|member| &member.monitor).collect();
     if names.is_empty() || incident.members.len() == 1 {
@@ -277,14 +279,11 @@ fn affected(message: &mut Message, incident: &Incident) {
     } else {
         "Failing"
     };
-    let over = if incident.members.iter().any(|it| closure_of(it).is_some()) {
-        "No longer reported"
-    } else {
-        "Recovered"
-    };
+    let is_closed =
+        |it: &IncidentMember| it.state == MemberState::Recovered && closure_of(it).is_some();
     for (label, state) in [
         (ongoing, MemberState::Failing),
-        (over, MemberState::Recovered),
+        ("Recovered", MemberState::Recovered),
         ("In maintenance", MemberState::Muted),
         ("Paused", MemberState::Paused),
         ("Deleted", MemberState::Deleted),
@@ -292,7 +291,7 @@ fn affected(message: &mut Message, incident: &Incident) {
     ] {
         let members = incident.members.iter();
         let names: Vec<_> = members
-            .filter(|member| member.state == state)
+            .filter(|member| member.state == state && !is_closed(member))
             .map(|member| match &member.reason {
                 Some(own) if state == MemberState::Failing && member.reason != incident.reason => {
                     format!("{} ({})", member.monitor, phrase_of_code(own))
@@ -302,6 +301,9 @@ fn affected(message: &mut Message, incident: &Incident) {
             .collect();
         message.fact(label, &*list(&names, 8));
     }
+    let closed = incident.members.iter().filter(|it| is_closed(it));
+    let closed = Vec::from_iter(closed.map(|it| &it.monitor));
+    message.fact("No longer reported", &*list(&closed, 8));
     message.fact("Hosted", incident.hosting.as_deref().map(hosted).as_deref());
 }
 

@@ -89,10 +89,10 @@ pub(super) fn incident_channels(resources: &ResourceSet) -> BTreeMap<String, boo
     channels
 }
 
-/// Returns the channels that receive incidents about the whole mesh, and no monitor's outages.
+/// Returns the channels that get one incident about a mesh without agents, in place of each team's.
 #[must_use]
 pub fn mesh_owners(resources: &ResourceSet) -> BTreeSet<String> {
-    let (mut owners, mut teams) = (BTreeSet::new(), BTreeSet::new());
+    let [mut owners, mut referenced, mut teams] = [const { BTreeSet::new() }; 3];
     for (_, route) in incident_routes(resources) {
         let (matcher, channels) = (
             &route.matcher,
@@ -107,10 +107,12 @@ pub fn mesh_owners(resources: &ResourceSet) -> BTreeSet<String> {
             && matcher.monitors.is_empty()
             && matcher.labels.is_empty()
         {
-            owners.extend(channels);
+            owners.extend(route.channels.iter().cloned());
+            referenced.extend(channels);
         }
     }
-    &owners - &teams
+    // A team must not wait for the escalation of the mesh's incident.
+    &owners | &(&referenced - &teams)
 }
 
 /// Returns the names of the channels that wake people.

@@ -518,7 +518,10 @@ spec:
             2 * max without (kind) (label_replace(monitor:parallax_monitor_critical_incident:active{kind="availability"}, "state", "outage", "", ""))
             and on (job, monitor) parallax_monitor_critical_incident{kind="availability"} offset 30s
             unless on (job, monitor) parallax_monitor_tool_outage == 1
-            unless on (job, monitor) ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+            unless on (job, monitor) (
+              ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+              unless on (job, monitor) parallax_monitor_critical_incident{kind="availability",scope="protocol"} offset 30s
+            )
           )
         keep_firing_for: 1m
         labels:
@@ -552,7 +555,10 @@ spec:
           )
           or (
             2 * max without (kind) (label_replace(monitor:parallax_monitor_critical_incident:active{kind="availability"}, "state", "outage", "", ""))
-            and on (job, monitor) ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+            and on (job, monitor) (
+              ALERTS{alertname="ParallaxOutage",alertstate="firing",scope="tool"}
+              unless on (job, monitor) parallax_monitor_critical_incident{kind="availability",scope="protocol"} offset 30s
+            )
             unless on (job, monitor) monitor:parallax_monitor_state:active{state="outage"}
           )
         keep_firing_for: 1m

@@ -102,7 +102,7 @@ impl Facts<()> for Moment<'_> {
         let mut access = access(current, past, credential, known.is_setup_mistake);
         if let Some(mut block) = BlockedAddress::at(current, past) {
             for (at, process, outcome) in &self.0.monitors[index_of(name)].probes {
-                if block.period.contains(at) {
+                if block.periods.iter().any(|it| it.contains(at)) {
                     block.add(process, outcome);
                 }
             }

@@ -121,7 +121,12 @@ impl Oracle {
             ));
         }
         let mut is_new = !is_prompt || self.outlets[place].channels.count_ones() > 1;
-        for index in indices(page.unseen) {
+        // A monitor that has moved to another team is listed, but this page is not for it.
+        let moved = page
+            .text
+            .lines()
+            .find(|it| it.starts_with("In another incident"));
+        for index in indices(page.unseen & !moved.map_or(0, named_monitors)) {
             let gap = &mut self.gaps[index];
             is_new |= std::mem::replace(&mut gap.paged_at[place], now)
                 <= gap.interrupted_at.max(edited_at);

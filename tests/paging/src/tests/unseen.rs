@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Step::{Disallow, Edit, Maintenance, RetryAfter, Return, StopAgents};
-use crate::Target::{self, LockedOut, RateLimiting};
+use crate::Target::{self, LockedOut, RateLimiting, Slow};
 
 /// Returns each team's pages about servers, and about monitors without evidence.
 #[track_caller]
@@ -118,6 +118,79 @@ fn a_lockout_that_began_while_agents_lacked_allow_pages() {
             (200, Disallow(0, true)),
             (200, Set(0, LockedOut(403))),
             (200, Disallow(0, false)),
+        ],
+    );
+}
+
+#[test]
+fn results_without_a_verdict_do_not_shorten_the_wait_for_lost_agents() {
+    let setup = Setup {
+        agents: 2,
+        interval: 60,
+        ..Setup::PLAIN
+    };
+    for target in [Stopped, Slow] {
+        play(
+            setup,
+            &[
+                (1, Set(0, RateLimiting)),
+                (29, Set(0, target)),
+                (60, StopAgents),
+            ],
+        );
+    }
+}
+
+#[test]
+fn a_gap_that_moves_to_another_team_escalates_there() {
+    let setup = Setup {
+        escalates: true,
+        ..Setup::PLAIN
+    };
+    play(
+        setup,
+        &[
+            (1, StopAgents),
+            (1, Step::Relabel(1)),
+            (420, Step::Relabel(0)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "a page calls monitors unseen that have evidence")]
+fn agents_that_are_replaced_at_a_lockout_are_not_singled_out() {
+    let setup = Setup {
+        monitors: 3,
+        agents: 2,
+        ..Setup::PLAIN
+    };
+    play(
+        setup,
+        &[
+            (22, Step::ReplaceAgents),
+            (1, Set(2, LockedOut(403))),
+            (120, SetAll(Stopped)),
+            (60, Restart(10)),
+            (348, Set(2, LockedOut(403))),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "a page calls monitors unseen that have evidence")]
+fn a_new_error_of_an_agent_that_was_cut_off_is_evidence() {
+    let setup = Setup {
+        monitors: 3,
+        ..Setup::PLAIN
+    };
+    play(
+        setup,
+        &[
+            (720, Set(2, Target::Regional)),
+            (240, Step::StopAgent(2)),
+            (1, SetAll(Erroring)),
+            (1, Step::StopAgent(1)),
         ],
     );
 }

@@ -82,11 +82,17 @@ impl Registry {
             generations.push(monitor.generation);
             if !self.is_applied(&monitor) {
                 let applied = &self.assigner.assignments.options;
-                if applied.get(monitor.id.as_str()).for_probe() != options.for_probe() {
+                let is_edited = applied.get(monitor.id.as_str()).for_probe() != options.for_probe();
+                if is_edited {
                     self.credentials.record_access_edit(&monitor.id);
                 }
                 applied.set(&monitor.id, options);
                 self.publish(&monitor);
+                if is_edited {
+                    self.assigner
+                        .placement
+                        .send(Update::OptionsEdited(monitor.id.clone()));
+                }
                 changed.push(monitor);
             }
         }

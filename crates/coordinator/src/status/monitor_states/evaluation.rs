@@ -95,6 +95,13 @@ impl State {
 }
 
 impl MonitorStates {
+    /// Records an edit that [`probe_hash`] cannot detect, because it is outside the spec.
+    pub(crate) fn record_probe_edit(&self, monitor: &str) {
+        if let Some(entry) = self.lock().monitors.get_mut(monitor) {
+            verdict::internal::handle_probe_edit(&mut entry.evaluator);
+        }
+    }
+
     /// Sets the agents that are assigned to a monitor.
     pub(crate) fn assign(&self, monitor: &str, witnesses: Vec<Witness>, now: Instant) {
         let at = self.clock.ms(now);

@@ -1,0 +1,36 @@
+//! Problems that end without a recovery, or that another alert covers.
+
+use api_types::internal::{is_closed_without_recovery, is_ended_by_edit};
+use assessment::internal::Closure;
+
+use super::*;
+
+#[test]
+fn an_edit_keeps_the_reason_and_closes_a_group_only_if_it_ends_the_last_failure() {
+    for (edited, is_closed) in [("a", false), ("b", true)] {
+        let mut world = World::run("a@x outage; b@x outage; 99; a@x up; 10; b@x up");
+        let (now, before) = (world.now(), world.incident(1));
+        world.engine.record_closure(edited, Closure::Edited, now);
+        world.wait(60);
+        let incident = world.incident(1);
+        assert_eq!(is_closed_without_recovery(&incident), is_closed);
+        for member in &incident.members {
+            assert_eq!(member.reason, before.reason);
+            assert_eq!(is_ended_by_edit(member), member.monitor == edited);
+        }
+    }
+}
+
+#[test]
+fn a_page_about_missing_evidence_covers_the_missing_verdict() {
+    let mut world = World::run("a unknown witnesses_silent; 300");
+    let [mut gap, _] = world.change("a", "outage").observations();
+    gap.subject.kind = api_types::incidents::IncidentKind::Mesh;
+    world.engine.handle_observation(gap.clone(), world.now());
+    world.wait(3600);
+    assert_eq!(world.outline(), "critical");
+    (gap.signal, gap.at) = (crate::Signal::Clear, world.now());
+    world.engine.handle_observation(gap, world.now());
+    world.wait(3600);
+    assert_eq!(world.outline(), "resolved warning");
+}
