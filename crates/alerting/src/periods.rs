@@ -94,7 +94,7 @@ fn during(transition: &Transition, origin: Origin<'_>) -> Period {
     let is_regional = transition.verdict == Verdict::Regional || it.cause == Cause::AgentsBlocked;
     match (it.impact, it.cause) {
         (Impact::Maintenance, _) => Period::Maintenance,
-        (Impact::Everybody, _) => Period::PagedOutage,
+        (Impact::AllUsers, _) => Period::PagedOutage,
         (_, Cause::MeshAnomaly) => Period::MeshAnomaly,
         _ if is_regional && is_in_scope() => Period::Regional,
         _ => Period::Normal,

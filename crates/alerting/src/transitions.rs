@@ -82,7 +82,7 @@ impl Tracker {
         let before = self.histories.get(name).cloned().unwrap_or_default();
         let mut history = before.clone();
         let it = Assessment::of(transition).with_access(access);
-        if it.lockout().is_some() && it.impact == Impact::Everybody {
+        if it.lockout().is_some() && it.impact == Impact::AllUsers {
             history.begin(it.since.max(first_failure(transition)));
         } else {
             history.end(at);

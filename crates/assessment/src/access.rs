@@ -142,13 +142,13 @@ impl Assessment {
             self.impact = if lockout == Lockout::AfterRotation {
                 Impact::Unseen
             } else {
-                Impact::Everybody
+                Impact::AllUsers
             };
             (self.cause, self.is_urgent, self.is_answered) = (Cause::Lockout(lockout), true, false);
         } else if is_refusal(self.verdict) {
             (self.impact, self.cause, self.is_answered) = match access.answer {
                 Answer::UsualChallenge => (Impact::Healthy, Cause::UsualChallenge, true),
-                Answer::FirstChallenge => (Impact::Nobody, Cause::Unaccepted, false),
+                Answer::FirstChallenge => (Impact::NoUsers, Cause::Unaccepted, false),
                 Answer::Unsteady => (Impact::SomeRequests, Cause::Failures, true),
                 Answer::Usual => (Impact::Unseen, Cause::Unaccepted, true),
                 Answer::Other | Answer::Unreachable if access.has_worked => {

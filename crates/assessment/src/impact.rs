@@ -1,15 +1,15 @@
-//! Who is harmed, and the one table of what follows from that.
+//! The impact on users, and the table that maps it to a response.
 
 use serde::{Deserialize, Serialize};
 use verdict::Ms;
 
 use crate::MINUTE;
 
-/// Who is harmed.
+/// The impact of a state on the server's users.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Impact {
     /// No user is served.
-    Everybody,
+    AllUsers,
     /// Users in some regions or networks are not served.
     SomePlaces,
     /// Some requests fail, or exceed their time limit.
@@ -19,10 +19,10 @@ pub enum Impact {
     /// Answers are slower than usual.
     Slow,
     /// Operators should act, but users notice nothing.
-    Nobody,
+    NoUsers,
     /// Parallax cannot see the server.
     Unseen,
-    /// There is no problem.
+    /// The server works.
     Healthy,
     /// Failures are expected.
     Maintenance,
@@ -30,41 +30,41 @@ pub enum Impact {
     Paused,
 }
 
-/// What a team is told.
+/// The effect on a team's alert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Alert {
     /// A page.
     Critical,
     /// A warning.
     Warning,
-    /// That the problem has ended, if there was one.
+    /// Resolves the alert, if there is one.
     Clear,
-    /// Nothing until the maintenance ends.
+    /// Sends nothing until the maintenance ends.
     Muted,
-    /// That the pause has closed its alert.
+    /// Closes the alert without a recovery.
     Closed,
 }
 
 /// A row of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Response {
-    /// What the team is told.
+    /// The effect on the team's alert.
     pub alert: Alert,
     /// How long the state must last for that.
     pub delay: Ms,
-    /// What the public is told.
+    /// The state on status pages.
     pub service: Service,
 }
 
 impl Impact {
     pub(crate) const fn response(self) -> Response {
         let (alert, minutes, service) = match self {
-            Self::Everybody => (Alert::Critical, 0, Service::Down),
+            Self::AllUsers => (Alert::Critical, 0, Service::Down),
             Self::SomePlaces => (Alert::Warning, 0, Service::Partial),
             Self::SomeRequests | Self::SomeClients | Self::Slow => {
                 (Alert::Warning, 10, Service::Degraded)
             }
-            Self::Nobody => (Alert::Warning, 10, Service::Up),
+            Self::NoUsers => (Alert::Warning, 10, Service::Up),
             Self::Unseen => (Alert::Warning, 15, Service::Unseen),
             Self::Healthy => (Alert::Clear, 0, Service::Up),
             Self::Maintenance => (Alert::Muted, 0, Service::Maintenance),

@@ -18,15 +18,15 @@ pub const WHOLE_MESH: &str = "mesh";
 /// What a monitor's state means.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assessment {
-    /// Who is harmed.
+    /// The impact on users.
     pub impact: Impact,
-    /// Why.
+    /// The kind of problem.
     pub cause: Cause,
     /// The most common error of the probes.
     pub error: Option<Reason>,
     /// The part of the server that is affected.
     pub part: Part,
-    /// From where.
+    /// The location of the affected agents.
     pub place: Place,
     /// The start of the episode: its first failed probe, or the end of the last evidence.
     pub since: Ms,
@@ -42,7 +42,7 @@ pub struct Assessment {
 /// The kind of problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// There is none.
+    /// No problem.
     None,
     /// A fault from before the maintenance has ended.
     Repaired,
@@ -122,7 +122,7 @@ impl Assessment {
             evidence.independent_ok > 0,
         );
         if RuleId::Unnoticed.decided(evidence) || RuleId::SlowPath.decided(evidence) {
-            it.impact = Impact::Nobody;
+            it.impact = Impact::NoUsers;
         } else if RuleId::HarmfulPath.decided(evidence) {
             it.impact = Impact::SomeRequests;
         }
@@ -158,13 +158,13 @@ impl Assessment {
                 (Impact::Maintenance, Cause::Repaired)
             }
             (Verdict::Maintenance, _) => (Impact::Maintenance, Cause::None),
-            (Verdict::Outage, _) => (Impact::Everybody, Cause::Failures),
+            (Verdict::Outage, _) => (Impact::AllUsers, Cause::Failures),
             (Verdict::Regional | Verdict::Partial, _) if !is_refused => {
                 (Impact::SomePlaces, Cause::Failures)
             }
             // A firewall that blocks some agents says nothing about users, so the others decide.
             (Verdict::Regional | Verdict::Partial, _) if is_reached => {
-                (Impact::Nobody, Cause::Failures)
+                (Impact::NoUsers, Cause::Failures)
             }
             (Verdict::Regional | Verdict::Partial, _) => (Impact::Unseen, Cause::Failures),
             (Verdict::Degraded, _) => degradation(label, scope.is_some()),
@@ -237,11 +237,11 @@ const fn degradation(label: Option<Label>, has_scope: bool) -> (Impact, Cause) {
         (Some(Label::Flapping), true) => (Impact::SomeRequests, Cause::Flapping),
         // The verdict only remembers failures that are over.
         (Some(Label::Flapping), false) => (Impact::Healthy, Cause::None),
-        (Some(Label::Latency), true) => (Impact::Nobody, Cause::SlowPath),
+        (Some(Label::Latency), true) => (Impact::NoUsers, Cause::SlowPath),
         (Some(Label::Latency), false) => (Impact::Slow, Cause::Latency),
-        (Some(Label::Loss), _) => (Impact::Nobody, Cause::LossyPath),
+        (Some(Label::Loss), _) => (Impact::NoUsers, Cause::LossyPath),
         (Some(Label::Checks), _) => (Impact::SomeClients, Cause::Checks),
-        (Some(Label::MixedRollout), _) => (Impact::Nobody, Cause::MixedRollout),
+        (Some(Label::MixedRollout), _) => (Impact::NoUsers, Cause::MixedRollout),
         _ => (Impact::SomeRequests, Cause::Failures),
     }
 }

@@ -20,9 +20,9 @@ impl Assessment {
         match self.cause {
             Cause::None | Cause::Repaired | Cause::UsualChallenge => "has no problem".into(),
             Cause::Failures => match (self.impact, &self.part) {
-                (Impact::Everybody, Part::Whole) => "is down".into(),
-                (Impact::Everybody, Part::Login) => "has a login that fails".into(),
-                (Impact::Everybody, Part::Tool(tool)) => {
+                (Impact::AllUsers, Part::Whole) => "is down".into(),
+                (Impact::AllUsers, Part::Login) => "has a login that fails".into(),
+                (Impact::AllUsers, Part::Tool(tool)) => {
                     format!("is failing calls to {}", model::text::line(tool, 64))
                 }
                 (Impact::SomeRequests, _) => "fails some requests".into(),
@@ -33,7 +33,7 @@ impl Assessment {
             Cause::Latency => "is slower than usual".into(),
             Cause::SlowPath => format!("is slow{}", self.path()),
             Cause::LossyPath => format!("is losing packets{}", self.path()),
-            Cause::Checks if self.impact == Impact::Nobody => {
+            Cause::Checks if self.impact == Impact::NoUsers => {
                 "is working, but failing checks".into()
             }
             Cause::Checks => "is failing checks that affect clients".into(),
@@ -55,7 +55,7 @@ impl Assessment {
     #[must_use]
     pub const fn remark(&self) -> Option<&'static str> {
         Some(match (self.cause, self.impact, &self.part) {
-            (Cause::Failures, Impact::Everybody, Part::Tool(_)) => {
+            (Cause::Failures, Impact::AllUsers, Part::Tool(_)) => {
                 "This tool fails, but the server still connects and lists its tools"
             }
             (

@@ -140,7 +140,7 @@ impl VerdictChange {
         }
         let share = share_in(&self.evidence.why).filter(|_| self.verdict != Verdict::Partial);
         if share.is_some()
-            && (it.impact, it.cause, &it.part) == (Impact::Everybody, Cause::Failures, &Part::Whole)
+            && (it.impact, it.cause, &it.part) == (Impact::AllUsers, Cause::Failures, &Part::Whole)
         {
             headline += " for most requests";
         }

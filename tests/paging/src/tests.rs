@@ -4,6 +4,7 @@ mod blocked;
 mod endings;
 mod episodes;
 mod handovers;
+mod known_faults;
 mod lockouts;
 mod outputs;
 mod regressions;

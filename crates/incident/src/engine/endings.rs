@@ -21,7 +21,7 @@ impl Engine {
             it == Verdict::Regional
                 || matches!(
                     condition.details.assess(it).impact,
-                    Impact::Slow | Impact::SomeClients | Impact::Nobody
+                    Impact::Slow | Impact::SomeClients | Impact::NoUsers
                 )
         });
         member.is_some_and(|(_, it)| {

@@ -169,7 +169,7 @@ impl Thread {
             (true, false) => return (Next::Send(Change::Updated), Some(0)),
             (true, true) | (false, false) => {}
         }
-        if is_failing && self.is_recovering {
+        if self.is_recovering && !view.is_recovering() {
             return (Next::Send(Change::Updated), Some(0));
         }
         let note_at = (view.noted_at() > self.noted_at).then_some(self.sent_at + UPDATE_INTERVAL);
@@ -242,7 +242,7 @@ impl Thread {
         self.is_acknowledged &= self.is_open && view.is_acknowledged();
         // A page that is held back during a recovery stays owed.
         let is_failing = view.recovered_at().is_none();
-        self.is_recovering = self.is_open && !is_failing;
+        self.is_recovering = self.is_open && view.is_recovering();
         self.is_escalated = self.is_open && view.is_escalated && (is_failing || self.is_escalated);
         self.needs_page |= !is_failing && view.severity() > self.severity && self.sent_at > 0;
         self.severity = view.severity();

@@ -82,6 +82,23 @@ impl<'a> View<'a> {
         over_since(self.members.iter().copied())
     }
 
+    /// Returns whether the members that give the alert its severity are over. Lesser problems may remain.
+    pub(super) fn is_recovering(&self) -> bool {
+        let worst = self
+            .members
+            .iter()
+            .map(|it| severity(&it.severity))
+            .max()
+            .min(Some(self.severity()));
+        over_since(
+            self.members
+                .iter()
+                .copied()
+                .filter(|it| Some(severity(&it.severity)) >= worst),
+        )
+        .is_some()
+    }
+
     /// Returns when the alert ends for this channel, if its members are over and others keep the
     /// incident open. It must not end while the incident still waits for one of them to fail again,
     /// because that failure would not ask for new attention.

@@ -50,6 +50,12 @@ impl Evaluator {
         // Ignore expired results. A probe cancelled by an agent's shutdown leaves its votes
         // unchanged.
         if now.saturating_sub(seen.began) > ttl || is_cancelled {
+            // A buffered success still shows that the target has stopped singling the agent out.
+            if seen.outcome.reason().is_none()
+                && self.results.ballots.began(index) < Some(seen.began)
+            {
+                self.witnesses.singled_out.remove(agent);
+            }
             return;
         }
         let observations = classify(&self.policy, seen);

@@ -105,6 +105,8 @@ pub(super) struct Watch {
     obscured_until: Ms,
     /// Whether the first agent has been unable to connect since a regional fault.
     pub(super) is_cut_off: bool,
+    /// Whether other agents have been served during the present block, which tells it from a lockout.
+    is_block_known: bool,
     /// When the server last failed for one region, or blocked its agent.
     pub(super) regional_at: Ms,
     /// When users last had a problem, and when the monitor was first turned away. 0 for never.
@@ -204,6 +206,18 @@ impl Watch {
         // An agent that never reached the server sees no change when it stops.
         self.is_cut_off = monitor.target == Target::Regional
             || self.is_cut_off && matches!(monitor.target, Target::Stopped);
+        let is_served = monitor.target == Target::Healthy
+            && connected & 1 == 1
+            && connected > 1
+            && has_lasted(
+                self.visible_since.max(self.target_since),
+                5 * truth.interval() + MINUTE,
+                now,
+            );
+        self.is_block_known = monitor.is_blocked && (self.is_block_known || is_served);
+        if monitor.is_blocked && connected == 1 && !self.is_block_known {
+            self.harmed_at = now;
+        }
         let is_blind = monitor.is_disallowed
             || connected == 1 && truth.agents.len() > 1 && (monitor.is_blocked || self.is_cut_off);
         let is_visible =
@@ -346,6 +360,12 @@ impl Watch {
     }
 
     pub(super) fn snooze(&mut self, until: Ms, now: Ms) {
+        // Closing an incident in which the monitor has recovered does not shorten its own snooze.
+        let until = if self.condition == Condition::Healthy {
+            until.max(self.snoozed_until)
+        } else {
+            until
+        };
         (self.snoozed_until, self.resolved_at) = (until, now);
         self.is_flap_snoozed = self.flapped_at == self.failed_at;
         if self.is_flap_snoozed {

@@ -158,7 +158,6 @@ fn a_gap_that_moves_to_another_team_escalates_there() {
 }
 
 #[test]
-#[should_panic(expected = "a page calls monitors unseen that have evidence")]
 fn agents_that_are_replaced_at_a_lockout_are_not_singled_out() {
     let setup = Setup {
         monitors: 3,
@@ -178,7 +177,6 @@ fn agents_that_are_replaced_at_a_lockout_are_not_singled_out() {
 }
 
 #[test]
-#[should_panic(expected = "a page calls monitors unseen that have evidence")]
 fn a_new_error_of_an_agent_that_was_cut_off_is_evidence() {
     let setup = Setup {
         monitors: 3,

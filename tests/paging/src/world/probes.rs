@@ -34,6 +34,11 @@ pub(super) struct Prober {
 }
 
 impl Prober {
+    /// An agent does not store its pauses, so a restart ends them.
+    pub(super) const fn forget_pauses(&mut self) {
+        (self.limited_until, self.told_until) = (0, 0);
+    }
+
     /// Returns the start of each failed probe that waits for a connection.
     pub(super) fn unsent_failures(&self) -> impl Iterator<Item = Ms> {
         let failed = self.spool.iter().filter(|it| agents::has_failed(&it.seen));

@@ -30,10 +30,7 @@ impl World {
         match step {
             Step::Set(monitor, target) => self.set_target(monitor, target),
             Step::Block(monitor, is_on) => self.obstruct(monitor, |it| it.is_blocked = is_on),
-            Step::Disallow(monitor, is_on) => self.obstruct(monitor, |it| {
-                it.agent_restarts += u32::from(it.is_disallowed != is_on);
-                it.is_disallowed = is_on;
-            }),
+            Step::Disallow(monitor, is_on) => self.disallow(monitor, is_on),
             Step::RetryAfter(seconds) => self.truth.retry_after = seconds * SECOND,
             Step::SetAll(target) => {
                 for monitor in 0..self.truth.monitors.len() {
@@ -92,6 +89,22 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Restarts the agents with another `--allow`.
+    fn disallow(&mut self, monitor: usize, is_on: bool) {
+        if self
+            .truth
+            .monitors
+            .get(monitor)
+            .is_some_and(|it| it.is_disallowed != is_on)
+        {
+            self.truth.monitors[monitor].agent_restarts += 1;
+            for prober in &mut self.probers[monitor] {
+                prober.forget_pauses();
+            }
+        }
+        self.obstruct(monitor, |it| it.is_disallowed = is_on);
     }
 
     /// Changes what lies between the agents and a server.

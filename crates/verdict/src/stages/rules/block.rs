@@ -89,9 +89,19 @@ impl TotalBlock {
         let is_outsider = self.run.as_ref().is_some_and(|it| {
             it.rule == RuleId::TotalLimit && it.agents != 0 && it.agents >> index & 1 == 0
         });
+        // Neither does a firewall's refusal.
+        let is_walled = reason == Some(Reason::Forbidden)
+            && self
+                .run
+                .as_ref()
+                .is_some_and(|it| it.rule == RuleId::TotalLimit)
+            && view.set_of(|it| it != index && view.ballots.votes(it)[0].observation.is_limited())
+                & voters
+                != 0;
         // A slow probe from before the run says nothing about the block.
         let is_late = self.run.as_ref().is_some_and(|it| seen.began < it.since);
         if voters >> index & 1 == 0
+            || is_walled
             || is_late && reason.is_none()
             || class == Some(Class::Ours)
             || class == Some(Class::Network) && is_outsider
@@ -112,8 +122,13 @@ impl TotalBlock {
             self.doubt = doubt.min(MAX_DOUBT);
             return;
         };
-        let unable =
-            view.set_of(|it| view.ballots[it].is_failing || view.ballots[it].is_abstaining);
+        let since = self.run.as_ref().map_or(seen.began, |it| it.since);
+        let unable = view.set_of(|it| {
+            let (ballot, vote) = (&view.ballots[it], &view.ballots.votes(it)[0]);
+            ballot.is_failing
+                || ballot.is_abstaining
+                || vote.observation.is_denied() && vote.began() > since
+        });
         let panel = view.panel;
         self.run.take_if(|it| it.rule != rule);
         let run = self

@@ -35,12 +35,13 @@ struct Run {
 impl Episode {
     /// The end of a refusal is not covered, because an edit is how a monitor's access recovers.
     pub(crate) fn handle_edit(&mut self, current: &CurrentVerdict) {
-        self.hidden = None;
-        self.is_edited = matches!(
-            current.verdict,
-            Verdict::Outage | Verdict::Regional | Verdict::Partial
-        ) || current.verdict == Verdict::Degraded
-            && matches!(current.cause(), Some(Cause::Checks | Cause::Reason(_)));
+        self.is_edited = self.hidden.take().is_some_and(|it| !it.is_refusal)
+            || matches!(
+                current.verdict,
+                Verdict::Outage | Verdict::Regional | Verdict::Partial
+            )
+            || current.verdict == Verdict::Degraded
+                && matches!(current.cause(), Some(Cause::Checks | Cause::Reason(_)));
     }
 
     pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, found: &Observations) {
@@ -77,7 +78,8 @@ impl Episode {
         {
             evidence.span_ms = evidence.span_ms.max(latest.saturating_sub(run.since));
         }
-        if self.is_edited && implies_success(change.verdict) {
+        let is_repaired = Cause::of(change.reason.as_deref()) == Some(Cause::Recovered);
+        if self.is_edited && (implies_success(change.verdict) || is_repaired) {
             evidence.explanations.insert(0, EDITED.to_owned());
         }
     }

@@ -323,10 +323,10 @@ pub(crate) fn ongoing_outage(view: &View, tally: &Tally, memory: &Memory) -> Opt
     // The outage continues if a tool still fails for every agent that reaches the server again.
     let fails_for_recovered =
         |tool: &LevelTally| tool.fail & level.ok_confirmed == level.ok_confirmed;
-    let has_recovered = has_recovered
-        && (level_index > 0
-            || failing | view.witnesses.blocked == 0
-            || !tally.levels[1..].iter().any(fails_for_recovered));
+    let is_usable = level_index > 0
+        || failing | view.witnesses.blocked == 0
+        || !tally.levels[1..].iter().any(fails_for_recovered);
+    let has_recovered = has_recovered && is_usable;
     // A few agents may fail while the rest are rate-limited. One more failure must never end
     // the outage.
     let is_clear = level.fail == 0
@@ -336,13 +336,16 @@ pub(crate) fn ongoing_outage(view: &View, tally: &Tally, memory: &Memory) -> Opt
     // end it.
     let is_quorum = independent(level.limited) >= view.quorum() || view.witnesses.is_single();
     let is_limited = is_clear && is_quorum && limited(view, tally, memory).is_some();
+    // Failures that are too few for an outage do not keep a refusal going.
+    let is_unsupported =
+        verdict == Verdict::AuthWalled && level.denied == 0 && !view.allows_weak_evidence();
     // A vote that awaits its self-test has not expired, but it must not revive an ended verdict.
-    let has_expired = failing == 0
+    let has_expired = (failing == 0 || is_unsupported)
         && level.ok == 0
         && (memory.outage.has_ended || !view.ballots.iter().any(Ballot::is_waiting))
         && eligible < view.quorum()
         && view.now.saturating_sub(memory.outage.confirmed_at) > view.policy.ttl();
-    let timeout = if (fails, oks, eligible) == (1, 1, 2) {
+    let timeout = if (fails, oks, eligible) == (1, 1, 2) && is_usable {
         TIE_TIMEOUT
     } else {
         UNCONFIRMED_OUTAGE_TIMEOUT.max(2 * view.policy.ttl())
@@ -364,7 +367,10 @@ fn continued_finding(view: &View, level_index: usize, failing: Set) -> Finding {
         RuleId::Outage
     };
     let mut finding = Finding::new(verdict, rule).on(view, level_index, failing);
-    if failing == 0 || verdict == Verdict::Unknown {
+    // The reason of a refusal decides whether it pages, so only a quorum may change it.
+    let is_refusal =
+        verdict == Verdict::AuthWalled && view.current.cause().is_some_and(Cause::is_refusal);
+    if failing == 0 || verdict == Verdict::Unknown || is_refusal {
         // There is no new reason to report, so keep the previous one.
         finding.reason = view.current.cause();
     }

@@ -6,7 +6,7 @@ use super::flap::is_flapping;
 use super::share::{fails_at_random, may_be_chance, share_since};
 use super::{Finding, Memory};
 use crate::labels::{Cause, RuleId, Scope};
-use crate::stages::view::{Tally, View, common_error};
+use crate::stages::view::{LevelTally, Tally, View, common_error};
 use crate::witness::{Set, told};
 
 /// Flapping also looks like intermittent failures, and takes precedence unless they strike at random.
@@ -62,6 +62,13 @@ fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Finding>
         return None;
     }
     let others = level.ok_confirmed & !persistent;
+    // This verdict would pass for a recovery, although a tool fails wherever it can be called.
+    let fails_for_others = |tool: &LevelTally| others != 0 && tool.fail & others == others;
+    if matches!(view.current.verdict, Verdict::Unknown | Verdict::AuthWalled)
+        && tally.levels.iter().any(fails_for_others)
+    {
+        return None;
+    }
     // A shared agent version or transit does not weaken a success.
     let reach = view.panel.matched(others);
     let all = view.panel.independent(view.panel.expected());

@@ -25,13 +25,20 @@ pub(super) fn fully_limited(view: &View, tally: &Tally, memory: &Memory) -> Opti
 pub(super) fn limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
     let found = tally.levels.iter().enumerate().find(|(_, level)| {
         let outnumber_successes = level.limited.count_ones() > level.ok.count_ones();
-        // The pause that the limit has caused keeps the other agents' old successes valid.
+        // The pause that the limit has caused keeps the other agents' old results valid.
         let is_recent = |it| view.ballots.votes(it)[0].began() + view.policy.ttl() >= view.now;
         let has_paused_all = level.limited.count_ones() >= 2
-            && level.ok != 0
+            && level.ok | level.fail != 0
             && tally.eligible & !level.limited & view.set_of(is_recent) == 0;
+        // An agent that is denied cannot confirm the limit, and does not contradict it.
+        let refused = level.limited
+            | if level.ok == 0 && level.denied.count_ones() <= level.limited.count_ones() {
+                level.denied & level.persistent
+            } else {
+                0
+            };
         has_paused_all
-            || level.limited != 0 && outnumber_successes && view.is_quorum(level.limited, tally)
+            || level.limited != 0 && outnumber_successes && view.is_quorum(refused, tally)
     });
     let (level_index, level) = found?;
     let rule = memory.block.rule().unwrap_or(RuleId::Persistent);

@@ -36,6 +36,11 @@ pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize
         let may_be_challenged = verdict == Verdict::AuthWalled
             && !view.policy.holds_credential
             && !own.observation.is_challenge();
+        // The streak of an agent whose error has changed is older than that error.
+        let has_changed = view
+            .witnesses
+            .singled_out
+            .contains(&view.panel.witnesses()[index].agent);
         let served = tally.eligible
             & view.set_of(|other| {
                 let has_no_error = first_error(view.ballots.votes(other)).is_none();
@@ -45,6 +50,7 @@ pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize
                     && other.observation.is_ok()
                     && (other.oks >= STEADY_SUCCESSES || other.last_fail().is_none());
                 other.began().min(own.began()) >= since + overlap
+                    && (!has_changed || other.began() > own.began())
                     && (is_steady
                         || may_be_challenged
                             && other.observation.is_challenge()

@@ -9,9 +9,9 @@ use model::verdict::{Fault, Verdict};
 use super::Finding;
 use super::share::{has_outage_evidence, hung_until, mostly_failing};
 use crate::Ms;
-use crate::labels::RuleId;
+use crate::labels::{Cause, RuleId};
 use crate::stages::evidence::Vote;
-use crate::stages::view::{Tally, View};
+use crate::stages::view::{Tally, View, common_error};
 use crate::witness::Set;
 
 /// Minimum time for which each agent must fail. It filters out most bursts of packet loss.
@@ -74,13 +74,18 @@ pub(super) fn weak_outage(view: &View, tally: &Tally) -> Option<Finding> {
     let rest = live & !walled;
     if walled != 0
         && live == answering
-        && view.current.verdict != Verdict::AuthWalled
         && view.panel.independent(rest) == 1
         && walled.count_ones() <= rest.count_ones()
     {
         let found =
             (0..tally.levels.len()).find_map(|level| weak_finding(view, level, rest, tally));
-        if let Some(outage) = found.filter(|it| it.verdict == Verdict::Outage) {
+        // If every agent had this refusal, the witness may merely have lost its network path.
+        let refusal = common_error(view, 0, walled).map(|(_, it)| Cause::Reason(it));
+        let was_shared =
+            view.current.verdict == Verdict::AuthWalled && view.current.cause() == refusal;
+        if let Some(outage) =
+            found.filter(|it| it.verdict == Verdict::Outage && (it.level > 0 || !was_shared))
+        {
             return Some(outage);
         }
     }
@@ -136,8 +141,19 @@ fn weak_finding(view: &View, level_index: usize, live: Set, tally: &Tally) -> Op
         let has_reached = vote(index).last_ok().is_some_and(|time| {
             time > began + view.policy.span && view.now.saturating_sub(time) < SUCCESS_MEMORY
         });
+        // An agent that pauses for a rate limit, or has only just left, was refused in another way.
+        let own = vote(index);
+        let is_witness =
+            view.witnesses.blocked >> index & 1 == 0 && fault.is_none_or(|it| it == Fault::Silent);
+        let differs = |(other, _)| {
+            own.observation != vote(other).observation
+                && vote(other).began() < own.began() + view.policy.ttl() - view.policy.interval
+        };
+        let disagrees = level.limited >> index & 1 == 1
+            || own.observation.is_denied() && view.panel.members(failing).all(differs);
         // Agents without canaries may share the network problem that another agent reports.
-        (has_reached && fault != Some(Fault::Quarantined))
+        (is_denial && disagrees && is_witness)
+            || (has_reached && fault != Some(Fault::Quarantined))
             || (fault == Some(Fault::SelfTest) && !is_attested)
     });
     (failing & !has_lasted == 0 && !is_opposed)

@@ -23,6 +23,14 @@ impl SingledOut {
         self.0.insert(agent.to_owned(), (level, kind(reason)));
     }
 
+    pub(crate) fn contains(&self, agent: &str) -> bool {
+        self.0.contains_key(agent)
+    }
+
+    pub(crate) fn remove(&mut self, agent: &str) {
+        self.0.remove(agent);
+    }
+
     /// Forgets the agents that have got through or left, and returns those that have nothing new to report.
     pub(super) fn update(&mut self, panel: &Panel, ballots: &Ballots) -> Set {
         let mut unchanged = 0;
@@ -47,7 +55,9 @@ impl SingledOut {
             self.0
                 .retain(|agent, _| change.verdict != Verdict::Up && !evidence.ok.contains(agent));
             let is_own = if is_refusal(change.reason.as_deref()) {
-                is_partial(change.verdict)
+                // A `partial` verdict that has passed may have been the start of a refusal of all agents.
+                change.verdict == Verdict::Regional
+                    || is_partial(change.verdict) && std::ptr::eq(change, &past[0])
             } else {
                 change.verdict == Verdict::Regional && evidence.level == 0
             };

@@ -1,0 +1,152 @@
+//! Histories that still break a promise. A fix moves its history to the file of its subject.
+
+use super::{Setup, play};
+use crate::{Channel::*, Login, Pipeline::*, Route::*, Step::*, Target::*};
+
+#[test]
+#[should_panic(expected = "there are more warnings than causes")]
+fn a_firewall_that_refuses_most_probes_warns_once() {
+    play(
+        Setup {
+            monitors: 3,
+            agents: 1,
+            interval: 10,
+            pages_warnings: true,
+            ..Setup::PLAIN
+        },
+        &[(82, Release(0, Retrying, Refusing(75)))],
+    );
+}
+
+#[test]
+#[should_panic(expected = "a new or wider failure notified nobody")]
+fn a_flap_after_an_acknowledged_incident_notifies_the_chat() {
+    play(
+        Setup {
+            interval: 10,
+            ..Setup::PLAIN
+        },
+        &[
+            (1, DeleteChannel(PagerB)),
+            (1, Set(0, Stopped)),
+            (39, Acknowledge(PagerA)),
+            (1, Relabel(0)),
+            (240, Set(0, Healthy)),
+            (60, Set(0, Stopped)),
+            (60, Set(0, Healthy)),
+            (180, Set(0, Stopped)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "a component is operational without a recent success")]
+fn a_usual_challenge_ends_while_replaced_agents_raise_the_quorum() {
+    play(
+        Setup {
+            agents: 2,
+            login: Login::Challenged,
+            ..Setup::PLAIN
+        },
+        &[(60, ReplaceAgents), (1, Set(0, Forbidding))],
+    );
+}
+
+#[test]
+#[should_panic(expected = "a component is operational without a recent success")]
+fn a_success_ends_the_pause_that_a_rate_limit_has_caused() {
+    play(
+        Setup {
+            agents: 2,
+            ..Setup::PLAIN
+        },
+        &[
+            (1, RetryAfter(600)),
+            (1, Set(1, Stopped)),
+            (60, Set(1, RateLimiting)),
+            (1388, SetRoute(TeamA, true)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "an outage is not shown")]
+fn a_second_total_limit_pages_despite_a_long_interval() {
+    play(
+        Setup {
+            monitors: 3,
+            agents: 1,
+            interval: 300,
+            ..Setup::PLAIN
+        },
+        &[
+            (360, Disallow(0, true)),
+            (102, Set(2, LockedOut(429))),
+            (180, SetAll(Healthy)),
+            (300, Set(2, LockedOut(429))),
+            (540, ReplaceAgents),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "a healthy release is not promoted")]
+fn a_release_after_refusals_and_maintenance_is_promoted() {
+    play(
+        Setup {
+            agents: 2,
+            interval: 60,
+            has_routes: false,
+            ..Setup::PLAIN
+        },
+        &[
+            (177, Release(1, Latest, Healthy)),
+            (65, Release(1, Anonymous, Healthy)),
+            (61, Release(0, Latest, Refusing(75))),
+            (3, Maintenance(0, true)),
+            (67, Maintenance(0, false)),
+            (60, Release(0, Anonymous, Reworded)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "a new or wider failure notified nobody")]
+fn an_outage_just_after_a_snooze_has_ended_pages_again() {
+    play(
+        Setup {
+            monitors: 4,
+            login: Login::Challenged,
+            ..Setup::PLAIN
+        },
+        &[
+            (61, Release(3, Latest, Stopped)),
+            (128, Release(1, Anonymous, Healthy)),
+            (134, Release(0, Latest, Stopped)),
+            (136, Snooze(PagerA, 1200)),
+            (440, Release(0, Anonymous, Erroring)),
+            (1, Delete(3)),
+            (118, Release(1, Anonymous, Stopped)),
+            (92, Release(0, Anonymous, Refusing(75))),
+            (136, Set(0, Failing(95))),
+            (180, Set(0, LockedOut(429))),
+            (237, Set(0, Stopped)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "an alert outlasts")]
+fn a_block_behind_a_bot_challenge_is_no_flap() {
+    play(
+        Setup {
+            monitors: 3,
+            ..Setup::PLAIN
+        },
+        &[
+            (1, Block(2, true)),
+            (1, Set(2, Forbidding)),
+            (180, Set(2, Healthy)),
+        ],
+    );
+}
