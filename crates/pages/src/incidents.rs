@@ -11,8 +11,9 @@ use api_types::status::{Status, TraceComparison};
 use askama::Template;
 
 use crate::deploys::Named as _;
-use crate::evidence::{Traces, Votes};
+use crate::evidence::Votes;
 use crate::format::{Moment as _, Number as _, Text as _, encode};
+use crate::paths::{Paths, is_regional};
 use crate::state::{Stateful as _, Tone};
 use crate::{Frame, Notice};
 
@@ -168,7 +169,7 @@ impl IncidentPage<'_> {
     fn duration(&self) -> String {
         self.incident
             .since
-            .until(&self.incident.resolved_at.unwrap_or(self.frame.now))
+            .until(&api_types::internal::ended_at(self.incident).unwrap_or(self.frame.now))
     }
 
     /// Returns whether an automatic incident's problem continues, so that resolving it is a snooze.
@@ -189,11 +190,20 @@ impl IncidentPage<'_> {
     }
 
     fn votes<'a>(&'a self, failures: &'a [IncidentFailure]) -> Option<Votes<'a>> {
-        Some(Votes(&self.incident.evidence.as_ref()?.witnesses, failures))
+        Some(Votes(
+            &self.incident.evidence.as_ref()?.witnesses,
+            failures,
+            self.incident.reason.as_deref(),
+        ))
     }
 
-    fn traces(&self) -> Option<Traces<'_>> {
-        self.trace.map(Traces)
+    fn paths(&self) -> Option<Paths<'_>> {
+        Paths::of_incident(self.incident, self.trace)
+    }
+
+    /// Returns the command that probes from the agents, if the fault may not show from elsewhere.
+    fn regional_command(&self, monitor: &str) -> Option<String> {
+        is_regional(self.incident).then(|| format!("parallax monitor probe {monitor}"))
     }
 
     fn entry_heading(&self, entry: &TimelineEntry) -> String {

@@ -24,6 +24,7 @@ mod maintenance;
 mod mesh;
 mod monitor;
 pub mod overview;
+mod paths;
 mod probe;
 mod slos;
 mod state;
@@ -40,6 +41,7 @@ pub mod internal {
     pub use crate::incidents::IncidentDetailPage;
     pub use crate::login::SsoLoginPage;
     pub use crate::maintenance::MaintenancePage;
+    pub use crate::mesh::MeshPageWithCauses;
     pub use crate::monitor::{
         MonitorView, Period, PhaseHistory, Phases, Probes, STRIP_INTERVALS, StoredProbe,
     };

@@ -24,8 +24,8 @@ use model::verdict::Flag;
 
 use crate::charts::{Chart, Histogram, RegionHistory};
 use crate::deploys::Named as _;
-use crate::evidence::Traces;
 use crate::format::{MISSING, Moment as _, Number as _, Text as _, encode};
+use crate::paths::Paths;
 use crate::state::{State, Stateful as _, Tone};
 use crate::{Frame, Notice};
 pub(crate) use breakdown::{PHASES, phase_group};
@@ -235,7 +235,7 @@ impl MonitorPage<'_> {
             chart.add_marker(deploy.at, deploy.name().cut(10), &deploy.heading().cut(48));
         }
         for incident in self.incidents.iter().filter(|incident| !incident.drill) {
-            let end = incident.resolved_at.unwrap_or(self.history.to);
+            let end = api_types::internal::ended_at(incident).unwrap_or(self.history.to);
             let event = format!("Incident #{}", incident.id);
             chart.add_band(incident.since, end, incident.severity.tone(), &event);
         }
@@ -305,6 +305,7 @@ impl MonitorPage<'_> {
         let probes = self.status.regions.iter().flat_map(|region| &region.agents);
         let mut details: Vec<_> = probes
             .filter_map(|probe| probe.detail.as_deref())
+            .filter(|detail| !self.status.why.contains(detail))
             .map(model::internal::plain_summary)
             .collect();
         details.sort_unstable();
@@ -332,8 +333,8 @@ impl MonitorPage<'_> {
             })
     }
 
-    fn traces(&self) -> Option<Traces<'_>> {
-        self.status.trace.as_ref().map(Traces)
+    fn paths(&self) -> Option<Paths<'_>> {
+        Paths::of_status(self.status)
     }
 
     /// Returns the name and description of the first 200 pinned tools.

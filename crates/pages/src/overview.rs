@@ -238,6 +238,10 @@ impl Row {
         labels.filter(|label| label.len() <= 32).take(2)
     }
 
+    fn place(&self) -> Option<String> {
+        crate::paths::place(&self.status)
+    }
+
     /// Returns how long the verdict has lasted, and its reason or a change to the tool list.
     fn note(&self, now: &Time) -> String {
         let (status, age) = (&self.status, self.status.since.until(now));

@@ -2,7 +2,7 @@
 //!
 //! To look at them, set `PARALLAX_PAGES_DIR`, run the tests and serve that directory over HTTP.
 
-mod sample;
+pub(crate) mod sample;
 mod site;
 
 use std::collections::BTreeSet;
@@ -216,6 +216,12 @@ fn pages_state_the_essential_facts() {
             "the argument <code>currency</code> is now required",
         ),
         ("monitor-regional", "last shared"),
+        ("monitor-regional", ", from region eu</h2>"),
+        ("overview", "from <b>region eu</b>"),
+        ("incident-regional", "parallax monitor probe tickets"),
+        ("paths-12", "No response after hop 3"),
+        ("paths-30-hops", "Routing loop"),
+        ("paths-untraced", "link untraced down"),
         ("add-rejected", "aria-invalid"),
         (
             "incident",

@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use api_types::contract::Contract;
 use api_types::deliveries::Delivery;
 use api_types::failures::IncidentDetail;
-use api_types::incidents::{Incident, IncidentKind, IncidentList, MemberState};
-use api_types::status::{Status, TraceComparison};
+use api_types::incidents::{IncidentKind, IncidentList, MemberState};
+use api_types::status::Status;
 use api_types::status_pages::ChangedIncident;
-use api_types::transitions::TransitionList;
 use axum::Extension;
 use axum::extract::Path;
 use pages::internal::IncidentDetailPage;
@@ -56,12 +55,10 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
     let api = &visit.api;
     let detail: IncidentDetail = api.get(&format!("/incidents/{}", encode(id))).await?;
     let incident = detail.incident;
-    let (mut status, mut trace) = (None::<Status>, None);
+    let mut status = None::<Status>;
     if let Some(evidence) = &incident.evidence {
         let monitor = format!("/monitors/{}", encode(&evidence.monitor));
         status = api.find(&format!("{monitor}/status")).await?;
-        let transitions = api.find(&format!("{monitor}/transitions")).await?;
-        trace = transitions.and_then(|list| last_trace(&incident, list));
     }
     let mut contract: Option<Contract> = None;
     let mut members = incident.members.iter();
@@ -79,7 +76,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         incident: &incident,
         deliveries: &deliveries,
         status: status.as_ref(),
-        trace: trace.as_ref(),
+        trace: detail.trace.as_ref(),
         deploy: None,
     };
     visit.render(&IncidentDetailPage {
@@ -88,15 +85,6 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         failures: &detail.failures,
         gitops: &detail.gitops,
     })
-}
-
-/// Returns the last traceroutes that were run while an incident was unresolved.
-fn last_trace(incident: &Incident, list: TransitionList) -> Option<TraceComparison> {
-    let during = list.transitions.into_iter().rev().filter(|transition| {
-        let at = transition.at.0;
-        at >= incident.since.0 && incident.resolved_at.is_none_or(|end| at <= end.0)
-    });
-    during.filter_map(|transition| transition.trace).next()
 }
 
 /// Returns the deliveries of an incident that the key may read. As in the API, only administrators

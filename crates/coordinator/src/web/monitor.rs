@@ -45,7 +45,7 @@ async fn page(visit: Visit, name: &str) -> Page {
     let monitor: Monitor = api.get(&path).await?;
     let status: Value = api.get(&format!("{path}/status")).await?;
     let current = StatusPhases::deserialize(&status).map_err(Failure::internal)?;
-    let status = Status::deserialize(status).map_err(Failure::internal)?;
+    let status = status_with_place(status)?;
     let period = period(&visit).await?;
     let charts = charts::load(&visit, &monitor.id, period).await?;
     let transitions: TransitionList = api.get(&format!("{path}/transitions?limit=20")).await?;
@@ -97,6 +97,15 @@ async fn page(visit: Visit, name: &str) -> Page {
         probes: probes.as_ref().map(probes::Loaded::view),
         recipients: Some(&recipients),
     })
+}
+
+/// Decodes a status for a page. [`Status`] cannot gain a field, so the place of a regional fault
+/// replaces its scope, which is less precise.
+pub(super) fn status_with_place(json: Value) -> Result<Status, Failure> {
+    let place = json["place"].as_str().map(str::to_owned);
+    let mut status = Status::deserialize(json).map_err(Failure::internal)?;
+    status.scope = place.or(status.scope);
+    Ok(status)
 }
 
 /// Returns the period that the query selects.

@@ -54,7 +54,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         if let Some(status) = visit.api.find(&format!("/monitors/{name}/status")).await? {
             let days = days(&visit, name, reloads.contains(&name)).await;
             rows.push(Row {
-                status,
+                status: super::monitor::status_with_place(status)?,
                 labels: labels.unwrap_or_default(),
                 days,
             });

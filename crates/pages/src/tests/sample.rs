@@ -3,6 +3,7 @@
 
 mod history;
 mod monitors;
+mod paths;
 mod probes;
 mod records;
 
@@ -12,6 +13,7 @@ use serde_json::{Value, json};
 
 pub(super) use history::{histograms, history};
 pub(super) use monitors::*;
+pub(crate) use paths::comparison;
 pub(super) use probes::{phases, probes, regions};
 pub(super) use records::*;
 

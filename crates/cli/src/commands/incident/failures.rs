@@ -1,20 +1,37 @@
 //! Formats the failures that an incident keeps.
 
-use api_types::failures::IncidentFailure;
+use api_types::failures::{IncidentDetail, IncidentFailure};
 use model::internal::response::MAX_BODY_BYTES;
 
 use crate::table::{join, prose, seconds, text};
 
 /// Returns a paragraph for each failure, between empty lines.
-pub(super) fn all(failures: &[IncidentFailure]) -> String {
-    let paragraphs: Vec<_> = failures.iter().map(paragraph).collect();
+pub(super) fn all(detail: &IncidentDetail) -> String {
+    let is_regional = detail.place.is_some();
+    let mut paragraphs =
+        Vec::from_iter(detail.failures.iter().map(|it| paragraph(it, is_regional)));
+    // A slow path has no failed probe.
+    if is_regional
+        && paragraphs.is_empty()
+        && let Some(evidence) = &detail.incident.evidence
+    {
+        paragraphs.push(format!(
+            "  Reproduce   {}\n",
+            regional_command(&evidence.monitor)
+        ));
+    }
     if paragraphs.is_empty() {
         return String::new();
     }
     format!("\n{}\n", paragraphs.join("\n"))
 }
 
-fn paragraph(failure: &IncidentFailure) -> String {
+/// Returns the command that probes from the agents, since a regional fault may not show from here.
+fn regional_command(monitor: &str) -> String {
+    format!("parallax monitor probe {}", text(monitor))
+}
+
+fn paragraph(failure: &IncidentFailure, is_regional: bool) -> String {
     let mut out = format!("{}\n", prose(&failure.headline()));
     let (at, regions) = (seconds(failure.at), join(&failure.regions, ", "));
     let (monitor, agent) = (text(&failure.monitor), text(&failure.agent));
@@ -27,7 +44,9 @@ fn paragraph(failure: &IncidentFailure) -> String {
         .body_note
         .iter()
         .map(|it| format!("({})", prose(it)));
-    let facts: [(&str, Vec<String>); 6] = [
+    let regional = is_regional.then(|| regional_command(&failure.monitor));
+    let local = if is_regional { "Locally" } else { "Reproduce" };
+    let facts: [(&str, Vec<String>); 7] = [
         ("Error", vec![prose(failure.words())]),
         (
             "Request ID",
@@ -39,7 +58,8 @@ fn paragraph(failure: &IncidentFailure) -> String {
                 "on {monitor} from {regions}; this is the probe of {agent} at {at}"
             )],
         ),
-        ("Reproduce", vec![prose(&failure.command)]),
+        ("Reproduce", Vec::from_iter(regional)),
+        (local, vec![prose(&failure.command)]),
         ("Headers", headers.collect()),
         ("Body", body.chain(note).collect()),
     ];

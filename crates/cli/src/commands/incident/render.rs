@@ -32,7 +32,7 @@ pub(super) fn list(list: &IncidentList) -> String {
 }
 
 pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
-    let (incident, failures) = (&detail.incident, &detail.failures);
+    let incident = &detail.incident;
     let length = duration(incident, now);
     let state = match (&incident.acknowledged_by, incident.is_resolved()) {
         _ if api_types::internal::is_closed_without_recovery(incident) => {
@@ -52,7 +52,7 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
         prose(&incident.title),
     );
     let mut out = format!("#{}  {severity}  {title}  {state}{muted}\n", incident.id);
-    out += &super::failures::all(failures);
+    out += &super::failures::all(detail);
     let distinct = |field: fn(&IncidentMember) -> Option<&String>| {
         let values: BTreeSet<_> = incident.members.iter().filter_map(field).collect();
         let values: Vec<_> = values
@@ -187,7 +187,7 @@ fn entry(entry: &TimelineEntry) -> [String; 3] {
 
 /// Returns how long the incident has been, or was, open.
 fn duration(incident: &Incident, now: Time) -> String {
-    let end = incident.resolved_at.unwrap_or(now);
+    let end = api_types::internal::ended_at(incident).unwrap_or(now);
     match (end.0.as_second() - incident.opened_at.0.as_second()).max(0) {
         seconds @ ..60 => format!("{seconds}s"),
         seconds @ ..3600 => format!("{}m", seconds / 60),

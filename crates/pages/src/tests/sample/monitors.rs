@@ -71,6 +71,7 @@ pub(in crate::tests) fn status(name: &str, verdict: &str, age: i64) -> Value {
             "failing": [], "ok": [], "abstaining": [], "explanations": [],
         },
         "load": {"requests_per_minute": 128.0, "agents": 8, "requests_per_probe": 4, "origin_requests_per_minute": 128.0, "cap": 600},
+        "scope": (verdict == "regional").then_some("region:eu"),
         "trace": (verdict == "regional").then(trace), "regions": regions.collect::<Value>(),
     })
 }

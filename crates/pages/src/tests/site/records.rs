@@ -65,6 +65,7 @@ impl Site {
             deploy: None,
         };
         self.add("incident-regional", &regional);
+        self.add_paths(regional);
         let incident = &Incident {
             evidence: None,
             members: Vec::new(),
@@ -80,6 +81,38 @@ impl Site {
                 ..page
             },
         );
+    }
+
+    fn add_paths(&mut self, page: IncidentPage<'_>) {
+        let other = "10.0.0.1 192.0.2.129 * 198.51.100.9=7 198.51.100.34=8 203.0.113.80=9";
+        let slow = "10.0.0.1 192.0.2.9=9 192.0.2.77=409 198.51.100.9=415 198.51.100.34=418 203.0.113.80=420";
+        let long = Vec::from_iter((0..30).map(|hop| format!("192.0.2.{}", hop % 28))).join(" ");
+        let traces = |end, hops| sample::comparison("203.0.113.80", end, hops, other);
+        for (name, agents, reason, trace) in [
+            ("paths-2", 2, "latency", traces("reached", slow)),
+            ("paths-12", 12, "tcp_timeout", sample::trace()),
+            ("paths-30-hops", 2, "tcp_timeout", traces("loop", &long)),
+            ("paths-untraced", 4, "tcp_timeout", json!(null)),
+        ] {
+            let witnesses = (0..agents).map(|index| {
+                let (region, provider) = (["eu", "us", "ap", "sa"][index % 4], ["hetzner", "aws", "vultr"][index / 4]);
+                let state = if region == "eu" { "failing" } else { "ok" };
+                json!({"agent": format!("{region}-{}", index / 4 + 1), "region": region, "provider": provider, "state": state})
+            });
+            let mut incident = page.incident.clone();
+            incident.reason = Some(reason.to_owned());
+            incident.evidence.as_mut().unwrap().witnesses =
+                self.decoder.decode(witnesses.collect());
+            let trace: Option<_> = self.decoder.decode(trace);
+            self.add(
+                name,
+                &IncidentPage {
+                    incident: &incident,
+                    trace: trace.as_ref(),
+                    ..page
+                },
+            );
+        }
     }
 
     pub(super) fn add_deploys(&mut self) {

@@ -1,0 +1,226 @@
+//! The network paths from a monitor's agents to its target, as a picture and as a table.
+
+mod graph;
+#[cfg(test)]
+mod tests;
+
+use api_types::incidents::{Incident, IncidentWitness, WitnessState};
+use api_types::internal::{Delay, main_delay};
+use api_types::status::{Status, TraceComparison};
+use askama::Template;
+use askama::filters::HtmlSafe;
+use model::trace::{Hop, Trace, TraceEnd};
+use model::verdict::Verdict;
+
+use crate::format::{Number as _, Text as _};
+use crate::state::{State, Stateful as _, Tone};
+use graph::{Graph, Kind};
+
+/// Returns the place in a status's scope in words, such as `provider aws and agent us-1`.
+pub(crate) fn place(status: &Status) -> Option<String> {
+    let scope = status.scope.as_deref().filter(|_| !status.paused)?;
+    matches!(scope.split_once(':')?.0, "region" | "provider" | "agent")
+        .then(|| scope.replace(':', " ").replace(" + ", " and "))
+}
+
+/// Returns the state of an affected agent, if the reason is a finding about its path.
+fn path_state(reason: Option<&str>) -> Option<State> {
+    match reason? {
+        "latency" | "new_baseline" => Some(Tone::Degraded.named("Slow")),
+        "loss" => Some(Tone::Warn.named("Lossy")),
+        _ => None,
+    }
+}
+
+fn affected_state(reason: Option<&str>) -> State {
+    path_state(reason).unwrap_or_else(|| WitnessState::Failing.shown())
+}
+
+/// Returns whether an incident affects only some agents.
+pub(crate) fn is_regional(incident: &Incident) -> bool {
+    let verdict = incident.evidence.as_ref().and_then(|it| it.verdict.known());
+    matches!(verdict, Some(Verdict::Regional | Verdict::Partial))
+        || incident.scope.is_some() && path_state(incident.reason.as_deref()).is_some()
+}
+
+/// One agent's path.
+struct Path<'a> {
+    agent: &'a str,
+    region: &'a str,
+    /// Empty if it is not known.
+    provider: &'a str,
+    state: State,
+    trace: Option<&'a Trace>,
+    /// Whether the agent had the fault when it ran the trace.
+    is_affected: bool,
+    delay: Option<Delay>,
+}
+
+impl<'a> Path<'a> {
+    const fn new(agent: &'a str, region: &'a str, provider: &'a str, state: State) -> Self {
+        Self {
+            agent,
+            region,
+            provider,
+            state,
+            trace: None,
+            is_affected: false,
+            delay: None,
+        }
+    }
+
+    /// Returns what the trace found, in a few words.
+    fn finding(&self) -> String {
+        let Some(trace) = self.trace else {
+            return "Not traced".to_owned();
+        };
+        let (what, after) = match (self.delay, trace.end) {
+            (Some(delay), _) => (format!("+{}", delay.us.us()), delay.after),
+            (None, end) => {
+                let what = match end {
+                    TraceEnd::Reached => return "Reaches the target".to_owned(),
+                    TraceEnd::Refused => return "The port is closed".to_owned(),
+                    TraceEnd::Loop => return "Routing loop".to_owned(),
+                    TraceEnd::Silent => "No response",
+                    TraceEnd::Prohibited => "Blocked",
+                    TraceEnd::Unreachable => "No route",
+                };
+                (what.to_owned(), trace.last_hop().map_or(0, |it| it.0))
+            }
+        };
+        match after {
+            0 => format!("{what} from the start"),
+            _ => format!("{what} after hop {after}"),
+        }
+    }
+}
+
+/// Returns the addresses that responded for a hop, and its shortest round trip.
+fn hop_text(hop: &Hop) -> String {
+    let mut addresses = Vec::from_iter(hop.answers.iter().map(|it| it.address.to_string()));
+    addresses.sort();
+    addresses.dedup();
+    let fastest = hop.answers.iter().map(|it| it.rtt_us).min();
+    fastest.map_or_else(
+        || "no response".to_owned(),
+        |us| format!("{}, {}", addresses.join(" or "), us.us()),
+    )
+}
+
+/// The card with the picture and the table.
+#[derive(Template)]
+#[template(path = "parts/paths.html")]
+pub(crate) struct Paths<'a> {
+    /// Traced paths come first, and then the most urgent.
+    rows: Vec<Path<'a>>,
+    graph: Graph,
+    comparison: Option<&'a TraceComparison>,
+}
+
+impl HtmlSafe for Paths<'_> {}
+
+impl<'a> Paths<'a> {
+    /// Returns the paths of an incident that is regional or has traces.
+    pub(crate) fn of_incident(
+        incident: &'a Incident,
+        traces: Option<&'a TraceComparison>,
+    ) -> Option<Self> {
+        let (evidence, reason) = (incident.evidence.as_ref(), incident.reason.as_deref());
+        let witnesses = evidence.into_iter().flat_map(|it| &it.witnesses);
+        let rows =
+            witnesses.map(|it| Path::new(&it.agent, &it.region, &it.provider, vote(it, reason)));
+        let monitor = evidence.map_or("", |it| &it.monitor);
+        (traces.is_some() || is_regional(incident))
+            .then(|| Self::new(monitor, rows.collect(), traces, reason))?
+    }
+
+    /// Returns the paths of a monitor that has a regional fault or traces.
+    pub(crate) fn of_status(status: &'a Status) -> Option<Self> {
+        let (votes, reason) = (&status.witnesses, status.reason.as_deref());
+        if status.trace.is_none() && place(status).is_none() {
+            return None;
+        }
+        let failing = votes.failing.iter();
+        let failing = failing
+            .map(|it| Path::new(&it.agent, &it.region, &it.provider, affected_state(reason)));
+        let mut rows = Vec::from_iter(failing);
+        for region in &status.regions {
+            for probe in &region.agents {
+                if rows.iter().all(|it| it.agent != probe.agent) {
+                    rows.push(Path::new(
+                        &probe.agent,
+                        &region.region,
+                        "",
+                        probe.outcome.shown(),
+                    ));
+                }
+            }
+        }
+        for abstention in &votes.abstaining {
+            let state = WitnessState::Abstaining.shown();
+            match rows.iter_mut().find(|it| it.agent == abstention.agent) {
+                Some(row) => row.state = state,
+                None => rows.push(Path::new(&abstention.agent, "", "", state)),
+            }
+        }
+        Self::new(&status.monitor, rows, status.trace.as_ref(), reason)
+    }
+
+    fn new(
+        monitor: &str,
+        mut rows: Vec<Path<'a>>,
+        comparison: Option<&'a TraceComparison>,
+        reason: Option<&str>,
+    ) -> Option<Self> {
+        for traced in comparison.iter().flat_map(|it| &it.agents) {
+            let state = match rows.iter().position(|it| it.agent == traced.agent) {
+                Some(index) => rows.remove(index).state,
+                None if traced.failing => affected_state(reason),
+                None => WitnessState::Ok.shown(),
+            };
+            let (trace, is_slow) = (
+                traced.trace.known(),
+                traced.failing && reason == Some("latency"),
+            );
+            rows.push(Path {
+                trace,
+                is_affected: traced.failing,
+                delay: trace.filter(|_| is_slow).and_then(main_delay),
+                ..Path::new(&traced.agent, &traced.region, &traced.provider, state)
+            });
+        }
+        rows.sort_by_key(|it| (it.trace.is_none(), it.state.tone, it.region, it.agent));
+        (!rows.is_empty()).then(|| Self {
+            graph: Graph::new(monitor, &rows),
+            rows,
+            comparison,
+        })
+    }
+
+    fn is_last_common(&self, hop: &Hop) -> bool {
+        let common = self.comparison.and_then(|it| it.last_common_hop);
+        hop.answers.iter().any(|it| Some(it.address) == common)
+    }
+}
+
+/// Returns the state of a witness in an incident with the given reason.
+pub(crate) fn vote(witness: &IncidentWitness, reason: Option<&str>) -> State {
+    if witness.state == WitnessState::Failing {
+        affected_state(reason)
+    } else {
+        witness.state.shown()
+    }
+}
+
+/// Shortens an agent's name for a narrow screen. The end stays, because names often differ only there.
+fn shortened(name: &str) -> String {
+    match name.chars().count() {
+        ..=13 => name.to_owned(),
+        length => name
+            .chars()
+            .take(6)
+            .chain(['…'])
+            .chain(name.chars().skip(length - 5))
+            .collect(),
+    }
+}
