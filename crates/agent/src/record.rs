@@ -5,7 +5,8 @@ mod timing;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use model::report::Tls;
+use model::check::CheckId;
+use model::report::{CheckReport, Tls};
 use model::{Outcome, Phase, Report, Step, TraceId};
 use rpc::internal::{convert, v1};
 use rpc::limits;
@@ -74,6 +75,11 @@ pub(crate) fn outcome(
             steps: timings(report),
             ..Default::default()
         });
+    }
+    if report.outcome == Outcome::Ok
+        && let Some(note) = violation(&report.checks, &[CheckId::NetAddresses])
+    {
+        record.detail.get_or_insert_default().text = truncate(&note, limits::MAX_TEXT_BYTES);
     }
     v1::Record {
         kind: Some(v1::record::Kind::Outcome(record)),
@@ -161,13 +167,39 @@ fn timings(report: &Report) -> Vec<v1::StepTiming> {
     timings.collect()
 }
 
+/// Describes the first violated check among `ids`.
+fn violation(checks: &[CheckReport], ids: &[CheckId]) -> Option<String> {
+    let mut violated = checks
+        .iter()
+        .filter(|it| !it.passed && ids.contains(&it.id));
+    violated.find_map(|it| {
+        Some(format!(
+            "The check {} fails: {}",
+            it.id,
+            it.detail.as_ref()?
+        ))
+    })
+}
+
+/// Returns the report's summary. That of a degraded probe ends with a cause, which the coordinator
+/// reads after `); `.
+fn summary(report: &Report) -> String {
+    if let Outcome::Degraded { checks } = &report.outcome
+        && !report.summary.contains("); ")
+        && let Some(cause) = violation(&report.checks, checks)
+    {
+        return format!("{}; {cause}", report.summary);
+    }
+    report.summary.clone()
+}
+
 fn detail(report: &Report) -> v1::OutcomeDetail {
     let failed = report.failed_step();
     let connection = report.connection.as_ref();
     let leaf = connection
         .and_then(|c| c.tls.as_ref())
         .and_then(|tls| tls.chain.first());
-    let text = truncate(&report.summary, limits::MAX_TEXT_BYTES);
+    let text = truncate(&summary(report), limits::MAX_TEXT_BYTES);
     v1::OutcomeDetail {
         steps: timings(report),
         edge: String::new(),
@@ -325,6 +357,26 @@ fn bytes_of_hex(hex: &str) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use super::{CheckId, CheckReport, violation};
+
+    #[test]
+    fn violation_names_the_check_and_its_finding() {
+        let id = CheckId::NetAddresses;
+        let check = |passed| CheckReport {
+            id,
+            passed,
+            severity: model::check::Severity::Note,
+            source: String::new(),
+            detail: Some("2001:db8::1 is dead".to_owned()),
+        };
+        assert_eq!(
+            violation(&[check(false)], &[id]).unwrap(),
+            "The check net.addresses fails: 2001:db8::1 is dead"
+        );
+        assert_eq!(violation(&[check(true)], &[id]), None);
+        assert_eq!(violation(&[check(false)], &[CheckId::NetTls]), None);
+    }
+
     #[test]
     fn truncation_respects_character_boundaries() {
         assert_eq!(super::truncate("größe", 3), "gr");

@@ -40,6 +40,10 @@ pub(super) struct FullStatus {
     /// some of its probes.
     #[serde(skip_serializing_if = "Option::is_none")]
     failing_share: Option<Share>,
+    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
+    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    place: Option<String>,
 }
 
 fn without_regions<S: Serializer>(status: &Status, out: S) -> Result<S::Ok, S::Error> {
@@ -48,7 +52,7 @@ fn without_regions<S: Serializer>(status: &Status, out: S) -> Result<S::Ok, S::E
     out.collect_map(fields.filter(|(name, _)| *name != "regions"))
 }
 
-/// Returns sentences to append if changed tools or failing clients degrade the monitor. The evaluator
+/// Returns sentences to append if changed tools or failing checks degrade the monitor. The evaluator
 /// knows only that a check fails.
 fn failed_checks(view: &MonitorDetail) -> String {
     if view.verdict.reason.as_deref() != Some("checks") {
@@ -60,8 +64,18 @@ fn failed_checks(view: &MonitorDetail) -> String {
         .and_then(|it| it.worst())
         .map(model::internal::class_name);
     let change = class.map(|class| format!(". Its tool list has changed ({class})"));
-    let clients = view.failing_clients().map(|cause| format!(". {cause}"));
-    change.into_iter().chain(clients).collect()
+    let check = view.failing_check().map(|cause| format!(". {cause}"));
+    change.into_iter().chain(check).collect()
+}
+
+/// Returns a sentence to append if the monitor is up although an address of its server is dead.
+fn probe_note(view: &MonitorDetail) -> String {
+    let note = view
+        .probe_note()
+        .filter(|_| view.verdict.verdict == Verdict::Up);
+    note.map_or_else(String::new, |(agent, note)| {
+        format!(". Note from {agent}: {note}")
+    })
 }
 
 /// Returns a sentence to append about a login check, or about how to get one.
@@ -100,6 +114,7 @@ pub(super) async fn build(
     let mut explanation = explain_verdict(state, monitor, &view, &warnings);
     explanation.why += &failed_checks(&view);
     explanation.why += &login_note(state, monitor, &view);
+    explanation.why += &probe_note(&view);
     let current = view.verdict;
     let evidence = current.evidence;
     let mut flags = current.flags;
@@ -160,6 +175,7 @@ pub(super) async fn build(
         status,
         regions: regions.collect(),
         failing_share: view.share,
+        place: view.place,
     })
 }
 

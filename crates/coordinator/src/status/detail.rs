@@ -41,6 +41,9 @@ pub(crate) struct MonitorDetail {
     /// Replicas of release 0.2.0 do not send it.
     #[serde(default)]
     pub(crate) share: Option<Share>,
+    /// Where a regional fault is. Replicas up to release 0.4.0 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) place: Option<String>,
     /// Since when a failure is suspected, and how many independent witnesses see it.
     pub(crate) suspicion: Option<(Ms, u32)>,
     pub(crate) independent: u32,
@@ -81,12 +84,21 @@ pub(crate) struct LatestProbe {
 }
 
 impl MonitorDetail {
-    /// Returns the part of a degraded probe's summary that names the failing clients and the cause.
-    pub(crate) fn failing_clients(&self) -> Option<&str> {
+    /// Returns the part of a degraded probe's summary that names the failing check or clients, and the cause.
+    pub(crate) fn failing_check(&self) -> Option<&str> {
         let probes = self.last_probes.values();
         let mut degraded = probes.filter(|it| matches!(it.outcome, Outcome::Degraded { .. }));
         let cause = degraded.find_map(|it| Some(it.detail.as_ref()?.split_once("); ")?.1));
         cause.or(self.tool_violation.as_deref())
+    }
+
+    /// Returns an assigned agent whose latest probe succeeded with a note, and that note.
+    pub(crate) fn probe_note(&self) -> Option<(&str, &str)> {
+        self.witnesses.iter().find_map(|witness| {
+            let probe = self.last_probes.get(&witness.agent)?;
+            let note = probe.detail.as_deref()?;
+            (probe.outcome == Outcome::Ok).then_some((witness.agent.as_str(), note))
+        })
     }
 
     /// Reads a monitor that this process evaluates. Returns `None` if there is no such monitor.
@@ -117,6 +129,7 @@ impl MonitorDetail {
             tool_violation: None,
             twin,
             share: view.share,
+            place: view.place,
             suspicion: view
                 .suspicion
                 .map(|it| (states.clock.wall(it.since), it.failing)),
