@@ -10,7 +10,8 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 7] = [
+const ADDED: [(&str, &str); 8] = [
+    ("Heartbeat", "dns_failing"),
     ("ProbeOutcome", "certificate_lifetime_seconds"),
     ("ProbeOutcome", "states_quota"),
     ("ProbeOutcome", "timing"),

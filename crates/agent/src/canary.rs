@@ -6,19 +6,46 @@
 
 use std::time::Duration;
 
-use dial::{Alpn, Dialer, Endpoint, Origin};
-use model::TargetUrl;
+use dial::{Alpn, Dialer, Endpoint, Origin, Progress};
+use model::{Phase, TargetUrl};
+use parking_lot::Mutex;
 
 /// A canary that has not responded within this time has failed. Allows for one lost packet.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Checks one canary, given as `host:port`. Returns a description of the failure, if any.
-pub(crate) async fn check(dialer: &Dialer, canary: &str) -> Result<(), String> {
+/// What a check shows about DNS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lookup {
+    /// The canary has no name to resolve.
+    Skipped,
+    Resolved,
+    Failed,
+}
+
+/// Checks one canary, given as `host:port`. Also returns the result of its name's lookup.
+pub(crate) async fn check(dialer: &Dialer, canary: &str) -> (Result<(), String>, Lookup) {
+    let lookup = Mutex::new(Lookup::Skipped);
+    let watch = |progress: Progress<'_>| {
+        let mut lookup = lookup.lock();
+        *lookup = match progress {
+            // The lookup has failed unless a later event follows.
+            Progress::Phase(Phase::Dns) => Lookup::Failed,
+            Progress::Resolved(_) => Lookup::Resolved,
+            Progress::Phase(_) if *lookup == Lookup::Failed => Lookup::Skipped,
+            Progress::Phase(_) | Progress::Connected(_) => *lookup,
+        };
+    };
+    let result = connect(dialer, canary, &watch).await;
+    (result, lookup.into_inner())
+}
+
+/// Returns a description of the failure, if any.
+async fn connect(dialer: &Dialer, canary: &str, watch: dial::Watch<'_>) -> Result<(), String> {
     let target: Result<TargetUrl, _> = format!("https://{canary}/").parse();
     let target = target.map_err(|error| error.to_string())?;
     let endpoint = Endpoint::of(&target).ok_or("the address has no host")?;
     // Canaries come from the operator's own settings, so private addresses are allowed.
-    let dialing = dialer.dial(&endpoint, Origin::Operator, Alpn::Http1, &[], &|_| {});
+    let dialing = dialer.dial(&endpoint, Origin::Operator, Alpn::Http1, &[], watch);
     match tokio::time::timeout(TIMEOUT, dialing).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(format!("{}: {}", error.reason, error.detail)),
@@ -79,17 +106,35 @@ pub(crate) mod tests {
     #[tokio::test]
     async fn canary_must_present_a_trusted_certificate() {
         let (address, certificate) = server().await;
-        assert_eq!(check(&dialer(Some(&certificate)), &address).await, Ok(()));
-        let problem = check(&dialer(None), &address).await.unwrap_err();
+        assert_eq!(
+            check(&dialer(Some(&certificate)), &address).await,
+            (Ok(()), Lookup::Skipped)
+        );
+        let problem = check(&dialer(None), &address).await.0.unwrap_err();
         assert!(problem.starts_with("tls_cert_untrusted: "), "{problem}");
+    }
+
+    #[tokio::test]
+    async fn a_resolver_that_does_not_answer_fails_the_lookup() {
+        let resolver = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let dialer = Dialer::new(DialerOptions {
+            name_servers: vec![resolver.local_addr().unwrap()],
+            family: Family::Any,
+            tls: TlsOptions::default(),
+            policy: AddressPolicy::default(),
+        });
+        assert_eq!(
+            check(&dialer.unwrap(), "canary.test:443").await.1,
+            Lookup::Failed
+        );
     }
 
     #[tokio::test]
     async fn failed_check_reports_its_reason() {
         let closed = ports::internal::free_address().to_string();
-        let problem = check(&dialer(None), &closed).await.unwrap_err();
+        let problem = check(&dialer(None), &closed).await.0.unwrap_err();
         assert!(problem.starts_with("tcp_refused: "), "{problem}");
-        let problem = check(&dialer(None), "no host:1").await.unwrap_err();
+        let problem = check(&dialer(None), "no host:1").await.0.unwrap_err();
         assert!(problem.starts_with("url: "), "{problem}");
     }
 }

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use crate::canary::TIMEOUT;
+use crate::canary::{Lookup, TIMEOUT};
 
 /// Minimum time between the starts of two rounds, however many failures need one. Together with the
 /// canary timeout, this means a failure is attested within 2.5 s.
@@ -67,6 +67,7 @@ struct Canary {
     name: String,
     counts_until: Option<Instant>,
     stored_at: Option<Instant>,
+    lookup: Lookup,
 }
 
 #[derive(Debug)]
@@ -132,6 +133,7 @@ impl SelfTest {
                 name: name.clone(),
                 counts_until: remaining.map(|remaining| now + remaining),
                 stored_at: None,
+                lookup: Lookup::Skipped,
             }
         });
         Self {
@@ -214,6 +216,20 @@ impl SelfTest {
         if round.ended.is_none() && round.missing & round.needed == 0 {
             self.end(at, now);
         }
+    }
+
+    /// Records whether a canary's name resolved.
+    pub(crate) fn handle_lookup(&mut self, bit: usize, lookup: Lookup) {
+        if let Some(canary) = self.canaries.get_mut(bit) {
+            canary.lookup = lookup;
+        }
+    }
+
+    /// Returns `true` if no canary's name resolves, including that of one which used to respond.
+    pub(crate) fn is_dns_failing(&self) -> bool {
+        let has_broken = |it: &Canary| it.lookup == Lookup::Failed && it.counts_until.is_some();
+        self.canaries.iter().any(has_broken)
+            && self.canaries.iter().all(|it| it.lookup != Lookup::Resolved)
     }
 
     /// Ends the rounds that have timed out, and releases the failures whose wait for peers is over.

@@ -7,11 +7,9 @@ use incident::{Condition, Details, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Fault;
 use notify::internal::Alarm;
 
+use crate::agents::PeerPath;
 use crate::burns::SloAlerts;
 use crate::unseen::Sight;
-
-/// How long an agent must be silent to open an incident.
-const SILENCE_DELAY: Ms = 5 * MINUTE;
 
 /// How long a shard may be without an owner that reports. It allows a large cluster to fail over.
 const UNSERVED_DELAY: Ms = 5 * MINUTE;
@@ -31,21 +29,29 @@ pub struct Findings {
     pub sights: Vec<Sight>,
     /// Whether agents are enrolled and none can vote.
     pub(crate) is_mesh_down: bool,
+    /// Whether the silence of the agents points to the coordinator's own network.
+    pub(crate) is_coordinator_cut: bool,
+    pub(crate) agents: Vec<AgentState>,
+    pub(crate) paths: Vec<PeerPath>,
 }
 
 /// An enrolled agent.
-#[derive(Debug)]
-pub struct AgentState<'a> {
+#[derive(Debug, Clone)]
+pub struct AgentState {
     /// The name under which it enrolled.
-    pub name: &'a str,
-    /// The region and the provider.
-    pub location: (&'a str, &'a str),
+    pub name: String,
+    /// Its region.
+    pub region: String,
+    /// Its provider.
+    pub provider: String,
     /// The fault, and since when the agent has had it.
     pub fault: (Option<Fault>, Option<Ms>),
     /// Whether it has an open stream.
     pub is_connected: bool,
     /// Whether it is reporting and is eligible to vote.
     pub is_voting: bool,
+    /// Whether it reports that DNS fails. `None` until it has reported a self-test.
+    pub is_dns_failing: Option<bool>,
 }
 
 /// Returns a warning without a delay or a group.
@@ -72,32 +78,11 @@ impl Findings {
         self.signals.insert(Subject::new(kind, name), signal);
     }
 
-    /// Adds the silent agents, and records whether any agent can vote.
-    pub fn add_agents(&mut self, agents: &[AgentState<'_>], now: Ms) {
+    /// Adds the agents and the paths between them, and records whether any agent can vote.
+    pub fn add_agents(&mut self, agents: Vec<AgentState>, paths: Vec<PeerPath>) {
         self.kinds.push(IncidentKind::Mesh);
-        for agent in agents {
-            let (id, (region, provider), (fault, since)) =
-                (agent.name, agent.location, agent.fault);
-            let signal = if fault == Some(Fault::Silent) {
-                let summary = format!(
-                    "The coordinator receives nothing from agent {id} (region {region}, provider \
-                     {provider}), so the agent has no vote. Check that it is running and can \
-                     reach the coordinator. If it will not return, run `parallax agents revoke {id}`"
-                );
-                let (title, since) = (format!("Agent {id} is silent"), since.unwrap_or(now));
-                Signal::Failing(Condition {
-                    delay: SILENCE_DELAY,
-                    ..warning("silent", title, summary, since.min(now))
-                })
-            } else if agent.is_connected {
-                continue;
-            } else {
-                // After a restart, a missing agent takes a while to count as silent again.
-                Signal::Unknown
-            };
-            self.add(IncidentKind::Mesh, format!("agent {id}"), signal);
-        }
         self.is_mesh_down = !agents.is_empty() && !agents.iter().any(|it| it.is_voting);
+        (self.agents, self.paths) = (agents, paths);
     }
 
     /// Adds the shards of a cluster that no replica is known to have evaluated `since` that time.

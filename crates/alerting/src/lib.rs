@@ -2,6 +2,7 @@
 //! simulation both drive this crate. `docs/design/incidents.md` shows how its parts are joined.
 
 mod addresses;
+mod agents;
 mod burns;
 mod facts;
 mod findings;
@@ -18,6 +19,7 @@ mod unseen;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::addresses::BlockedAddress;
+    pub use crate::agents::PeerPath;
     pub use crate::burns::SloAlerts;
     pub use crate::facts::{Diagnosis, Facts, MonitorState};
     pub use crate::findings::{AgentState, Findings, warning};

@@ -17,10 +17,10 @@ use crate::internal::{
 };
 use crate::tracker::{MAX_DETAILED_GAPS, MAX_NEW_GAPS};
 
-const START: Ms = 1_800_000_000_000;
+pub(crate) const START: Ms = 1_800_000_000_000;
 
 /// The monitors that exist at a time. Each has a team of its own name.
-struct Monitors<'a>(&'a [&'a str], Ms);
+pub(crate) struct Monitors<'a>(pub(crate) &'a [&'a str], pub(crate) Ms);
 
 type Answer<T> = Result<Option<T>, ()>;
 
@@ -64,15 +64,17 @@ impl Facts<()> for Monitors<'_> {
 /// Scans for 5 minutes in which `monitors` have no live agent. The mesh has one agent for each of `votes`.
 fn scan(tracker: &mut Tracker, monitors: &[&str], votes: &[bool], from: Ms) {
     let agents = Vec::from_iter(votes.iter().map(|is_voting| AgentState {
-        name: "us",
-        location: ("us", "a"),
+        name: "us".into(),
+        region: "us".into(),
+        provider: "a".into(),
+        is_dns_failing: None,
         fault: (None, None),
         is_connected: true,
         is_voting: *is_voting,
     }));
     for now in (0..=5).map(|it| from + it * MINUTE) {
         let mut findings = Findings::default();
-        findings.add_agents(&agents, now);
+        findings.add_agents(agents.clone(), Vec::new());
         findings.sights.extend(monitors.iter().map(|name| Sight {
             name: (*name).into(),
             has_live_agent: false,

@@ -10,6 +10,7 @@ use model::verdict::Verdict;
 use resource::ResourceSet;
 use verdict::internal::AccessHistory;
 
+use crate::agents::AgentFaults;
 use crate::facts::Facts;
 use crate::findings::Findings;
 use crate::unseen::{Gap, is_gap};
@@ -43,6 +44,7 @@ pub struct Tracker {
     pub(crate) resources: Arc<ResourceSet>,
     /// The monitors that have no usable evidence.
     pub(crate) gaps: BTreeMap<Arc<str>, Gap>,
+    pub(crate) agent_faults: AgentFaults,
 }
 
 impl Tracker {
@@ -78,6 +80,8 @@ impl Tracker {
             .extract_if(.., |name, _| facts.state(name).is_none());
         self.changed_histories.extend(deleted.map(|(name, _)| name));
         self.refresh_monitors(facts).await?;
+        self.agent_faults
+            .find(&self.engine, &mut findings, facts.now());
         self.find_gaps(facts, &mut findings);
         self.apply_findings(facts, findings).await?;
         self.find_late_deploys(facts).await?;

@@ -11,6 +11,7 @@ use notify::internal::mesh_owners;
 use verdict::Evaluator;
 use verdict::internal::Cause;
 
+use crate::agents::COORDINATOR_CUT;
 use crate::facts::Facts;
 use crate::findings::{Findings, warning};
 use crate::tracker::Tracker;
@@ -64,7 +65,7 @@ enum Obstacle {
 }
 
 impl Obstacle {
-    fn condition(self, since: Ms) -> Condition {
+    fn condition(self, since: Ms, is_coordinator_cut: bool) -> Condition {
         let (reason, lack, fix) = match self {
             Self::MeshDown => (
                 "no_agents",
@@ -82,6 +83,7 @@ impl Obstacle {
             ),
             Self::UnusableResults => ("no_usable_evidence", "no usable evidence", None),
         };
+        let fix = is_coordinator_cut.then_some(COORDINATOR_CUT).or(fix);
         let fix = fix.map(|it| format!(". {it}")).unwrap_or_default();
         let headline = format!("has {lack}, so Parallax cannot see the server");
         let mut condition = Condition {
@@ -159,14 +161,19 @@ impl Tracker {
                 self.engine.reason(&subject).is_none() || now >= gap.obstacle_since + CAUSE_DELAY;
             let is_due = gap.is_confirmed && is_steady && now >= gap.since + DELAY;
             if is_due && gap.obstacle == Obstacle::MeshDown && mesh == Signal::Unknown {
-                let mut condition = gap.obstacle.condition(gap.obstacle_since);
+                let mut condition = gap
+                    .obstacle
+                    .condition(gap.obstacle_since, findings.is_coordinator_cut);
                 "No agent is working, so outages are not detected"
                     .clone_into(&mut condition.details.headline);
                 condition.group = Group::Alone;
                 mesh = Signal::Failing(condition);
             }
             let signal = if is_due {
-                Signal::Failing(gap.obstacle.condition(gap.since))
+                Signal::Failing(
+                    gap.obstacle
+                        .condition(gap.since, findings.is_coordinator_cut),
+                )
             } else {
                 Signal::Unknown
             };

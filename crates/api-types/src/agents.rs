@@ -21,6 +21,28 @@ pub struct AgentList {
     pub next_cursor: Option<String>,
 }
 
+/// All enrolled agents, including revoked ones, with the causes of their faults.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AgentList")]
+#[non_exhaustive]
+pub struct AgentListDetail {
+    /// The agents.
+    #[serde(flatten)]
+    pub list: AgentList,
+    /// Names of the listed agents that report that DNS fails. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dns_failing: Vec<String>,
+}
+
+impl From<AgentList> for AgentListDetail {
+    fn from(list: AgentList) -> Self {
+        Self {
+            list,
+            dns_failing: Vec::new(),
+        }
+    }
+}
+
 /// An enrolled agent and its current state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Agent {

@@ -68,6 +68,30 @@ pub struct MeshPage<'a> {
     pub dead_letters: &'a [Delivery],
 }
 
+/// A [`MeshPage`] that shows the causes of the agents' faults.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "mesh_with_causes.html")]
+pub struct MeshPageWithCauses<'a> {
+    /// The rest of the page.
+    pub page: MeshPage<'a>,
+    /// The names of the agents that report that DNS fails.
+    pub dns_failing: &'a [String],
+}
+
+impl MeshPageWithCauses<'_> {
+    fn is_dns_failing(&self, agent: &Agent) -> bool {
+        self.dns_failing.contains(&agent.id)
+    }
+}
+
+impl<'a> std::ops::Deref for MeshPageWithCauses<'a> {
+    type Target = MeshPage<'a>;
+
+    fn deref(&self) -> &MeshPage<'a> {
+        &self.page
+    }
+}
+
 impl MeshPage<'_> {
     fn enrolled(&self) -> Vec<&Agent> {
         let mut agents: Vec<_> = self

@@ -22,6 +22,7 @@ pub(super) struct CanaryResult {
     /// The canary's index in the settings, which is also its bit in the masks.
     bit: usize,
     result: Result<(), String>,
+    lookup: canary::Lookup,
 }
 
 impl Core {
@@ -82,15 +83,26 @@ impl Core {
         for (bit, name) in self.config.canaries.iter().enumerate() {
             let (dialer, name) = (self.dialer.clone(), name.clone());
             self.canary_checks.spawn(async move {
-                let result = canary::check(&dialer, &name).await;
-                CanaryResult { round, bit, result }
+                let (result, lookup) = canary::check(&dialer, &name).await;
+                CanaryResult {
+                    round,
+                    bit,
+                    result,
+                    lookup,
+                }
             });
         }
     }
 
     pub(super) fn handle_canary_result(&mut self, result: Result<CanaryResult, JoinError>) {
         match result {
-            Ok(CanaryResult { round, bit, result }) => {
+            Ok(CanaryResult {
+                round,
+                bit,
+                result,
+                lookup,
+            }) => {
+                self.self_test.handle_lookup(bit, lookup);
                 if let Err(problem) = &result {
                     let canary = self.config.canaries.get(bit);
                     if round == FIRST_ROUND {

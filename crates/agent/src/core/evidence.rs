@@ -278,6 +278,7 @@ impl Core {
             dropped_records: self.spool.lost(),
             spool_in_memory: !self.spool.has_disk(),
             late_probes: self.metrics.late(),
+            dns_failing: self.self_test.is_dns_failing(),
         };
         let message = Some(v1::report_request::Message::Heartbeat(heartbeat));
         // Skip the heartbeat if the link is congested or down.

@@ -272,3 +272,21 @@ fn failure_waits_briefly_for_peers() {
     assert_eq!(attested(&mut test), [(0, Masks::default())]);
     assert_eq!((test.is_waiting(), test.poll_timeout()), (false, None));
 }
+
+#[test]
+fn dns_fails_only_if_no_name_resolves_and_one_used_to() {
+    let now = tokio::time::Instant::now().into_std();
+    let mut test = SelfTest::new(
+        &["a:443".into(), "b:443".into()],
+        &BTreeMap::new(),
+        now,
+        now,
+    );
+    test.handle_lookup(0, Lookup::Failed);
+    assert!(!test.is_dns_failing());
+    test.handle_answer(1, 0, true, now);
+    test.handle_lookup(0, Lookup::Failed);
+    assert!(test.is_dns_failing());
+    test.handle_lookup(1, Lookup::Resolved);
+    assert!(!test.is_dns_failing());
+}

@@ -2,7 +2,7 @@
 
 mod egress;
 
-use api_types::agents::{Agent, AgentList, SecretsSent, Upgrades};
+use api_types::agents::{Agent, AgentListDetail, SecretsSent, Upgrades};
 use api_types::authority::{Authority, AuthorityRotationRequest, RotationPhase, RotationStep};
 use clap::{Args, Subcommand};
 use http::StatusCode;
@@ -138,17 +138,17 @@ pub(crate) async fn agents(args: AgentsArgs) -> Result<(), Error> {
 
 async fn list(output: DataFormat, api: &Options) -> Result<(), Error> {
     let response = api.send(&Request::get("/api/v1/agents")).await?;
-    let list: AgentList = response.parse()?;
-    output.print(&response.parse::<Value>()?, &render_list(&list))?;
+    let detail: AgentListDetail = response.parse()?;
+    output.print(&response.parse::<Value>()?, &render_list(&detail))?;
     output.explain_empty(
-        list.agents.is_empty(),
+        detail.list.agents.is_empty(),
         "there are no agents yet; start the coordinator with --local-agent, or enrol one with \
          `parallax token create --region REGION --provider PROVIDER`",
     );
     Ok(())
 }
 
-fn render_list(list: &AgentList) -> String {
+fn render_list(detail: &AgentListDetail) -> String {
     let mut rows = vec![
         [
             "AGENT",
@@ -161,14 +161,19 @@ fn render_list(list: &AgentList) -> String {
         ]
         .map(str::to_owned),
     ];
-    for agent in &list.agents {
+    for agent in &detail.list.agents {
+        let cause = if detail.dns_failing.contains(&agent.id) {
+            " (DNS fails)"
+        } else {
+            ""
+        };
         let activity = agent.activity.as_ref();
         rows.push([
             text(&agent.id),
             text(&agent.region),
             text(&agent.provider),
             text(agent.connected),
-            state(agent),
+            state(agent) + cause,
             optional(activity.map(|activity| activity.spool_records)),
             optional(activity.map(|activity| &activity.version)),
         ]);

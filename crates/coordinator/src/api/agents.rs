@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api_types::Time;
-use api_types::agents::{Agent, AgentActivity, AgentList, AgentState, Upgrades};
+use api_types::agents::{Agent, AgentActivity, AgentList, AgentListDetail, AgentState, Upgrades};
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
@@ -68,7 +68,12 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
         agents: agents.collect(),
         next_cursor,
     };
-    Ok(listing.respond(&list, list.next_cursor.as_deref()))
+    let mut detail = AgentListDetail::from(list);
+    let reports = &state.agents.fleet.reports;
+    let connected = detail.list.agents.iter().filter(|it| it.connected);
+    let failing = connected.filter(|it| reports.settings(&it.id).is_dns_failing == Some(true));
+    detail.dns_failing = failing.map(|it| it.id.clone()).collect();
+    Ok(listing.respond(&detail, detail.list.next_cursor.as_deref()))
 }
 
 fn activity(view: AgentView) -> AgentActivity {

@@ -14,7 +14,7 @@ mod status_pages;
 
 use std::time::Duration;
 
-use api_types::agents::{AgentList, Token, TokenRequest};
+use api_types::agents::{AgentListDetail, Token, TokenRequest};
 use api_types::contract::{ApprovalRequest, LockFile};
 use api_types::evidence::EvidencePage;
 use api_types::health::{Health, MonitorsDir};
@@ -256,7 +256,7 @@ fn mesh() -> [Operation; 4] {
             .named("listAgents", "List all agents and their current state.")
             .paged()
             .with_label_filter()
-            .response::<AgentList>(OK),
+            .response::<AgentListDetail>(OK),
         Operation::get("/api/v1/peers", Key(Read, AllMonitors), peers::matrix)
             .named(
                 "listPeers",

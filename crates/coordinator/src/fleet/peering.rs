@@ -2,8 +2,8 @@
 //!
 //! An agent becomes a ping target only at the address that it connects from, and only after the
 //! coordinator has reached it there and verified its key. An agent therefore cannot direct the
-//! mesh's traffic at a third party. Unreachable agents measure paths but are not targets. The same
-//! applies to private agents, whose addresses must not be disclosed.
+//! mesh's traffic at a third party. Agents that were never reached measure paths but are not targets.
+//! The same applies to private agents, whose addresses must not be disclosed.
 
 mod manager;
 
@@ -21,9 +21,9 @@ use crate::fleet::connections::Identity;
 
 pub(crate) use manager::PeerManager;
 
-/// How long an agent stays a peer after it disconnects. Path measurements are most useful while an
-/// agent cannot reach the coordinator.
-const DISCONNECT_GRACE: Duration = Duration::from_secs(600);
+/// How long an agent stays a peer after it disconnects or stops answering. Path measurements are most
+/// useful then, but its address may eventually pass to a third party.
+const DISCONNECT_GRACE: Duration = Duration::from_secs(3600);
 /// How often reachability is checked again: for a reachable agent, and for an unreachable one.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 const RETRY_DELAY: Duration = Duration::from_secs(120);
@@ -39,6 +39,10 @@ struct PeerState {
     address: Option<SocketAddr>,
     /// Whether the agent answers at `address`. `None` until it has been checked.
     is_reachable: Option<bool>,
+    /// Whether other agents ping `address`. This outlasts a failed check.
+    is_target: bool,
+    /// The first of the checks that have failed in a row.
+    unreachable_since: Option<Instant>,
     next_check: Instant,
     streams: u32,
     disconnected_at: Instant,
@@ -104,6 +108,8 @@ impl Peering {
                 key,
                 address: None,
                 is_reachable: None,
+                is_target: false,
+                unreachable_since: None,
                 next_check: now,
                 streams: 0,
                 disconnected_at: now,
@@ -115,6 +121,7 @@ impl Peering {
             });
         if state.address != address || state.key != key {
             (state.is_reachable, state.next_check) = (None, now);
+            state.is_target = false;
         }
         state.identity = identity.clone();
         (state.address, state.key) = (address, key);
@@ -178,6 +185,9 @@ impl Peering {
             && state.key == check.key
         {
             state.is_reachable = Some(is_reachable);
+            let since = state.unreachable_since.unwrap_or(now);
+            state.unreachable_since = (!is_reachable).then_some(since);
+            state.is_target = is_reachable || state.is_target && now < since + DISCONNECT_GRACE;
             state.next_check = now
                 + if is_reachable {
                     RECHECK_INTERVAL
@@ -194,7 +204,7 @@ impl Peering {
             agent,
             region: &state.identity.region,
             provider: &state.identity.provider,
-            is_reachable: state.is_reachable == Some(true),
+            is_reachable: state.is_target,
         });
         let candidates: Vec<Place<'_>> = candidates.collect();
         let chosen = choose(&candidates);

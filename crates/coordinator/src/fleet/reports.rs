@@ -19,6 +19,8 @@ pub(crate) struct AgentSettings {
     pub(crate) canaries: Option<usize>,
     /// The number of canaries that responded in the latest self-test.
     pub(crate) reachable_canaries: Option<usize>,
+    /// Whether the names of the canaries have stopped resolving.
+    pub(crate) is_dns_failing: Option<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -57,10 +59,12 @@ impl AgentReports {
     }
 
     /// Records the self-test in a heartbeat, if the agent has run one.
-    pub(crate) fn record_heartbeat(&self, agent: &str, heartbeat: &rpc::v1::Heartbeat) {
+    pub(crate) fn record_heartbeat(&self, agent: &str, heartbeat: &rpc::internal::v1::Heartbeat) {
         let reachable = usize::try_from(heartbeat.canaries_ok.count_ones()).ok();
         self.update(agent, |report| {
             report.settings.reachable_canaries = reachable.filter(|_| heartbeat.tested_at_us > 0);
+            report.settings.is_dns_failing =
+                (heartbeat.tested_at_us > 0).then_some(heartbeat.dns_failing);
         });
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alerting::internal::{AgentState, Findings, warning};
+use alerting::internal::{AgentState, Findings, PeerPath, warning};
 use api_types::incidents::IncidentKind;
 use incident::{Condition, Group, Ms, Signal, Subject};
 use jiff::Timestamp;
@@ -35,15 +35,28 @@ impl Scan {
     pub(super) fn scan_mesh(&mut self, sources: &Sources, now: Ms) {
         let Sources { fleet, status, .. } = sources;
         let voters = live_voters(fleet, status);
-        let views = fleet.views(tokio::time::Instant::now().into_std());
-        let agents = views.iter().map(|it| AgentState {
-            name: &it.id,
-            location: (&it.region, &it.provider),
+        let instant = tokio::time::Instant::now().into_std();
+        let agents = fleet.views(instant).into_iter().map(|it| AgentState {
             fault: status.fault(&it.id),
             is_connected: it.connected,
             is_voting: voters.contains(&it.id),
+            is_dns_failing: fleet.reports.settings(&it.id).is_dns_failing,
+            name: it.id,
+            region: it.region,
+            provider: it.provider,
         });
-        self.findings.add_agents(&Vec::from_iter(agents), now);
+        // A peer that has never answered is no evidence, because UDP may be blocked.
+        let paths = sources.peering.paths(instant).into_iter();
+        let paths = paths
+            .filter(|it| it.measurement.rtt_us > 0)
+            .map(|it| PeerPath {
+                agent: it.agent.agent,
+                peer: it.peer.agent,
+                is_connected: it.measurement.connected,
+                pings: it.measurement.judged,
+                lost: it.measurement.lost,
+            });
+        self.findings.add_agents(agents.collect(), paths.collect());
         self.findings.add_unserved(status.unserved_since(), now);
         self.findings.add_alarms(sources.notifier.alarms(), now);
     }

@@ -1,12 +1,13 @@
 //! The mesh page, and the forms that test channels and retry deliveries.
 
-use api_types::agents::{Agent, AgentList};
+use api_types::agents::{Agent, AgentListDetail};
 use api_types::deliveries::{ChannelTest, DeliveryList};
 use api_types::peers::PeerMatrix;
 use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
 use pages::MeshPage;
+use pages::internal::MeshPageWithCauses;
 use serde_json::json;
 use store::StoreError;
 use verdict::Panel;
@@ -23,7 +24,8 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
 }
 
 async fn page(visit: Visit) -> Page {
-    let AgentList { agents, .. } = visit.api.get("/agents").await?;
+    let detail: AgentListDetail = visit.api.get("/agents").await?;
+    let agents = detail.list.agents;
     let peers: PeerMatrix = visit.api.get("/peers").await?;
     let mut dead: Option<DeliveryList> = None;
     // Without this check, each refresh would add a rejection to the audit log.
@@ -32,13 +34,17 @@ async fn page(visit: Visit) -> Page {
     }
     let independent = independent(visit.state(), &agents).await?;
     let frame = visit.frame("/ui/mesh").await?;
-    visit.render(&MeshPage {
+    let page = MeshPage {
         frame,
         agents: &agents,
         independent: Some(independent),
         peers: &peers,
         channels: dead.as_ref().map(|list| list.channels.as_slice()),
         dead_letters: dead.as_ref().map_or(&[], |list| &list.deliveries),
+    };
+    visit.render(&MeshPageWithCauses {
+        page,
+        dns_failing: &detail.dns_failing,
     })
 }
 

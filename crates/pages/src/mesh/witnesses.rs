@@ -55,7 +55,7 @@ impl Witnesses {
                 "An outage needs both witnesses. If one is lost, verdicts rest on the other alone."
             }
             3 => {
-                "An outage needs 2 of the 3 witnesses. If two of them lose their route to a working server at once, that is reported as an outage."
+                "An outage needs 2 of the 3 witnesses. If the third still reaches the server, the result is normally a warning. If it has no result, two broken routes look like an outage."
             }
             _ => {
                 "An outage needs 3 witnesses, so no two regions or providers can cause a false page."

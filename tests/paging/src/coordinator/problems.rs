@@ -18,8 +18,8 @@ impl Coordinator {
         let mut findings = Findings::default();
 
         let agents = self.verdicts.agents(truth, now);
-        findings.add_agents(&agents, now);
         let has_live_agent = agents.iter().any(|it| it.is_voting);
+        findings.add_agents(agents, Vec::new());
         findings.sights.extend(
             (0..truth.monitors.len()).filter_map(|it| self.verdicts.sight(it, has_live_agent)),
         );

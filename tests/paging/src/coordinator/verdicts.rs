@@ -289,13 +289,15 @@ impl Verdicts {
         &self.entries[index].transitions
     }
 
-    pub(super) fn agents(&self, truth: &Truth, now: Ms) -> Vec<AgentState<'static>> {
+    pub(super) fn agents(&self, truth: &Truth, now: Ms) -> Vec<AgentState> {
         let agents = truth.agents.iter().zip(AGENTS).zip(self.heard_at);
         Vec::from_iter(agents.map(|((link, (name, region, provider)), heard_at)| {
             let is_alive = heard_at.is_some_and(|at| now <= at + SILENCE_TIMEOUT);
             AgentState {
-                name,
-                location: (region, provider),
+                name: name.into(),
+                region: region.into(),
+                provider: provider.into(),
+                is_dns_failing: Some(false),
                 fault: (self.mesh.fault(name), self.mesh.since(name)),
                 is_connected: *link == Link::Connected,
                 is_voting: is_alive && self.mesh.fault(name).is_none(),

@@ -25,6 +25,7 @@ pub(super) async fn build(
         status: parts.monitors.status.clone(),
         assignments: parts.scheduling.assignments.clone(),
         fleet: parts.agents.fleet.clone(),
+        peering: parts.agents.peering.clone(),
         credentials: parts.monitors.credentials.clone(),
         contracts: parts.monitors.contracts.clone(),
         resources: parts.resources.clone(),

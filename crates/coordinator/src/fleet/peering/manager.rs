@@ -75,7 +75,7 @@ impl PeerManager {
             };
             if let Err(error) = &opened {
                 let (agent, address) = (&check.agent, check.address);
-                tracing::info!(%agent, %address, %error, "cannot reach the agent's peer address; other agents will not measure the path to it");
+                tracing::info!(%agent, %address, %error, "cannot reach the agent's peer address; other agents measure the path to it only if it answered in the last hour");
             }
             self.peering.record_check(&check, opened.is_ok(), now());
         }

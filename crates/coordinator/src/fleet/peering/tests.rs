@@ -128,6 +128,27 @@ fn disconnected_members_stay_peers_for_the_grace_period() {
 }
 
 #[test]
+fn a_peer_that_stops_answering_is_measured_for_the_grace_period() {
+    let now = tokio::time::Instant::now().into_std();
+    let peering = fleet(&["eu-a", "us-b"], now);
+    peering.pending_lists();
+    let check_at = |at| {
+        for check in peering.due_checks(100, at) {
+            peering.record_check(&check, check.agent == "eu-a", at);
+        }
+        peering.pending_lists()
+    };
+    let first = now + RECHECK_INTERVAL;
+    assert_eq!(check_at(first), []);
+    assert_eq!(peering.statuses()[1].is_reachable, Some(false));
+    assert_eq!(check_at(first + DISCONNECT_GRACE / 2), []);
+    assert_eq!(
+        names(&list_of(&check_at(first + DISCONNECT_GRACE), "eu-a")),
+        []
+    );
+}
+
+#[test]
 fn reports_only_recent_measurements_for_the_current_list() {
     let now = tokio::time::Instant::now().into_std();
     let peering = fleet(&["eu-a", "us-b"], now);

@@ -180,6 +180,9 @@ impl Watcher {
                 "not connected; start parallax-agent, and check its log and `parallax agents`"
                     .to_owned(),
             ),
+            Some(Fault::SelfTest) if self.settings.is_dns_failing == Some(true) => {
+                Some("the self-test fails because DNS fails; check the host's resolver".to_owned())
+            }
             Some(Fault::SelfTest) => Some(format!(
                 "the self-test fails because the canaries are unreachable; check the host's \
                  network, or restart {program} with reachable hosts in `--canaries`"

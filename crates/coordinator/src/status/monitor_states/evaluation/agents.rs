@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use rpc::convert::{self, ConvertError};
-use rpc::v1;
+use rpc::internal::v1;
 use verdict::{Ms, SelfTest};
 
 use crate::status::monitor_states::eligibility::self_test;

@@ -1,0 +1,226 @@
+//! Warns about the faults of agents: silence, packet loss and failing DNS.
+//!
+//! Each fault of each agent is a subject, so agents recover separately. Agents that get the same
+//! fault together form a *cohort*, which has one incident and one description.
+
+mod paths;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_types::incidents::IncidentKind;
+use incident::{Condition, Engine, Group, MINUTE, Ms, Signal, Subject};
+use model::verdict::Fault;
+use verdict::internal::Site;
+
+use crate::findings::{AgentState, Findings};
+pub use paths::PeerPath;
+use paths::{Reach, Survey};
+pub(crate) use text::COORDINATOR_CUT;
+
+/// How long a new title must apply to replace that of an open incident. Agents return within it.
+const RETITLE_DELAY: Ms = 2 * MINUTE;
+/// How long a warning about loss outlasts the measurements, which may never resume.
+const UNMEASURED_TIMEOUT: Ms = 10 * MINUTE;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Trouble {
+    Silence,
+    Loss,
+    Dns,
+}
+
+impl Trouble {
+    fn subject(self, agent: &AgentState) -> Subject {
+        let part = match self {
+            Self::Silence => "agent",
+            Self::Loss => "network",
+            Self::Dns => "resolver",
+        };
+        Subject::new(IncidentKind::Mesh, format!("{part} {}", agent.name))
+    }
+
+    /// Returns how long the fault must last to open an incident.
+    const fn delay(self) -> Ms {
+        match self {
+            Self::Silence => 5 * MINUTE,
+            // A burst stays in the agents' statistics for 5 minutes.
+            Self::Loss => 6 * MINUTE,
+            Self::Dns => 3 * MINUTE,
+        }
+    }
+
+    /// Returns how long after a cohort's first fault the others may begin.
+    const fn spread(self) -> Ms {
+        self.delay() / 2
+    }
+}
+
+impl AgentState {
+    fn is_silent(&self) -> bool {
+        self.fault.0 == Some(Fault::Silent)
+    }
+
+    fn site(&self) -> Site<'_> {
+        Site {
+            agent: &self.name,
+            region: &self.region,
+            provider: &self.provider,
+        }
+    }
+}
+
+/// What earlier scans found about one subject.
+#[derive(Debug, Default)]
+struct Watch {
+    /// When the fault began.
+    since: Option<Ms>,
+    unknown_since: Option<Ms>,
+    /// The latest title, and since when it has applied.
+    title: (String, Ms),
+}
+
+/// The faults of agents between scans.
+#[derive(Debug, Default)]
+pub(crate) struct AgentFaults(BTreeMap<Subject, Watch>);
+
+/// Agents that share an incident.
+struct Cohort<'a> {
+    agents: Vec<&'a AgentState>,
+    since: Ms,
+    is_open: bool,
+}
+
+impl AgentFaults {
+    /// Turns the agents and paths of a scan into signals.
+    pub(crate) fn find(&mut self, engine: &Engine, findings: &mut Findings, now: Ms) {
+        let agents = std::mem::take(&mut findings.agents);
+        let paths = std::mem::take(&mut findings.paths);
+        let survey = Survey::new(&agents, &paths, |it| {
+            incident_of(engine, &Trouble::Loss.subject(it)).is_some()
+        });
+        let mut known = std::mem::take(&mut self.0);
+        for trouble in [Trouble::Silence, Trouble::Loss, Trouble::Dns] {
+            let mut affected = Vec::new();
+            for agent in &agents {
+                let state = survey.has(trouble, agent);
+                if state == Some(false) {
+                    continue;
+                }
+                let subject = trouble.subject(agent);
+                let mut watch = known.remove(&subject).unwrap_or_default();
+                watch.unknown_since = state
+                    .is_none()
+                    .then(|| watch.unknown_since.unwrap_or(now).min(now));
+                let unknown_for = watch.unknown_since.map_or(0, |at| now - at);
+                if state.is_some() {
+                    let reported = agent.fault.1.filter(|_| trouble == Trouble::Silence);
+                    let since = watch.since.or(reported).unwrap_or(now).min(now);
+                    watch.since = Some(since);
+                    affected.push((since, agent));
+                } else if unknown_for >= MINUTE {
+                    watch.since = None;
+                }
+                if trouble != Trouble::Loss || unknown_for < UNMEASURED_TIMEOUT {
+                    findings.signals.insert(subject.clone(), Signal::Unknown);
+                }
+                self.0.insert(subject, watch);
+            }
+            for cohort in cohorts(engine, &survey, trouble, affected) {
+                findings.is_coordinator_cut |=
+                    trouble == Trouble::Silence && is_coordinator_cut(&cohort, &survey);
+                if cohort.is_open || now >= cohort.since + trouble.delay() {
+                    let condition = text::describe(trouble, &cohort, &survey);
+                    self.report(trouble, &cohort, condition, findings, now);
+                }
+            }
+        }
+    }
+
+    fn report(
+        &mut self,
+        trouble: Trouble,
+        cohort: &Cohort,
+        mut condition: Condition,
+        findings: &mut Findings,
+        now: Ms,
+    ) {
+        let first = trouble.subject(cohort.agents[0]);
+        condition.group = Group::Key(format!("{} {}", first.name, cohort.since));
+        for agent in &cohort.agents {
+            let subject = trouble.subject(agent);
+            let title = &mut self.0.entry(subject.clone()).or_default().title;
+            if title.0 != condition.details.headline || title.1 > now {
+                *title = (condition.details.headline.clone(), now);
+            }
+            if !cohort.is_open || now >= title.1 + RETITLE_DELAY {
+                findings
+                    .signals
+                    .insert(subject, Signal::Failing(condition.clone()));
+            }
+        }
+    }
+}
+
+/// Returns the incident in which a subject is failing.
+fn incident_of(engine: &Engine, subject: &Subject) -> Option<u64> {
+    engine
+        .reason(subject)
+        .filter(|_| engine.is_news(subject, &Signal::Clear))?;
+    let records = engine
+        .records()
+        .filter(|it| it.members.contains_key(&subject.name));
+    records.map(|it| it.header.id).max()
+}
+
+/// Groups agents by their incident, or else by the start and the cause of their fault.
+fn cohorts<'a>(
+    engine: &Engine,
+    survey: &Survey,
+    trouble: Trouble,
+    mut affected: Vec<(Ms, &'a AgentState)>,
+) -> Vec<Cohort<'a>> {
+    #[derive(PartialEq, Eq, PartialOrd, Ord)]
+    enum Key {
+        Open(u64),
+        New(Ms, Option<Reach>),
+    }
+    affected.sort_by_key(|it| it.0);
+    let (mut cohorts, mut wave) = (BTreeMap::new(), None);
+    for &(since, agent) in &affected {
+        let incident = incident_of(engine, &trouble.subject(agent));
+        let key = if let Some(id) = incident {
+            Key::Open(id)
+        } else {
+            wave.take_if(|start| since > *start + trouble.spread());
+            // An agent that no peer measures goes with its neighbours.
+            let neighbours = affected.iter().filter(|(at, it)| {
+                at.abs_diff(since) <= trouble.spread()
+                    && (it.provider == agent.provider || it.region == agent.region)
+            });
+            let reach = survey
+                .reach(agent)
+                .or_else(|| neighbours.filter_map(|it| survey.reach(it.1)).min());
+            Key::New(*wave.get_or_insert(since), reach)
+        };
+        let empty = Cohort {
+            agents: Vec::new(),
+            since,
+            is_open: incident.is_some(),
+        };
+        cohorts.entry(key).or_insert(empty).agents.push(agent);
+    }
+    cohorts.into_values().collect()
+}
+
+/// Returns whether the last agents went silent together, and share neither a provider nor a region.
+fn is_coordinator_cut(cohort: &Cohort, survey: &Survey) -> bool {
+    let differ = |part: fn(&AgentState) -> &str| {
+        BTreeSet::from_iter(cohort.agents.iter().map(|it| part(it).to_ascii_lowercase())).len() > 1
+    };
+    differ(|it| &it.provider)
+        && differ(|it| &it.region)
+        && survey.agents.iter().all(AgentState::is_silent)
+}

@@ -1,0 +1,232 @@
+//! The faults of five agents, in virtual time.
+
+use std::task::{Context, Poll, Waker};
+
+use api_types::incidents::Incident;
+use incident::Observation;
+
+use super::*;
+use crate::internal::{Sight, Tracker, warning};
+use crate::tests::{Monitors, START};
+
+const AGENTS: [&str; 5] = ["ap-vultr", "eu-aws", "eu-hetzner", "us-aws", "us-vultr"];
+
+struct World {
+    tracker: Tracker,
+    agents: Vec<AgentState>,
+    paths: Vec<PeerPath>,
+    now: Ms,
+}
+
+impl World {
+    fn new() -> Self {
+        let agents = AGENTS.map(|name| AgentState {
+            name: name.into(),
+            region: name[..2].into(),
+            provider: name[3..].into(),
+            fault: (None, None),
+            is_connected: true,
+            is_voting: true,
+            is_dns_failing: Some(false),
+        });
+        let pairs = AGENTS
+            .into_iter()
+            .flat_map(|from| AGENTS.map(|to| (from, to)));
+        let paths = pairs.filter(|it| it.0 != it.1).map(|(from, to)| PeerPath {
+            agent: from.into(),
+            peer: to.into(),
+            is_connected: true,
+            pings: 60,
+            lost: 0,
+        });
+        Self {
+            tracker: Tracker::default(),
+            agents: agents.into(),
+            paths: paths.collect(),
+            now: START,
+        }
+    }
+
+    fn set_silent(&mut self, place: &str, is_silent: bool) {
+        for it in self.agents.iter_mut().filter(|it| it.name.contains(place)) {
+            it.fault = (is_silent.then_some(Fault::Silent), Some(self.now));
+            (it.is_connected, it.is_voting) = (!is_silent, !is_silent);
+        }
+    }
+
+    fn kill(&mut self, place: &str) {
+        self.set_silent(place, true);
+        for it in &mut self.paths {
+            it.is_connected &= !it.peer.contains(place);
+        }
+    }
+
+    fn lose(&mut self, place: &str, lost: u32) {
+        for it in &mut self.paths {
+            if it.agent.contains(place) != it.peer.contains(place) {
+                it.lost = lost;
+            }
+        }
+    }
+
+    /// Returns the titles of the incidents that are open afterwards.
+    fn run(&mut self, minutes: Ms) -> Vec<String> {
+        for _ in 0..minutes * 6 {
+            self.now += MINUTE / 6;
+            let mut findings = Findings::default();
+            findings.add_agents(self.agents.clone(), self.paths.clone());
+            findings.sights.push(Sight {
+                name: "docs".into(),
+                has_live_agent: !findings.is_mesh_down,
+                awaited: None,
+                since: START,
+            });
+            let facts = Monitors(&["docs"], self.now);
+            let polled = std::pin::pin!(self.tracker.handle_scan(&facts, findings))
+                .poll(&mut Context::from_waker(Waker::noop()));
+            assert_eq!(polled, Poll::Ready(Ok(())));
+            self.tracker.handle_timeout(START, self.now);
+        }
+        let open = self
+            .tracker
+            .engine
+            .records()
+            .filter(|it| it.header.resolved_at.is_none());
+        open.map(|it| it.render(|_| true).title).collect()
+    }
+
+    fn incident(&self, id: u64) -> Incident {
+        self.tracker.engine.record(id).unwrap().render(|_| true)
+    }
+}
+
+#[test]
+fn a_provider_is_one_incident_and_another_cause_is_separate() {
+    let mut world = World::new();
+    world.kill("eu-aws");
+    world.run(1);
+    world.kill("us-aws");
+    world.set_silent("eu-hetzner", true);
+    assert!(world.run(3).is_empty());
+    let aws = "Agents at aws (eu, us) are silent, and no peer reaches them";
+    assert_eq!(
+        world.run(2),
+        [aws, "Agent eu-hetzner is silent, but peers still reach it"]
+    );
+    world.set_silent("eu-", false);
+    assert_eq!(world.run(1)[0], aws);
+    assert_eq!(
+        world.run(2),
+        ["Agent us-aws is silent, and no peer reaches it"]
+    );
+    world.agents.retain(|it| it.name != "us-aws");
+    assert!(world.run(2).is_empty());
+    assert_eq!(world.incident(1).raised_at, world.incident(1).opened_at);
+    assert_eq!(world.tracker.engine.last_id(), 2);
+}
+
+#[test]
+fn peers_are_mentioned_only_for_the_agents_that_they_measure() {
+    for (unmeasured, mentions) in [("us-", 0), ("us-aws", 1)] {
+        let mut world = World::new();
+        world.paths.retain(|it| !it.peer.contains(unmeasured));
+        world.kill("us-");
+        assert_eq!(world.run(5), ["Agents in us are silent"]);
+        let summary = world.incident(1).summary;
+        assert_eq!(summary.matches("eer").count(), mentions);
+        assert_eq!(
+            summary.matches("No peer reaches us-vultr,").count(),
+            mentions
+        );
+    }
+}
+
+#[test]
+fn silence_of_all_agents_points_to_the_coordinator() {
+    let mut world = World::new();
+    world.set_silent("", true);
+    let titles = world.run(9);
+    assert_eq!(titles.len(), 2);
+    assert!(titles.contains(&"No agent reaches the coordinator".to_owned()));
+    for id in [1, 2] {
+        assert!(world.incident(id).summary.contains(COORDINATOR_CUT));
+    }
+}
+
+#[test]
+fn stored_incidents_about_single_agents_continue() {
+    let mut world = World::new();
+    let titles = ["eu-aws", "us-aws"].map(|name| {
+        let title = format!("Agent {name} is silent");
+        let signal = Signal::Failing(warning("silent", title.clone(), String::new(), START));
+        let subject = Subject::new(IncidentKind::Mesh, format!("agent {name}"));
+        world
+            .tracker
+            .engine
+            .handle_observation(Observation::new(subject, signal, START), START);
+        title
+    });
+    world.paths.clear();
+    world.kill("aws");
+    assert_eq!(world.run(10), titles);
+    world.set_silent("aws", false);
+    assert!(world.run(2).is_empty());
+}
+
+#[test]
+fn lasting_loss_names_its_place_and_resolves() {
+    for (place, who) in [
+        ("us-", "Agents in us are"),
+        ("aws", "Agents at aws (eu, us) are"),
+        ("us-aws", "Agent us-aws is"),
+    ] {
+        let mut world = World::new();
+        world.lose(place, 17);
+        assert_eq!(world.run(7), [format!("{who} losing packets")]);
+        assert!(world.incident(1).summary.starts_with("28% of the pings"));
+        world.lose(place, 4);
+        assert_eq!(world.run(5).len(), 1);
+        world.lose(place, 1);
+        assert!(world.run(2).is_empty());
+    }
+}
+
+#[test]
+fn a_burst_a_single_path_and_a_closed_port_open_nothing() {
+    let mut world = World::new();
+    world.lose("us-", 12);
+    world.run(6);
+    world.lose("us-", 0);
+    world.paths[0].lost = 30;
+    for it in world.paths.iter_mut().filter(|it| it.peer == "us-aws") {
+        (it.is_connected, it.lost) = (false, 60);
+    }
+    world.run(20);
+    assert_eq!(world.tracker.engine.last_id(), 0);
+}
+
+#[test]
+fn a_warning_about_loss_survives_a_restart_but_not_the_end_of_peering() {
+    let mut world = World::new();
+    world.lose("us-", 17);
+    let titles = world.run(7);
+    world.tracker.agent_faults = AgentFaults::default();
+    world.paths.clear();
+    assert_eq!(world.run(9), titles);
+    assert!(world.run(3).is_empty());
+}
+
+#[test]
+fn a_dead_resolver_warns_until_names_resolve() {
+    let mut world = World::new();
+    world.agents[1].is_dns_failing = Some(true);
+    assert!(world.run(2).is_empty());
+    assert_eq!(
+        world.run(2),
+        ["Agent eu-aws cannot resolve names: DNS fails"]
+    );
+    world.agents[1].is_dns_failing = None;
+    assert_eq!(world.run(5).len(), 1);
+    world.agents[1].is_dns_failing = Some(false);
+    assert!(world.run(2).is_empty());
+}

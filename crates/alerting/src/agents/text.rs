@@ -1,0 +1,169 @@
+//! Puts the fault of a cohort into words.
+
+use std::collections::BTreeSet;
+
+use assessment::internal::{names, place_name};
+use incident::Condition;
+use verdict::internal::{Area, Sides};
+
+use super::paths::{Reach, Survey};
+use super::{Cohort, Trouble, is_coordinator_cut};
+use crate::findings::warning;
+
+/// The cause and the fix if all agents go silent together.
+pub(crate) const COORDINATOR_CUT: &str = "All agents went silent together at several providers, which points \
+    to the coordinator's network or its port for agents. Check its firewall and DNS name";
+
+/// The ways to refer to a cohort.
+struct Who<'a> {
+    names: BTreeSet<&'a str>,
+    /// The subject of a title, such as `Agents at aws (eu, us)`.
+    title: String,
+    /// The agents within a sentence.
+    list: String,
+}
+
+impl<'a> Who<'a> {
+    fn new(trouble: Trouble, cohort: &Cohort<'a>, survey: &Survey) -> Self {
+        let own = BTreeSet::from_iter(cohort.agents.iter().map(|it| &*it.name));
+        if let [only] = cohort.agents[..] {
+            let list = format!(
+                "agent {} (region {}, provider {})",
+                only.name, only.region, only.provider
+            );
+            return Self {
+                names: own,
+                title: format!("Agent {}", only.name),
+                list,
+            };
+        }
+        let others = survey.agents.iter().filter(|it| !own.contains(&*it.name));
+        let others = others.filter(|it| {
+            survey.has(trouble, it) == Some(false) || survey.reach(it) == Some(Reach::Reached)
+        });
+        let sides = Sides {
+            affected: cohort.agents.iter().map(|it| it.site()).collect(),
+            unaffected: others.map(|it| it.site()).collect(),
+        };
+        let (place, list) = (sides.place(), names(&Vec::from_iter(&own), "agents"));
+        let title = if place.iter().all(|it| matches!(it, Area::Agent(_))) {
+            format!("Agents {list}")
+        } else if matches!(place.first(), Some(Area::Region(_))) {
+            format!("Agents in {}", place_name(&sides))
+        } else {
+            format!("Agents at {}", place_name(&sides))
+        };
+        Self {
+            names: own,
+            title,
+            list,
+        }
+    }
+
+    fn pick(&self, singular: &'static str, plural: &'static str) -> &'static str {
+        if self.names.len() == 1 {
+            singular
+        } else {
+            plural
+        }
+    }
+}
+
+pub(super) fn describe(trouble: Trouble, cohort: &Cohort, survey: &Survey) -> Condition {
+    let who = Who::new(trouble, cohort, survey);
+    let (reason, (title, summary)) = match trouble {
+        Trouble::Silence => ("silent", silence(&who, cohort, survey)),
+        Trouble::Loss => ("peer_loss", loss(&who, survey)),
+        Trouble::Dns => ("agent_dns", dns(&who)),
+    };
+    warning(reason, title, summary, cohort.since)
+}
+
+fn silence(who: &Who, cohort: &Cohort, survey: &Survey) -> (String, String) {
+    let mut summary = format!("The coordinator receives nothing from {}", who.list);
+    if is_coordinator_cut(cohort, survey) {
+        return (
+            "No agent reaches the coordinator".to_owned(),
+            format!("{summary}. {COORDINATOR_CUT}"),
+        );
+    }
+    let mut title = format!("{} {} silent", who.title, who.pick("is", "are"));
+    let them = who.pick("it", "them");
+    for reach in [Reach::Unreached, Reach::Reached] {
+        let agents = cohort
+            .agents
+            .iter()
+            .filter(|it| survey.reach(it) == Some(reach));
+        let agents = Vec::from_iter(agents.map(|it| &it.name));
+        let (clause, finding, cause) = match reach {
+            Reach::Unreached => (
+                "and no peer reaches",
+                "No peer reaches",
+                "the network, the host or the process is down",
+            ),
+            Reach::Reached => (
+                "but peers still reach",
+                "Peers still reach",
+                "only the connection to the coordinator is lost",
+            ),
+        };
+        if agents.len() == cohort.agents.len() {
+            title += &format!(", {clause} {them}");
+            summary += &format!(". {finding} {them}, so {cause}");
+        } else if !agents.is_empty() {
+            summary += &format!(". {finding} {}, so {cause}", names(&agents, "agents"));
+        }
+    }
+    if cohort.agents.iter().all(|it| survey.reach(it).is_none()) {
+        summary += &format!(
+            ". Check that {} running and can reach the coordinator",
+            who.pick("it is", "they are")
+        );
+    }
+    let name = if let [only] = cohort.agents[..] {
+        &only.name
+    } else {
+        "NAME"
+    };
+    summary += &format!(
+        ". A silent agent has no vote. If it will not return, run `parallax agents revoke {name}`"
+    );
+    (title, summary)
+}
+
+fn loss(who: &Who, survey: &Survey) -> (String, String) {
+    let [outside, border, inside] = [0, 1, 2].map(|ends| survey.loss(&who.names, ends));
+    let mut summary = if border.paths == 0 {
+        format!(
+            "{}% of the pings between {} are lost",
+            inside.percent(),
+            who.list
+        )
+    } else {
+        format!(
+            "{}% of the pings to and from {} are lost",
+            border.percent(),
+            who.list
+        )
+    };
+    if outside.paths > 0 {
+        summary += &format!(", against {}% between the other agents", outside.percent());
+    }
+    summary += ". Probes from there may be slow or fail although the servers work. Check that network. The Mesh page shows each path";
+    (
+        format!("{} {} losing packets", who.title, who.pick("is", "are")),
+        summary,
+    )
+}
+
+fn dns(who: &Who) -> (String, String) {
+    let summary = format!(
+        "DNS fails on {}: the name of no canary resolves any more, although the coordinator \
+         still receives reports. Check the host's resolver",
+        who.list
+    );
+    (
+        format!("{} cannot resolve names: DNS fails", who.title),
+        summary,
+    )
+}
