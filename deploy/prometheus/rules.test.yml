@@ -15,6 +15,7 @@ tests:
       - { series: 'parallax_monitor_state{job="p",instance="a",monitor="docs",state="up"}', values: "1 1 0 0 0 0 1+0x50" }
       - { series: 'parallax_monitor_state{job="p",instance="a",monitor="docs",state="outage"}', values: "0 0 1 1 1 1 0+0x50" }
       - { series: 'parallax_monitor_state{job="p",instance="a",monitor="tickets",state="regional"}', values: "0 0 1 1 1 1 0+0x50" }
+      - { series: 'parallax_monitor_fault_place{job="p",instance="a",monitor="tickets",place="provider:aws"}', values: "_ _ _ 1 1 1 stale" }
       - { series: 'parallax_monitor_state{job="p",instance="a",monitor="walled",state="auth_walled"}', values: "0 0 1 1 1 1 0+0x50" }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 1m, exp_samples: [] }
@@ -24,6 +25,9 @@ tests:
           - { labels: '{alertname="ParallaxOutage",severity="critical",monitor="docs",label_team="web"}', value: 1 }
           - { labels: '{alertname="ParallaxRegional",severity="warning",monitor="tickets"}', value: 1 }
           - { labels: '{alertname="ParallaxAuthWalled",severity="warning",monitor="walled"}', value: 1 }
+      - expr: count by (place) (ALERTS{alertname="ParallaxRegional"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{place="provider:aws"}', value: 1 }]
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 10m, exp_samples: [] }
 
   # When a tool outage grows into a full outage, a separate alert fires.

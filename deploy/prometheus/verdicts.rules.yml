@@ -147,11 +147,14 @@ groups:
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{ $labels.monitor }}
 
       - alert: ParallaxRegional
-        expr: monitor:parallax_monitor_state:active{state="regional"} == 1
+        expr: |
+          (monitor:parallax_monitor_state:active{state="regional"} == 1)
+          * on (job, monitor) group_left (place) topk by (job, monitor) (1, parallax_monitor_fault_place)
+          or on (job, monitor) monitor:parallax_monitor_state:active{state="regional"} == 1
         keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.monitor }} is unreachable from some regions or providers"
+          summary: "{{ $labels.monitor }} is unreachable from {{ or $labels.place `some regions or providers` }}"
           description: "The server works for other agents, so the problem is probably on the network path. Run `parallax status {{ $labels.monitor }}` to see which regions or providers are affected."
           runbook_url: https://runbooks.example.com/ParallaxRegional.md
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{ $labels.monitor }}

@@ -1,5 +1,6 @@
 //! Tells an incident that was closed from one whose problem ended.
 
+use crate::Time;
 use crate::incidents::{Incident, IncidentMember, MemberState};
 
 /// Ends the `summary` of a member whose failure ended with an edit. The released type cannot gain a
@@ -10,6 +11,19 @@ pub const EDIT_NOTE: &str = ". The monitor was then edited";
 #[must_use]
 pub fn is_ended_by_edit(member: &IncidentMember) -> bool {
     member.state == MemberState::Recovered && member.summary.ends_with(EDIT_NOTE)
+}
+
+/// Returns when a resolved incident's problem ended. The resolution follows a recovery by a minute or more.
+#[must_use]
+pub fn ended_at(incident: &Incident) -> Option<Time> {
+    let ends: Option<Vec<_>> = incident.members.iter().map(|it| it.until).collect();
+    let resolved_at = incident.resolved_at?;
+    Some(
+        ends.into_iter()
+            .flatten()
+            .max()
+            .map_or(resolved_at, |it| it.min(resolved_at)),
+    )
 }
 
 /// Returns whether an incident is resolved although no probe has shown a recovery: a user closed

@@ -23,6 +23,13 @@ pub struct IncidentDetail {
     /// long ago they deployed. Absent if none is known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gitops: Vec<crate::gitops::GitOpsState>,
+    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
+    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
+    /// The latest traceroutes of the monitor in `evidence` during its problem. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trace: Option<crate::status::TraceComparison>,
 }
 
 impl From<Incident> for IncidentDetail {
@@ -31,6 +38,8 @@ impl From<Incident> for IncidentDetail {
             incident,
             failures: Vec::new(),
             gitops: Vec::new(),
+            place: None,
+            trace: None,
         }
     }
 }

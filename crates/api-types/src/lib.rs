@@ -18,6 +18,7 @@
 //! - A field that is added to a response must be an `Option` or have `#[serde(default)]`, so that a
 //!   client still works with an older coordinator.
 
+mod address;
 pub mod agents;
 pub mod apply;
 pub mod audit;
@@ -25,6 +26,7 @@ pub mod authority;
 mod closure;
 pub mod contract;
 pub mod credential;
+mod delay;
 pub mod deliveries;
 pub mod deploys;
 pub mod egress;
@@ -62,7 +64,9 @@ pub mod transitions;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::closure::{EDIT_NOTE, is_closed_without_recovery, is_ended_by_edit};
+    pub use crate::address::is_private;
+    pub use crate::closure::{EDIT_NOTE, ended_at, is_closed_without_recovery, is_ended_by_edit};
+    pub use crate::delay::{Delay, main_delay};
     pub use crate::local_time::{local_time, time_zone};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};
     pub use crate::phases::{

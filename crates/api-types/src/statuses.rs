@@ -51,6 +51,10 @@ pub struct ListedStatus<Detail = Status> {
     pub paused: bool,
     /// What is affected, such as `protocol`, `tool NAME` or `region:eu`.
     pub scope: Option<String>,
+    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
+    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
     /// The most common failure reason, or why the verdict is `degraded` or `unknown`.
     pub reason: Option<String>,
     /// When the verdict began.
@@ -78,6 +82,7 @@ impl<Detail> ListedStatus<Detail> {
             verdict: verdict.into(),
             paused: false,
             scope: None,
+            place: None,
             reason: None,
             since,
             suspected_since: None,

@@ -5,6 +5,7 @@ mod access;
 mod episode;
 mod grade;
 mod impact;
+mod place;
 mod state;
 mod summary;
 #[cfg(test)]
@@ -21,11 +22,12 @@ pub mod internal {
     pub use crate::episode::{Closure, first_failure};
     pub use crate::grade::Grade;
     pub use crate::impact::{Alert, Impact, Response, Service};
+    pub use crate::place::{affected_places, place_name, regional_sides, sides, unaffected_places};
     pub use crate::state::{Assessment, Cause, Part, Place, WHOLE_MESH, is_path};
     pub use crate::summary::Summary;
     pub use crate::title::{UNACCEPTED, names};
     pub use crate::usual::{access, needs_history, shows_success};
-    pub use verdict::internal::{share_in, weakness_in};
+    pub use verdict::internal::{Area, share_in, weakness_in};
 }
 
 const MINUTE: verdict::Ms = 60_000;

@@ -98,8 +98,7 @@ pub enum Part {
 pub struct Place {
     /// The regions of the affected agents.
     pub regions: BTreeSet<String>,
-    /// Their providers, if nothing else explains the problem.
-    pub providers: Vec<String>,
+
     /// The number of affected agents, or 0 if it is unknown.
     pub agents: usize,
 }
@@ -179,10 +178,7 @@ impl Assessment {
             (Verdict::Unknown, _) => (Impact::Unseen, Cause::NoVerdict),
         };
         let scope = scope.unwrap_or_default();
-        let providers: Option<Vec<_>> = scope
-            .split(" + ")
-            .map(|it| it.strip_prefix("provider:").map(str::to_owned))
-            .collect();
+
         Self {
             impact,
             cause,
@@ -192,12 +188,7 @@ impl Assessment {
                 None if scope == model::internal::login::SCOPE => Part::Login,
                 None => Part::Whole,
             },
-            place: Place {
-                providers: providers
-                    .filter(|_| !scope.contains(" or "))
-                    .unwrap_or_default(),
-                ..Place::default()
-            },
+            place: Place::default(),
             since: 0,
             closure: None,
             is_answered: is_serving(verdict) && (is_reached || !is_refused),

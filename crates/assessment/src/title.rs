@@ -13,10 +13,14 @@ const BLIND: &str = "so Parallax cannot see the server";
 const MAX_NAMES: usize = 3;
 
 impl Assessment {
-    /// Returns what follows the monitor's name in a title.
+    /// Returns what follows the monitor's name in a title. `place` names the affected agents.
     #[must_use]
-    pub fn headline(&self) -> String {
-        let from = self.regions();
+    pub fn headline(&self, place: &str) -> String {
+        let from = if place.is_empty() {
+            String::new()
+        } else {
+            format!(" from {place}")
+        };
         match self.cause {
             Cause::None | Cause::Repaired | Cause::UsualChallenge => "has no problem".into(),
             Cause::Failures => match (self.impact, &self.part) {
@@ -31,8 +35,8 @@ impl Assessment {
             },
             Cause::Flapping => "has repeated short failures".into(),
             Cause::Latency => "is slower than usual".into(),
-            Cause::SlowPath => format!("is slow{}", self.path()),
-            Cause::LossyPath => format!("is losing packets{}", self.path()),
+            Cause::SlowPath => format!("is slow{from}"),
+            Cause::LossyPath => format!("is losing packets{from}"),
             Cause::Checks if self.impact == Impact::NoUsers => {
                 "is working, but failing checks".into()
             }
@@ -74,21 +78,6 @@ impl Assessment {
             }
             _ => return None,
         })
-    }
-
-    fn regions(&self) -> String {
-        match &Vec::from_iter(&self.place.regions)[..] {
-            [] => String::new(),
-            all => format!(" from {}", names(all, "regions")),
-        }
-    }
-
-    fn path(&self) -> String {
-        match &self.place.providers[..] {
-            [] if self.place.regions.is_empty() => " for some agents".into(),
-            [] => self.regions(),
-            all => format!(" from agents at {}", names(all, "providers")),
-        }
     }
 }
 

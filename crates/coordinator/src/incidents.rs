@@ -12,6 +12,7 @@ mod counts;
 mod facts;
 mod failures;
 mod listing;
+mod paths;
 mod rows;
 mod tasks;
 mod unwatched;
@@ -41,6 +42,7 @@ pub(crate) use verdicts::Consumer;
 use crate::credentials::Credentials;
 use crate::deploys::Deploys;
 use crate::fleet::connections::Fleet;
+use crate::fleet::peering::Peering;
 use crate::monitors::contracts::Contracts;
 use crate::notifications::{IncidentSource, Notifier};
 use crate::resources::Resources;
@@ -60,6 +62,7 @@ pub(crate) struct Sources {
     pub(crate) access: AccessHistories,
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) fleet: Arc<Fleet>,
+    pub(crate) peering: Arc<Peering>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) contracts: Arc<Contracts>,
     pub(crate) resources: Arc<Resources>,

@@ -6,6 +6,7 @@ mod endings;
 mod grouping;
 mod lifecycle;
 mod paths;
+mod places;
 mod properties;
 mod teams;
 

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity, WitnessState};
 use assessment::internal::{
-    Alert, Assessment, Cause, Impact, Lockout, Part, Summary, is_path, is_refusal, share_in,
+    Alert, Assessment, Cause, Impact, Lockout, Part, Summary, is_path, is_refusal, place_name,
+    share_in, sides,
 };
-use model::Reason;
 use model::internal::failure;
 use model::verdict::Verdict;
+use model::{Class, Reason};
 
 use crate::{Condition, Details, Group, MonitorInfo, Ms, Observation, Signal, Subject};
 
@@ -107,6 +108,16 @@ impl VerdictChange {
             [&self.reason, &self.scope].map(|it| it.as_deref().unwrap_or_default());
         Group::Key(match (it.cause, self.verdict) {
             (Cause::Lockout(_), _) => format!("lockout {hosting}"),
+            // A network fault hits servers at any hosting provider.
+            (_, Verdict::Partial)
+                if self.evidence.independent_ok > 0
+                    && self.scope.is_some()
+                    && it.error.is_some_and(|it| it.class() == Class::Network) =>
+            {
+                return Group::Scope {
+                    is_hosting_failing: self.is_hosting_failing,
+                };
+            }
             (Cause::Unconfirmed, _) | (_, Verdict::Outage | Verdict::Partial) => {
                 return Group::Hosting;
             }
@@ -124,7 +135,7 @@ impl VerdictChange {
     }
 
     fn details(&self, it: &Assessment, issuer_error: Option<&str>) -> Details {
-        let mut headline = it.headline();
+        let mut headline = it.headline(&place_name(&sides(&self.evidence)));
         if it.lockout() == Some(Lockout::IssuerDown) {
             let error = issuer_error
                 .map(|it| format!(" ({it})"))

@@ -19,6 +19,9 @@ pub(crate) struct Context {
     /// The failures behind an incident, without headers and bodies. The most relevant is first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) failures: Vec<IncidentFailure>,
+    /// The summary of the traceroutes of the monitor in the incident's evidence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) trace: Option<String>,
     /// The link that acknowledges the incident. It is added to each attempt, and never stored.
     #[serde(skip)]
     pub(crate) ack_link: Option<String>,
@@ -33,14 +36,20 @@ impl Context {
     pub(crate) fn of(detail: &IncidentDetail) -> Self {
         Self {
             failures: detail.failures.iter().map(IncidentFailure::brief).collect(),
+            trace: detail.trace.as_ref().map(|it| it.summary.clone()),
             ack_link: None,
         }
     }
 
     /// Returns up to three distinct failures of the monitors in a channel's copy of the incident.
     pub(crate) fn confined_to(&self, seen: &Incident) -> Self {
+        // A channel that does not receive the traced monitor has no evidence either.
+        let trace = self.trace.clone().filter(|_| seen.evidence.is_some());
         if is_about_path(seen) {
-            return Self::default();
+            return Self {
+                trace,
+                ..Self::default()
+            };
         }
         let mut failures: Vec<_> = self.failures.iter().collect();
         // Monitors are sorted by name.
@@ -60,6 +69,7 @@ impl Context {
         failures.retain(|it| kinds.insert(kind(it)));
         Self {
             failures: failures.into_iter().take(MAX_FAILURES).cloned().collect(),
+            trace,
             ack_link: None,
         }
     }
@@ -109,6 +119,7 @@ mod tests {
             ("api", Reason::Server5xx, 505),
         ];
         let context = Context {
+            trace: None,
             ack_link: None,
             failures: failures.map(failure).into(),
         };

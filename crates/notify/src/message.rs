@@ -5,6 +5,7 @@
 
 mod incident;
 mod other;
+mod place;
 mod problem;
 #[cfg(test)]
 mod tests;

@@ -52,6 +52,7 @@ pub mod internal {
     pub use crate::stages::transitions::late::is_past_outage;
     pub use crate::transition::explanation::weakness_in;
     pub use crate::transition::share::share_in;
+    pub use crate::witness::fault_place::{Area, Sides, Site, current_place};
 }
 
 #[doc(hidden)]

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 mod explain;
+pub(crate) mod fault_place;
 mod location;
 mod matching;
 

@@ -4,12 +4,13 @@ description: Network health of the regions and of the paths between agents. Use 
 variables: [{ name: region, many: true }]
 panels:
   - title: Failing monitors by region
-    description: Percentage of each region's monitors that are failing there. A rise in one region suggests a network problem, and a rise in all regions suggests server problems.
+    description: Percentage of each region's monitors that are failing there. "Partly" counts those that fail for only some of its agents, or are degraded. A rise in one region suggests a network problem, and a rise in all regions suggests server problems.
     kind: lines
     at: [0, 0, 12, 9]
     unit: share
     queries:
       - { expr: 'avg by (region) (parallax_monitor_region_state{region=~"$region",state="failing"})', legend: "{{region}}" }
+      - { expr: 'avg by (region) (parallax_monitor_region_state{region=~"$region",state="degraded"})', legend: "{{region}}, partly" }
   - title: Probe duration by region (p95)
     description: 95th percentile of the probe duration in each region, across all monitors.
     kind: lines

@@ -95,6 +95,21 @@ async fn regional_verdict_gets_a_trace_from_each_side() {
         .unwrap()
         .clone();
     assert_eq!(last["trace"], *trace, "{history:#}");
+    let mut incident = Value::Null;
+    for _ in 0..300 {
+        incident = coordinator
+            .call("GET", "/api/v1/incidents/1", "")
+            .await
+            .json();
+        if incident["trace"].is_object() {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(incident["trace"], *trace, "{incident:#}");
+    assert_eq!([&status["place"], &incident["place"]], ["region:eu"; 2]);
+    let place = "parallax_monitor_fault_place{monitor=\"docs\",place=\"region:eu\"}";
+    assert_eq!(coordinator.metric(place).await, Some(1.0));
     let attached = "parallax_coordinator_traces_total{result=\"attached\"}";
     assert_eq!(coordinator.metric(attached).await, Some(1.0));
 

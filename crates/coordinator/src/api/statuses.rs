@@ -197,6 +197,7 @@ impl Selection {
         (item.paused, item.stale) = (row.monitor.is_paused, view.is_none());
         if let Some(view) = view {
             item.scope.clone_from(&view.verdict.scope);
+            item.place.clone_from(&view.place);
             item.reason.clone_from(&view.verdict.reason);
             item.suspected_since = view.suspicion.map(|(since, _)| Time::from_unix_ms(since));
             let regions = view.regions.iter();

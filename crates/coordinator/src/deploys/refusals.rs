@@ -59,7 +59,7 @@ impl Deploys {
         let it = Assessment::of(latest).with_access(&access);
         Ok(it
             .lockout()
-            .map(|_| format!("The server {}. {}.", it.headline(), latest.why)))
+            .map(|_| format!("The server {}. {}.", it.headline(""), latest.why)))
     }
 
     /// Returns a monitor's transitions, newest first, at least back to its latest success.

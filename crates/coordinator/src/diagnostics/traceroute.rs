@@ -27,6 +27,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use verdict::Transition;
 use verdict::evaluator::CurrentVerdict;
+use verdict::internal::{Cause, is_path_finding};
 
 pub(crate) use self::selection::may_be_network_problem;
 use crate::base::sync::WriteLock;
@@ -71,7 +72,9 @@ pub(crate) struct AgentTrace {
 impl From<TransitionTraces> for TraceComparison {
     fn from(pair: TransitionTraces) -> Self {
         Self {
-            summary: compare::summary(&pair.seen),
+            summary: compare::delay(&pair.seen)
+                .filter(|_| pair.is_slow)
+                .unwrap_or_else(|| compare::summary(&pair.seen)),
             last_common_hop: compare::last_common_hop(&pair.seen),
             agents: pair.seen.into_iter().map(wire::AgentTrace::from).collect(),
         }
@@ -99,7 +102,8 @@ pub(crate) async fn current_comparison(
     if !matches!(
         standing.verdict,
         Verdict::Regional | Verdict::Partial | Verdict::Outage
-    ) {
+    ) && !is_path_finding(&standing.evidence)
+    {
         return Ok(None);
     }
     let is_match =
@@ -197,6 +201,7 @@ impl Tracer {
             Err(attempt) => return self.traceroutes.count(attempt),
         };
         let (tracer, at, verdict) = (Arc::clone(self), change.at, change.verdict);
+        let is_slow = Cause::of(change.reason.as_deref()) == Some(Cause::Latency);
         tokio::spawn(async move {
             let traced = async {
                 let seen = selected
@@ -213,7 +218,15 @@ impl Tracer {
                 }
                 let summary = compare::summary(&seen);
                 match tracer
-                    .attach(&monitor, TransitionTraces { at, verdict, seen })
+                    .attach(
+                        &monitor,
+                        TransitionTraces {
+                            at,
+                            verdict,
+                            seen,
+                            is_slow,
+                        },
+                    )
                     .await
                 {
                     Ok(()) => tracing::info!(%monitor, %summary, "traceroute finished"),

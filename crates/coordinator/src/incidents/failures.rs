@@ -77,7 +77,7 @@ impl Incidents {
         all.sort_by_key(|it| Some(it.failure.reason.to_string()) != incident.reason);
         let mut keys = BTreeSet::new();
         let distinct = all.into_iter().filter(|it| keys.insert(it.key));
-        let mut detail = IncidentDetail::from(incident);
+        let mut detail = self.with_paths(incident).await?;
         detail.failures = distinct.map(|it| it.failure).take(MAX_FAILURES).collect();
         Ok(detail)
     }
@@ -89,7 +89,7 @@ impl Incidents {
         incident: Incident,
     ) -> Result<IncidentDetail, StoreError> {
         let all = self.stored_failures(&incident).await?;
-        let mut detail = IncidentDetail::from(incident);
+        let mut detail = self.with_paths(incident).await?;
         detail.failures = all.iter().map(|it| it.failure.brief()).collect();
         Ok(detail)
     }
@@ -137,11 +137,17 @@ impl Incidents {
     /// Keeps the failures of all monitors in current incidents. Returns only after a permanent store
     /// error.
     pub(crate) async fn run_failures(self: Arc<Self>) -> anyhow::Result<()> {
-        let mut offered = Offered::new();
+        let (mut offered, mut announced) = Default::default();
         loop {
             tokio::time::sleep(PASS_DELAY).await;
-            match self.keep_all_failures(&offered).await {
-                Ok(now_offered) => offered = now_offered,
+            let pass = async {
+                Ok::<_, StoreError>((
+                    self.announce_traces(&announced).await?,
+                    self.keep_all_failures(&offered).await?,
+                ))
+            };
+            match pass.await {
+                Ok(done) => (announced, offered) = done,
                 Err(error) if error.is_retryable() => {
                     tracing::warn!(%error, "cannot store the failures of incidents; retrying");
                 }

@@ -126,6 +126,7 @@ pub(super) fn monitor() -> anyhow::Result<MonitorRow> {
     Ok(MonitorRow {
         name: DOCS.to_owned(),
         verdict: Some(VerdictRow {
+            place: Some("region:eu".to_owned()),
             verdict: Verdict::Up,
             is_paused: false,
             is_tool_outage: false,

@@ -20,6 +20,12 @@ const REASON: Family = Family {
     name: "parallax_monitor_reason",
     help: "Always 1. The label is the most common failure reason of the monitor's current verdict, or why it is degraded or unknown. It is empty if the verdict has no reason.",
 };
+const PLACE: Family = Family {
+    level: Minimal,
+    kind: Kind::Gauge,
+    name: "parallax_monitor_fault_place",
+    help: "Always 1. The label names the regions, providers or agents from which the monitor fails, is slow or loses packets. Present only while a fault affects some of its agents.",
+};
 const FAILING_SHARE: Family = Family {
     level: Minimal,
     kind: Kind::Gauge,
@@ -101,6 +107,12 @@ impl Page<'_> {
         for (monitor, row, has_zeros) in active(REASON.level) {
             if let Some(reason) = row.reason.as_deref().or(has_zeros.then_some("")) {
                 out.integer(&[monitor, ("reason", reason)], 1)?;
+            }
+        }
+        out.begin(&PLACE)?;
+        for (monitor, row, _) in active(PLACE.level) {
+            if let Some(place) = &row.place {
+                out.integer(&[monitor, ("place", place)], 1)?;
             }
         }
         out.begin(&FAILING_SHARE)?;

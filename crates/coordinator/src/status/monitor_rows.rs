@@ -52,6 +52,8 @@ pub(crate) struct VerdictRow {
     pub(crate) is_weak_outage: bool,
     /// The failure reason, or why the verdict is `degraded` or `unknown`. It is from a fixed list.
     pub(crate) reason: Option<String>,
+    /// Where the fault is, if it affects only some agents.
+    pub(crate) place: Option<String>,
     /// Number of independent witnesses that see a suspected failure, if there is one.
     pub(crate) suspecting: Option<u32>,
     /// The share of probes that fail, if the verdict is about a target that fails only some.

@@ -46,7 +46,10 @@ impl Engine {
                     header.common_hosting = Some(hosting.to_owned());
                     header.team = Some(team);
                 });
-                for key in keys(seen, condition) {
+                for key in keys(seen, condition)
+                    .into_iter()
+                    .chain(place_keys(seen, condition))
+                {
                     self.add_group(id, key, now);
                 }
                 (id, TimelineEvent::Opened)
@@ -91,7 +94,12 @@ impl Engine {
                     && (!is_confined || header.common_hosting.as_deref() == Some(hosting))
             })
         };
-        match &condition.group {
+        let same_place = || {
+            place_keys(seen, condition)
+                .into_iter()
+                .find_map(|key| find(key, false))
+        };
+        let found = match &condition.group {
             Group::Alone => None,
             Group::Key(key) | Group::Lasting(key) => find(key.clone(), false),
             Group::Hosting => {
@@ -101,7 +109,8 @@ impl Engine {
                 let outage = find(hosting_key(hosting), true).filter(|_| *is_hosting_failing);
                 outage.or_else(|| find(scope_key(condition), false))
             }
-        }
+        };
+        found.or_else(same_place)
     }
 
     /// Adds a key to an incident, which then accepts members as if it had just been opened.
@@ -133,6 +142,31 @@ fn keys(seen: &Observation, condition: &Condition) -> Vec<String> {
         Group::Key(key) | Group::Lasting(key) => vec![key.clone()],
         Group::Scope { .. } => vec![scope_key(condition), regional_key(seen.hosting())],
     }
+}
+
+/// Returns the keys that the monitors behind one network fault share. Their scopes can differ, because
+/// they have other agents, or because another agent has confirmed the fault first.
+fn place_keys(seen: &Observation, condition: &Condition) -> Vec<String> {
+    let is_regional = matches!(condition.group, Group::Scope { .. }) || condition.details.is_path();
+    let sides = seen
+        .evidence
+        .as_ref()
+        .filter(|_| is_regional)
+        .map(assessment::internal::sides);
+    let Some(sides) = sides.filter(|it| !it.unaffected.is_empty()) else {
+        return Vec::new();
+    };
+    let place = sides.label();
+    let others = sides
+        .sole_suspects()
+        .map(|it| it.to_string())
+        .filter(|it| Some(it) != place.as_ref());
+    place
+        .clone()
+        .into_iter()
+        .chain(others)
+        .map(|it| format!("place {it}"))
+        .collect()
 }
 
 fn hosting_key(hosting: &str) -> String {

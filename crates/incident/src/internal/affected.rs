@@ -15,6 +15,8 @@ pub struct Affected {
     pub monitor: String,
     /// When its problem began.
     pub since: Ms,
+    /// The time of its latest transition.
+    pub observed_at: Ms,
     /// When it recovered or left.
     pub until: Option<Ms>,
     /// The present reason of its problem.
@@ -39,6 +41,7 @@ fn describe(record: &Record, name: &str, member: &Member) -> Affected {
         incident: record.header.id,
         monitor: name.to_owned(),
         since: member.since,
+        observed_at: member.observed_at,
         until: member.until,
         reason: member.details.reason.clone(),
         is_lead: lead(record) == Some(name),

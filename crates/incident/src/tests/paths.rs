@@ -13,10 +13,7 @@ fn a_path_finding_warns_at_once_and_names_its_place() {
             "latency in provider:x or region:eu",
             "a and b are slow from eu",
         ),
-        (
-            "loss in provider:x",
-            "a and b are losing packets from agents at x",
-        ),
+        ("loss in region:eu", "a and b are losing packets from eu"),
     ] {
         let world = World::run(&format!(
             "a degraded {finding}; b degraded {finding}; = warning"

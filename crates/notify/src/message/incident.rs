@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use api_types::Time;
 use api_types::incidents::{
     Incident, IncidentMember, IncidentSeverity, IncidentState, MemberState, TimelineEvent,
-    WitnessState,
 };
 use api_types::internal::is_ended_by_edit;
 use model::internal::{hosted, phrase_of_code};
@@ -47,16 +46,8 @@ pub(super) fn message(
         message.fact("Remaining", remaining(incident).as_deref());
     }
     affected(&mut message, incident);
-    if is_current && is_about_path(incident) {
-        message.fact("Affected regions", &*list(&incident.regions, 8));
-    } else if is_current {
-        message.fact("Failing from", &*list(&incident.regions, 8));
-        let others = |state| other_regions(incident, state);
-        message.fact("Still reachable from", &*list(&others(WitnessState::Ok), 8));
-        // Without this, a region that has not voted yet would seem to work.
-        let mut silent = others(WitnessState::Abstaining);
-        silent.retain(|region| !others(WitnessState::Ok).contains(region));
-        message.fact("No result from", &*list(&silent, 8));
+    if is_current {
+        super::place::describe(&mut message, incident, context, now);
     }
     message.fact("Since", &*clock(incident.since, now));
     message.fact("Deploy", &*deploy(incident));
@@ -136,8 +127,8 @@ fn heading(change: Change, incident: &Incident, cause: Option<&str>, now: Time) 
         title = format!("{title}: {cause}");
     }
     let continuation = match (ending, incident.resolved_at, recovering_since) {
-        (Some(Ending::Recovered), resolved_at, _) => {
-            let end = recovery(incident).or(resolved_at).unwrap_or(now);
+        (Some(Ending::Recovered), ..) => {
+            let end = api_types::internal::ended_at(incident).unwrap_or(now);
             let lasted = elapsed(incident.since, end);
             format!("(ended {} after {lasted})", clock(end, now))
         }
@@ -165,12 +156,6 @@ fn remaining(incident: &Incident) -> Option<String> {
         .iter()
         .rfind(|it| it.monitor.as_ref() == Some(name) && it.verdict.is_some())?;
     Some(format!("{name}: {}", entry.text))
-}
-
-/// Returns when the last member recovered, if all did. The resolution follows a minute later.
-fn recovery(incident: &Incident) -> Option<Time> {
-    let ends: Option<Vec<_>> = incident.members.iter().map(|it| it.until).collect();
-    ends?.into_iter().max()
 }
 
 /// Returns when the last member recovered, if the alert is open only until that has lasted.
@@ -253,17 +238,6 @@ fn latest_note(incident: &Incident) -> Option<String> {
         Some(actor) => format!("{actor}: {}", note.text),
         None => note.text.clone(),
     })
-}
-
-/// Returns the regions in which an agent has this state and none fails.
-fn other_regions(incident: &Incident, state: WitnessState) -> Vec<&String> {
-    let witnesses = incident.evidence.iter().flat_map(|it| &it.witnesses);
-    let regions: BTreeSet<&String> = witnesses
-        .filter(|witness| witness.state == state)
-        .map(|witness| &witness.region)
-        .filter(|region| !region.is_empty() && !incident.regions.contains(region))
-        .collect();
-    Vec::from_iter(regions)
 }
 
 fn affected(message: &mut Message, incident: &Incident) {

@@ -2,7 +2,7 @@
 
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind};
-use assessment::internal::{Assessment, Cause, Part, Summary, weakness_in};
+use assessment::internal::{Area, Assessment, Cause, Part, Summary, regional_sides, weakness_in};
 use model::Reason;
 use model::internal::{login, next_step, phrase};
 use model::verdict::Verdict;
@@ -20,6 +20,10 @@ const COLD_START: &str = "If the server scales to zero, this may be a cold start
 /// The first step when only some regions or providers fail.
 const REGIONAL: &str = "The server works from elsewhere, so check the network path, DNS and any \
                         CDN or replica that serves the failing regions.";
+const ONE_AGENT: &str = "Other agents in its region succeed, so check the address that this agent's DNS \
+                         resolver returns, its own network, and any firewall rule for its address.";
+const ONE_PROVIDER: &str = "The server works from other providers, so check the route from this provider, \
+                            and any firewall rule for its address ranges.";
 /// The first step when only some regions or providers are slow or lose packets.
 const PATH: &str = "The server is normal from elsewhere, so check the network path and any CDN or \
                     replica that serves the affected agents.";
@@ -193,9 +197,8 @@ impl<'a> Problem<'a> {
         }
         let code = self.reason.map(Reason::as_str);
         let advice = code.or(incident.reason.as_deref()).and_then(next_step);
-        let verdict = incident.evidence.as_ref().map(|it| &it.verdict);
-        if verdict.is_some_and(|it| *it == Verdict::Regional) {
-            steps.push(REGIONAL.to_owned());
+        if let Some(step) = self.regional_step() {
+            steps.push(step.to_owned());
         } else if assessment.part == Part::Login {
             steps.push(login::NEXT_STEP.to_owned());
         } else {
@@ -210,6 +213,23 @@ impl<'a> Problem<'a> {
             steps.push(format!("To try it now: parallax monitor probe {monitor}"));
         }
         steps.join(" ")
+    }
+
+    /// Returns the first step if the server works from other places.
+    fn regional_step(&self) -> Option<&'static str> {
+        let sides = regional_sides(self.incident)?;
+        let is_network = self
+            .reason
+            .is_some_and(|it| it.class() == model::Class::Network);
+        let is_regional = self.incident.evidence.as_ref()?.verdict == Verdict::Regional;
+        if !is_regional && (!is_network || sides.unaffected.is_empty()) {
+            return None;
+        }
+        Some(match sides.place()[..] {
+            [Area::Agent(_)] => ONE_AGENT,
+            [Area::Provider(_)] => ONE_PROVIDER,
+            _ => REGIONAL,
+        })
     }
 
     /// Returns the one line about witnesses.

@@ -35,7 +35,7 @@ fn opening(incident: Incident, excerpt: &str) -> Message {
         &notification,
         &Context {
             failures,
-            ack_link: None,
+            ..Context::default()
         },
     )
 }
@@ -120,4 +120,62 @@ fn a_new_baseline_is_not_called_a_recovery() {
         text.contains("without a recovery): the slower timing"),
         "{text}"
     );
+}
+
+#[test]
+fn a_regional_message_names_both_sides_the_phase_and_the_trace() {
+    for (failing, regions, expected) in [
+        (
+            "eu-aws us-aws",
+            &["eu", "us"][..],
+            [
+                "Failing from: aws (eu, us)\n",
+                "reachable from: hetzner (eu) and vultr (ap, us)\n",
+                "from other providers",
+            ],
+        ),
+        (
+            "us-vultr",
+            &["us"],
+            [
+                "Failing from: agent us-vultr\n",
+                "reachable from: ap, eu and agent us-aws\n",
+                "DNS resolver",
+            ],
+        ),
+    ] {
+        let witnesses = ["eu-hetzner", "eu-aws", "us-aws", "us-vultr", "ap-vultr"].map(|it| {
+            let state = if failing.contains(it) {
+                "failing"
+            } else {
+                "ok"
+            };
+            json!({"agent": it, "region": it[..2], "provider": it[3..], "state": state})
+        });
+        let mut incident = Box::new(incident("tcp_timeout", ""));
+        incident.regions = regions.iter().map(|it| (*it).to_owned()).collect();
+        incident.evidence = serde_json::from_value(json!({
+            "monitor": "docs", "at": incident.since, "verdict": "regional", "why": "", "independent": 3,
+            "independent_failing": 1, "independent_ok": 2, "witnesses": witnesses,
+        })).unwrap();
+        let context = Context {
+            trace: Some("hop 2".to_owned()),
+            ..Context::default()
+        }
+        .confined_to(&incident);
+        let event = Event::Incident {
+            change: Change::Opened,
+            incident,
+        };
+        let message = Message::with(&Notification::new("id", 0, event), &context);
+        let text = String::from_iter(
+            message
+                .facts
+                .iter()
+                .map(|(label, text)| format!("{label}: {text}\n")),
+        );
+        for part in expected.into_iter().chain(["Phase: TCP", "Trace: hop 2"]) {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
 }

@@ -158,10 +158,15 @@ impl Outbox {
             let has_own = tracked.threads.get(name).is_some_and(is_in_use);
             // PagerDuty keeps the alerts of two channels apart.
             let is_separate = has_own && channel.spec.channel_type() == ChannelType::PagerDuty;
-            if is_separate || !tracked.threads.get(former).is_some_and(Thread::may_be_held) {
+            if is_separate || !tracked.threads.contains_key(former) {
                 continue;
             }
-            if let Some(mut thread) = tracked.threads.remove(former).filter(|_| !has_own) {
+            // A closed thread must go too, because it repeats its resolution.
+            if let Some(mut thread) = tracked
+                .threads
+                .remove(former)
+                .filter(|it| !has_own && it.may_be_held())
+            {
                 thread.needs_page |= !thread.is_open;
                 (thread.is_open, thread.awaits_digest) = (true, false);
                 tracked.threads.insert(name.clone(), thread);

@@ -11,7 +11,8 @@ use super::view::{Tally, View};
 use crate::current::{CurrentVerdict, is_partial};
 use crate::labels::{Cause, RuleId, Scope};
 use crate::types::Queue;
-use crate::{Ms, Transition, Witness};
+use crate::witness::fault_place::Sides;
+use crate::{Evidence, Ms, Transition, Witness};
 use grounds::{evidence, explain, flags};
 use paging::Paging;
 
@@ -58,6 +59,7 @@ impl Transitions {
             && (finding.rule == RuleId::Unnoticed)
                 == (view.current.evidence.is_by(RuleId::Unnoticed))
             && has_same_meaning(view, finding, tally)
+            && !has_spread(view, finding, tally, memory)
             && !self.has_new_error(view, finding, tally);
         let is_outage = finding.verdict == Verdict::Outage;
         let may_page = is_outage && self.paging.may_page(view, finding, memory);
@@ -143,6 +145,16 @@ impl Transitions {
         }
         is_new
     }
+}
+
+/// Returns whether a fault has reached further agents, which changes its place but perhaps not its scope.
+fn has_spread(view: &View, finding: &Finding, tally: &Tally, memory: &Memory) -> bool {
+    let before = &view.current.evidence;
+    let place = |it: &Evidence| Sides::of(it, view.panel).place();
+    (is_partial(finding.verdict) || finding.is_about_paths())
+        && matches!(finding.scope, None | Some(Scope::Listed(_)))
+        && finding.failing.count_ones() as usize > before.failing.len()
+        && place(&evidence(view, finding, tally, memory)) != place(before)
 }
 
 /// Updates the details of a verdict that continues without a transition.

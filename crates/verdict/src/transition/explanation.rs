@@ -209,13 +209,21 @@ fn explain_partial_failure(current: &CurrentVerdict) -> String {
     let cause = if scope.is_empty() {
         "No small set of regions or providers explains this".to_owned()
     } else {
-        format!("Likely cause: {scope}")
+        // The second explanation is the place, if successes narrow the scope down.
+        format!(
+            "Likely cause: {}",
+            evidence.explanations.get(1).map_or(scope, String::as_str)
+        )
     };
-    format!(
-        "{subject} is failing for {agents} ({error}), {others}. {cause}. \
-         An outage requires confirmation by {}",
-        witnesses(evidence.quorum),
-    )
+    let rule = if evidence.independent_failing >= evidence.quorum && evidence.independent_ok > 0 {
+        "It is not an outage, because the target still serves other places".to_owned()
+    } else {
+        format!(
+            "An outage requires confirmation by {}",
+            witnesses(evidence.quorum)
+        )
+    };
+    format!("{subject} is failing for {agents} ({error}), {others}. {cause}. {rule}")
 }
 
 fn explain_degraded(current: &CurrentVerdict) -> String {

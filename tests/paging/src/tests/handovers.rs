@@ -3,10 +3,11 @@
 
 use super::play;
 use crate::Channel::{PagerA, PagerB};
-use crate::Destination::PagerDuty;
+use crate::Destination::{Alertmanager, PagerDuty};
 use crate::Receiver::{Unreachable, Working};
 use crate::Step::{
-    Acknowledge, AcknowledgeAtPager, Answer, Maintenance, Relabel, Restart, Set, SetAll, SetRoute,
+    Acknowledge, AcknowledgeAtPager, Answer, Maintenance, Point, Relabel, Restart, Set, SetAll,
+    SetRoute,
 };
 use crate::Target::{Forbidding, Healthy, Regional, Stopped, ToolFailing};
 use crate::{Route, Setup, generate, run};
@@ -204,4 +205,19 @@ fn a_further_channel_does_not_repeat_an_acknowledged_page() {
         (100, SetRoute(Route::Everything, true)),
     ];
     assert_eq!(play(Setup::PLAIN, &steps).pages(PagerDuty(0)), 1);
+}
+
+#[test]
+fn a_destination_that_returns_gets_no_repeated_resolution() {
+    play(
+        Setup {
+            has_alertmanager: true,
+            ..Setup::PLAIN
+        },
+        &[
+            (1284, Set(1, Stopped)),
+            (216, Point(PagerB, Alertmanager(1))),
+            (120, Point(PagerB, Alertmanager(0))),
+        ],
+    );
 }

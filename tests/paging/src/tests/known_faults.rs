@@ -150,3 +150,109 @@ fn a_block_behind_a_bot_challenge_is_no_flap() {
         ],
     );
 }
+
+#[test]
+#[should_panic(expected = "an alert outlasts the problems of its monitors")]
+fn short_restarts_after_an_outage_do_not_prolong_its_alert() {
+    play(
+        Setup {
+            interval: 10,
+            ..Setup::PLAIN
+        },
+        &[
+            (1, Set(0, Stopped)),
+            (120, Set(0, Healthy)),
+            (240, Set(0, Flapping(6, 239))),
+            (6, Set(0, Flapping(6, 152))),
+            (240, Set(0, Healthy)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "there are more pages than causes")]
+fn a_blocked_agent_that_is_left_alone_in_a_tool_outage_is_no_lockout() {
+    play(
+        Setup {
+            agents: 2,
+            interval: 10,
+            ..Setup::PLAIN
+        },
+        &[
+            (9, Set(0, ToolFailing)),
+            (1, Block(0, true)),
+            (480, StopAgent(1)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "a monitor has no usable evidence, but its team has no critical alert")]
+fn a_gap_counts_from_the_end_of_maintenance() {
+    play(
+        Setup {
+            interval: 120,
+            ..Setup::PLAIN
+        },
+        &[
+            (1, StopAgents),
+            (1, Maintenance(0, true)),
+            (1, Maintenance(0, false)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "the monitor is down, but there is no critical alert")]
+fn an_outage_after_scattered_failures_and_a_block_pages_in_time() {
+    play(
+        Setup {
+            interval: 60,
+            escalates: true,
+            ..Setup::PLAIN
+        },
+        &[
+            (210, Set(0, Stopped)),
+            (19, Restart(10)),
+            (97, Set(1, Failing(33))),
+            (240, Block(1, true)),
+            (240, Set(1, Stopped)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "the monitor is down, but there is no critical alert")]
+fn an_outage_after_a_rate_limit_pages_in_time_when_an_agent_stops() {
+    play(
+        Setup {
+            agents: 2,
+            interval: 60,
+            ..Setup::PLAIN
+        },
+        &[
+            (21, Set(0, Stopped)),
+            (47, Set(0, RateLimiting)),
+            (140, Set(0, Healthy)),
+            (7, Set(0, Stopped)),
+            (1, StopAgent(1)),
+        ],
+    );
+}
+
+#[test]
+#[should_panic(expected = "one gap in the evidence pages twice")]
+fn maintenance_of_another_monitor_does_not_repeat_a_page_for_a_gap() {
+    play(
+        Setup {
+            has_routes: false,
+            ..Setup::PLAIN
+        },
+        &[
+            (1, Disallow(1, true)),
+            (660, Disallow(0, true)),
+            (180, Maintenance(1, true)),
+            (60, Maintenance(1, false)),
+        ],
+    );
+}

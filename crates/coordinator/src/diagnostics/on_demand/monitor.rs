@@ -3,6 +3,7 @@
 //! The caller chooses only the regions and the timeout, so the secrets go to no other target. They
 //! are sent only to agents that the monitor is assigned to, which already have them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::internal::Usage;
@@ -10,8 +11,9 @@ use model::monitor::HttpVersions;
 use model::regional::{ALL_REGIONS, Absence, RegionalProbe};
 use model::{Monitor, MonitorDefinition, MonitorSpec};
 use rpc::internal::v1;
+use verdict::transition::Said;
 
-use super::selection::{Availability, Candidate};
+use super::selection::{Availability, Candidate, MAX_AGENTS};
 use super::{AgentSelection, MAX_TIMEOUT, OVERHEAD, OnDemandError, OnDemandRunner, ProbeRequest};
 use crate::credentials::Credentials;
 use crate::credentials::disclosure_log::DisclosureLog;
@@ -30,7 +32,8 @@ pub(crate) struct MonitorRun<'a> {
 }
 
 impl OnDemandRunner {
-    /// Probes a monitor from one agent in each region. Returns the reports and a sentence for each
+    /// Probes a monitor from one agent in each region, and from those for which it fails.
+    /// Returns the reports and a sentence for each
     /// way in which the probe differed from a scheduled one, or `None` if no agent may run it.
     pub(crate) async fn run_monitor(
         &self,
@@ -47,9 +50,13 @@ impl OnDemandRunner {
         let assigned = assignments.is_current(monitor);
         let assigned = assigned.then(|| assignments.watchers(&monitor.id));
         let assigned = assigned.flatten().unwrap_or_default();
-        let Some(selection) = select(&run, &assigned, &mut members) else {
+        let Some(mut selection) = select(&run, &assigned, &mut members) else {
             return Ok(None);
         };
+        let detail = self.status.detail(&monitor.id, None).await.ok().flatten();
+        if let Some(detail) = detail.filter(|it| it.place.is_some()) {
+            add_affected(&mut selection, &detail.verdict.evidence.failing, &members);
+        }
         let choices = selection.choose(&members).map_err(OnDemandError::Fields)?;
         let (spec, mut notes) = reduce(&definition, run.may_write);
         let item = v1::ScheduleItem {
@@ -135,6 +142,19 @@ fn select(
         labels: spec.agent_labels.clone(),
         per_region: 1,
     })
+}
+
+/// Adds the affected agents of the selected regions, as far as the limit allows. Another agent in the
+/// same region could report that all is well.
+fn add_affected(selection: &mut AgentSelection, affected: &[Said], members: &[Candidate]) {
+    let regions = BTreeSet::from_iter(selection.regions.iter().map(|it| it.to_ascii_lowercase()));
+    let agents = members.iter().map(|it| &it.location).filter(|it| {
+        regions.contains(&it.region) && affected.iter().any(|said| said.agent == it.agent)
+    });
+    selection.agents = agents
+        .take(MAX_AGENTS.saturating_sub(regions.len()))
+        .map(|it| it.agent.clone())
+        .collect();
 }
 
 /// Returns the part of a spec that runs on demand, and sentences that name the rest.

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use api_types::internal::is_private;
 use model::trace::{Trace, TraceEnd};
 
 use super::AgentTrace;
@@ -18,17 +19,6 @@ pub(super) fn last_common_hop(traces: &[AgentTrace]) -> Option<IpAddr> {
     let mut answers = hops.flat_map(|hop| hop.answers.iter().map(|answer| answer.address));
     let target = first.trace.target.ip();
     answers.find(|ip| *ip != target && is_common(ip))
-}
-
-/// Returns whether different networks can reuse this address (RFC 1918, RFC 6598, RFC 4193).
-fn is_private(ip: IpAddr) -> bool {
-    match ip.to_canonical() {
-        IpAddr::V4(ip) => {
-            let is_shared = matches!(ip.octets(), [100, b, ..] if b & 0xc0 == 64);
-            ip.is_private() || ip.is_loopback() || ip.is_link_local() || is_shared
-        }
-        IpAddr::V6(ip) => ip.is_loopback() || ip.is_unique_local() || ip.is_unicast_link_local(),
-    }
 }
 
 /// Returns a human-readable summary of the traces. The first trace is the failing agent's.
@@ -79,6 +69,26 @@ pub(super) fn summary(traces: &[AgentTrace]) -> String {
         ));
     }
     parts.join("; ")
+}
+
+/// Says where the first agent's round trip rises, if one part of its path stands out.
+pub(super) fn delay(traces: &[AgentTrace]) -> Option<String> {
+    let AgentTrace { agent, trace, .. } = traces.first()?;
+    let delay = api_types::internal::main_delay(trace)?;
+    let name = |number: u8| {
+        let hop = trace.hops.iter().find(|it| it.hop == number);
+        hop.and_then(|it| it.answers.first()).map_or_else(
+            || "the agent".to_owned(),
+            |it| format!("hop {number} ({})", it.address),
+        )
+    };
+    Some(format!(
+        "the path from {agent} adds {} ms between {} and {}, and that delay continues to {}",
+        delay.us / 1000,
+        name(delay.after),
+        name(delay.at),
+        trace.target
+    ))
 }
 
 /// Describes how an agent's trace ends.

@@ -22,6 +22,9 @@ pub(crate) struct TransitionTraces {
     pub(crate) at: Ms,
     pub(crate) verdict: Verdict,
     pub(crate) seen: Vec<AgentTrace>,
+    /// Whether the transition is about a slow path.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_slow: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -87,6 +90,7 @@ mod tests {
                 at,
                 verdict: Verdict::Regional,
                 seen: Vec::new(),
+                is_slow: false,
             };
             append(&store, &monitor, pair).await.unwrap();
         }

@@ -102,6 +102,7 @@ mod tests {
             incident: 1,
             monitor: "docs".to_owned(),
             since: 100,
+            observed_at: 100,
             until: Some(200),
             reason: None,
             is_lead: true,

@@ -20,6 +20,7 @@ use crate::base::clock::duration_ms;
 pub(crate) struct MonitorView {
     pub(crate) verdict: CurrentVerdict,
     pub(crate) share: Option<Share>,
+    pub(crate) place: Option<String>,
     pub(crate) suspicion: Option<Suspicion>,
     pub(crate) regions: Vec<RegionView>,
     pub(crate) independent: u32,
@@ -172,6 +173,7 @@ impl MonitorStates {
         };
         let panel = evaluator.panel();
         let view = MonitorView {
+            place: verdict::internal::current_place(evaluator),
             verdict: if is_brief {
                 evaluator.standing().clone()
             } else {

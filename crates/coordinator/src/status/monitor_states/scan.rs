@@ -125,6 +125,7 @@ impl MonitorEntry {
             is_tool_outage: is_outage && standing.evidence.level > 0,
             is_weak_outage: is_outage && is_weak(),
             reason: standing.reason.clone(),
+            place: verdict::internal::current_place(&self.evaluator),
             suspecting: self
                 .evaluator
                 .suspicion()

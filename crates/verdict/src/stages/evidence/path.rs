@@ -121,6 +121,15 @@ impl Gauge {
         }
     }
 
+    /// Returns the usual duration, which a rise that continues has not affected.
+    pub(crate) fn normal(&self) -> u16 {
+        if self.state.trend() == Trend::Normal {
+            self.baseline.round() as u16
+        } else {
+            self.usual
+        }
+    }
+
     fn exceeds(&self, baseline: f32, (share, floor): Margin, by_half: bool) -> bool {
         let margin = (baseline * share).max(floor);
         f32::from(self.latest) - baseline >= if by_half { margin / 2.0 } else { margin }

@@ -4,6 +4,7 @@ use model::verdict::Verdict;
 
 use super::{Finding, Memory};
 use crate::labels::{Cause, RuleId, Scope};
+use crate::stages::evidence::{Gauge, Path};
 use crate::stages::view::{Tally, View};
 use crate::witness::Set;
 
@@ -47,7 +48,27 @@ pub(crate) fn describe_latency(view: &View, tally: &Tally) -> Option<String> {
     let mut all: Vec<_> = view.panel.members(tally.slow).filter_map(figures).collect();
     all.sort_by_key(|it| it.0);
     let (took, usual) = all.get(all.len() / 2)?;
+    let gauges = |of: fn(&Path) -> Gauge| {
+        view.panel
+            .members(tally.slow)
+            .filter_map(move |(index, _)| view.paths.get(index).map(of))
+    };
+    let part = |name: &str, of| {
+        let worst = gauges(of)
+            .filter(|it| it.latest > 0)
+            .max_by_key(|it| it.latest.saturating_sub(it.normal()))?;
+        Some(format!(
+            ". {name} is {} ms, and usually {} ms",
+            worst.latest,
+            worst.normal()
+        ))
+    };
+    let parts = [
+        part("The server's own time", |it| it.server),
+        part("The network's round trip", |it| it.round_trip),
+    ];
     Some(format!(
-        "A probe takes {took} ms, and usually {usual:.0} ms"
+        "A probe takes {took} ms, and usually {usual:.0} ms{}",
+        String::from_iter(parts.into_iter().flatten())
     ))
 }

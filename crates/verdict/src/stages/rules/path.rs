@@ -174,6 +174,11 @@ pub(crate) fn describe(view: &View, agents: Set) -> String {
         affected(view, ServerTime),
         |it| it.server,
     );
+    if far & !with(view, ServerTime, Trend::Unclear) == far
+        && let Some(ms) = paths(view, far).map(|it| it.server.latest).max()
+    {
+        sentences.push(format!("The server's own time is normal, at {ms} ms"));
+    }
     let over = agents & with(view, OverLimit, Trend::Rising);
     if over != 0 {
         sentences.push(format!(

@@ -3,7 +3,7 @@
 use model::Reason;
 use model::verdict::{Fault, Flag, Verdict};
 
-use crate::current::CurrentVerdict;
+use crate::current::{CurrentVerdict, is_partial};
 use crate::labels::{Cause, RuleId, SINGLED_OUT};
 use crate::stages::rules::alternative::with_alternative_votes;
 use crate::stages::rules::outage::span;
@@ -11,7 +11,8 @@ use crate::stages::rules::share::failing_share;
 use crate::stages::rules::{Finding, Memory, degraded, path};
 use crate::stages::view::{Tally, View, tally};
 use crate::transition::{Abstains, Said, sentence_with_share};
-use crate::witness::{Set, told};
+use crate::witness::fault_place::Sides;
+use crate::witness::{Domain, Set, told};
 use crate::{Evidence, Transition, Witness};
 
 /// Explains a transition, with the share of probes that fail and the latest HTTP status of its error.
@@ -122,7 +123,8 @@ pub(crate) fn evidence(view: &View, finding: &Finding, tally: &Tally, memory: &M
         }
     });
     let name = |(_, witness): (usize, &Witness)| witness.agent.clone();
-    let explanation = told(&view.panel.explanations(finding.failing)).filter(|it| !it.is_empty());
+    let explanations = view.panel.explanations(finding.failing);
+    let explanation = told(&explanations).filter(|it| !it.is_empty());
     let figures = if finding.is_about_paths() {
         Some(path::describe(view, finding.failing))
     } else if finding.reason == Some(Cause::Latency) {
@@ -130,7 +132,7 @@ pub(crate) fn evidence(view: &View, finding: &Finding, tally: &Tally, memory: &M
     } else {
         None
     };
-    let evidence = Evidence {
+    let mut evidence = Evidence {
         decided_by: None,
         rule: finding.rule.label().to_owned(),
         quorum: view.quorum(),
@@ -151,5 +153,18 @@ pub(crate) fn evidence(view: &View, finding: &Finding, tally: &Tally, memory: &M
             .fails_since
             .and_then(|_| view.mesh.group(&view.policy.hosting)),
     };
+    if is_partial(finding.verdict) && is_too_wide(view, &explanations, reach) {
+        let place = Sides::of(&evidence, view.panel).label();
+        evidence.explanations.extend(place);
+    }
     with_alternative_votes(view, evidence, memory)
+}
+
+/// Returns whether a success rules out one of the explanations, and no shared dependency remains.
+fn is_too_wide(view: &View, explanations: &[Vec<Domain>], ok: Set) -> bool {
+    let is_ruled_out = |it: &Domain| view.panel.touched(it) & ok != 0;
+    let mut domains = explanations.iter().flatten();
+    domains.clone().any(is_ruled_out)
+        && domains
+            .all(|it| is_ruled_out(it) || matches!(it, Domain::Region(_) | Domain::Provider(_)))
 }
