@@ -19,7 +19,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("schedule", &["model"]),
     ("verdict", &["model"]),
     ("window", &["model"]),
-    ("assessment", &["model", "verdict"]),
+    ("assessment", &["model", "api-types", "verdict"]),
     ("incident", &["model", "api-types", "assessment"]),
     ("slo", &["model", "resource", "api-types"]),
     ("deploy-gate", &["model", "api-types"]),

@@ -11,6 +11,7 @@ mod text;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::IncidentKind;
+use incident::internal::incident_of;
 use incident::{Condition, Engine, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Fault;
 use verdict::internal::Site;
@@ -123,7 +124,14 @@ impl AgentFaults {
                 } else if unknown_for >= MINUTE {
                     watch.since = None;
                 }
-                if trouble != Trouble::Loss || unknown_for < UNMEASURED_TIMEOUT {
+                // Loss that becomes total is not a recovery.
+                let is_cut_off = || {
+                    agent.is_silent()
+                        || paths
+                            .iter()
+                            .any(|it| !it.is_connected && it.agent == agent.name)
+                };
+                if trouble != Trouble::Loss || unknown_for < UNMEASURED_TIMEOUT || is_cut_off() {
                     findings.signals.insert(subject.clone(), Signal::Unknown);
                 }
                 self.0.insert(subject, watch);
@@ -133,7 +141,7 @@ impl AgentFaults {
                     trouble == Trouble::Silence && is_coordinator_cut(&cohort, &survey);
                 if cohort.is_open || now >= cohort.since + trouble.delay() {
                     let condition = text::describe(trouble, &cohort, &survey);
-                    self.report(trouble, &cohort, condition, findings, now);
+                    self.report(engine, trouble, &cohort, condition, findings, now);
                 }
             }
         }
@@ -141,6 +149,7 @@ impl AgentFaults {
 
     fn report(
         &mut self,
+        engine: &Engine,
         trouble: Trouble,
         cohort: &Cohort,
         mut condition: Condition,
@@ -155,24 +164,14 @@ impl AgentFaults {
             if title.0 != condition.details.headline || title.1 > now {
                 *title = (condition.details.headline.clone(), now);
             }
-            if !cohort.is_open || now >= title.1 + RETITLE_DELAY {
+            let is_reported = engine.is_news(&subject, &Signal::Clear);
+            if !cohort.is_open || !is_reported || now >= title.1 + RETITLE_DELAY {
                 findings
                     .signals
                     .insert(subject, Signal::Failing(condition.clone()));
             }
         }
     }
-}
-
-/// Returns the incident in which a subject is failing.
-fn incident_of(engine: &Engine, subject: &Subject) -> Option<u64> {
-    engine
-        .reason(subject)
-        .filter(|_| engine.is_news(subject, &Signal::Clear))?;
-    let records = engine
-        .records()
-        .filter(|it| it.members.contains_key(&subject.name));
-    records.map(|it| it.header.id).max()
 }
 
 /// Groups agents by their incident, or else by the start and the cause of their fault.
@@ -222,5 +221,7 @@ fn is_coordinator_cut(cohort: &Cohort, survey: &Survey) -> bool {
     };
     differ(|it| &it.provider)
         && differ(|it| &it.region)
-        && survey.agents.iter().all(AgentState::is_silent)
+        && survey.agents.iter().all(|it| {
+            it.is_silent() && it.fault.1 <= Some(cohort.since + Trouble::Silence.spread())
+        })
 }

@@ -13,7 +13,7 @@ pub use crate::engine::notes::revise_note;
 pub use crate::engine::past::record_past_outage;
 pub use crate::engine::rewind::rewind;
 pub use crate::verdicts::observations;
-use crate::{ActionError, Engine, MINUTE, Ms, Note};
+use crate::{ActionError, Engine, MINUTE, Ms, Note, Subject};
 
 /// How long an incident stays resolved while its problem continues, unless the user chooses a time.
 pub const DEFAULT_SNOOZE: Ms = 5 * MINUTE;
@@ -52,4 +52,10 @@ pub fn resolve_for(
 /// the transition that ended it.
 pub fn record_closure(engine: &mut Engine, monitor: &str, closure: Closure, now: Ms) {
     engine.record_closure(monitor, closure, now);
+}
+
+/// Returns the incident in which a subject is failing, or has not recovered for long enough.
+#[must_use]
+pub fn incident_of(engine: &Engine, subject: &Subject) -> Option<u64> {
+    engine.active_incident(subject)
 }

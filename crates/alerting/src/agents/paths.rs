@@ -145,6 +145,9 @@ impl<'a> Survey<'a> {
         let is_proven = |it: &AreaPaths| all.normal > it.inner.normal + it.border.normal;
         if areas.values().any(is_proven) {
             areas.retain(|_, it| is_proven(it));
+        } else if areas.values().any(|it| it.border.paths == all.paths) {
+            // One place that is on every path explains them all.
+            areas.retain(|_, it| it.border.paths == all.paths);
         }
         let lossy = areas.into_values().flat_map(|it| it.agents.into_keys());
         self.is_lossy.extend(lossy.map(|it| (it, true)));

@@ -71,10 +71,17 @@ pub(crate) struct AgentTrace {
 
 impl From<TransitionTraces> for TraceComparison {
     fn from(pair: TransitionTraces) -> Self {
+        let is_reached = pair.seen.iter().all(|it| it.trace.end.is_there());
+        let summary = match compare::delay(&pair.seen).filter(|_| pair.is_slow) {
+            Some(delay) => delay,
+            None if pair.verdict == Verdict::Degraded && is_reached => {
+                "packets reach the target, and the trace does not show which hop has the problem"
+                    .to_owned()
+            }
+            None => compare::summary(&pair.seen),
+        };
         Self {
-            summary: compare::delay(&pair.seen)
-                .filter(|_| pair.is_slow)
-                .unwrap_or_else(|| compare::summary(&pair.seen)),
+            summary,
             last_common_hop: compare::last_common_hop(&pair.seen),
             agents: pair.seen.into_iter().map(wire::AgentTrace::from).collect(),
         }

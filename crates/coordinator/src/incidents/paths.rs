@@ -34,6 +34,8 @@ impl Incidents {
                 .members
                 .iter()
                 .find(|it| it.monitor == evidence.monitor)
+// The evidence can be that of a member which has recovered before the others.
+&& (member.until.is_none() || incident.members.iter().all(|it| it.until.is_some()))
         {
             // The traces of an earlier fault must not pass for those of this one.
             let is_relevant = |it: &TransitionTraces| {

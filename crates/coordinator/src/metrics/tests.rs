@@ -193,7 +193,8 @@ fn large_monitor() -> MonitorRow {
         monitor.regions.push(row.clone());
     }
     monitor.size.regions = 4;
-    monitor.verdict.as_mut().unwrap().failing_share = None;
+    let verdict = monitor.verdict.as_mut().unwrap();
+    (verdict.failing_share, verdict.place) = (None, None);
     monitor
 }
 

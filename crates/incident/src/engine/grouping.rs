@@ -8,6 +8,8 @@ use crate::{Condition, GROUP_WINDOW, Group, Header, Ms, Observation};
 
 /// Number of incidents with one key that are examined, newest first.
 const MAX_CANDIDATES: usize = 16;
+/// How long after an incident opens its members are regrouped when their place changes.
+const SETTLING: Ms = 2 * crate::MINUTE;
 
 impl Engine {
     /// Returns the incident for a failing subject, which is created if necessary, and the event
@@ -27,7 +29,26 @@ impl Engine {
         let own = own.and_then(|(id, _)| self.header(id));
         let shares_hosting = |header: &&Header| header.common_hosting.as_deref() == Some(hosting);
         let other = self.find_group(seen, condition, &team, now);
+        // A fault spreads from agent to agent, so its monitors can start in different incidents.
+        let is_settling = |it: &&Header| {
+            now < it.opened_at + SETTLING
+                && it.severity < IncidentSeverity::Critical
+                && !it.is_hosting_outage
+                && !it.is_silenced()
+        };
+        let new_place = own.filter(is_settling).and_then(|own| {
+            place_keys(seen, condition)
+                .into_iter()
+                .next()
+                .filter(|key| !own.groups.contains(key))
+        });
+        let same_place = new_place.as_ref().and_then(|key| {
+            self.joinable(seen.subject.kind, key, &team)
+                .find(|it| now < it.join_until && !it.is_hosting_outage)
+        });
+        let new_place = new_place.filter(|_| same_place.is_none());
         let chosen = match own {
+            Some(_) if same_place.is_some() => same_place,
             Some(own) if !is_outage || own.is_hosting_outage => Some(own),
             // A fault at a hosting provider can begin with lesser verdicts. Each monitor moves to
             // the provider's incident as its outage is confirmed.
@@ -55,6 +76,9 @@ impl Engine {
                 (id, TimelineEvent::Opened)
             }
         };
+        if let Some(key) = new_place {
+            self.add_group(id, key, now);
+        }
         if is_outage && self.header(id).is_some_and(|h| !h.is_hosting_outage) {
             self.edit(id, now, |header| header.is_hosting_outage = true);
             self.add_group(id, hosting_key(hosting), now);
@@ -145,7 +169,7 @@ fn keys(seen: &Observation, condition: &Condition) -> Vec<String> {
 }
 
 /// Returns the keys that the monitors behind one network fault share. Their scopes can differ, because
-/// they have other agents, or because another agent has confirmed the fault first.
+/// they have other agents, or because another agent has confirmed the fault first. The first key is the place.
 fn place_keys(seen: &Observation, condition: &Condition) -> Vec<String> {
     let is_regional = matches!(condition.group, Group::Scope { .. }) || condition.details.is_path();
     let sides = seen

@@ -35,6 +35,12 @@ impl Engine {
         }
     }
 
+    pub(crate) fn active_incident(&self, subject: &Subject) -> Option<u64> {
+        self.member(subject)
+            .filter(|(_, it)| it.is_active())
+            .map(|(id, _)| id)
+    }
+
     /// Returns the reason for which a subject is in an incident.
     #[must_use]
     pub fn reason(&self, subject: &Subject) -> Option<&str> {
@@ -183,7 +189,7 @@ impl Engine {
         match previous.filter(|(old, _)| *old != id) {
             Some((_, true)) => {
                 let moved = Observation {
-                    text: format!("Moved to incident {id}, which has the same hosting provider"),
+                    text: format!("Moved to incident {id}, which has the same cause"),
                     ..observation.clone()
                 };
                 self.leave(&moved, MemberState::Moved, now);

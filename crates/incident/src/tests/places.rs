@@ -27,6 +27,7 @@ fn fail(world: &mut World, monitor: &str, state: &str, failing: &str, pending: &
     change.evidence.independent_ok = 1;
     let ([seen, _], now) = (change.observations(), world.now());
     world.engine.handle_observation(seen, now);
+    world.commit();
 }
 
 #[test]
@@ -82,4 +83,34 @@ fn two_blackholed_regions_are_one_incident_for_servers_at_any_host() {
         world.incident(1).title,
         "a and b are partly down from eu and us"
     );
+}
+
+#[test]
+fn monitors_that_start_in_different_regions_meet_at_the_settled_place() {
+    let world = &mut World::run("1");
+    fail(
+        world,
+        "a",
+        "regional region:eu",
+        "eu-hetzner eu-aws",
+        "us-aws us-vultr",
+    );
+    fail(
+        world,
+        "b",
+        "regional region:us",
+        "us-aws us-vultr",
+        "eu-hetzner eu-aws",
+    );
+    for monitor in ["a", "b", "c"] {
+        fail(
+            world,
+            monitor,
+            "partial tcp_timeout in region:eu + region:us",
+            "eu-hetzner eu-aws us-aws us-vultr",
+            "",
+        );
+    }
+    assert_eq!(world.incident(1).monitors, ["a", "b", "c"]);
+    assert!(world.incident(2).is_resolved());
 }

@@ -178,7 +178,7 @@ impl Evaluator {
         }
         if seen.confirms.is_none() {
             ballot.latency.record_trend(seen.took, self.policy.interval);
-            ballot.latency.record(seen.took);
+            ballot.latency.record(seen.took, self.policy.interval);
             let agent = &self.witnesses.panel.witnesses()[index].agent;
             if ballot.latency.is_slow() && mesh.may_have_delayed(agent, seen.took) {
                 ballot.latency.expire_slowness();

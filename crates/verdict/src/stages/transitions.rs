@@ -59,7 +59,7 @@ impl Transitions {
             && (finding.rule == RuleId::Unnoticed)
                 == (view.current.evidence.is_by(RuleId::Unnoticed))
             && has_same_meaning(view, finding, tally)
-            && !has_spread(view, finding, tally, memory)
+            && !has_new_place(view, finding, tally, memory)
             && !self.has_new_error(view, finding, tally);
         let is_outage = finding.verdict == Verdict::Outage;
         let may_page = is_outage && self.paging.may_page(view, finding, memory);
@@ -147,13 +147,17 @@ impl Transitions {
     }
 }
 
-/// Returns whether a fault has reached further agents, which changes its place but perhaps not its scope.
-fn has_spread(view: &View, finding: &Finding, tally: &Tally, memory: &Memory) -> bool {
+/// Returns whether further failures or successes change the place of a fault. Its scope may stay the same.
+fn has_new_place(view: &View, finding: &Finding, tally: &Tally, memory: &Memory) -> bool {
     let before = &view.current.evidence;
     let place = |it: &Evidence| Sides::of(it, view.panel).place();
+    let ok = tally.levels[finding.level].ok & !finding.failing;
+    // The counts only grow, so agents that alternate cannot fill the history.
+    let has_grown = [finding.failing, ok].map(|it| it.count_ones() as usize)
+        > [before.failing.len(), before.ok.len()];
     (is_partial(finding.verdict) || finding.is_about_paths())
         && matches!(finding.scope, None | Some(Scope::Listed(_)))
-        && finding.failing.count_ones() as usize > before.failing.len()
+        && has_grown
         && place(&evidence(view, finding, tally, memory)) != place(before)
 }
 

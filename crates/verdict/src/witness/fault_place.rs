@@ -120,8 +120,8 @@ impl<'a> Sides<'a> {
             return by_region;
         }
         let others = [
-            self.cover(|it| matches!(it, Area::Provider(_))),
             self.cover(|_| true),
+            self.cover(|it| matches!(it, Area::Provider(_))),
         ];
         others.into_iter().fold(
             by_region,

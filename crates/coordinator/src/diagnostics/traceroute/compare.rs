@@ -48,7 +48,8 @@ pub(super) fn summary(traces: &[AgentTrace]) -> String {
         if one.target != other.target {
             let (one, other) = (one.target, other.target);
             parts.push(format!(
-                "the agents use different addresses, {one} and {other}"
+                "the agents use different addresses, {one} ({}) and {other} ({})",
+                first.agent, second.agent
             ));
         }
         parts.push(match last_common_hop(traces) {

@@ -176,3 +176,16 @@ fn path_that_is_no_longer_measured_has_not_recovered() {
         assert_eq!(world.log[2].reason.as_deref(), Some("new_baseline"));
     }
 }
+
+#[test]
+fn a_slow_server_outlasts_the_delay_of_its_warning_at_a_short_interval() {
+    let mut world = World::new(2, |_, now| {
+        if now < 240 * SECOND {
+            Behavior::Healthy
+        } else {
+            Behavior::Slow
+        }
+    });
+    world.run(1500 * SECOND);
+    assert_eq!(world.verdicts(), [UP, (Verdict::Degraded, None)]);
+}

@@ -91,7 +91,10 @@ fn agent_that_always_disagrees_is_reported_as_minority() {
 fn heavy_tail_is_not_slow() {
     let mut latency = Ballot::default().latency;
     for n in 0..400_u64 {
-        latency.record([300, 420, 350, 1900, 380, 310, 2600, 460][usize::try_from(n % 8).unwrap()]);
+        latency.record(
+            [300, 420, 350, 1900, 380, 310, 2600, 460][usize::try_from(n % 8).unwrap()],
+            INTERVAL,
+        );
         assert!(n < 40 || !latency.is_slow(), "{n}");
     }
 }

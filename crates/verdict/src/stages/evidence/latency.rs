@@ -26,6 +26,8 @@ const SLACK: f32 = 1.2;
 const RECOVERY_SAMPLES: u8 = 3;
 /// After this many consecutive outliers, the baseline is learned again.
 const RESET_SAMPLES: u8 = 60;
+/// They must also span this long. A slowdown would otherwise end before its warning is due.
+const RESET_TIME: Ms = 30 * 60_000;
 /// Smaller increases in latency are ignored, whatever the factor, because users do not notice them.
 const MIN_NOTICEABLE_MS: f32 = 250.0;
 
@@ -111,7 +113,7 @@ fn to_f32(ms: Ms) -> f32 {
 
 impl Latency {
     /// Records the duration of a successful scheduled probe, and updates [`Self::is_slow`].
-    pub(crate) fn record(&mut self, took: Ms) {
+    pub(crate) fn record(&mut self, took: Ms, interval: Ms) {
         let took = to_f32(took);
         match self {
             Self::WarmingUp { samples, count } if *count < WARMUP_SAMPLES => {
@@ -126,7 +128,8 @@ impl Latency {
             }
             Self::Tracking(tracker) => {
                 tracker.record(took);
-                if tracker.outlier_streak < RESET_SAMPLES {
+                let needed = u8::try_from(RESET_TIME / interval.max(1)).unwrap_or(u8::MAX);
+                if tracker.outlier_streak < RESET_SAMPLES.max(needed) {
                     return;
                 }
                 // A sudden change that lasts is the new normal, but a gradual rise is not.
@@ -245,7 +248,7 @@ mod tests {
         let mut latency = Latency::default();
         for took in samples {
             latency.record_trend(*took, 60_000);
-            latency.record(*took);
+            latency.record(*took, 60_000);
         }
         latency.is_slow()
     }

@@ -95,7 +95,7 @@ fn summarises_where_paths_diverge_and_end() {
         ),
         (
             agent_trace("eu-alpha", "203.0.113.7:443", &[], TraceEnd::Silent, None),
-            "the agents use different addresses, 203.0.113.7:443 and 203.0.113.9:443; no hop in \
+            "the agents use different addresses, 203.0.113.7:443 (eu-alpha) and 203.0.113.9:443 (us-beta); no hop in \
              common; eu-alpha gets no response from any hop",
         ),
     ];
