@@ -341,6 +341,12 @@ release:
 	  aarch64-linux-gnu-objdump:binutils-aarch64-linux-gnu
 	@deploy/release.sh
 
+# Writes only the files for the coordinator's --release-dir: the agent, the CLI, install.sh and their checksums.
+.PHONY: release-agent
+release-agent:
+	@deploy/prepare.sh python3:python3
+	@deploy/release.sh agent
+
 PACKAGE_TOOLS := python3:python3 curl:curl ip:iproute2 ps:procps dh:debhelper lintian:lintian \
   mmdebstrap:mmdebstrap openssl:openssl shellcheck:shellcheck
 

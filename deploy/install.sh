@@ -15,21 +15,28 @@ BINARY=/usr/local/bin/parallax-agent
 UNIT=/etc/systemd/system/parallax-agent.service
 SETTINGS=/etc/parallax/agent.toml
 TOKEN=/etc/parallax/token
+# The checksum of the token that enrolled this host.
+USED_TOKEN=/etc/parallax/token.sha256
 STATE=/var/lib/private/parallax-agent
+# The files that an upgrade can change.
+FILES="$BINARY $UNIT $SETTINGS $TOKEN $USED_TOKEN"
 
 usage() {
   cat <<END
-Usage: install.sh [--url URL] [--token-file FILE] [--link-proxy URL] [--dry-run]
+Usage: install.sh [--url URL] [--token-file FILE] [--keep-identity] [--peer-port PORT] [--link-proxy URL] [--dry-run]
        install.sh --uninstall [--purge] [--dry-run]
 
   --url URL          base URL of the release files (or set PARALLAX_RELEASE_URL)
   --token-file FILE  file with a token from \`parallax token create\` (default: prompt for it)
+  --keep-identity    fail if this host was enrolled with another token (default: enrol again)
+  --peer-port PORT   let other agents measure the path to this one on a UDP port, such as 7444
   --link-proxy URL   HTTP proxy for the agent's connection to the coordinator
   --uninstall        remove the binary and the systemd unit
   --purge            with --uninstall, also remove the configuration and the agent's identity
   --dry-run          print the actions without performing them
 
-To upgrade, run the script again with a newer release. Downloads use https_proxy if it is set.
+To upgrade, run the script again with a newer release. If the new agent does not start, the old one
+is restored. Downloads use https_proxy if it is set.
 END
 }
 
@@ -60,7 +67,7 @@ architecture() {
 # fetch NAME: downloads a release file into the working directory.
 fetch() {
   if has curl; then
-    curl --fail --silent --show-error --location --proto-redir =https --retry 3 --output "$work/$1" "$url/$1"
+    curl --globoff --fail --silent --show-error --location --proto-redir =https --retry 3 --output "$work/$1" "$url/$1"
   else
     wget --quiet --tries=3 --output-document="$work/$1" "$url/$1"
   fi || die "cannot download $url/$1; check --url. Behind a proxy, set https_proxy and use sudo --preserve-env=https_proxy"
@@ -101,6 +108,9 @@ has_terminal() { (: </dev/tty) 2>/dev/null; }
 check_token() {
   if [ -n "$token_file" ]; then
     [ -s "$token_file" ] || die "--token-file $token_file: the file is missing or empty"
+    if [ -n "$keep_identity" ] && is_enrolled && [ "$(sha256sum <"$token_file")" != "$(cat "$USED_TOKEN" 2>/dev/null)" ]; then
+      die "this host's agent was enrolled with another token; nothing was changed. To upgrade it, remove --token-file and its value. To enrol it again, use an unspent token and remove --keep-identity"
+    fi
   elif ! is_enrolled && [ ! -s "$TOKEN" ] && [ -z "$dry_run" ]; then
     has_terminal || die "no terminal is available to prompt for the token; pass --token-file FILE"
   fi
@@ -127,6 +137,7 @@ put_token() {
     [ -z "$token" ] || (umask 077 && printf '%s\n' "$token" >"$TOKEN")
   fi
   chmod 600 "$TOKEN"
+  [ ! -s "$TOKEN" ] || sha256sum <"$TOKEN" >"$USED_TOKEN"
 }
 
 put_settings() {
@@ -141,6 +152,64 @@ put_settings() {
   fi
 }
 
+put_peer_port() {
+  [ -n "$peer_port" ] || return 0
+  if grep -qs '^ *peer-listen *=' "$SETTINGS"; then
+    say "peer-listen in $SETTINGS stays as it is"
+  else
+    [ -s "$SETTINGS" ] || [ -n "$dry_run" ] || echo >"$SETTINGS"
+    run sed -i "1i peer-listen = \"0.0.0.0:$peer_port\"" "$SETTINGS"
+    say "open UDP port $peer_port for the other agents"
+  fi
+}
+
+# Until commit_changes, any exit restores the files of an enrolled agent.
+begin_changes() {
+  if [ -z "$dry_run" ] && is_enrolled && [ -e "$BINARY" ]; then
+    for file in $FILES; do
+      rm -f "$file.previous"
+      [ ! -e "$file" ] || cp -p "$file" "$file.previous"
+    done
+    can_roll_back=yes
+  fi
+}
+
+commit_changes() {
+  [ -n "$can_roll_back" ] || return 0
+  can_roll_back=''
+  for file in $FILES; do rm -f "$file.previous"; done
+}
+
+roll_back() {
+  for file in $FILES; do
+    if [ -e "$file.previous" ]; then mv -f "$file.previous" "$file"; else rm -f "$file"; fi
+  done
+  is_booted || return 0
+  systemctl daemon-reload
+  systemctl reset-failed parallax-agent.service
+  if restart; then
+    say "the previous agent was restored and is running"
+  else
+    say "the previous agent was restored, but does not start either; see journalctl -u parallax-agent"
+  fi
+}
+
+clean_up() {
+  set +e
+  [ -z "$can_roll_back" ] || roll_back
+  rm -rf "$work" "$BINARY.new"
+}
+
+property() { systemctl show --property "$1" --value parallax-agent.service; }
+
+# Succeeds once the agent has enrolled, has its schedule, and has kept running for a moment.
+restart() {
+  systemctl restart parallax-agent.service || return
+  started=$(property MainPID)
+  sleep 3
+  [ "$started" != 0 ] && [ "$(property MainPID)" = "$started" ]
+}
+
 start() {
   run systemctl enable --quiet parallax-agent.service
   if [ -z "$dry_run" ] && ! is_booted; then
@@ -148,9 +217,13 @@ start() {
     return
   fi
   run systemctl daemon-reload
-  # Returns once the agent has enrolled and has its schedule.
-  run systemctl restart parallax-agent.service ||
-    die "the agent was installed but did not start; see journalctl -u parallax-agent"
+  since=$(date +%s)
+  run restart || {
+    journalctl --sync || true
+    journalctl --unit parallax-agent --since "@$since" --no-pager --output cat --lines 12 >&2 || true
+    die "the agent did not start, and its log above has the cause. If the token is spent or has expired, get a new line from \`parallax agents add --install\`"
+  }
+  commit_changes
   [ -n "$dry_run" ] || {
     : >"$TOKEN" # The single-use token is no longer needed.
     systemctl status --no-pager --lines=0 parallax-agent.service
@@ -168,8 +241,9 @@ install_agent() {
     echo "would fetch: $url/$archive, and check it against $url/SHA256SUMS"
   else
     fetch SHA256SUMS
+    grep " $archive\$" "$work/SHA256SUMS" >"$work/sum" ||
+      die "the release has no agent for $(uname -m): $url/SHA256SUMS has no entry for $archive; nothing was installed. Build it with \`make release-agent\`"
     fetch "$archive"
-    grep " $archive\$" "$work/SHA256SUMS" >"$work/sum" || die "$url/SHA256SUMS has no entry for $archive"
     (cd "$work" && sha256sum --check --status sum) || die "the checksum of $archive does not match SHA256SUMS; nothing was installed"
     tar -xzf "$work/$archive" -C "$work"
     sed -i "s,/usr/bin/parallax-agent,$BINARY," "$from/parallax-agent.service"
@@ -180,11 +254,14 @@ install_agent() {
   [ -n "$dry_run" ] || "$BINARY.new" --version >/dev/null ||
     die "the agent does not run on this host; nothing was installed"
   run install -d /etc/parallax
+  begin_changes
   put_token
   put_settings
+  put_peer_port
   run mv "$BINARY.new" "$BINARY"
   run install -D -m 644 "$from/parallax-agent.service" "$UNIT"
   start
+  commit_changes
 }
 
 uninstall() {
@@ -196,7 +273,7 @@ uninstall() {
   fi
   run rm -f "$UNIT" "$BINARY"
   if [ -n "$purge" ]; then
-    run rm -rf "$STATE" "${STATE%/private/*}/parallax-agent" "$SETTINGS" "$TOKEN"
+    run rm -rf "$STATE" "${STATE%/private/*}/parallax-agent" "$SETTINGS" "$TOKEN" "$USED_TOKEN"
     say "removed; run \`parallax agents revoke NAME\` to revoke the agent's access to the mesh"
   else
     say "removed; add --purge to also remove the configuration and the agent's identity"
@@ -205,18 +282,21 @@ uninstall() {
 
 main() {
   url=$RELEASE_URL token_file='' link_proxy='' dry_run='' purge='' action=install_agent
+  keep_identity='' peer_port='' can_roll_back=''
   while [ $# -gt 0 ]; do
     case $1 in
-      --url | --token-file | --link-proxy)
+      --url | --token-file | --link-proxy | --peer-port)
         [ $# -gt 1 ] || die "$1: a value is required"
         case $1 in
           --url) url=$2 ;;
           --token-file) token_file=$2 ;;
           --link-proxy) link_proxy=$2 ;;
+          --peer-port) peer_port=$2 ;;
         esac
         shift
         ;;
       --uninstall) action=uninstall ;;
+      --keep-identity) keep_identity=yes ;;
       --purge) purge=yes ;;
       --dry-run) dry_run=yes ;;
       -h | --help)
@@ -232,9 +312,13 @@ main() {
   case $link_proxy in
     *[\"@\\]*) die "--link-proxy: the URL must not contain a password, quotes or backslashes; see deploy/README.md for how to pass a password in a file" ;;
   esac
+  case $peer_port in
+    *[!0-9]* | 0* | ??????*) false ;;
+    *) [ "${peer_port:-1}" -le 65535 ] ;;
+  esac || die "--peer-port: must be a number from 1 to 65535, such as 7444"
   work=$(mktemp -d)
-  trap 'rm -rf "$work" "$BINARY.new"' EXIT
-  trap 'stty echo </dev/tty 2>/dev/null; exit 130' INT TERM
+  trap clean_up EXIT
+  trap 'stty echo </dev/tty 2>/dev/null; exit 130' HUP INT TERM
   $action
 }
 

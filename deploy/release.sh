@@ -7,6 +7,8 @@
 #   *.cdx.json                                     software bills of materials (CycloneDX 1.5)
 #   install.sh, SHA256SUMS
 #
+# With the argument `agent`, it builds only the first and the last line, which a coordinator serves.
+#
 # Environment variables:
 #   ARCHITECTURES   architectures to build (default "x86_64 aarch64")
 #   COORDINATOR     prebuilt coordinator binary; saves about 15 minutes of compiling RocksDB
@@ -17,9 +19,10 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+only=${1:-}
 dist=${DIST:-dist}
 architectures=${ARCHITECTURES:-x86_64 aarch64}
-[[ " $architectures " = *" $(uname -m) "* ]] || {
+[[ $only = agent || " $architectures " = *" $(uname -m) "* ]] || {
   echo "ARCHITECTURES: must include $(uname -m), because a native binary is needed to generate the man pages" >&2
   exit 2
 }
@@ -69,6 +72,14 @@ bill() {
     jq --raw-input --null-input --arg name "$1" --arg revision "$PARALLAX_REVISION" --from-file deploy/sbom.jq
 }
 
+# finish: adds the install script and the checksums.
+finish() {
+  sed "s,^RELEASE_URL=.*,RELEASE_URL=\${PARALLAX_RELEASE_URL:-${RELEASE_URL:-}}," deploy/install.sh > "$dist/install.sh"
+  chmod 755 "$dist/install.sh"
+  (cd "$dist" && sha256sum -- parallax* install.sh > SHA256SUMS)
+  ls -l "$dist"
+}
+
 for architecture in $architectures; do
   triple=$architecture-unknown-linux-musl
   rustup target add "$triple"
@@ -83,6 +94,11 @@ for architecture in $architectures; do
     deploy/examples/agent.toml
   pack parallax-cli "$architecture" "$binaries/parallax"
 done
+
+if [ "$only" = agent ]; then
+  finish
+  exit
+fi
 
 # The coordinator links against the host's libraries, so it cannot be cross-compiled.
 if [ "$(uname -m)" = x86_64 ]; then
@@ -112,7 +128,4 @@ for package in "$dist"/*~*.deb; do
   [ ! -e "$package" ] || mv "$package" "$dist/${name//\~/-}"
 done
 
-sed "s,^RELEASE_URL=.*,RELEASE_URL=\${PARALLAX_RELEASE_URL:-${RELEASE_URL:-}}," deploy/install.sh > "$dist/install.sh"
-chmod 755 "$dist/install.sh"
-(cd "$dist" && sha256sum -- *.tar.gz *.deb *.json install.sh > SHA256SUMS)
-ls -l "$dist"
+finish

@@ -4,7 +4,7 @@
 #
 #   tests/packages/packages.sh BINARY-DIRECTORY [quick]
 #
-# `quick` stops once a coordinator and an agent are installed and working. Run as root. Needs curl,
+# `quick` only installs the packages and tests the one-line installation. Run as root. Needs curl,
 # debhelper, iproute2, lintian, mmdebstrap, openssl, python3 and shellcheck. The base system is
 # cached under ~/.cache/parallax. Its systemd runs in namespaces, so units start as they would on a
 # real host.
@@ -119,7 +119,7 @@ step "start a coordinator and an agent, following docs/operations/install.md"
 printf '[req]\ndistinguished_name = name\n[name]\n' > "$work/openssl"
 openssl req -x509 -config "$work/openssl" -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=localhost \
   -addext subjectAltName=DNS:localhost -keyout "$root/etc/parallax/tls.key" -out "$root/etc/parallax/tls.crt" 2> "$work/log"
-sed -i 's/^endpoint = .*/endpoint = "localhost:7443"/' "$root/etc/parallax/coordinator.toml"
+sed -i 's/^endpoint = .*/endpoint = "localhost:7443"/; s/^# release-dir/release-dir/' "$root/etc/parallax/coordinator.toml"
 must systemctl start parallax-coordinator
 must parallax healthcheck
 # Run check-config as the comments in both configuration files describe.
@@ -132,7 +132,11 @@ enrolled
 must parallax-agent check-config --config /etc/parallax/agent.toml --state-dir /var/lib/parallax-agent
 must systemctl restart parallax-agent
 enrolled
-[ "${#releases[@]}" = 2 ] || exit 0
+if [ "${#releases[@]}" = 1 ]; then
+  must dpkg --purge parallax-agent
+  . tests/packages/one-line.sh
+  exit
+fi
 
 step "lintian and shellcheck"
 lintian --fail-on error,warning --tag-display-limit 0 --suppress-tags \
@@ -162,6 +166,8 @@ exists /etc/parallax/agent.toml /var/lib/parallax-agent/identity.json
 must dpkg --purge parallax-agent
 absent /etc/parallax/agent.toml /etc/parallax/token /var/lib/parallax-agent /var/lib/private/parallax-agent \
   /etc/systemd/system/multi-user.target.wants/parallax-agent.service
+
+. tests/packages/one-line.sh
 
 step "install.sh rejects invalid input and untrusted downloads"
 release=$work/release

@@ -39,6 +39,7 @@ pub mod health;
 pub mod history;
 pub mod hooks;
 pub mod incidents;
+mod installer;
 pub mod keys;
 mod lenient;
 mod local_time;
@@ -67,6 +68,7 @@ pub mod internal {
     pub use crate::address::is_private;
     pub use crate::closure::{EDIT_NOTE, ended_at, is_closed_without_recovery, is_ended_by_edit};
     pub use crate::delay::{Delay, main_delay};
+    pub use crate::installer::{Installer, PEER_HINT};
     pub use crate::local_time::{local_time, time_zone};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};
     pub use crate::phases::{

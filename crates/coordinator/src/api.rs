@@ -14,6 +14,7 @@ mod convert;
 mod credential;
 mod deliveries;
 mod deploys;
+mod downloads;
 mod egress;
 mod enrolment;
 mod evidence;
@@ -72,6 +73,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::callers::{Access, ShedReason};
 use crate::base::client_addr::rate_limit_key;
+use crate::base::external_url::{PATH_PROBLEM, path_prefix};
 use crate::identity::tls::Accepted;
 use crate::state::AppState;
 use connection::{Connections, Peer, PrefaceTimeout};
@@ -121,7 +123,8 @@ pub(crate) async fn serve(
     let api = router(
         Arc::clone(&state),
         operations,
-        ui.merge(mcp::router(Arc::clone(&state))),
+        ui.merge(mcp::router(Arc::clone(&state)))
+            .merge(downloads::router(Arc::clone(&state))),
         "no such resource; API paths start with /api/v1",
     );
     let access = &state.clients.access;
@@ -215,8 +218,20 @@ fn router(
     ui: Router,
     not_found: &'static str,
 ) -> Router {
-    let not_found =
-        move || std::future::ready(Problem::new(StatusCode::NOT_FOUND, "not-found", not_found));
+    let prefix = state
+        .features
+        .ui
+        .external_url
+        .as_ref()
+        .and_then(path_prefix)
+        .map(|it| format!("{it}/"));
+    let not_found = move |uri: http::Uri| {
+        let has_prefix = prefix
+            .as_ref()
+            .is_some_and(|it| format!("{}/", uri.path()).starts_with(it));
+        let detail = if has_prefix { PATH_PROBLEM } else { not_found };
+        std::future::ready(Problem::new(StatusCode::NOT_FOUND, "not-found", detail))
+    };
     let policies = Policies::new(&operations);
     let (mut guarded, mut public) = (Router::new(), Router::new());
     for operation in &operations {

@@ -2,6 +2,7 @@
 
 pub(crate) mod client_addr;
 pub(crate) mod clock;
+pub(crate) mod external_url;
 pub(crate) mod gate_slots;
 pub(crate) mod latencies;
 pub(crate) mod limits;

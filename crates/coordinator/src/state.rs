@@ -184,6 +184,8 @@ pub(crate) struct Ui {
     pub(crate) external_url: Option<url::Url>,
     /// Whether the API's listener uses TLS.
     pub(crate) has_tls: bool,
+    /// The directory of the files below `/download/`.
+    pub(crate) release_dir: Option<std::path::PathBuf>,
 }
 
 /// Metrics that are scraped or pushed.

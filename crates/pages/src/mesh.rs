@@ -76,9 +76,18 @@ pub struct MeshPageWithCauses<'a> {
     pub page: MeshPage<'a>,
     /// The names of the agents that report that DNS fails.
     pub dns_failing: &'a [String],
+    /// The coordinator's version.
+    pub version: &'a str,
 }
 
 impl MeshPageWithCauses<'_> {
+    fn is_outdated(&self, agent: &Agent) -> bool {
+        agent
+            .activity
+            .as_ref()
+            .is_some_and(|it| it.version != self.version)
+    }
+
     fn is_dns_failing(&self, agent: &Agent) -> bool {
         self.dns_failing.contains(&agent.id)
     }

@@ -94,7 +94,7 @@ pub(crate) async fn connect(
             attempt.handshake.get_or_init(|| started.elapsed());
             handshake
                 .map(TokioIo::new)
-                .map_err(|error| std::io::Error::other(format!("TLS: {error}")))
+                .map_err(|error| std::io::Error::other(explain_handshake(&error)))
         }
     });
     let channel = Channel::from_static("http://coordinator");
@@ -109,6 +109,30 @@ pub(crate) async fn connect(
             let cause = std::error::Error::source(&error).map(ToString::to_string);
             Status::unavailable(cause.unwrap_or_else(|| error.to_string()))
         })
+}
+
+/// Describes a failed handshake. A proxy that terminates TLS shows its own certificate, or rejects the
+/// coordinator's internal name or HTTP/2.
+fn explain_handshake(error: &std::io::Error) -> String {
+    use rustls::{AlertDescription as Alert, CertificateError, Error};
+    let is_foreign = matches!(
+        error.get_ref().and_then(|it| it.downcast_ref()),
+        Some(
+            Error::InvalidCertificate(CertificateError::UnknownIssuer)
+                | Error::AlertReceived(
+                    Alert::UnrecognisedName
+                        | Alert::NoApplicationProtocol
+                        | Alert::ProtocolVersion
+                        | Alert::InternalError
+                )
+        )
+    );
+    let hint = if is_foreign {
+        "; a proxy may be terminating TLS, but the agents' port needs TCP passthrough. Or this is the API's port, or another mesh"
+    } else {
+        ""
+    };
+    format!("TLS: {error}{hint}")
 }
 
 /// Opens the connection that TLS runs over. Returns a description of the failure, if any.

@@ -9,6 +9,7 @@ use http::StatusCode;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::token::{self, Form};
 use crate::api::{Error, Options, Request, segment};
 use crate::data_format::DataFormat;
 use crate::style;
@@ -36,7 +37,18 @@ enum AgentsCommand {
         api: Options,
     },
     /// Add an agent: print the command that starts it
-    Add(Box<super::token::CreateArgs>),
+    Add {
+        #[command(flatten)]
+        token: Box<token::CreateArgs>,
+        /// Print a line that installs the agent as a service, from the coordinator's --release-dir
+        #[arg(long, conflicts_with = "save")]
+        install: bool,
+    },
+    /// Print the line that upgrades an installed agent, from the coordinator's --release-dir
+    UpgradeCommand {
+        #[command(flatten)]
+        api: Options,
+    },
     /// Revoke an agent: disconnect it, reject its future connections, and list the monitors whose
     /// secrets it received
     Revoke {
@@ -110,7 +122,24 @@ pub(crate) async fn agents(args: AgentsArgs) -> Result<(), Error> {
     match args.command {
         None => list(args.output, &args.api).await,
         Some(AgentsCommand::List { output, api }) => list(output, &api).await,
-        Some(AgentsCommand::Add(args)) => super::token::create_token(*args, true).await,
+        Some(AgentsCommand::Add { token, install }) => {
+            token::create_token(
+                *token,
+                if install {
+                    Form::Install
+                } else {
+                    Form::Command
+                },
+            )
+            .await
+        }
+        Some(AgentsCommand::UpgradeCommand { api }) => {
+            let line = token::installer(&api, None).await?.upgrade_line();
+            Ok(style::print(&format!(
+                "{}\n",
+                model::text::line(&line, 4096)
+            ))?)
+        }
         Some(AgentsCommand::Revoke { agent, output }) => revoke(&agent, output).await,
         Some(AgentsCommand::Quarantine(args)) => {
             args.post("quarantine").await?;

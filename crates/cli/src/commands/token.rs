@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api_types::agents::{Token, TokenRequest};
+use api_types::internal::{Installer, PEER_HINT};
 use clap::{Args, Subcommand};
 use model::Period;
 use serde_json::Value;
@@ -91,11 +92,30 @@ pub(super) fn label(text: &str) -> Result<(String, String), String> {
 /// Runs `parallax token create`.
 pub(crate) async fn token(args: TokenArgs) -> Result<(), Error> {
     let TokenCommand::Create(create) = args.command;
-    create_token(create, false).await
+    create_token(create, Form::Token).await
+}
+
+/// The form in which a token is printed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    Token,
+    /// A command that starts an installed agent in the foreground.
+    Command,
+    /// A line that installs the agent as a service.
+    Install,
+}
+
+pub(super) async fn installer(
+    api: &Options,
+    retry_for: Option<Period>,
+) -> Result<Installer, Error> {
+    send(api, &Request::get("/api/v1/installer"), retry_for)
+        .await?
+        .parse()
 }
 
 /// Creates a token, and prints it alone or as part of the command that starts its agent.
-pub(super) async fn create_token(create: CreateArgs, as_command: bool) -> Result<(), Error> {
+pub(super) async fn create_token(create: CreateArgs, form: Form) -> Result<(), Error> {
     if let Some(folder) = &create.unless_enrolled {
         // An unreadable directory must not count as empty: a new token would replace the identity.
         let is_enrolled = folder.join(IDENTITY_FILE).try_exists();
@@ -104,6 +124,10 @@ pub(super) async fn create_token(create: CreateArgs, as_command: bool) -> Result
             return Ok(());
         }
     }
+    let installer = match form {
+        Form::Install => Some(installer(&create.api, create.retry_for).await?),
+        Form::Token | Form::Command => None,
+    };
     let request = Request::post("/api/v1/tokens").json(&TokenRequest {
         agent: create.agent,
         region: create.region,
@@ -118,16 +142,27 @@ pub(super) async fn create_token(create: CreateArgs, as_command: bool) -> Result
     });
     let response = send(&create.api, &request, create.retry_for).await?;
     let token: Token = response.parse()?;
+    let line = installer.map(|it| it.install_line(&token.token, create.replace));
     match &create.save {
+        None if line.is_some() && create.output.is_json() => {
+            let mut json: serde_json::Map<String, Value> = response.parse()?;
+            json.insert("command".to_owned(), line.into());
+            style::print(&format!("{:#}\n", Value::from(json)))?;
+            return Ok(());
+        }
         Some(path) => token_file::replace(path, format!("{}\n", token.token).as_bytes())
             .map_err(|error| file_error("--save", path, &error))?,
-        None if as_command && !create.output.is_json() => {
-            let command = model::internal::agent_command(&token.agent, &token.token);
+        None if form != Form::Token && !create.output.is_json() => {
+            let command =
+                line.unwrap_or_else(|| model::internal::agent_command(&token.agent, &token.token));
             style::print(&format!("{}\n", model::text::line(&command, 4096)))?;
             style::eprint(&format!(
                 "run this on the agent's machine before {:.0}; `parallax agents` then lists it\n",
                 token.expires_at
             ));
+            if form == Form::Install {
+                style::eprint(&format!("{PEER_HINT}\n"));
+            }
             return Ok(());
         }
         None => print_secret(create.output, &response, Some(&token.token), "token")?,

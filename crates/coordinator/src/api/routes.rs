@@ -250,7 +250,7 @@ fn contracts() -> [Operation; 3] {
 }
 
 /// Returns the operations that list, enrol and revoke agents.
-fn mesh() -> [Operation; 4] {
+fn mesh() -> [Operation; 5] {
     [
         Operation::get("/api/v1/agents", Key(Read, AllMonitors), agents::list)
             .named("listAgents", "List all agents and their current state.")
@@ -273,6 +273,17 @@ fn mesh() -> [Operation; 4] {
             "Revoke an agent. It needs a new enrolment token to rejoin.",
         )
         .response_with(NO_CONTENT, Body::Empty),
+        Operation::get(
+            "/api/v1/installer",
+            Key(Agents, AllMonitors),
+            super::downloads::installer,
+        )
+        .named(
+            "getInstaller",
+            "Get the URL and the checksum of the agent's install script.",
+        )
+        .response::<api_types::internal::Installer>(OK)
+        .errors(&[StatusCode::NOT_FOUND]),
         Operation::post(
             "/api/v1/tokens",
             Key(Agents, AllMonitors),

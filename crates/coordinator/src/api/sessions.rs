@@ -34,16 +34,7 @@ pub(super) async fn create_link(
     headers: HeaderMap,
 ) -> Result<(StatusCode, Json<LoginLink>), Problem> {
     let ui = &state.features.ui;
-    let base = match (&ui.external_url, host(&uri, &headers)) {
-        (Some(url), _) => url.as_str().trim_end_matches('/').to_owned(),
-        (None, Some(host)) if is_https(&state, &headers) => format!("https://{host}"),
-        (None, Some(host)) => format!("http://{host}"),
-        (None, None) => {
-            let detail = "Host: the header is missing or invalid; send it, or start the \
-                          coordinator with --external-url";
-            return Err(Problem::new(StatusCode::BAD_REQUEST, "host", detail));
-        }
-    };
+    let base = base_url(&state, &uri, &headers)?;
     let link = ui
         .sessions
         .create_link(key, unix_ms(telemetry::clock::wall()));
@@ -53,6 +44,26 @@ pub(super) async fn create_link(
         expires_at: Time::from_unix_ms(expiry),
     };
     Ok((StatusCode::CREATED, Json(link)))
+}
+
+/// Returns the URL at which clients reach the API, without a final slash.
+pub(super) fn base_url(
+    state: &AppState,
+    uri: &Uri,
+    headers: &HeaderMap,
+) -> Result<String, Problem> {
+    Ok(
+        match (&state.features.ui.external_url, host(uri, headers)) {
+            (Some(url), _) => url.as_str().trim_end_matches('/').to_owned(),
+            (None, Some(host)) if is_https(state, headers) => format!("https://{host}"),
+            (None, Some(host)) => format!("http://{host}"),
+            (None, None) => {
+                let detail = "Host: the header is missing or invalid; send it, or start the \
+                          coordinator with --external-url";
+                return Err(Problem::new(StatusCode::BAD_REQUEST, "host", detail));
+            }
+        },
+    )
 }
 
 /// Returns the host and port to which the client sent a request.

@@ -5,6 +5,7 @@
 //! method from the binary's `coordinator` function.
 
 use std::ops::Deref;
+use std::path::PathBuf;
 
 use futures_util::future::BoxFuture;
 use notify::NotificationProxy;
@@ -28,6 +29,7 @@ pub(crate) struct Settings {
     pub(crate) base: Config,
     pub(crate) notification_proxy: Option<NotificationProxy>,
     pub(crate) prometheus_access: PrometheusAccess,
+    pub(crate) release_dir: Option<PathBuf>,
     sso: Option<SingleSignOn>,
 }
 
@@ -58,6 +60,7 @@ impl From<Config> for Settings {
             base,
             notification_proxy: None,
             prometheus_access: PrometheusAccess::default(),
+            release_dir: None,
             sso: None,
         }
     }
@@ -140,6 +143,12 @@ impl Coordinator {
         self
     }
 
+    /// Serves the install script, the checksums and the archives of the agent and the CLI from `folder`, below `/download/`.
+    pub fn with_release_dir(mut self, folder: PathBuf) -> Self {
+        self.settings.release_dir = Some(folder);
+        self
+    }
+
     /// Sends the listen addresses to `bound` once the coordinator has started.
     pub fn with_bound(mut self, bound: oneshot::Sender<Bound>) -> Self {
         self.bound = Some(bound);
@@ -153,6 +162,12 @@ impl Coordinator {
     pub fn check(mut self) -> Result<Self, String> {
         let base = self.settings.base.check();
         self.settings.base = base.map_err(|error| error.to_string())?;
+        if let Some(folder) = self.settings.release_dir.as_ref().filter(|it| !it.is_dir()) {
+            return Err(format!(
+                "release-dir: {} is not a directory; create it, and copy the files from `make release-agent` there",
+                folder.display()
+            ));
+        }
         let has_url = self.settings.prometheus_url.is_some();
         let token_file = self.settings.prometheus_token_file.clone();
         self.settings.prometheus_access.check(has_url, token_file)?;

@@ -27,7 +27,7 @@ pub(crate) struct Upgrades {
 }
 
 /// Returns the coordinator's version in the format that agents report.
-fn version() -> String {
+pub(crate) fn version() -> String {
     telemetry::build::semver(env!("CARGO_PKG_VERSION"))
 }
 

@@ -45,6 +45,7 @@ async fn page(visit: Visit) -> Page {
     visit.render(&MeshPageWithCauses {
         page,
         dns_failing: &detail.dns_failing,
+        version: &crate::control::upgrades::version(),
     })
 }
 

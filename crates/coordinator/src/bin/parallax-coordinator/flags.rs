@@ -17,6 +17,10 @@ pub(super) struct UrlArgs {
     /// notifications start with it
     #[arg(long, env = "PARALLAX_EXTERNAL_URL", value_name = "URL")]
     external_url: Option<String>,
+    /// Directory with the files from `make release-agent`. They are served below /download/ without an
+    /// API key, for `parallax agents add --install`
+    #[arg(long, env = "PARALLAX_RELEASE_DIR", value_name = "DIR")]
+    release_dir: Option<OsString>,
     /// Additional address that serves only status pages, without requiring an API key
     #[arg(
         long,
@@ -50,6 +54,13 @@ pub(super) struct UrlArgs {
 }
 
 impl UrlArgs {
+    pub(super) fn release_dir(&self) -> Option<PathBuf> {
+        self.release_dir
+            .clone()
+            .filter(|it| !it.is_empty())
+            .map(PathBuf::from)
+    }
+
     /// Parses the flags into `config`. Fails if the token file cannot be read.
     pub(super) fn apply(self, config: &mut Config) -> Result<(), String> {
         let parse = |setting, text: Option<String>| {

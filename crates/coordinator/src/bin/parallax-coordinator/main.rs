@@ -108,6 +108,9 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     if let Some(sso) = config_file::single_sign_on(settings)? {
         coordinator = coordinator.with_single_sign_on(sso);
     }
+    if let Some(folder) = cli.urls.release_dir() {
+        coordinator = coordinator.with_release_dir(folder);
+    }
     coordinator.check()
 }
 

@@ -1,6 +1,7 @@
 //! The form that enrols an agent, and the page that waits for it.
 
 use api_types::agents::{AgentList, Token};
+use api_types::internal::Installer;
 use axum::Extension;
 use axum::extract::Path;
 use pages::internal::{FormContent, FormPage, Input};
@@ -12,6 +13,10 @@ use crate::web::form::{Form, field};
 use crate::web::visit::{Page, Visit};
 
 const MESH: (&str, &str) = ("/ui/mesh", "Mesh");
+const RUN: &str = "Run this on the agent's machine within an hour. The token works once, and is not shown again. For a private \
+    server, add --allow and its IP address. With the coordinator's --release-dir and --external-url, this command also installs the agent.";
+const INSTALL: &str = "Paste this on the agent's machine within an hour. It installs, enrols and starts the agent. The token works \
+    once, and is not shown again. Open UDP port 7444 between your agents for peer measurements, or remove --peer-port 7444.";
 
 pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
     let mut form = Form::new(&visit, Scope::Admin, "/ui/agents/new", "Add an agent", MESH)?;
@@ -53,16 +58,16 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
     ];
     let mut request = Map::from_iter(given.map(|(name, value)| (name.to_owned(), value.into())));
     form.copy(&["agent", "endpoint"], &mut request);
+    let installer: Option<Installer> = visit.api.find("/installer").await?;
     let token: Token = match visit.api.post("/tokens", &request.into()).await {
         Ok(response) => decode(response).await?,
         Err(failure) => return form.show(Some(failure)).await,
     };
-    page(
-        &visit,
-        &token.agent,
-        Some(model::internal::agent_command(&token.agent, &token.token)),
-    )
-    .await
+    let command = match installer {
+        Some(it) => it.install_line(&token.token, false),
+        None => model::internal::agent_command(&token.agent, &token.token),
+    };
+    page(&visit, &token.agent, Some(command)).await
 }
 
 pub(super) async fn wait(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
@@ -81,9 +86,11 @@ async fn page(visit: &Visit, name: &str, command: Option<String>) -> Page {
         ),
         None => (false, "Waiting for the agent to connect.".to_owned()),
     };
+    let can_install =
+        visit.has_scope(Scope::Admin) && visit.api.find::<Installer>("/installer").await?.is_some();
     let form = FormContent {
         title: "Start the agent".to_owned(),
-        intro: "Run this on the agent's machine within an hour. The token works once, and is not shown again. For a private server, add --allow and its IP address.",
+        intro: if can_install { INSTALL } else { RUN },
         parent: (MESH.0.to_owned(), MESH.1.to_owned()),
         progress: Some(progress),
         command,
