@@ -1,10 +1,13 @@
 //! Synchronisation handles and helpers that several services share.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{Mutex, MutexGuard, watch};
+use tokio::time::{Instant, timeout_at};
 
 /// Number of entries that a reader of a large map copies each time it takes the lock.
 pub(crate) const BATCH_SIZE: usize = 16;
@@ -57,6 +60,44 @@ impl Latch {
     }
 }
 
+/// Holds back background work while urgent work is in progress, but only for a limited time.
+#[derive(Debug, Default)]
+pub(crate) struct Deferral(watch::Sender<Option<Instant>>);
+
+impl Deferral {
+    /// Starts to hold back work. Another call before [`Self::end`] does not extend the limit.
+    pub(crate) fn begin(&self, limit: Duration) {
+        self.0
+            .send_modify(|until| *until = until.or(Some(Instant::now() + limit)));
+    }
+
+    pub(crate) fn end(&self) {
+        self.0.send_replace(None);
+    }
+
+    /// Waits until background work may run.
+    pub(crate) async fn wait(&self) {
+        let mut changes = self.0.subscribe();
+        let until = *changes.borrow();
+        if let Some(until) = until.filter(|it| *it > Instant::now()) {
+            let _ = timeout_at(until, changes.wait_for(Option::is_none)).await;
+        }
+    }
+}
+
+/// Lets other tasks run once this thread has worked for a time slice. On a saturated runtime, each
+/// yield waits for dozens of tasks, so urgent work that yields after a few items would starve.
+pub(crate) async fn yield_after_slice() {
+    const SLICE: Duration = Duration::from_millis(10);
+    thread_local! {
+        static RESUMED: Cell<Option<Instant>> = const { Cell::new(None) };
+    }
+    if RESUMED.get().is_none_or(|at| at.elapsed() > SLICE) {
+        tokio::task::yield_now().await;
+        RESUMED.set(Some(Instant::now()));
+    }
+}
+
 /// Returns the result of `copy` for every entry of the map that `select` returns, in key order.
 ///
 /// The lock is released after each small batch, so that a large map does not block writers. Two
@@ -85,6 +126,22 @@ pub(crate) fn copy_in_batches<S, K: Ord + Clone, V, T>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_deferral_lasts_until_its_end_or_its_first_limit() {
+        use futures_util::FutureExt as _;
+        let (deferral, hour) = (Deferral::default(), Duration::from_secs(3600));
+        assert!(deferral.wait().now_or_never().is_some());
+        deferral.begin(hour);
+        let mut waiting = Box::pin(deferral.wait());
+        assert!(waiting.as_mut().now_or_never().is_none());
+        deferral.end();
+        assert!(waiting.now_or_never().is_some());
+
+        deferral.begin(Duration::from_millis(10));
+        deferral.begin(hour);
+        deferral.wait().await;
+    }
 
     #[test]
     fn copies_every_entry_once_across_batches() {

@@ -20,6 +20,7 @@ use verdict::Ms;
 use super::checkpoints::Checkpoint;
 use super::transitions;
 use crate::base::clock::unix_ms;
+use crate::base::sync::yield_after_slice;
 use crate::ingest::admission::Admission;
 use crate::ingest::ledger;
 use crate::status::monitor_states::{MonitorStates, ReplayedMonitor};
@@ -30,7 +31,7 @@ const MAX_WINDOW: Ms = 2 * 3_600_000;
 /// How much evidence is replayed at least. This is the lifetime of a vote at the default settings.
 const MIN_WINDOW: Ms = 90_000;
 /// The window is shortened so that it holds about this many results.
-const MAX_RESULTS: u64 = 100_000;
+const MAX_RESULTS: u64 = 25_000;
 /// Replaces [`MAX_RESULTS`] for the backfill, and for lanes that have no recent checkpoint.
 const MAX_HISTORY_RESULTS: u64 = 1_500_000;
 /// A checkpoint is recent for this long.
@@ -44,8 +45,6 @@ const TRANSITION_MARGIN: Ms = 600_000;
 const PAGE_SIZE: usize = 256;
 /// Number of reads in progress. They run in other tasks while this task applies a page.
 const CONCURRENT_READS: usize = 4;
-/// The task yields after this many records, because other lanes may be live.
-const RECORDS_PER_YIELD: usize = 256;
 /// How often the service manager is notified that start-up is still making progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -189,7 +188,8 @@ impl<'a> Replay<'a> {
         takeover_size: usize,
         now: std::time::Instant,
     ) -> Result<Vec<Omitted>, StoreError> {
-        let monitors = self.states.begin_replay(lanes).await;
+        let mut monitors = self.states.begin_replay(lanes).await;
+        monitors.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         let (count, rate) = (
             monitors.len() as u64,
             monitors.iter().map(|it| it.results_per_day),
@@ -281,17 +281,15 @@ impl<'a> Replay<'a> {
             };
             after = Some(last.key);
             for mut batch in page {
-                let added = batch.records.len();
-                let before = self.records.fetch_add(added, Ordering::Relaxed);
+                self.records
+                    .fetch_add(batch.records.len(), Ordering::Relaxed);
                 let received = &mut batch.provenance.received_at_ms;
                 restore(checkpoint.take_if(|it| it.at < *received));
                 // Evidence with a future timestamp was stored before the clock was set back.
                 // Without this limit, it would take precedence over new evidence for hours.
                 *received = (*received).min(self.until);
                 ledger::replay(self.states, self.admission, batch);
-                if before % RECORDS_PER_YIELD + added >= RECORDS_PER_YIELD {
-                    tokio::task::yield_now().await;
-                }
+                yield_after_slice().await;
             }
         }
     }
@@ -315,7 +313,7 @@ impl<'a> Replay<'a> {
             }
             self.states.end_replay(monitor.as_str(), &past, now);
         }
-        tokio::task::yield_now().await;
+        yield_after_slice().await;
         Ok(())
     }
 

@@ -49,6 +49,7 @@ impl Cleanup {
     /// Rolls up the evidence of the lanes that a replica owns. Runs until it is aborted.
     pub(crate) async fn run_rollups(self: Arc<Self>) {
         loop {
+            self.ledger.takeover.wait().await;
             self.roll_up().await;
             tokio::time::sleep(ROLLUP_INTERVAL).await;
         }

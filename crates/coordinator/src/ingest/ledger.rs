@@ -25,6 +25,7 @@ use store::{Batch, DynStore, Position, Provenance, Store as _, StoreError};
 use tokio::sync::{Mutex, watch};
 
 use crate::base::clock::unix_ms;
+use crate::base::sync::Deferral;
 use crate::fleet::connections::{Fleet, Identity};
 use crate::ingest::admission::Admission;
 use crate::status::monitor_states::MonitorStates;
@@ -147,6 +148,8 @@ pub(crate) struct Ledger {
     is_shared: bool,
     /// Counts the calls of [`Ledger::acquire`].
     acquisitions: watch::Sender<u64>,
+    /// Holds back rollups and contracts while lanes are taken over.
+    pub(crate) takeover: Deferral,
     /// The epoch of each agent's fully loaded spool, or 0. Locked while a stream is opening.
     spools: parking_lot::Mutex<BTreeMap<String, Arc<Mutex<u64>>>>,
     /// The store position of the latest append.

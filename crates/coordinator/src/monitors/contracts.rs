@@ -127,6 +127,7 @@ impl Contracts {
                 }
             }
             loop {
+                self.ledger.takeover.wait().await;
                 self.receive_tool_lists().await;
                 let changed = std::iter::from_fn(|| self.states.poll_contract());
                 let changed: Vec<String> = changed.take(MAX_GROUP).collect();

@@ -89,10 +89,16 @@ impl LeaderLink {
         let (sender, receiver) = messages::spawn(self.peers.open(leader, purpose).await?);
         // These are out of date. Evaluators ask again for what they still need.
         while requests.try_recv().is_ok() {}
-        let resend = Notify::new();
+        let (resend, is_loading) = (Notify::new(), Notify::new());
+        let report = async {
+            tokio::select! {
+                _ = self.report(&sender, &resend) => {}
+                () = is_loading.notified() => std::future::pending().await,
+            }
+        };
         tokio::select! {
-            () = self.receive(receiver, &sender, &resend) => {}
-            _ = self.report(&sender, &resend) => {}
+            () = self.receive(receiver, &sender, &resend, &is_loading) => {}
+            () = report => {}
             _ = self.synchronise(&sender) => {}
             _ = share(&self.states, &sender) => {}
             _ = forward(requests, &sender) => {}
@@ -105,6 +111,7 @@ impl LeaderLink {
         mut receiver: mpsc::Receiver<Bytes>,
         sender: &mpsc::Sender<Bytes>,
         resend: &Notify,
+        is_loading: &Notify,
     ) {
         let mut calls = JoinSet::new();
         while let Some(bytes) = receiver.recv().await {
@@ -122,6 +129,7 @@ impl LeaderLink {
                         let (digest, now) = (digest.map(|it| *it), Instant::now().into_std());
                         self.states.apply_digest(&replica, digest, now);
                     }
+                    ToOwner::Loading => is_loading.notify_one(),
                     ToOwner::ResendSummaries => resend.notify_one(),
                     ToOwner::Call(number, call) => {
                         let (reply, sender) = (self.answer(call), sender.clone());

@@ -54,6 +54,8 @@ pub(super) enum ToOwner {
     Complete(u64),
     /// Every update from before the [`ToLeader::Sync`] with this number has been sent.
     Synced(u64),
+    /// The leader ignores subscriptions and summaries on this link, which ends when it has loaded.
+    Loading,
     /// Asks for every summary again, because the leader has marked some as stale.
     ResendSummaries,
     /// Replaces the digest of another replica, or withdraws it.

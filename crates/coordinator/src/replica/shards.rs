@@ -28,6 +28,8 @@ use crate::status::monitor_states::MonitorStates;
 
 /// How often the background tasks look for work, and repeat what has failed.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The longest time for which background work waits for a takeover.
+const MAX_DEFERRAL: Duration = Duration::from_secs(120);
 /// How often a release checks whether the last transitions are stored.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -131,6 +133,7 @@ impl Shards {
     pub(crate) fn add(&self, shard: u16, fence: u64) {
         self.shards.lock().entry(shard).or_insert_with(|| {
             self.admission.begin_takeover(shard);
+            self.ledger.takeover.begin(MAX_DEFERRAL);
             Shard {
                 fence,
                 phase: Phase::Claimed,
@@ -147,6 +150,7 @@ impl Shards {
         served.retain(|shard| shards.contains(shard));
         let is_kept = |shard: &u16, _: &mut Shard| !shards.contains(shard);
         self.shards.lock().retain(is_kept);
+        self.end_takeover();
         self.ledger.release(&self.store, shards).await?;
         // A replay suspends the evaluators, so that no further transition is produced.
         self.states.begin_replay(shards).await;
@@ -271,6 +275,16 @@ impl Shards {
                     self.apply(Update::Remove(id));
                 }
             }
+        }
+        self.end_takeover();
+    }
+
+    /// Lets background work continue if the leader has confirmed every shard.
+    fn end_takeover(&self) {
+        let shards = self.shards.lock();
+        let mut phases = shards.values().map(|it| &it.phase);
+        if phases.all(|it| matches!(it, Phase::Following)) {
+            self.ledger.takeover.end();
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::{Mesh, Ms};
 
 /// Longest time between evaluations while an investigation is open or the verdict is not `up`.
 const ACTIVE_EVALUATION_INTERVAL: Ms = 5000;
-/// Longest time between evaluations while the target is healthy.
+/// Longest time between evaluations while the verdict is `up`, unless healthy probes are rarer.
 const IDLE_EVALUATION_INTERVAL: Ms = 60_000;
 
 /// An evaluation that is this late shows that the coordinator has stalled.
@@ -201,6 +201,9 @@ impl Evaluator {
             self.confirmations.release_history(ballots, now);
             if self.is_healthy(tally, now) {
                 self.timer.healthy_until = self.results.ballots.first_expiry(ttl);
+                // Only a result can change anything before the first vote expires.
+                let until_expiry = (self.timer.healthy_until + 1).saturating_sub(now);
+                wait = wait.max(until_expiry.min(self.policy.interval));
             }
         }
         let last_vote = self

@@ -264,7 +264,7 @@ async fn unstored_transition_is_derived_again_after_a_restart() {
 #[test]
 fn window_shrinks_only_for_large_installations() {
     let minutes = |monitors: u64| window(MAX_RESULTS, monitors * 10 * 1440) / 60_000;
-    assert_eq!([0, 80, 1000].map(minutes), [120, 120, 10]);
+    assert_eq!([0, 20, 500].map(minutes), [120, 120, 5]);
     assert_eq!(window(MAX_RESULTS, 1_000_000 * 10 * 1440), MIN_WINDOW);
 }
 

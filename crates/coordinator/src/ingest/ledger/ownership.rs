@@ -46,6 +46,7 @@ impl Ledger {
             lanes: (0..LANES).map(|_| Shard::default()).collect(),
             is_shared: true,
             acquisitions: watch::Sender::new(0),
+            takeover: Default::default(),
             spools: parking_lot::Mutex::default(),
             appended: AtomicU64::default(),
             stalled: watch::Sender::new(false),

@@ -58,11 +58,12 @@ impl<'a> Reviewer<'a> {
         true
     }
 
-    /// Updates the monitors whose verdict depends on a review, so that a restart is not a recovery.
-    pub(super) async fn update_required(&self) -> Result<(), StoreError> {
+    /// Updates those of the sorted `monitors` whose verdict depends on a review, so that a restart is
+    /// not a recovery.
+    pub(super) async fn update_required(&self, monitors: &[String]) -> Result<(), StoreError> {
         let all: BTreeMap<String, MonitorOptions> = OPTIONS.scan(self.store, "").collect().await?;
         for (monitor, options) in all {
-            if options.has_tool_requirements() {
+            if options.has_tool_requirements() && monitors.binary_search(&monitor).is_ok() {
                 self.update(&monitor).await?;
             }
         }

@@ -1,11 +1,13 @@
 //! Stores contracts: one row per monitor, plus one entry per tool list.
 
 use contract::{Known, Lock, Standing, Surface};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use model::MonitorId;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use super::Contracts;
+use crate::base::sync::yield_after_slice;
 use crate::base::table::{OnCorrupt, Table};
 use crate::status::monitor_states::MonitorStates;
 
@@ -13,7 +15,9 @@ use crate::status::monitor_states::MonitorStates;
 /// the pin and its history.
 const CONTRACTS: Table<Row> = Table::builtin(Kind::Contract, OnCorrupt::Skip);
 /// Number of contracts that are read at once.
-const PAGE_SIZE: usize = 128;
+const PAGE_SIZE: usize = 500;
+/// Number of pages that are read at once.
+const CONCURRENT_READS: usize = 3;
 
 /// The stored form of a contract's state.
 #[derive(Debug, Serialize, Deserialize)]
@@ -39,18 +43,26 @@ pub(crate) async fn restore_lanes(
     lanes: &[u16],
 ) -> Result<(), StoreError> {
     let now = tokio::time::Instant::now().into_std();
-    for monitors in states.names_in_lanes(lanes).await.chunks(PAGE_SIZE) {
-        for (monitor, row) in monitors
-            .iter()
-            .zip(CONTRACTS.get_all(store, monitors).await?)
-        {
+    let mut names = states.names_in_lanes(lanes).await;
+    names.sort_unstable();
+    let restore = |monitors: Vec<String>| async move {
+        let rows = CONTRACTS.get_all(store, &monitors).await?;
+        for (monitor, row) in monitors.iter().zip(rows) {
             if let Some(row) = row {
                 states.restore_contract(monitor, row.standing, now);
                 states.request_review(monitor);
             }
         }
-    }
-    super::Reviewer::new(store, states).update_required().await
+        yield_after_slice().await;
+        Ok::<(), StoreError>(())
+    };
+    let pages = Vec::from_iter(names.chunks(PAGE_SIZE).map(<[_]>::to_vec));
+    let pages = stream::iter(pages).map(Ok);
+    pages
+        .try_for_each_concurrent(CONCURRENT_READS, restore)
+        .await?;
+    let reviewer = super::Reviewer::new(store, states);
+    reviewer.update_required(&names).await
 }
 
 /// A tool list that is about to be stored.

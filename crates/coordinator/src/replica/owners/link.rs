@@ -87,6 +87,7 @@ impl Owners {
                 () = self.send_state(&link, subscriptions, assigner, &sender) => {}
             }
         } else {
+            link.send(ToOwner::Loading);
             // The replica then connects again, and repeats its subscriptions and summaries.
             tokio::select! {
                 () = write(queued, &sender) => {}

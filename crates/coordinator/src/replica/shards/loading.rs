@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures_util::{StreamExt as _, stream};
 use model::MonitorId;
 use store::{Store as _, StoreError};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Phase, RETRY_DELAY, Shards};
 use crate::base::clock::Stopwatch;
+use crate::base::sync::yield_after_slice;
 use crate::control::replay::replay_lanes;
 use crate::deploys;
 use crate::identity::roster;
@@ -19,7 +22,9 @@ use crate::scheduling::placement::Update;
 
 /// Shards are served in groups of about this many monitors. Each group makes the agents send their
 /// unacknowledged results again, so smaller ones would cost more than they save.
-const GROUP_SIZE: usize = 10_000;
+const GROUP_SIZE: usize = 20_000;
+/// Number of pages that are read at once. Each needs two database connections.
+const CONCURRENT_READS: usize = 3;
 const IDS_PER_READ: usize = 20_000;
 
 impl Shards {
@@ -122,6 +127,8 @@ impl Shards {
         let mut stopwatch = Stopwatch::start();
         // Ending the replay can produce transitions, which need the fencing tokens.
         self.ledger.set_fences(&fences).await;
+        // Neighbouring names share pages of the database's indexes.
+        ids.sort_unstable();
         self.place(&ids).await?;
         let monitors_ms = stopwatch.lap_ms();
         contracts::restore_lanes(&self.store, &self.states, &lanes).await?;
@@ -161,13 +168,19 @@ impl Shards {
                 self.placement.quarantine(&member.location.agent, true);
             }
         }
-        let placement = StoredPlacement::load(&self.store, roster, &self.fleet).await?;
+        let placement = Arc::new(StoredPlacement::load(&self.store, roster, &self.fleet).await?);
         let deploys = deploys::running_since(&self.store).await?;
         self.load_maintenance().await?;
-        for page in ids.chunks(PAGE_SIZE) {
-            for updates in placement.read(&self.store, page).await? {
+        let read = |page: Vec<MonitorId>| {
+            let (placement, store) = (Arc::clone(&placement), self.store.clone());
+            tokio::spawn(async move { placement.read(&store, &page).await })
+        };
+        let pages = Vec::from_iter(ids.chunks(PAGE_SIZE).map(<[_]>::to_vec));
+        let mut pages = stream::iter(pages).map(read).buffered(CONCURRENT_READS);
+        while let Some(page) = pages.next().await {
+            for updates in page.map_err(StoreError::permanent)?? {
                 updates.into_iter().for_each(|it| self.apply_stored(it));
-                tokio::task::coop::consume_budget().await;
+                yield_after_slice().await;
             }
         }
         for id in ids {

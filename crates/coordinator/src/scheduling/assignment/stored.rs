@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use model::{MonitorDefinition, MonitorId};
 use store::{DynStore, Store as _, StoreError};
 
-use super::batch::{ASSIGNMENTS, yield_periodically};
+use super::batch::ASSIGNMENTS;
 use super::restore::histories;
 use super::{Members, Selector};
 use crate::base::monitor_options::OPTIONS;
+use crate::base::sync::yield_after_slice;
 use crate::base::table::{OnCorrupt, Table};
 use crate::fleet::connections::Fleet;
 use crate::fleet::failure_domains::FailureDomains;
@@ -64,12 +65,13 @@ impl StoredPlacement {
         ids: &[MonitorId],
     ) -> Result<Vec<[Update; 3]>, StoreError> {
         let names = Vec::from_iter(ids.iter().map(MonitorId::to_string));
-        let (monitors, options, histories, chosen) = tokio::try_join!(
-            store.read_monitors(ids),
-            OPTIONS.get_all(store, &names),
-            histories(store, ids),
-            ASSIGNMENTS.get_all(store, &names),
-        )?;
+        let others = async {
+            let options = OPTIONS.get_all(store, &names).await?;
+            let chosen = ASSIGNMENTS.get_all(store, &names).await?;
+            Ok((options, histories(store, ids).await?, chosen))
+        };
+        let (monitors, (options, histories, chosen)) =
+            tokio::try_join!(store.read_monitors(ids), others)?;
         let (mut pools, mut updates) = (BTreeMap::new(), Vec::with_capacity(ids.len()));
         let rows = monitors.into_iter().zip(options).zip(histories).zip(chosen);
         for (((monitor, options), (ordinals, previous)), chosen) in rows {
@@ -103,7 +105,7 @@ impl StoredPlacement {
                     interval,
                 },
             ]);
-            yield_periodically(updates.len()).await;
+            yield_after_slice().await;
         }
         Ok(updates)
     }

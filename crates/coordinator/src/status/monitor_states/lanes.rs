@@ -7,6 +7,7 @@ use parking_lot::MutexGuard;
 use verdict::{Ms, Transition};
 
 use super::{MonitorEntry, MonitorStates};
+use crate::base::sync::yield_after_slice;
 
 /// Number of monitors that are visited each time the lock is taken.
 const BATCH_SIZE: usize = 128;
@@ -21,7 +22,7 @@ pub(crate) struct ReplayedMonitor {
 }
 
 impl MonitorStates {
-    /// Returns the result of `copy` for each monitor in `lanes`. Yields between batches.
+    /// Returns the result of `copy` for each monitor in `lanes`.
     pub(super) async fn in_lanes<T>(
         &self,
         lanes: &[u16],
@@ -43,7 +44,7 @@ impl MonitorStates {
                 if last.is_none() {
                     break;
                 }
-                tokio::task::yield_now().await;
+                yield_after_slice().await;
             }
         }
         copies
@@ -61,7 +62,7 @@ impl MonitorStates {
             for name in batch {
                 self.remove(name);
             }
-            tokio::task::yield_now().await;
+            yield_after_slice().await;
         }
     }
 
@@ -81,7 +82,7 @@ impl MonitorStates {
             for monitor in batch {
                 self.suspend(&monitor.name);
             }
-            tokio::task::yield_now().await;
+            yield_after_slice().await;
         }
         monitors
     }

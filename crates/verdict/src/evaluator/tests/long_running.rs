@@ -228,3 +228,19 @@ fn outage_with_hourly_probes_is_continuous_and_ends() {
     world.run(89_000 * SECOND);
     assert_eq!(world.pages(), 2, "{:?}", pages_at(&world));
 }
+
+#[test]
+fn a_rarely_probed_target_is_rarely_evaluated_but_no_vote_expires_unseen() {
+    const HOUR: Ms = 3600 * SECOND;
+    let mut world = World::every(600 * SECOND, 3, |_, _| Behavior::Healthy);
+    world.run(HOUR);
+    let before = world.evaluator.evaluations();
+    while world.now < 2 * HOUR {
+        world.run(world.now + 10 * SECOND);
+        let ballots = &world.evaluator.results.ballots;
+        let expiry = ballots.first_expiry(world.evaluator.policy().ttl());
+        assert!(world.evaluator.poll_timeout() <= expiry + 1);
+    }
+    // The hour has 18 results.
+    assert!(world.evaluator.evaluations() - before <= 18);
+}
