@@ -76,7 +76,7 @@ impl External {
         // handshake failed at the certificate.
         let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
         if let Some(rustls::Error::InvalidCertificate(_)) = cause
-            && let Some(problem) = self.recorder.seen().problem
+            && let Some(problem) = self.recorder.seen().problem.clone()
         {
             explained.detail = problem;
         }

@@ -15,6 +15,7 @@
 //! - Only the module [`tcp_info`] contains `unsafe` code.
 
 mod address;
+mod chain_cache;
 mod client_certificate;
 mod connect;
 mod diagnose;

@@ -145,7 +145,7 @@ impl Dialer {
                 let seen = recorder.seen();
                 let may_be_mismatch = explain::may_be_mismatch(&error);
                 let mut error = explain::handshake(&error, &seen);
-                error.tls = tls::presented(seen);
+                error.tls = tls::presented(&seen);
                 // quinn cannot offer what rustls lacks, but a server normally has the same TLS
                 // settings on TCP.
                 if may_be_mismatch
@@ -210,7 +210,7 @@ fn transport() -> TransportConfig {
 fn negotiated(connection: &quinn::Connection, recorder: &Recorder) -> Tls {
     let data = connection.handshake_data();
     let data = data.and_then(|data| data.downcast::<HandshakeData>().ok());
-    let mut tls = tls::presented(recorder.seen()).map_or_else(Tls::default, |tls| *tls);
+    let mut tls = tls::presented(&recorder.seen()).map_or_else(Tls::default, |tls| *tls);
     // QUIC requires at least TLS 1.3 (RFC 9001 §4.2), which is also the latest version.
     tls.version = Some("1.3".to_owned());
     tls.alpn = data

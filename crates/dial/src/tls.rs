@@ -183,7 +183,7 @@ impl TlsClient {
                 if let Some(problem) = &seen.problem {
                     error.detail.clone_from(problem);
                 }
-                error.tls = presented(seen);
+                error.tls = presented(&seen);
                 if let Some(tls) = &mut error.tls {
                     tls.client_certificate = session.client_cert.outcome();
                 }
@@ -241,7 +241,7 @@ fn negotiated(stream: &TlsStream<TcpStream>, recorder: &Recorder) -> Tls {
     });
     let suite = session.negotiated_cipher_suite();
     let group = session.negotiated_key_exchange_group();
-    let mut tls = presented(recorder.seen()).map_or_else(Tls::default, |tls| *tls);
+    let mut tls = presented(&recorder.seen()).map_or_else(Tls::default, |tls| *tls);
     tls.version = version;
     tls.cipher_suite = suite.and_then(|suite| suite.suite().as_str().map(iana_name));
     tls.key_exchange = group.and_then(|group| group.name().as_str().map(str::to_owned));
@@ -263,13 +263,13 @@ fn iana_name(name: &str) -> String {
     name.replacen("TLS13_", "TLS_", 1)
 }
 
-pub(crate) fn presented(seen: Verification) -> Option<Box<Tls>> {
+pub(crate) fn presented(seen: &Verification) -> Option<Box<Tls>> {
     (!seen.chain.is_empty()).then(|| {
         Box::new(Tls {
             earliest_not_after: seen.chain.iter().map(|cert| cert.not_after).min(),
             path_not_after: seen.path_not_after,
-            chain: seen.chain,
-            faults: seen.faults,
+            chain: seen.chain.clone(),
+            faults: seen.faults.clone(),
             ..Tls::default()
         })
     })

@@ -7,7 +7,9 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
-use x509::internal::{Chain, Client, Trusted, Verified};
+use x509::internal::{Chain, Client, Sent, Trusted, Verified};
+
+use crate::chain_cache::{ChainCache, Digest};
 
 /// The trusted CAs.
 #[derive(Debug, Clone)]
@@ -16,6 +18,10 @@ pub(crate) struct Trust {
     /// Mozilla's CAs, for a minimal container image that has no store. They are only names and keys,
     /// which AWS-LC cannot use.
     built_in: Option<Arc<RootCertStore>>,
+    /// Identifies the added certificates. A monitor with its own CA gets a new copy for each probe.
+    digest: Digest,
+    /// Only copies share it, and they have the same system CAs and algorithms.
+    pub(crate) cache: Arc<ChainCache>,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -27,6 +33,8 @@ impl Trust {
         Self {
             built_in: certificates.is_empty().then(built_in),
             certificates,
+            digest: Digest::EMPTY,
+            cache: Arc::default(),
             algorithms,
         }
     }
@@ -34,22 +42,48 @@ impl Trust {
     /// Returns a copy that also trusts these certificates.
     pub(crate) fn with(&self, more: Vec<CertificateDer<'static>>) -> Self {
         Self {
+            digest: self.digest.with(more.iter().map(AsRef::as_ref)),
             certificates: self.certificates.clone().with(more),
             ..self.clone()
         }
     }
 
-    /// Verifies a chain. Returns `None` for a valid one that leads to a built-in CA.
+    /// Trusts only `root`, in the way of the built-in CAs.
+    #[cfg(test)]
+    pub(crate) fn built_in(self, root: CertificateDer<'_>) -> Self {
+        let mut roots = RootCertStore::empty();
+        roots.add(root).unwrap();
+        Self {
+            certificates: Trusted::default(),
+            built_in: Some(Arc::new(roots)),
+            ..self
+        }
+    }
+
+    /// Returns the key of a chain in the cache.
+    pub(crate) fn key(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+    ) -> Digest {
+        let (name, others) = (name.to_str(), intermediates.iter().map(AsRef::as_ref));
+        let parts = [name.as_bytes(), leaf].into_iter().chain(others);
+        self.digest.with(parts)
+    }
+
+    /// Verifies a chain, of which `sent` is the parsed form. Returns `None` for a valid one that leads
+    /// to a built-in CA.
     pub(crate) fn verify(
         &self,
+        sent: &Sent<'_>,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         now: UnixTime,
     ) -> Result<Option<Verified>, Error> {
         let chain = Chain {
-            leaf,
-            intermediates,
+            sent,
             host: Some(name),
             client: Client::Https,
             now,
@@ -73,7 +107,7 @@ impl Trust {
             }
             (verified, _) => Some(verified?),
         };
-        x509::internal::check_server_key(leaf)?;
+        sent.check_server_key()?;
         Ok(verified)
     }
 }
@@ -172,7 +206,11 @@ mod tests {
             assert_eq!(found, faults, "{what}");
         }
         // The certificate is public, so the server must also prove that it has the key.
-        let tls = system.trusting(&good.pem().parse().unwrap());
-        assert!(handshake(&tls, &good, &other).await.is_err());
+        let tls = TlsClient::new(&TlsOptions::default()).unwrap();
+        let tls = tls.trusting(&good.pem().parse().unwrap());
+        for _ in ["cold", "cached"] {
+            assert!(handshake(&tls, &good, &other).await.is_err());
+            assert!(handshake(&tls, &good, &key).await.is_ok());
+        }
     }
 }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
-use x509::internal::{Rejection, RejectionKind, Remarks, Unsupported};
+use x509::internal::{Rejection, RejectionKind, Remarks, Sent, Unsupported};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
@@ -36,6 +36,8 @@ pub(crate) struct Verification {
     pub(crate) problem: Option<String>,
     /// The error with which the chain was rejected.
     pub(crate) refused: Option<Error>,
+    /// What some clients reject about a chain that was accepted.
+    pub(crate) remarks: Remarks,
 }
 
 /// The first certificate chain that a dialer accepted and some clients would reject.
@@ -82,7 +84,7 @@ pub(crate) struct Recorder {
     deviation: Option<Deviation>,
     /// The signature schemes that are offered although they cannot be verified.
     more_schemes: &'static [u16],
-    seen: Mutex<Verification>,
+    seen: Mutex<Arc<Verification>>,
 }
 
 impl Recorder {
@@ -104,8 +106,8 @@ impl Recorder {
     }
 
     /// Returns the recorded chain and result.
-    pub(crate) fn seen(&self) -> Verification {
-        self.seen.lock().clone()
+    pub(crate) fn seen(&self) -> Arc<Verification> {
+        Arc::clone(&self.seen.lock())
     }
 }
 
@@ -118,37 +120,24 @@ impl ServerCertVerifier for Recorder {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let chain = std::iter::once(end_entity).chain(intermediates);
-        let mut seen = Verification {
-            chain: chain.take(MAX_CHAIN).filter_map(describe).collect(),
-            ..Verification::default()
-        };
-        let verify = |intermediates: &[CertificateDer<'_>], at: UnixTime| {
-            self.trust
-                .verify(end_entity, intermediates, server_name, at)
-        };
-        let trusts = |intermediates: &[CertificateDer<'_>], at: UnixTime| {
-            verify(intermediates, at).map_or_else(|error| has_path(&error), |_| true)
-        };
-        let verified = verify(intermediates, now);
-        if let Ok(Some(verified)) = &verified {
-            seen.path_not_after = Some(verified.not_after);
-        } else if verified.as_ref().map_or_else(has_path, |_| true) {
-            seen.path_not_after = diagnose::path_expiry(end_entity, intermediates, now, &trusts);
-        }
-        let verified = verified.map_err(|error| {
-            let diagnosis =
-                diagnose::diagnosis(error, end_entity, intermediates, server_name, now, &trusts);
-            seen.faults = diagnosis.faults;
-            seen.problem = Some(diagnosis.problem);
-            seen.refused = Some(diagnosis.error.clone());
-            diagnosis.error
+        let (cache, at) = (&self.trust.cache, seconds(now));
+        let key = self.trust.key(end_entity, intermediates, server_name);
+        let seen = cache.get(key, at).unwrap_or_else(|| {
+            let (seen, until) = verify(&self.trust, end_entity, intermediates, server_name, now);
+            let seen = Arc::new(seen);
+            if let Some(until) = until {
+                cache.insert(key, Arc::clone(&seen), at..until);
+            }
+            seen
         });
-        *self.seen.lock() = seen;
-        if let (Some(verified), Some(deviation)) = (verified?, &self.deviation)
-            && verified.remarks != Remarks::default()
+        *self.seen.lock() = Arc::clone(&seen);
+        if let Some(error) = &seen.refused {
+            return Err(error.clone());
+        }
+        if let Some(deviation) = &self.deviation
+            && seen.remarks != Remarks::default()
         {
-            deviation.0.get_or_init(|| verified.remarks);
+            deviation.0.get_or_init(|| seen.remarks.clone());
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -178,6 +167,53 @@ impl ServerCertVerifier for Recorder {
     }
 }
 
+fn seconds(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
+}
+
+/// Verifies and describes a chain. If it is valid, also returns when the result may next change.
+fn verify(
+    trust: &Trust,
+    leaf: &CertificateDer<'_>,
+    intermediates: &[CertificateDer<'_>],
+    name: &ServerName<'_>,
+    now: UnixTime,
+) -> (Verification, Option<i64>) {
+    let trusts = |intermediates: &[CertificateDer<'_>], at: UnixTime| {
+        let sent = Sent::parse(leaf, intermediates);
+        let verified = sent.and_then(|sent| trust.verify(&sent, leaf, intermediates, name, at));
+        verified.map_or_else(|error| has_path(&error), |_| true)
+    };
+    let path_expiry = || diagnose::path_expiry(leaf, intermediates, now, &trusts);
+    let verified = Sent::parse(leaf, intermediates).and_then(|sent| {
+        let verified = trust.verify(&sent, leaf, intermediates, name, now)?;
+        Ok((sent, verified))
+    });
+    let mut seen = Verification::default();
+    let error = match verified {
+        Ok((sent, verified)) => {
+            let reported = sent.certificates().take(MAX_CHAIN);
+            seen.chain = reported.map(|(der, it)| describe_parsed(der, it)).collect();
+            let Some(verified) = verified else {
+                seen.path_not_after = path_expiry();
+                // rustls also considers the certificates that `sent` lacks, whose dates are unknown.
+                let is_complete = sent.certificates().count() == intermediates.len() + 1;
+                return (seen, is_complete.then(|| sent.next_date(seconds(now))));
+            };
+            (seen.path_not_after, seen.remarks) = (Some(verified.not_after), verified.remarks);
+            return (seen, Some(verified.next_date));
+        }
+        Err(error) => error,
+    };
+    let chain = std::iter::once(leaf).chain(intermediates);
+    seen.chain = chain.take(MAX_CHAIN).filter_map(describe).collect();
+    seen.path_not_after = has_path(&error).then(path_expiry).flatten();
+    let diagnosis = diagnose::diagnosis(error, leaf, intermediates, name, now, &trusts);
+    (seen.faults, seen.problem) = (diagnosis.faults, Some(diagnosis.problem));
+    seen.refused = Some(diagnosis.error);
+    (seen, None)
+}
+
 /// Returns `true` for the errors that arise only after a path to a trusted CA was found.
 fn has_path(error: &Error) -> bool {
     Unsupported::of(error).is_some()
@@ -192,14 +228,18 @@ fn has_path(error: &Error) -> bool {
 
 pub(crate) fn describe(der: &CertificateDer<'_>) -> Option<Certificate> {
     let (_, cert) = X509Certificate::from_der(der).ok()?;
-    Some(Certificate {
+    Some(describe_parsed(der, &cert))
+}
+
+fn describe_parsed(der: &[u8], cert: &X509Certificate<'_>) -> Certificate {
+    Certificate {
         subject: model::text::line(&cert.subject().to_string(), MAX_TEXT),
         issuer: model::text::line(&cert.issuer().to_string(), MAX_TEXT),
-        names: names(&cert),
+        names: names(cert),
         not_before: cert.validity().not_before.timestamp(),
         not_after: cert.validity().not_after.timestamp(),
         sha256: fingerprint(der),
-    })
+    }
 }
 
 /// Returns up to [`MAX_NAMES`] of the DNS names and IP addresses that a certificate covers.

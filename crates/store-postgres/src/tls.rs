@@ -11,7 +11,9 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio_postgres_rustls::MakeRustlsConnect;
-use x509::internal::{Chain, Client, Trusted, verify_tls12_signature, verify_tls13_signature};
+use x509::internal::{
+    Chain, Client, Sent, Trusted, verify_tls12_signature, verify_tls13_signature,
+};
 
 use crate::OpenError;
 use crate::database_url::invalid;
@@ -208,8 +210,7 @@ impl ServerCertVerifier for Verifier {
             return Ok(ServerCertVerified::assertion());
         };
         let chain = Chain {
-            leaf: end_entity,
-            intermediates,
+            sent: &Sent::parse(end_entity, intermediates)?,
             host: self.checks_name.then_some(server_name),
             client: Client::Libpq,
             now,

@@ -6,8 +6,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{DigitallySignedStruct, Error};
 
-use crate::algorithms;
-use crate::parts::{Parts, bare};
+use crate::parts::bare;
 
 /// Like [`CertifiedKey::from_der`], for a certificate of any version. The chain is sent unchanged.
 ///
@@ -21,15 +20,6 @@ pub fn certified_key(
     let first = chain.first().map(bare).into_iter().collect();
     let checked = CertifiedKey::from_der(first, key, provider)?;
     Ok(CertifiedKey::new(chain, checked.key))
-}
-
-/// Checks that rustls can verify a handshake that is signed with the certificate's key.
-///
-/// # Errors
-/// Fails with [`algorithms::Unsupported`] if only OpenSSL can.
-pub fn check_server_key(certificate: &CertificateDer<'_>) -> Result<(), Error> {
-    let limit = Parts::parse(certificate).and_then(|it| algorithms::unsupported_key(&it));
-    limit.map_or(Ok(()), |limit| Err(limit.into()))
 }
 
 /// Like [`rustls::crypto::verify_tls12_signature`], for a certificate of any version.

@@ -15,6 +15,7 @@ mod names;
 mod parts;
 mod rejection;
 mod remarks;
+mod sent;
 mod trusted;
 mod verify;
 
@@ -22,12 +23,11 @@ mod verify;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::algorithms::Unsupported;
-    pub use crate::keys::{
-        certified_key, check_server_key, verify_tls12_signature, verify_tls13_signature,
-    };
+    pub use crate::keys::{certified_key, verify_tls12_signature, verify_tls13_signature};
     pub use crate::names::{Client, common_names, verify_host};
     pub use crate::rejection::{Rejection, RejectionKind};
     pub use crate::remarks::Remarks;
+    pub use crate::sent::Sent;
     pub use crate::trusted::Trusted;
     pub use crate::verify::{Chain, Verified, verify};
 }

@@ -29,9 +29,17 @@ pub fn verify_host(
     host: &ServerName<'_>,
     client: Client,
 ) -> Result<bool, Error> {
-    let parsed = Parts::parse(certificate)
-        .ok_or(CertificateError::BadEncoding)?
-        .parsed;
+    let parts = Parts::parse(certificate).ok_or(CertificateError::BadEncoding)?;
+    check_host(&parts, host, client)
+}
+
+/// Like [`verify_host`], for a parsed certificate.
+pub(crate) fn check_host(
+    certificate: &Parts<'_>,
+    host: &ServerName<'_>,
+    client: Client,
+) -> Result<bool, Error> {
+    let parsed = &certificate.parsed;
     let listed = parsed
         .subject_alternative_name()
         .map_err(|_| CertificateError::BadEncoding)?;
@@ -66,7 +74,7 @@ pub fn verify_host(
         return Ok(true);
     }
     let names = listed.iter().flat_map(|it| &it.value.general_names);
-    let common = common_names(certificate)
+    let common = common_names(&certificate.original.into())
         .into_iter()
         .take(if has_same_kind { 0 } else { count });
     let presented = names.map(ToString::to_string).chain(common).collect();

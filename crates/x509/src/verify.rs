@@ -7,30 +7,27 @@ use aws_lc_sys::{
     X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT,
     X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY, X509_V_ERR_UNSUPPORTED_NAME_SYNTAX,
 };
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::{CertificateError, Error};
 use x509_parser::extensions::ParsedExtension as Extension;
 
 use crate::algorithms::{self, Unsupported};
 use crate::aws_lc::{self, Validation};
-use crate::names::{Client, verify_host};
+use crate::names::{Client, check_host};
 use crate::parts::Parts;
 use crate::rejection::RejectionKind::{Invalid, Namesake, RootExpired, RootNotYetValid};
 use crate::remarks::Remarks;
+use crate::sent::{Sent, next_date};
 use crate::trusted::Trusted;
 
-/// The maximum number of a server's intermediates that are considered.
-const MAX_INTERMEDIATES: usize = 16;
 /// The object identifier of `proxyCertInfo` (RFC 3820).
 const PROXY: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 1, 14];
 
 /// A server's certificates, and what they must satisfy.
 #[derive(Debug, Clone, Copy)]
 pub struct Chain<'a> {
-    /// The server's own certificate.
-    pub leaf: &'a CertificateDer<'a>,
-    /// The other certificates that it sent.
-    pub intermediates: &'a [CertificateDer<'a>],
+    /// The certificates.
+    pub sent: &'a Sent<'a>,
     /// The host that the certificate must name, if that is checked.
     pub host: Option<&'a ServerName<'a>>,
     /// Whose rules apply.
@@ -44,6 +41,9 @@ pub struct Chain<'a> {
 pub struct Verified {
     /// The earliest expiry in the path, including its root, in seconds since the Unix epoch.
     pub not_after: i64,
+    /// The next time at which a sent or candidate certificate begins or ends. Before then, the same
+    /// input gives the same result.
+    pub next_date: i64,
     /// What some clients reject about it.
     pub remarks: Remarks,
 }
@@ -55,20 +55,13 @@ pub struct Verified {
 /// An error about a date or the name implies that no other fault was found.
 pub fn verify(chain: Chain<'_>, trusted: &Trusted) -> Result<Verified, Error> {
     let now = i64::try_from(chain.now.as_secs()).unwrap_or(i64::MAX);
-    let mut sent = vec![Parts::parse(chain.leaf).ok_or(CertificateError::BadEncoding)?];
-    sent.extend(
-        chain
-            .intermediates
-            .iter()
-            .take(MAX_INTERMEDIATES)
-            .filter_map(|it| Parts::parse(it)),
-    );
-    let trusted = trusted.candidates(&sent);
+    let sent = &chain.sent.0;
+    let trusted = trusted.candidates(sent);
     if trusted.is_empty() {
         return Err(CertificateError::UnknownIssuer.into());
     }
     let validation =
-        validate(&sent, &trusted, chain.client, now).ok_or(CertificateError::BadEncoding)?;
+        validate(sent, &trusted, chain.client, now).ok_or(CertificateError::BadEncoding)?;
     let known: Vec<&Parts<'_>> = sent.iter().chain(&trusted).collect();
     let path = validation
         .path
@@ -82,7 +75,7 @@ pub fn verify(chain: Chain<'_>, trusted: &Trusted) -> Result<Verified, Error> {
     check_dates(&path, now)?;
     let uses_common_name = chain
         .host
-        .map(|host| verify_host(chain.leaf, host, chain.client))
+        .map(|host| check_host(&sent[0], host, chain.client))
         .transpose()?;
     if let Some(limit) = limit {
         return Err(limit.into());
@@ -98,6 +91,7 @@ pub fn verify(chain: Chain<'_>, trusted: &Trusted) -> Result<Verified, Error> {
     });
     Ok(Verified {
         not_after: ends.fold(path[0].not_after(), i64::min),
+        next_date: next_date(sent, now).min(next_date(&trusted, now)),
         remarks: Remarks::of(&path, uses_common_name == Some(true)),
     })
 }

@@ -42,6 +42,12 @@ fn works(mut client: Command, servers: &BTreeMap<String, String>) -> Vec<bool> {
     lines.lines().map(has_no_error).collect()
 }
 
+fn about_tls(report: &Report) -> Value {
+    let check = report.checks.iter().find(|it| it.id == CheckId::NetTls);
+    let tls = report.connection.as_ref().map(|it| &it.tls);
+    json!([report.outcome, check, tls])
+}
+
 fn assert_causes(reports: &BTreeMap<&str, Report>) {
     for name in ["usual", "seven intermediates", "signed with sha224"] {
         assert_eq!(reports[name].outcome, Outcome::Ok, "{name}");
@@ -131,9 +137,13 @@ async fn probe_fails_only_for_certificates_that_the_clients_reject() {
     let dialer = trusting.dialer();
     let (mut reports, mut differences) = (BTreeMap::new(), Vec::new());
     for (index, (name, url)) in servers.iter().enumerate() {
-        let mut probe = Probe::of(url).with_step_timeout(TIMEOUT);
-        probe.plan.total_timeout = TIMEOUT * 4;
-        let (report, _) = probe.run_with_dialer(&dialer).await;
+        let probe = async || {
+            let mut probe = Probe::of(url).with_step_timeout(TIMEOUT);
+            probe.plan.total_timeout = TIMEOUT * 4;
+            probe.run_with_dialer(&dialer).await.0
+        };
+        let (report, cached) = (probe().await, probe().await);
+        assert_eq!(about_tls(&report), about_tls(&cached), "{name}");
         let is_failed = matches!(report.outcome, Outcome::Failed(_));
         if typescript[index] == is_failed && python[index] == is_failed {
             differences.push(format!("{name}: {}", report.summary));

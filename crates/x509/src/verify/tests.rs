@@ -8,7 +8,7 @@ use rcgen::{
 };
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 
 use super::*;
 use crate::keys::certified_key;
@@ -35,8 +35,7 @@ fn check(
     now: u64,
 ) -> Result<Verified, Error> {
     let chain = Chain {
-        leaf,
-        intermediates: &[],
+        sent: &Sent::parse(leaf, &[])?,
         host,
         now: UnixTime::since_unix_epoch(Duration::from_secs(now)),
         client,
