@@ -267,15 +267,15 @@ fn status_pages_are_rendered_without_private_types() {
         .iter()
         .find(|(name, _)| *name == "status-page")
         .unwrap();
-    let private: Vec<String> = (imports.iter().chain(&["internal"]))
+    let private: Vec<String> = (imports.iter().chain(&["internal", "projection"]))
         .map(|name| format!("{}::", name.replace('-', "_")))
         .collect();
     for file in files(&source, &["rs"]) {
         let text = std::fs::read_to_string(&file).unwrap();
-        let is_internal = file.with_extension("").starts_with(source.join("internal"));
+        let is_in = |module| file.with_extension("").starts_with(source.join(module));
         let used = private.iter().find(|path| text.contains(*path));
         assert!(
-            is_internal || used.is_none(),
+            is_in("projection") || is_in("internal") || used.is_none(),
             "{} uses {used:?}",
             file.display()
         );

@@ -25,6 +25,7 @@ mod schedule;
 mod statistics;
 mod text;
 mod thresholds;
+mod tracking;
 
 pub use agent::{Agent, Probe, ProbeResult};
 pub use conditions::Condition;

@@ -1,6 +1,6 @@
 //! The state of all current incidents, and the bookkeeping that every change shares.
 
-mod actions;
+pub(crate) mod actions;
 mod attention;
 mod changes;
 mod endings;
@@ -9,7 +9,7 @@ pub(crate) mod notes;
 mod observe;
 pub(crate) mod past;
 pub(crate) mod rewind;
-mod teams;
+pub(crate) mod teams;
 mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};

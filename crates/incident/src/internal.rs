@@ -1,31 +1,24 @@
 //! Items that only other Parallax crates use. They are not part of the stable API.
 
-pub mod access;
-pub mod affected;
+/// Incidents about refused access.
+pub mod access {
+    pub use crate::access::*;
+}
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+/// What incidents affect.
+pub mod affected {
+    pub use crate::affected::*;
+}
 
-use api_types::incidents::IncidentKind;
 use assessment::internal::Closure;
 
+pub use crate::engine::actions::{DEFAULT_SNOOZE, MAX_SNOOZE};
 pub use crate::engine::notes::revise_note;
 pub use crate::engine::past::record_past_outage;
 pub use crate::engine::rewind::rewind;
+pub use crate::engine::teams::{Team, TeamRule};
 pub use crate::verdicts::observations;
-use crate::{ActionError, Engine, MINUTE, Ms, Note, Subject};
-
-/// How long an incident stays resolved while its problem continues, unless the user chooses a time.
-pub const DEFAULT_SNOOZE: Ms = 5 * MINUTE;
-/// The longest time that a user can choose.
-pub const MAX_SNOOZE: Ms = 24 * 60 * MINUTE;
-
-/// The names of the channels that a monitor's incidents of one kind can reach.
-pub type Team = BTreeSet<String>;
-
-/// Returns the team for a kind of incident, and a monitor's name and labels.
-pub type TeamRule =
-    Arc<dyn Fn(IncidentKind, &str, &BTreeMap<String, String>) -> Team + Send + Sync>;
+use crate::{ActionError, Engine, Ms, Note, Subject};
 
 /// Sets how monitors are divided into teams, and regroups the current incidents. Call this after
 /// the engine is restored, and after each change of the channels or routes.

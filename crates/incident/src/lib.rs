@@ -12,6 +12,8 @@
 //! - An engine that is restored from its writes behaves like the engine that produced them.
 //! - The work and the writes for one observation do not depend on the number of members.
 
+mod access;
+mod affected;
 mod engine;
 #[doc(hidden)]
 pub mod internal;

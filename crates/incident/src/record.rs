@@ -9,7 +9,7 @@ use api_types::incidents::{
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use crate::internal::Team;
+use crate::engine::teams::Team;
 use crate::{DEPLOY_WINDOW, Member, Ms};
 
 /// The part of an incident that has a fixed size.

@@ -13,6 +13,7 @@ mod html;
 #[doc(hidden)]
 pub mod internal;
 mod page;
+mod projection;
 mod statuspage;
 mod text;
 mod wording;

@@ -23,7 +23,7 @@ fn a_slow_or_lossy_path_does_not_roll_back() {
         for bad in [SLOW, ProbeResult::NetworkError] {
             let decision = |affected| {
                 let mut gate = gate_with(json!({}), None, agents.iter().cloned());
-                crate::internal::set_fleet(&mut gate, &agents, false);
+                crate::tracking::set_fleet(&mut gate, &agents, false);
                 run(&mut gate, 0..1000, |n, _| when(n < affected, bad));
                 gate.decision()
             };

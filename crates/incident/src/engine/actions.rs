@@ -8,9 +8,12 @@ use api_types::incidents::{
 };
 
 use super::Engine;
-use crate::internal::{DEFAULT_SNOOZE, MAX_SNOOZE};
-use crate::{Entry, Member, MonitorInfo, Ms};
+use crate::{Entry, MINUTE, Member, MonitorInfo, Ms};
 
+/// How long an incident stays resolved while its problem continues, unless the user chooses a time.
+pub const DEFAULT_SNOOZE: Ms = 5 * MINUTE;
+/// The longest time that a user can choose.
+pub const MAX_SNOOZE: Ms = 24 * 60 * MINUTE;
 /// Maximum number of notes in one incident.
 pub(crate) const MAX_NOTES: usize = 200;
 /// Maximum number of unresolved manual incidents and drills.

@@ -3,7 +3,7 @@
 use api_types::incidents::IncidentKind;
 
 use super::{Engine, Track};
-use crate::internal::Team;
+use crate::engine::teams::Team;
 use crate::member::Onset;
 use crate::{Condition, Group, Header, MINUTE, Member, Ms, Observation, Subject};
 

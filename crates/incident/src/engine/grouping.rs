@@ -3,7 +3,7 @@
 use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
 
 use super::Engine;
-use crate::internal::Team;
+use crate::engine::teams::Team;
 use crate::{Condition, GROUP_WINDOW, Group, Header, Ms, Observation};
 
 /// Number of incidents with one key that are examined, newest first.

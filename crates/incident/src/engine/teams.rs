@@ -1,13 +1,21 @@
 //! Keeps each incident within one team, so that a response never silences another team's alert.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
-use api_types::incidents::{MemberState, TimelineEvent};
+use api_types::incidents::{IncidentKind, MemberState, TimelineEvent};
 
 use super::Engine;
 use super::grouping::index_entries;
-use crate::internal::{Team, TeamRule};
 use crate::{Entry, Header, Member, MonitorInfo, Ms, Observation, Signal, Subject};
+
+/// The names of the channels that a monitor's incidents of one kind can reach.
+pub type Team = BTreeSet<String>;
+
+/// Returns the team for a kind of incident, and a monitor's name and labels.
+pub type TeamRule =
+    Arc<dyn Fn(IncidentKind, &str, &BTreeMap<String, String>) -> Team + Send + Sync>;
 
 /// Finds the team of a monitor. Without a rule, all monitors are in one team.
 #[derive(Default)]

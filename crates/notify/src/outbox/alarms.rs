@@ -8,7 +8,7 @@ use resource::IncidentSeverity;
 
 use super::routing::{channel_scope, incident_channels, is_about_channel, pagers, severity};
 use super::{MINUTE, Ms, Outbox, unix_ms};
-use crate::internal::is_working;
+use crate::readiness::is_working;
 
 /// How long a channel may fail before it is reported.
 const FAILURE_TOLERANCE: Ms = 2 * MINUTE;

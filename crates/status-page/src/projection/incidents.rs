@@ -16,7 +16,8 @@ use api_types::incidents::{
 use api_types::internal::NOTE_REVISION;
 use verdict::Ms;
 
-use super::{MINUTE, View, fingerprint, ms, time};
+use super::{MINUTE, View, ms, time};
+use crate::fingerprint::fingerprint;
 use crate::{Incident, State, Text, Update, UpdateKind, wording};
 use disruption::Disruption;
 use episode::Episode;

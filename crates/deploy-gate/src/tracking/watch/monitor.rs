@@ -5,8 +5,8 @@ use api_types::gate_evidence::Decision;
 use assessment::internal::{DEPARTURE_TIMEOUT, Downtime, MAX_DEPLOY_DURATION};
 
 use super::Watch;
-use crate::internal::history::controller;
-use crate::internal::{AgentState, History, Interruption, Observation, set_fleet, unix_ms};
+use crate::tracking::history::controller;
+use crate::tracking::{AgentState, History, Interruption, Observation, set_fleet, unix_ms};
 use crate::{Ms, ms};
 
 /// How long the verdict can still be `maintenance` after a pipeline has ended it to start a gate.

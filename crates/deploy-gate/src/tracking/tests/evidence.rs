@@ -13,7 +13,7 @@ use model::{Failure, Outcome, Phase, Reason, Step};
 use serde_json::{Value, json};
 
 use crate::Ms;
-use crate::internal::{AgentState, History, Observation, UsualRefusals, Watch};
+use crate::tracking::{AgentState, History, Observation, UsualRefusals, Watch};
 
 /// Agents are named `REGION/PROVIDER/NUMBER`.
 pub(super) const PAIR: &[&str] = &["eu/a/1", "us/b/1"];

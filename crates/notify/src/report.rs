@@ -6,8 +6,8 @@ use api_types::deliveries::{ChannelHealth, ChannelState};
 use api_types::recipients::{self as wire, Recipients};
 use resource::{IncidentKind, IncidentSeverity, ResourceSet};
 
-use super::readiness::is_usable;
-use super::{Recipient, recipients};
+use crate::readiness::is_usable;
+use crate::recipients::{Recipient, recipients};
 
 /// Returns the recipients of a monitor's outages and warnings. The summary names no channel, so
 /// any reader of the monitor may see it.

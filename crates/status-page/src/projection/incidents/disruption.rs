@@ -6,8 +6,8 @@ use verdict::Ms;
 
 use super::episode::Episode;
 use super::{Published, closed};
-use crate::internal::log::{self, Service};
-use crate::internal::{MINUTE, time};
+use crate::projection::log::{self, Service};
+use crate::projection::{MINUTE, time};
 use crate::{Incident, State, Text, Update, UpdateKind, wording};
 
 /// A failure that follows a recovery within this time continues the same public incident.

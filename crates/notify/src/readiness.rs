@@ -7,7 +7,7 @@ use api_types::Lenient;
 use api_types::deliveries::{ChannelHealth, ChannelState};
 use resource::ResourceSet;
 
-use super::Coverage;
+use crate::coverage::Coverage;
 
 /// How long a problem must last to stop the heartbeat, in milliseconds. Agents take up to a minute
 /// to reconnect after a restart. With the time to notice a dead agent, it stays below 2 minutes.
@@ -66,7 +66,7 @@ pub fn is_working(health: &ChannelHealth) -> bool {
     is_usable(&health.state)
 }
 
-pub(super) fn is_usable(state: &Lenient<ChannelState>) -> bool {
+pub(crate) fn is_usable(state: &Lenient<ChannelState>) -> bool {
     *state == ChannelState::Ok || *state == ChannelState::Untested
 }
 

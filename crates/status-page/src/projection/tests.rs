@@ -8,6 +8,7 @@ use resource::{ComponentSpec, StatusPageSpec};
 use verdict::{Evidence, Transition};
 
 use super::*;
+use crate::fingerprint::fingerprint;
 use crate::{Page, State, UpdateKind};
 
 const START: Ms = 20_000 * DAY;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::evidence::{PAIR, observation};
 use crate::Ms;
-use crate::internal::{
+use crate::tracking::{
     History, NotRunning, UsualRefusals, Watch, gate_key, marker_key, unix_ms, update_marker,
 };
 

@@ -4,8 +4,8 @@ use api_types::incidents::{Incident, IncidentKind, IncidentMember, IncidentSever
 use model::verdict::Verdict;
 use verdict::Ms;
 
-use crate::internal::log::{Entry, Service, service_of};
-use crate::internal::{Log, ms};
+use crate::projection::log::{Entry, Service, service_of};
+use crate::projection::{Log, ms};
 
 /// The time from a monitor's failure until it recovers or is no longer monitored.
 #[derive(Debug, Clone)]
