@@ -27,6 +27,7 @@ mod send;
 mod sessions;
 mod strict;
 mod subscribe;
+mod teardown;
 mod timeout;
 mod workarounds;
 
@@ -35,8 +36,6 @@ use std::time::Instant;
 
 use model::{CheckId, Era, EraPolicy, Failure, Outcome, Phase, Reason, Revision, Step, Transport};
 use serde_json::Value;
-
-use http::HeaderValue;
 
 use crate::exchange::{Command, ExchangeId, Head};
 use crate::findings::Findings;
@@ -93,19 +92,8 @@ pub struct Sequence {
     /// Exchanges outside any step: responses to server requests, and cancellation notifications.
     /// Each is dropped as soon as its response head arrives.
     side_exchanges: BTreeMap<ExchangeId, redirect::Route>,
-    /// Sessions that were opened and have not been closed yet.
-    open_sessions: Vec<HeaderValue>,
-    /// Session ids that the server issued although the probe did not open a session.
-    stray_sessions: Vec<HeaderValue>,
-    is_closing_stray: bool,
-    session_lost: bool,
-    /// The probe has failed and is running its cleanup calls.
-    is_cleaning_up: bool,
-    closing: bool,
-    /// The deadline for cleanup calls, set when the probe fails.
-    cleanup_deadline: Option<Instant>,
-    /// The deadline for all remaining work, set when the probe is cancelled.
-    cancel_deadline: Option<Instant>,
+    sessions: teardown::Sessions,
+    teardown: teardown::Teardown,
 }
 
 impl Sequence {
@@ -161,14 +149,8 @@ impl Sequence {
             reads_done: 0,
             server_requests: 0,
             side_exchanges: BTreeMap::new(),
-            open_sessions: Vec::new(),
-            stray_sessions: Vec::new(),
-            is_closing_stray: false,
-            session_lost: false,
-            is_cleaning_up: false,
-            closing: false,
-            cleanup_deadline: None,
-            cancel_deadline: None,
+            sessions: teardown::Sessions::default(),
+            teardown: teardown::Teardown::default(),
         };
         let first = match (era, transport) {
             (Era::Modern, _) => Step::Discover,

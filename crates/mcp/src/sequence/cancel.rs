@@ -12,19 +12,17 @@ impl Sequence {
     /// Cancels the probe. Open sessions are still closed. If `initialize` is in flight, the probe
     /// waits briefly for the session id so that it can close that session too.
     pub fn handle_cancel(&mut self, now: Instant) {
-        if self.is_done() || self.cancel_deadline.is_some() {
+        if self.is_done() || self.teardown.is_cancelled() {
             return;
         }
         let until = now + CANCELLED_TIMEOUT;
-        if self.closing {
-            self.cancel_deadline = Some(until);
+        self.teardown.cancel(until, CANCELLED_TIMEOUT);
+        if self.teardown.is_closing {
             if let Some(running) = self.running.as_mut() {
                 running.deadline = running.deadline.min(until);
             }
             return;
         }
-        self.cleanup_deadline = Some(self.cleanup_deadline.map_or(until, |at| at.min(until)));
-        self.cancel_deadline = Some(until + CANCELLED_TIMEOUT);
         self.deferred_failure = None;
         let is_opening_session = self.is_opening_session();
         if let Some(running) = self.running.as_mut().filter(|_| is_opening_session) {
@@ -47,7 +45,7 @@ impl Sequence {
 
     /// Returns `true` if the probe was cancelled and is only waiting for the `initialize` response.
     pub(super) const fn is_cancel_pending(&self) -> bool {
-        self.cancel_deadline.is_some() && self.findings.failure.is_none() && !self.closing
+        self.teardown.is_cancelled() && self.findings.failure.is_none() && !self.teardown.is_closing
     }
 }
 

@@ -40,7 +40,7 @@ impl Sequence {
         }
         for event in output.events {
             // An event may end the probe. Ignore the rest of the chunk in that case.
-            if self.closing {
+            if self.teardown.is_closing {
                 return;
             }
             if self.stream.is_some() {
@@ -57,7 +57,7 @@ impl Sequence {
     pub(super) fn dispatch_listener(&mut self, output: &ChunkOutput, now: Instant) {
         for event in &output.events {
             // A response in this chunk may have ended the probe.
-            if event.kind == "message" && !self.closing {
+            if event.kind == "message" && !self.teardown.is_closing {
                 self.handle_listener_event(&event.data, now);
             }
         }

@@ -89,7 +89,7 @@ impl Sequence {
     /// After a failure, starts the next cleanup call whose captured values are all available. If
     /// there is none, closes the session.
     pub(super) fn clean_up(&mut self, now: Instant) {
-        self.is_cleaning_up = false;
+        self.teardown.is_cleaning_up = false;
         let is_runnable_cleanup = |sequence: &Self| {
             let call = sequence.plan.calls.get(sequence.next_call);
             call.filter(|call| call.cleanup).is_some_and(|call| {
@@ -108,11 +108,10 @@ impl Sequence {
             .steps
             .iter()
             .any(|s| s.step == Step::ToolsCall);
-        let until = self.cleanup_deadline_from(now);
-        let until = *self.cleanup_deadline.get_or_insert(until);
+        let until = self.teardown.limit_cleanup(self.cleanup_deadline_from(now));
         while called && now < until && self.next_call < self.plan.calls.len() {
             if is_runnable_cleanup(self) {
-                self.is_cleaning_up = true;
+                self.teardown.is_cleaning_up = true;
                 self.start(Step::ToolsCall, now);
                 return;
             }

@@ -64,7 +64,7 @@ impl Sequence {
             reason: fault.reason,
         };
         if fault.reason == Reason::McpSessionLost {
-            self.session_lost = true;
+            self.sessions.mark_lost();
         }
         if self.should_renegotiate(current) {
             self.defer_failure(fault, now);
@@ -77,7 +77,7 @@ impl Sequence {
             self.next_call += 1;
             self.input_rounds = 0;
         }
-        if self.is_cleaning_up {
+        if self.teardown.is_cleaning_up {
             return self.clean_up(now);
         }
         let (failure, fault) = match self.deferred_failure.take() {
@@ -102,7 +102,7 @@ impl Sequence {
         };
         let is_open = matches!(running.timer.phase(), Phase::Wait | Phase::Receive);
         let is_abandoned = reason.is_timeout() || reason == Reason::Cancelled;
-        let is_session = self.protocol.era == Era::Legacy && !self.open_sessions.is_empty();
+        let is_session = self.protocol.era == Era::Legacy && self.sessions.has_open();
         let (true, true, true, Some(id)) = (is_abandoned, is_open, is_session, running.id) else {
             return;
         };
@@ -207,7 +207,7 @@ impl Sequence {
 
     /// Drops the event streams and starts closing sessions, after which the probe is done.
     pub(super) fn close(&mut self, now: Instant) {
-        self.closing = true;
+        self.teardown.is_closing = true;
         self.close_listener();
         if let Some(stream) = self.stream.take() {
             self.commands.push_back(Command::Abort(stream.exchange));
@@ -217,9 +217,7 @@ impl Sequence {
 
     /// Starts closing the next session, if there is one.
     fn close_next(&mut self, now: Instant) {
-        let session = self.open_sessions.pop();
-        self.is_closing_stray = session.is_none();
-        let Some(session) = session.or_else(|| self.stray_sessions.pop()) else {
+        let Some(session) = self.sessions.next_to_close() else {
             return;
         };
         // Sessions exist only in the legacy era, so use it even if the server is modern.

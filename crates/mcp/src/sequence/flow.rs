@@ -47,15 +47,18 @@ impl Sequence {
         let call = self.plan.calls.get(self.next_call);
         let is_cleanup = step == Step::ToolsCall && call.is_some_and(|call| call.cleanup);
         let left = self.deadline.saturating_duration_since(now);
-        let latest = match (self.closing, self.is_cleaning_up) {
-            (true, _) => self.cancel_deadline,
-            (false, true) => self.cleanup_deadline,
-            _ if is_cleanup => Some(self.deadline.max(self.cleanup_deadline_from(now))),
+        let latest = if self.teardown.is_closing || self.teardown.is_cleaning_up {
+            self.teardown.deadline()
+        } else if is_cleanup {
+            Some(self.deadline.max(self.cleanup_deadline_from(now)))
+        } else if step == Step::Discover && self.may_change_era() {
             // A legacy server may hang on this request, so reserve time for `initialize`.
-            _ if step == Step::Discover && self.may_change_era() => Some(after(now, left * 2 / 3)),
+            Some(after(now, left * 2 / 3))
+        } else if step == Step::Ping {
             // Clients do not send this request, so reserve time for those that they do send.
-            _ if step == Step::Ping => Some(after(now, left / 2)),
-            _ => Some(self.deadline),
+            Some(after(now, left / 2))
+        } else {
+            Some(self.deadline)
         };
         let deadline = after(now, self.timeout(step));
         latest.map_or(deadline, |latest| deadline.min(latest))
@@ -172,7 +175,7 @@ impl Sequence {
 
     /// Starts the step that follows `step`.
     pub(super) fn advance(&mut self, step: Step, now: Instant) {
-        if self.is_cleaning_up {
+        if self.teardown.is_cleaning_up {
             // The probe has failed, so only the remaining cleanup calls run.
             return self.clean_up(now);
         }

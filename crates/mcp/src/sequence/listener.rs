@@ -273,7 +273,7 @@ impl Sequence {
     pub(super) fn wait_without_listener(&mut self, now: Instant) -> bool {
         let is_possible = self.is_request_beside_listener()
             && self.listener_role() == ListenerRole::Idle
-            && !self.is_cleaning_up
+            && !self.teardown.is_cleaning_up
             && now < self.deadline;
         let Some(running) = self.running.as_mut().filter(|_| is_possible) else {
             return false;

@@ -293,7 +293,7 @@ impl Sequence {
     fn handle_delete_reply(&mut self, reply: &Reply, now: Instant) {
         let status = reply.head.status;
         let is_already_closed =
-            (self.session_lost || self.is_closing_stray) && matches!(status.as_u16(), 400 | 404);
+            self.sessions.may_be_closed() && matches!(status.as_u16(), 400 | 404);
         let is_acceptable = status.is_success() || status.as_u16() == 405 || is_already_closed;
         let detail = format!("DELETE returned {status}");
         self.findings

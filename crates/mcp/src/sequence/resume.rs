@@ -25,7 +25,7 @@ impl Sequence {
     pub(super) fn schedule_resume(&mut self, exchange: ExchangeId, now: Instant) -> bool {
         let resumes = self.protocol.era == Era::Legacy
             && self.protocol.transport == Transport::StreamableHttp
-            && !self.closing;
+            && !self.teardown.is_closing;
         let Some(running) = self.running.as_mut().filter(|r| r.exchange == exchange) else {
             return false;
         };

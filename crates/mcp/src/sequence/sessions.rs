@@ -5,7 +5,7 @@ use model::{CheckId, Client, Era, Step};
 
 use super::Sequence;
 use crate::exchange::Head;
-use crate::limits::{MAX_SESSION_ID_BYTES, MAX_SESSIONS};
+use crate::limits::MAX_SESSION_ID_BYTES;
 
 impl Sequence {
     /// Records the session id in the current response.
@@ -21,22 +21,24 @@ impl Sequence {
         // Only a successful `initialize` opens a session. Some servers also put a new id on errors.
         if running.step == Step::Initialize && head.is_success() {
             self.adopt_session(session);
-        } else if opens && head.is_success() {
-            self.track_trial_session(session);
-        } else if may_create_stray && let Some(id) = session {
-            self.track_stray_session(&id);
+        } else if let Some(id) = session.filter(is_usable) {
+            if opens && head.is_success() {
+                let is_fresh = self.sessions.add_trial(id);
+                let detail = "the server reused the id of an open session for a new session";
+                self.findings
+                    .demand(is_fresh, CheckId::InitSessionAscii, Step::Strict, detail);
+            } else if may_create_stray {
+                self.sessions.add_stray(id);
+            }
         }
     }
 
     /// Stops tracking the current response's session id. The server turned out to be modern, so
     /// there is no session to close.
     pub(super) fn untrack_stray_session(&mut self) {
-        let session_id = self
-            .running
-            .as_ref()
-            .and_then(|running| running.session.as_ref());
-        self.stray_sessions
-            .retain(|stray| Some(stray) != session_id);
+        if let Some(id) = self.running.as_ref().and_then(|it| it.session.as_ref()) {
+            self.sessions.remove_stray(id);
+        }
     }
 
     /// Checks that a modern response has no session id.
@@ -61,9 +63,8 @@ impl Sequence {
             return;
         };
         let visible = id.as_bytes().iter().all(|b| (0x21..=0x7e).contains(b));
-        let fits = id.len() <= MAX_SESSION_ID_BYTES;
         self.findings.demand(
-            visible && fits && !id.is_empty(),
+            visible && is_usable(&id),
             CheckId::InitSessionAscii,
             Step::Initialize,
             "the session id is empty, too long or not visible ASCII",
@@ -73,38 +74,12 @@ impl Sequence {
             self.findings
                 .break_clients(&[Client::Python], check, Step::Initialize, cause);
         }
-        if fits && !id.is_empty() && self.open_sessions.len() < MAX_SESSIONS {
-            self.stray_sessions.retain(|stray| *stray != id);
-            self.open_sessions.push(id.clone());
+        if is_usable(&id) && self.sessions.adopt(&id) {
             self.protocol.session = Some(id);
         }
     }
+}
 
-    /// Tracks a session that a trial opened, so that it is closed later.
-    fn track_trial_session(&mut self, session: Option<HeaderValue>) {
-        let fits = |id: &HeaderValue| !id.is_empty() && id.len() <= MAX_SESSION_ID_BYTES;
-        let Some(id) = session.filter(fits) else {
-            return;
-        };
-        let is_fresh = !self.open_sessions.contains(&id);
-        // Closing the first session with this id also closes the second.
-        self.session_lost |= !is_fresh;
-        let detail = "the server reused the id of an open session for a new session";
-        self.findings
-            .demand(is_fresh, CheckId::InitSessionAscii, Step::Strict, detail);
-        if self.open_sessions.len() < MAX_SESSIONS {
-            self.open_sessions.push(id);
-        }
-    }
-
-    /// Tracks a stray session: one that the server may have created although the probe did not open
-    /// it. The Python SDKs do this for requests that they reject, and the C# SDKs for every request
-    /// without a session id. A stray session is closed but never used.
-    fn track_stray_session(&mut self, id: &HeaderValue) {
-        let fits = !id.is_empty() && id.len() <= MAX_SESSION_ID_BYTES;
-        let is_known = self.open_sessions.contains(id) || self.stray_sessions.contains(id);
-        if fits && !is_known && self.stray_sessions.len() < MAX_SESSIONS {
-            self.stray_sessions.push(id.clone());
-        }
-    }
+fn is_usable(id: &HeaderValue) -> bool {
+    !id.is_empty() && id.len() <= MAX_SESSION_ID_BYTES
 }

@@ -137,7 +137,7 @@ impl Sequence {
         };
         let Some(since) = running
             .idle_since
-            .filter(|_| running.deadline <= now && !self.closing)
+            .filter(|_| running.deadline <= now && !self.teardown.is_closing)
         else {
             return false;
         };

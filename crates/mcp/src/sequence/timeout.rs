@@ -49,7 +49,7 @@ impl Sequence {
         let hint = hint.filter(|_| reason == Reason::McpSseStalled);
         let hint = hint.unwrap_or_default();
         let waited = now.saturating_duration_since(running.started);
-        let budget = if running.deadline == self.deadline && !self.closing {
+        let budget = if running.deadline == self.deadline && !self.teardown.is_closing {
             format!(
                 "; the probe's total timeout of {} s expired (`total_timeout`)",
                 self.plan.total_timeout.as_secs()
