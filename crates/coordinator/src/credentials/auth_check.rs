@@ -31,12 +31,12 @@ pub(super) struct AuthCheckResult {
     since_ms: u64,
     looked_at_ms: u64,
     agent: String,
-    findings: Vec<Finding>,
+    findings: Vec<CheckResult>,
 }
 
 /// A violation of an authorization rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Finding {
+struct CheckResult {
     check: CheckId,
     /// Description of the violation. It can contain untrusted text, which is escaped.
     detail: String,
@@ -87,7 +87,7 @@ impl AuthChecks {
         }
         let findings = report.findings.into_iter().take(MAX_FINDINGS);
         let findings = findings.filter_map(|finding| {
-            Some(Finding {
+            Some(CheckResult {
                 check: finding.check.parse().ok()?,
                 detail: model::text::line(&finding.detail, MAX_DETAIL_CHARS),
             })

@@ -10,7 +10,7 @@ use crate::stages::confirmations::pace::{Pace, steady_time_for};
 use crate::stages::rules::outage::advance_outage;
 use crate::stages::rules::recovery::{Unexplained, is_challenged_again};
 use crate::stages::rules::singled_out::newly_singled_out;
-use crate::stages::rules::{Finding, propose};
+use crate::stages::rules::{Proposal, propose};
 use crate::stages::transitions::refresh;
 use crate::stages::view::{LevelTally, Tally, tally, tally_without};
 use crate::stages::witnesses::Witnesses;
@@ -77,8 +77,8 @@ impl Evaluator {
 
         let view = view!(self, mesh, now);
         self.memory.before_rules(&view, &tally);
-        if let Some(finding) = propose(&view, &tally, &self.memory) {
-            self.apply(finding, &tally, mesh, now);
+        if let Some(proposal) = propose(&view, &tally, &self.memory) {
+            self.apply(proposal, &tally, mesh, now);
         }
         if let Some(past_outage) = self.late.report(&view!(self, mesh, now)) {
             self.current = CurrentVerdict::after(&past_outage);
@@ -166,11 +166,11 @@ impl Evaluator {
         self.tally(mesh, now)
     }
 
-    /// Makes `finding` the current verdict.
-    fn apply(&mut self, mut finding: Finding, tally: &Tally, mesh: &Mesh, now: Ms) {
-        let is_challenged = is_challenged_again(&view!(self, mesh, now), &finding);
+    /// Makes `proposal` the current verdict.
+    fn apply(&mut self, mut proposal: Proposal, tally: &Tally, mesh: &Mesh, now: Ms) {
+        let is_challenged = is_challenged_again(&view!(self, mesh, now), &proposal);
         let is_up = self.current.verdict == Verdict::Outage
-            && (finding.verdict == Verdict::Up || finding.is_about_paths());
+            && (proposal.verdict == Verdict::Up || proposal.is_about_paths());
         if is_up || is_challenged {
             self.confirmations.pace = Pace::default(); // the next failure is a new fault
         }
@@ -178,12 +178,12 @@ impl Evaluator {
             self.results.samples.clear();
         }
         let (view, transitions) = (view!(self, mesh, now), &mut self.transitions);
-        if let Some(change) = transitions.consider(&view, &mut finding, tally, &self.memory) {
+        if let Some(change) = transitions.consider(&view, &mut proposal, tally, &self.memory) {
             self.memory.handle_transition(&self.current, &change);
             self.current = CurrentVerdict::after(&change);
             transitions.queue.push(change);
         } else {
-            refresh(&mut self.current, &finding);
+            refresh(&mut self.current, &proposal);
         }
         self.unrecovered = Unrecovered::after(self.unrecovered, &self.current);
     }

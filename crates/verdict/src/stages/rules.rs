@@ -35,11 +35,11 @@ use maintenance::Repair;
 
 use Entry::{Final, Try};
 
-type RuleFn = fn(&View, &Tally, &Memory) -> Option<Finding>;
+type RuleFn = fn(&View, &Tally, &Memory) -> Option<Proposal>;
 
 enum Entry {
     Try(RuleFn),
-    /// While the condition holds, no later rule is tried. Without a finding, the verdict then stays.
+    /// While the condition holds, no later rule is tried. Without a proposal, the verdict then stays.
     Final(fn(&View, &Memory) -> bool, RuleFn),
 }
 
@@ -71,7 +71,7 @@ const RULES: &[Entry] = &[
 ];
 
 /// Returns the verdict that the rules propose, or `None` to keep the current one.
-pub(crate) fn propose(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(crate) fn propose(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let decision = RULES.iter().find_map(|entry| match entry {
         Try(rule) => rule(view, tally, memory).map(Some),
         Final(applies, rule) => applies(view, memory).then(|| rule(view, tally, memory)),
@@ -130,12 +130,12 @@ impl Memory {
 
 /// The verdict that a rule proposes.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Finding {
+pub(crate) struct Proposal {
     pub(crate) verdict: Verdict,
     pub(crate) scope: Option<Scope>,
     pub(crate) reason: Option<Cause>,
     pub(crate) rule: RuleId,
-    /// The level that the finding is about.
+    /// The level that the proposal is about.
     pub(crate) level: usize,
     /// The agents that fail on that level.
     pub(crate) failing: Set,
@@ -143,7 +143,7 @@ pub(crate) struct Finding {
     pub(crate) period: Option<Ms>,
 }
 
-impl Finding {
+impl Proposal {
     pub(crate) const fn new(verdict: Verdict, rule: RuleId) -> Self {
         Self {
             verdict,

@@ -1,4 +1,4 @@
-//! Decides whether a finding changes the current verdict, and builds the transition.
+//! Decides whether a proposal changes the current verdict, and builds the transition.
 
 pub(crate) mod grounds;
 pub(crate) mod late;
@@ -6,7 +6,7 @@ mod paging;
 
 use model::verdict::Verdict;
 
-use super::rules::{Finding, Memory};
+use super::rules::{Memory, Proposal};
 use super::view::{Tally, View};
 use crate::current::{CurrentVerdict, is_partial};
 use crate::labels::{Cause, RuleId, Scope};
@@ -37,39 +37,39 @@ pub(crate) struct Transitions {
 }
 
 impl Transitions {
-    /// Returns a transition if `finding` differs from the current verdict or a deferred page is due.
+    /// Returns a transition if `proposal` differs from the current verdict or a deferred page is due.
     pub(crate) fn consider(
         &mut self,
         view: &View,
-        finding: &mut Finding,
+        proposal: &mut Proposal,
         tally: &Tally,
         memory: &Memory,
     ) -> Option<Transition> {
         let now = view.now;
         self.paging.observe(view, tally);
-        if self.is_shrinking(view, finding) {
-            finding.scope = view.current.scope();
+        if self.is_shrinking(view, proposal) {
+            proposal.scope = view.current.scope();
         }
         // A partial fault can outlast its failing votes, and keeps its reason meanwhile.
-        if is_partial(finding.verdict) && is_partial(view.current.verdict) {
-            finding.reason = finding.reason.or_else(|| view.current.cause());
+        if is_partial(proposal.verdict) && is_partial(view.current.verdict) {
+            proposal.reason = proposal.reason.or_else(|| view.current.cause());
         }
-        let is_same_verdict = finding.verdict == view.current.verdict
-            && finding.scope.as_ref().map(Scope::label) == view.current.scope
-            && (finding.rule == RuleId::Unnoticed)
+        let is_same_verdict = proposal.verdict == view.current.verdict
+            && proposal.scope.as_ref().map(Scope::label) == view.current.scope
+            && (proposal.rule == RuleId::Unnoticed)
                 == (view.current.evidence.is_by(RuleId::Unnoticed))
-            && has_same_meaning(view, finding, tally)
-            && !has_new_place(view, finding, tally, memory)
-            && !self.has_new_error(view, finding, tally);
-        let is_outage = finding.verdict == Verdict::Outage;
-        let may_page = is_outage && self.paging.may_page(view, finding, memory);
+            && has_same_meaning(view, proposal, tally)
+            && !has_new_place(view, proposal, tally, memory)
+            && !self.has_new_error(view, proposal, tally);
+        let is_outage = proposal.verdict == Verdict::Outage;
+        let may_page = is_outage && self.paging.may_page(view, proposal, memory);
         let is_page_due = self.paging.is_page_deferred && may_page;
         if is_same_verdict && !is_page_due {
             return None;
         }
-        let (previous, flags) = (view.current.verdict, flags(view, finding, tally));
-        let page = self.paging.update(view, finding, may_page);
-        let since = if finding.verdict == previous {
+        let (previous, flags) = (view.current.verdict, flags(view, proposal, tally));
+        let page = self.paging.update(view, proposal, may_page);
+        let since = if proposal.verdict == previous {
             view.current.since
         } else {
             self.restated_until = 0;
@@ -79,13 +79,13 @@ impl Transitions {
             at: now,
             since,
             previous,
-            verdict: finding.verdict,
-            scope: finding.scope.as_ref().map(Scope::label),
-            reason: finding.reason.map(|it| it.label().to_owned()),
+            verdict: proposal.verdict,
+            scope: proposal.scope.as_ref().map(Scope::label),
+            reason: proposal.reason.map(|it| it.label().to_owned()),
             flags,
             why: String::new(),
             page,
-            evidence: evidence(view, finding, tally, memory),
+            evidence: evidence(view, proposal, tally, memory),
         };
         change.why = explain(view, &change);
         memory.episode.annotate(&mut change);
@@ -94,9 +94,9 @@ impl Transitions {
 
     /// Returns whether the scope should be kept because the fault is only losing affected agents.
     /// Agents recover one by one, which would otherwise cause a transition for each of them.
-    fn is_shrinking(&mut self, view: &View, finding: &Finding) -> bool {
-        let is_path = finding.is_about_paths() && view.current.is_about_paths();
-        let is_fault = is_path || is_partial(finding.verdict);
+    fn is_shrinking(&mut self, view: &View, proposal: &Proposal) -> bool {
+        let is_path = proposal.is_about_paths() && view.current.is_about_paths();
+        let is_fault = is_path || is_partial(proposal.verdict);
         let delay = if is_path {
             PATH_SHRINK_DELAY
         } else {
@@ -105,10 +105,10 @@ impl Transitions {
         let affected = &view.current.evidence.failing;
         let was_affected =
             |witness: &Witness| affected.iter().any(|entry| entry.agent == witness.agent);
-        let mut failing = view.panel.members(finding.failing);
+        let mut failing = view.panel.members(proposal.failing);
         let is_fewer = is_fault
-            && finding.verdict == view.current.verdict
-            && finding.scope.as_ref().map(Scope::label) != view.current.scope
+            && proposal.verdict == view.current.verdict
+            && proposal.scope.as_ref().map(Scope::label) != view.current.scope
             && failing.all(|(_, witness)| was_affected(witness));
         self.shrinking_since = is_fewer.then(|| self.shrinking_since.unwrap_or(view.now));
         let since = self.shrinking_since;
@@ -116,12 +116,12 @@ impl Transitions {
     }
 
     /// Returns whether an unchanged verdict needs a transition, because its error has stopped.
-    fn has_new_error(&mut self, view: &View, finding: &Finding, tally: &Tally) -> bool {
+    fn has_new_error(&mut self, view: &View, proposal: &Proposal, tally: &Tally) -> bool {
         if !matches!(
-            finding.verdict,
+            proposal.verdict,
             Verdict::Outage | Verdict::Regional | Verdict::Partial
         ) || self.restated_until > view.now + (BURST - 1) * PERIOD
-            || finding.reason.is_some_and(Cause::is_refusal)
+            || proposal.reason.is_some_and(Cause::is_refusal)
         {
             return false;
         }
@@ -133,13 +133,14 @@ impl Transitions {
             view.panel.members(set).filter_map(|(index, _)| {
                 let error = |level: usize| view.ballots.votes(index)[level].observation.error();
                 // As in the evidence, a failure to reach the server stands for that of a tool.
-                Some(error(0).or(error(finding.level))?.1)
+                Some(error(0).or(error(proposal.level))?.1)
             })
         };
         // The last agents to recover may have had another error all along.
-        let is_news = |new| tally.levels[finding.level].ok == 0 || !announced().any(|it| it == new);
+        let is_news =
+            |new| tally.levels[proposal.level].ok == 0 || !announced().any(|it| it == new);
         let is_new = old.is_some_and(|old| errors(tally.eligible).all(|it| it != old))
-            && errors(finding.failing).any(is_news);
+            && errors(proposal.failing).any(is_news);
         if is_new {
             self.restated_until = self.restated_until.max(view.now) + PERIOD;
         }
@@ -148,55 +149,59 @@ impl Transitions {
 }
 
 /// Returns whether further failures or successes change the place of a fault. Its scope may stay the same.
-fn has_new_place(view: &View, finding: &Finding, tally: &Tally, memory: &Memory) -> bool {
+fn has_new_place(view: &View, proposal: &Proposal, tally: &Tally, memory: &Memory) -> bool {
     let before = &view.current.evidence;
     let place = |it: &Evidence| Sides::of(it, view.panel).place();
-    let ok = tally.levels[finding.level].ok & !finding.failing;
+    let ok = tally.levels[proposal.level].ok & !proposal.failing;
     // The counts only grow, so agents that alternate cannot fill the history.
-    let has_grown = [finding.failing, ok].map(|it| it.count_ones() as usize)
+    let has_grown = [proposal.failing, ok].map(|it| it.count_ones() as usize)
         > [before.failing.len(), before.ok.len()];
-    (is_partial(finding.verdict) || finding.is_about_paths())
-        && matches!(finding.scope, None | Some(Scope::Listed(_)))
+    (is_partial(proposal.verdict) || proposal.is_about_paths())
+        && matches!(proposal.scope, None | Some(Scope::Listed(_)))
         && has_grown
-        && place(&evidence(view, finding, tally, memory)) != place(before)
+        && place(&evidence(view, proposal, tally, memory)) != place(before)
 }
 
 /// Updates the details of a verdict that continues without a transition.
-pub(crate) fn refresh(current: &mut CurrentVerdict, finding: &Finding) {
-    let is_same = current.has_cause(finding.reason) || finding.reason == current.cause();
-    if finding.verdict != Verdict::AuthWalled && !is_same {
-        current.set_cause(finding.reason);
+pub(crate) fn refresh(current: &mut CurrentVerdict, proposal: &Proposal) {
+    let is_same = current.has_cause(proposal.reason) || proposal.reason == current.cause();
+    if proposal.verdict != Verdict::AuthWalled && !is_same {
+        current.set_cause(proposal.reason);
     }
     if current.is_weak_outage() {
         // A quorum may have confirmed the outage since.
-        finding.rule.label().clone_into(&mut current.evidence.rule);
+        proposal.rule.label().clone_into(&mut current.evidence.rule);
     }
 }
 
 /// Returns `false` if the verdict's meaning changes: why it is `unknown`, degraded or a refusal, whether the
 /// target is healthy during maintenance or between flaps, whether some agents fail or are only
 /// refused, and in that case whether any other still succeeds.
-fn has_same_meaning(view: &View, finding: &Finding, tally: &Tally) -> bool {
-    let (new, old) = (finding.reason, view.current.cause());
+fn has_same_meaning(view: &View, proposal: &Proposal, tally: &Tally) -> bool {
+    let (new, old) = (proposal.reason, view.current.cause());
     let refuses = new.is_some_and(Cause::is_refusal);
-    if finding.is_about_paths() || view.current.is_about_paths() {
-        return new == old && view.current.evidence.is_by(finding.rule);
-    } else if finding.verdict == Verdict::RateLimited {
-        return view.current.evidence.is_by(finding.rule);
-    } else if finding.verdict == Verdict::AuthWalled {
+    if proposal.is_about_paths() || view.current.is_about_paths() {
+        return new == old && view.current.evidence.is_by(proposal.rule);
+    } else if proposal.verdict == Verdict::RateLimited {
+        return view.current.evidence.is_by(proposal.rule);
+    } else if proposal.verdict == Verdict::AuthWalled {
         // While agents disagree, the most common reason would keep changing.
-        let reason = |(index, _)| view.ballots.votes(index)[finding.level].observation.error();
-        let mut reasons = view.panel.members(finding.failing).filter_map(reason);
+        let reason = |(index, _)| {
+            view.ballots.votes(index)[proposal.level]
+                .observation
+                .error()
+        };
+        let mut reasons = view.panel.members(proposal.failing).filter_map(reason);
         let is_same = new == old || !refuses || reasons.any(|it| Some(Cause::Reason(it.1)) == old);
-        return is_same && finding.rule.is_unsteady() == view.current.evidence.is_unsteady();
-    } else if !is_partial(finding.verdict) {
-        return !matches!(finding.verdict, Verdict::Unknown | Verdict::Maintenance)
+        return is_same && proposal.rule.is_unsteady() == view.current.evidence.is_unsteady();
+    } else if !is_partial(proposal.verdict) {
+        return !matches!(proposal.verdict, Verdict::Unknown | Verdict::Maintenance)
             && ![new, old]
                 .iter()
                 .any(|it| matches!(it, Some(Cause::Flapping | Cause::Latency | Cause::Checks)))
             || new == old;
     }
-    let is_reached = tally.levels[finding.level].ok & !finding.failing != 0;
+    let is_reached = tally.levels[proposal.level].ok & !proposal.failing != 0;
     refuses == old.is_some_and(Cause::is_refusal)
         && (!refuses || is_reached == (view.current.evidence.independent_ok > 0))
 }

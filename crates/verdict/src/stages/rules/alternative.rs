@@ -4,7 +4,7 @@
 use model::verdict::Verdict;
 use model::{Class, Outcome, Reason, Step};
 
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::labels::{Cause, RuleId};
 use crate::rule::Count;
 use crate::stages::view::{Tally, View};
@@ -85,8 +85,8 @@ impl AlternativeRule {
     }
 }
 
-/// Returns the rule's finding, or `None` to keep the current verdict.
-pub(crate) fn find(view: &View, _: &Tally, memory: &Memory) -> Option<Finding> {
+/// Returns the rule's proposal, or `None` to keep the current verdict.
+pub(crate) fn find(view: &View, _: &Tally, memory: &Memory) -> Option<Proposal> {
     let state = memory.alternative_rule.as_ref()?;
     let (fail, ok) = state.failing_and_ok();
     let is_new = state.last.iter().all(Option::is_none);
@@ -97,13 +97,13 @@ pub(crate) fn find(view: &View, _: &Tally, memory: &Memory) -> Option<Finding> {
     // Missing results alone are never an outage, whatever the rule.
     if fail | ok == 0 {
         return Some(
-            Finding::new(Verdict::Unknown, RuleId::TooFewVotes).with_reason(Cause::NoEvidence),
+            Proposal::new(Verdict::Unknown, RuleId::TooFewVotes).with_reason(Cause::NoEvidence),
         );
     }
     if !state.count.is_out() || fail == 0 {
-        return Some(Finding::new(Verdict::Up, RuleId::Outage));
+        return Some(Proposal::new(Verdict::Up, RuleId::Outage));
     }
-    let mut finding = Finding::new(Verdict::Outage, RuleId::Outage);
+    let mut proposal = Proposal::new(Verdict::Outage, RuleId::Outage);
     let errors = state.last.iter().enumerate();
     let errors = errors.filter(|(index, _)| fail >> index & 1 == 1);
     let mut reasons: Vec<Reason> = errors
@@ -113,9 +113,9 @@ pub(crate) fn find(view: &View, _: &Tally, memory: &Memory) -> Option<Finding> {
     let frequency = |reason: &Reason| reasons.iter().filter(|known| *known == reason).count();
     // Ties go to the reason that is declared first.
     let most_common = reasons.iter().rev().max_by_key(|reason| frequency(reason));
-    finding.reason = most_common.map(|reason| Cause::Reason(*reason));
-    (finding.scope, finding.failing) = (Some(view.policy.scope(0)), fail);
-    Some(finding)
+    proposal.reason = most_common.map(|reason| Cause::Reason(*reason));
+    (proposal.scope, proposal.failing) = (Some(view.policy.scope(0)), fail);
+    Some(proposal)
 }
 
 /// Replaces the votes in `evidence` with those of the alternative rule, if there is one.

@@ -4,7 +4,7 @@
 use model::verdict::Verdict;
 use model::{Class, Reason};
 
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::labels::{Cause, RuleId};
 use crate::stages::view::{Tally, View};
 use crate::witness::Set;
@@ -147,13 +147,13 @@ impl TotalBlock {
     }
 }
 
-pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let (rule, limited) = (memory.block.rule()?, tally.levels[0].limited);
     if rule == RuleId::TotalLimit {
         return (limited != 0)
-            .then(|| Finding::new(Verdict::RateLimited, rule).on(view, 0, limited));
+            .then(|| Proposal::new(Verdict::RateLimited, rule).on(view, 0, limited));
     }
     let has_voters = view.panel.all() & !view.faulty() != 0;
     let cause = Cause::Reason(Reason::DnsBlockedAddr);
-    has_voters.then(|| Finding::new(Verdict::Unknown, rule).with_reason(cause))
+    has_voters.then(|| Proposal::new(Verdict::Unknown, rule).with_reason(cause))
 }

@@ -2,42 +2,42 @@
 
 use model::verdict::Verdict;
 
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::labels::{CONTRACT_SCOPE, Cause, Harm, RuleId, Scope};
 use crate::stages::evidence::{Gauge, Path};
 use crate::stages::view::{Tally, View};
 use crate::witness::Set;
 
-pub(super) fn slow(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+pub(super) fn slow(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
     widespread(view, tally, tally.slow, RuleId::Degraded, Cause::Latency)
 }
 
 /// Checks that show a known harm. They lead the others, because their warning is prompt.
-pub(super) fn harmful_checks(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn harmful_checks(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let rule = noticeable_checks(view, tally, memory)
         .or_else(|| unnoticed_checks(view, tally, memory))?
         .rule;
     Harm::ALL.into_iter().find_map(|harm| {
         let agents =
             view.set_of(|index| view.ballots.votes(index)[0].observation.harm() == Some(harm));
-        let mut finding = widespread(
+        let mut proposal = widespread(
             view,
             tally,
             agents & tally.levels[0].degraded,
             rule,
             Cause::Checks,
         )?;
-        finding.scope = Some(Scope::parse(harm.label()));
-        Some(finding)
+        proposal.scope = Some(Scope::parse(harm.label()));
+        Some(proposal)
     })
 }
 
-pub(super) fn noticeable_checks(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+pub(super) fn noticeable_checks(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
     let agents = tally.levels[0].noticeable;
     widespread(view, tally, agents, RuleId::Degraded, Cause::Checks)
 }
 
-pub(super) fn unnoticed_checks(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+pub(super) fn unnoticed_checks(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
     let contract = view.set_of(|index| {
         view.ballots.votes(index)[0]
             .observation
@@ -48,27 +48,27 @@ pub(super) fn unnoticed_checks(view: &View, tally: &Tally, _: &Memory) -> Option
 }
 
 /// The tool list degrades the target. A change has its own incident, so every other problem leads.
-pub(super) fn contract(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+pub(super) fn contract(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
     let agents = tally.levels[0].degraded;
-    let mut finding = widespread(view, tally, agents, RuleId::Unnoticed, Cause::Checks)?;
-    finding.scope = Some(Scope::parse(CONTRACT_SCOPE));
-    Some(finding)
+    let mut proposal = widespread(view, tally, agents, RuleId::Unnoticed, Cause::Checks)?;
+    proposal.scope = Some(Scope::parse(CONTRACT_SCOPE));
+    Some(proposal)
 }
 
-/// Returns a finding if `set` is a quorum and at least half of the voting agents.
-fn widespread(view: &View, tally: &Tally, set: Set, rule: RuleId, why: Cause) -> Option<Finding> {
+/// Returns a proposal if `set` is a quorum and at least half of the voting agents.
+fn widespread(view: &View, tally: &Tally, set: Set, rule: RuleId, why: Cause) -> Option<Proposal> {
     let is_half = set.count_ones() * 2 >= tally.eligible.count_ones();
     let applies = set != 0 && is_half && view.is_quorum(set, tally);
-    applies.then(|| Finding::new(Verdict::Degraded, rule).with_reason(why))
+    applies.then(|| Proposal::new(Verdict::Degraded, rule).with_reason(why))
 }
 
 /// Several versions have been responding for longer than a rollout takes.
-pub(super) fn mixed_rollout(view: &View, _: &Tally, _: &Memory) -> Option<Finding> {
+pub(super) fn mixed_rollout(view: &View, _: &Tally, _: &Memory) -> Option<Proposal> {
     let versions = view.server_versions.stuck_versions(view.now)?;
-    let mut finding =
-        Finding::new(Verdict::Degraded, RuleId::Unnoticed).with_reason(Cause::MixedRollout);
-    finding.scope = Some(Scope::Listed(versions));
-    Some(finding)
+    let mut proposal =
+        Proposal::new(Verdict::Degraded, RuleId::Unnoticed).with_reason(Cause::MixedRollout);
+    proposal.scope = Some(Scope::Listed(versions));
+    Some(proposal)
 }
 
 /// States the present and the usual duration for the median of the slow agents.

@@ -7,7 +7,7 @@ use model::verdict::Verdict;
 use super::partial::intermittent;
 use super::recovery::up;
 use super::share::{fails_at_random, unsteady_outage};
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::labels::{Cause, RuleId};
 use crate::stages::view::{LevelTally, Tally, View};
 use crate::{Ms, Transition};
@@ -96,9 +96,9 @@ impl Flaps {
         gaps.get(gaps.len() / 2).copied()
     }
 
-    /// Rule 3: short failures keep recurring. The finding has a scope only while they are a fault of
+    /// Rule 3: short failures keep recurring. The proposal has a scope only while they are a fault of
     /// their own.
-    fn finding(&self, view: &View) -> Option<Finding> {
+    fn proposal(&self, view: &View) -> Option<Proposal> {
         let now = view.now;
         let period = self.period(now)?;
         let rule = if self.had_outage(now) {
@@ -106,19 +106,19 @@ impl Flaps {
         } else {
             RuleId::Intermittent
         };
-        let mut finding = Finding::new(Verdict::Degraded, rule).with_reason(Cause::Flapping);
-        finding.period = Some(period);
+        let mut proposal = Proposal::new(Verdict::Degraded, rule).with_reason(Cause::Flapping);
+        proposal.period = Some(period);
         let unreported = self.recent(now).filter(|flap| !flap.was_outage);
         let is_current = unreported
             .skip(MIN_UNREPORTED - 1)
             .any(|flap| now < flap.to + QUIET_PERIOD);
-        finding.scope = is_current.then(|| view.policy.scope(0));
-        Some(finding)
+        proposal.scope = is_current.then(|| view.policy.scope(0));
+        Some(proposal)
     }
 
-    /// Returns whether an agent in the finding has been failing for longer than any recent flap. If
+    /// Returns whether an agent in the proposal has been failing for longer than any recent flap. If
     /// not, the failure may be just another flap.
-    pub(super) fn is_outlasted_by(&self, view: &View, found: &Finding) -> bool {
+    pub(super) fn is_outlasted_by(&self, view: &View, found: &Proposal) -> bool {
         let longest = self.longest(view.now).min(MAX_FLAP);
         let mut failing = view.panel.members(found.failing);
         failing.any(|(index, _)| {
@@ -190,15 +190,15 @@ pub(super) fn is_flapping(view: &View, memory: &Memory) -> bool {
     memory.flaps.period(view.now).is_some()
 }
 
-pub(super) fn as_fault(view: &View, _: &Tally, memory: &Memory) -> Option<Finding> {
-    memory.flaps.finding(view).filter(|it| it.scope.is_some())
+pub(super) fn as_fault(view: &View, _: &Tally, memory: &Memory) -> Option<Proposal> {
+    memory.flaps.proposal(view).filter(|it| it.scope.is_some())
 }
 
 /// Between flaps the target is healthy, which needs the same proof as `up`.
-pub(super) fn between_flaps(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn between_flaps(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let is_reached = !tally.levels.iter().any(LevelTally::is_unopposed);
     // The flaps explain the earlier failures of the protocol.
     let is_explained = view.current.evidence.level == 0 && view.current.evidence.is_unsteady();
     let is_proven = is_reached && (is_explained || up(view, tally, memory).is_some());
-    memory.flaps.finding(view).filter(|_| is_proven)
+    memory.flaps.proposal(view).filter(|_| is_proven)
 }

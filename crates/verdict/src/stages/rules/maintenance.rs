@@ -2,7 +2,7 @@
 
 use model::verdict::Verdict;
 
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::Transition;
 use crate::labels::{Cause, RuleId, is_path_finding};
 use crate::stages::evidence::Vote;
@@ -46,8 +46,8 @@ impl Repair {
     }
 }
 
-pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
-    let mut finding = Finding::new(Verdict::Maintenance, RuleId::Maintenance);
+pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
+    let mut proposal = Proposal::new(Verdict::Maintenance, RuleId::Maintenance);
     let has_succeeded = view.set_of(|index| {
         let mut votes = view.ballots.votes(index).iter();
         votes.all(|it| it.observation.is_ok() && it.began() >= view.current.since)
@@ -70,6 +70,6 @@ pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Findin
         && view.current.verdict == Verdict::Maintenance
         && tally.eligible != 0
         && tally.eligible & !healthy == 0;
-    finding.reason = is_repaired.then_some(Cause::Recovered);
-    Some(finding)
+    proposal.reason = is_repaired.then_some(Cause::Recovered);
+    Some(proposal)
 }

@@ -8,7 +8,7 @@ use super::share::{
     masked_outage, unsteady_outage,
 };
 use super::weak::{ends_weak_outage, have_failed_while_connected, weak_outage};
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::Ms;
 use crate::labels::{Cause, RuleId};
 use crate::stages::evidence::{Ballot, Vote, Weight};
@@ -58,7 +58,7 @@ pub(crate) fn advance_outage(view: &View, tally: &Tally, memory: &mut Memory) ->
     !std::mem::replace(&mut memory.outage.has_ended, has_ended) && has_ended
 }
 
-pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let mut found = declared_outage(view, tally).or_else(|| ongoing_outage(view, tally, memory))?;
     if found.verdict == Verdict::AuthWalled && fails_between_challenges(view, tally) {
         found.rule = RuleId::UnsteadyChallenge;
@@ -66,14 +66,14 @@ pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Findin
     Some(found)
 }
 
-/// Returns the finding of rule 1 or, if there is no quorum, of rule 1b.
-fn declared_outage(view: &View, tally: &Tally) -> Option<Finding> {
+/// Returns the proposal of rule 1 or, if there is no quorum, of rule 1b.
+fn declared_outage(view: &View, tally: &Tally) -> Option<Proposal> {
     by_quorum(view, tally).or_else(|| weak_outage(view, tally))
 }
 
 /// Rule 1: returns `outage` if a quorum fails on some level, or `auth_walled` if a quorum is
 /// denied access.
-fn by_quorum(view: &View, tally: &Tally) -> Option<Finding> {
+fn by_quorum(view: &View, tally: &Tally) -> Option<Proposal> {
     let is_protocol_outage =
         view.current.verdict == Verdict::Outage && view.current.evidence.level == 0;
     let mut levels = tally.levels.iter().enumerate();
@@ -88,11 +88,11 @@ fn by_quorum(view: &View, tally: &Tally) -> Option<Finding> {
             if has_outage_evidence(view, level_index)
                 && meets_outage_conditions(view, level.fail, level)
             {
-                return outage_finding(view, level_index, level);
+                return outage_proposal(view, level_index, level);
             }
             if let Some(down) = masked_outage(view, level_index, level) {
                 let level = with_failing(view, level_index, level, down);
-                return outage_finding(view, level_index, &level);
+                return outage_proposal(view, level_index, &level);
             }
         }
         // A few agents may be unable to connect while the rest are denied access.
@@ -106,7 +106,7 @@ fn by_quorum(view: &View, tally: &Tally) -> Option<Finding> {
                 && !unsteady_outage(view, tally).is_some_and(is_unproven);
         let is_denied =
             is_mostly_denied && is_clear && meets_outage_conditions(view, level.denied, level);
-        let denial = Finding::new(Verdict::AuthWalled, RuleId::Outage);
+        let denial = Proposal::new(Verdict::AuthWalled, RuleId::Outage);
         is_denied.then(|| denial.on(view, level_index, level.denied))
     });
     found.or_else(|| tool_unusable(view, tally))
@@ -114,7 +114,7 @@ fn by_quorum(view: &View, tally: &Tally) -> Option<Finding> {
 
 /// Returns a tool outage if some agents cannot reach the server and the tool fails for all the
 /// others.
-fn tool_unusable(view: &View, tally: &Tally) -> Option<Finding> {
+fn tool_unusable(view: &View, tally: &Tally) -> Option<Proposal> {
     let (protocol, tools) = tally.levels.split_first()?;
     let is_protocol_quorum = view.panel.independent(protocol.fail) >= view.quorum();
     let is_declared = view.current.verdict == Verdict::Outage;
@@ -144,9 +144,9 @@ fn tool_unusable(view: &View, tally: &Tally) -> Option<Finding> {
         if !is_outage {
             None
         } else if is_declared && is_protocol_quorum {
-            outage_finding(view, 0, protocol) // keep the scope of the declared outage
+            outage_proposal(view, 0, protocol) // keep the scope of the declared outage
         } else {
-            outage_finding(view, 1 + index, &combined)
+            outage_proposal(view, 1 + index, &combined)
         }
     })
 }
@@ -161,22 +161,22 @@ fn with_failing(view: &View, level_index: usize, level: &LevelTally, down: Set) 
     }
 }
 
-/// Builds an outage finding. If no failure is fully attested, it is downgraded to `unknown`,
+/// Builds an outage proposal. If no failure is fully attested, it is downgraded to `unknown`,
 /// except in a small fleet, which waits until the agents have shown that they are connected.
-fn outage_finding(view: &View, level_index: usize, level: &LevelTally) -> Option<Finding> {
-    let mut finding =
-        Finding::new(Verdict::Outage, RuleId::Outage).on(view, level_index, level.fail);
+fn outage_proposal(view: &View, level_index: usize, level: &LevelTally) -> Option<Proposal> {
+    let mut proposal =
+        Proposal::new(Verdict::Outage, RuleId::Outage).on(view, level_index, level.fail);
     let is_declared = view.current.verdict == Verdict::Outage;
     let is_fully_attested = level.attested & level.fail != 0;
     // A declared outage is not withdrawn because attestation becomes weak.
     if !is_fully_attested && !is_declared && !view.policy.accept_weak {
         if view.allows_weak_evidence() {
-            return have_failed_while_connected(view, level_index, level.fail).then_some(finding);
+            return have_failed_while_connected(view, level_index, level.fail).then_some(proposal);
         }
-        finding.verdict = Verdict::Unknown;
-        finding.reason = Some(Cause::WeaklyAttested);
+        proposal.verdict = Verdict::Unknown;
+        proposal.reason = Some(Cause::WeaklyAttested);
     }
-    Some(finding)
+    Some(proposal)
 }
 
 /// Returns whether the failures of the agents in `fail` are independent, confirmed and long
@@ -289,7 +289,7 @@ pub(super) fn failing_before_verdict(view: &View, memory: &Memory) -> Set {
 /// witnesses are fewer than those and fewer than the quorum. It also ends when a quorum is
 /// rate-limited, when the votes expire, or after [`UNCONFIRMED_OUTAGE_TIMEOUT`]. If some probes
 /// succeeded during the outage too, successes end it only once they are too many for chance.
-pub(crate) fn ongoing_outage(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(crate) fn ongoing_outage(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     if !view.current.is_global() {
         return None;
     }
@@ -355,25 +355,25 @@ pub(crate) fn ongoing_outage(view: &View, tally: &Tally, memory: &Memory) -> Opt
     if ((has_recovered || has_timed_out) && is_proven) || is_limited || has_expired {
         return None;
     }
-    Some(continued_finding(view, level_index, failing))
+    Some(continued_proposal(view, level_index, failing))
 }
 
-/// Builds the finding that keeps the current verdict and its scope.
-fn continued_finding(view: &View, level_index: usize, failing: Set) -> Finding {
+/// Builds the proposal that keeps the current verdict and its scope.
+fn continued_proposal(view: &View, level_index: usize, failing: Set) -> Proposal {
     let verdict = view.current.verdict;
     let rule = if view.current.is_weak_outage() {
         RuleId::WeakOutage
     } else {
         RuleId::Outage
     };
-    let mut finding = Finding::new(verdict, rule).on(view, level_index, failing);
+    let mut proposal = Proposal::new(verdict, rule).on(view, level_index, failing);
     // The reason of a refusal decides whether it pages, so only a quorum may change it.
     let is_refusal =
         verdict == Verdict::AuthWalled && view.current.cause().is_some_and(Cause::is_refusal);
     if failing == 0 || verdict == Verdict::Unknown || is_refusal {
         // There is no new reason to report, so keep the previous one.
-        finding.reason = view.current.cause();
+        proposal.reason = view.current.cause();
     }
-    finding.scope = view.current.scope();
-    finding
+    proposal.scope = view.current.scope();
+    proposal
 }

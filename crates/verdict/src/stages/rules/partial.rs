@@ -4,51 +4,51 @@ use model::verdict::Verdict;
 
 use super::flap::is_flapping;
 use super::share::{fails_at_random, may_be_chance, share_since};
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::labels::{Cause, RuleId, Scope};
 use crate::stages::view::{LevelTally, Tally, View, common_error};
 use crate::witness::{Set, told};
 
 /// Flapping also looks like intermittent failures, and takes precedence unless they strike at random.
-pub(super) fn random_failures(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn random_failures(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     intermittent(view, tally)
         .filter(|it| !is_flapping(view, memory) || fails_at_random(view, it.level))
 }
 
 /// A persistent fault takes precedence over flapping once it outlasts the flaps.
-pub(super) fn lasting_failures(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn lasting_failures(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let found = (0..tally.levels.len()).find_map(|level| persistent(view, tally, level));
     found.filter(|it| !is_flapping(view, memory) || memory.flaps.is_outlasted_by(view, it))
 }
 
 /// Rule 3: a quorum, and at least 40% of the voting agents, alternate between success and
 /// failure.
-pub(crate) fn intermittent(view: &View, tally: &Tally) -> Option<Finding> {
+pub(crate) fn intermittent(view: &View, tally: &Tally) -> Option<Proposal> {
     let found = tally.levels.iter().enumerate().find(|(_, level)| {
         let intermittent = level.intermittent;
         let is_widespread = intermittent.count_ones() * 5 >= tally.eligible.count_ones() * 2;
         intermittent != 0 && is_widespread && view.is_quorum(intermittent, tally)
     });
     let (level_index, level) = found?;
-    let finding = Finding::new(Verdict::Degraded, RuleId::Intermittent);
-    let mut finding = finding.on(view, level_index, level.intermittent);
+    let proposal = Proposal::new(Verdict::Degraded, RuleId::Intermittent);
+    let mut proposal = proposal.on(view, level_index, level.intermittent);
     let reason =
         share_since(view.samples, view.witnesses, level_index, 0).map(|share| share.reason);
-    finding.reason = Some(reason.map_or(Cause::Errors, Cause::Reason));
+    proposal.reason = Some(reason.map_or(Cause::Errors, Cause::Reason));
     // `degraded` would claim a success, and make the next challenge look like a lockout.
     let samples = || view.samples.level(level_index).of(Set::MAX);
     if samples().any(|it| it.observation.is_challenge())
         && !samples().any(|it| it.observation.is_ok())
     {
-        (finding.verdict, finding.rule) = (Verdict::AuthWalled, RuleId::UnsteadyChallenge);
+        (proposal.verdict, proposal.rule) = (Verdict::AuthWalled, RuleId::UnsteadyChallenge);
     } else if let Some(instances) = view.edges.broken_instances() {
-        (finding.verdict, finding.scope) = (Verdict::Partial, Some(instances));
+        (proposal.verdict, proposal.scope) = (Verdict::Partial, Some(instances));
     }
-    Some(finding)
+    Some(proposal)
 }
 
 /// Rule 4: some agents fail persistently while others reach the target.
-fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Finding> {
+fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Proposal> {
     let level = &tally.levels[level_index];
     let persistent = level.persistent;
     let faults = view.panel.independent(persistent);
@@ -92,9 +92,9 @@ fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Finding>
     } else {
         Verdict::Partial
     };
-    let mut finding = Finding::new(verdict, RuleId::Persistent).on(view, level_index, persistent);
-    finding.scope = edge.or_else(|| told(&view.panel.explanations(persistent)).map(Scope::Listed));
-    Some(finding)
+    let mut proposal = Proposal::new(verdict, RuleId::Persistent).on(view, level_index, persistent);
+    proposal.scope = edge.or_else(|| told(&view.panel.explanations(persistent)).map(Scope::Listed));
+    Some(proposal)
 }
 
 /// Returns whether the most common failure in `set` is something other than a DNS or TCP

@@ -1,13 +1,13 @@
 //! Rules 5c and 5d: the target works, but is slow or loses packets for some regions or providers.
 //!
-//! Such a finding can last for hours, so every rule that alerts comes first.
+//! Such a proposal can last for hours, so every rule that alerts comes first.
 
 use std::collections::BTreeSet;
 
 use model::verdict::Verdict;
 
 use super::recovery::up;
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::Ms;
 use crate::labels::{Cause, RuleId, Scope};
 use crate::stages::evidence::Symptom::{
@@ -20,12 +20,12 @@ use crate::witness::{Set, told};
 /// How long a reported path stays reported without results. Loss also interrupts an agent's uploads.
 const SILENCE_TIMEOUT: Ms = 300_000;
 
-pub(super) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     troubled(view).filter(|_| view.current.is_about_paths() || up(view, tally, memory).is_some())
 }
 
-/// Returns the finding for all slow and lossy paths, whatever else is wrong.
-pub(crate) fn troubled(view: &View) -> Option<Finding> {
+/// Returns the proposal for all slow and lossy paths, whatever else is wrong.
+pub(crate) fn troubled(view: &View) -> Option<Proposal> {
     let (slow, lossy) = slow_and_lossy(view);
     let agents = Some(slow | lossy).filter(|it| *it != 0)?;
     let is_harmful = view.current.evidence.is_by(RuleId::HarmfulPath)
@@ -36,10 +36,10 @@ pub(crate) fn troubled(view: &View) -> Option<Finding> {
     } else {
         RuleId::SlowPath
     };
-    let mut finding = Finding::new(Verdict::Degraded, rule);
+    let mut proposal = Proposal::new(Verdict::Degraded, rule);
     let scope = told(&view.panel.explanations(agents)).unwrap_or_else(|| places(view, agents));
-    (finding.scope, finding.failing) = (Some(Scope::Listed(scope)), agents);
-    Some(finding.with_reason(if lossy == 0 {
+    (proposal.scope, proposal.failing) = (Some(Scope::Listed(scope)), agents);
+    Some(proposal.with_reason(if lossy == 0 {
         Cause::Latency
     } else {
         Cause::Loss
@@ -57,7 +57,7 @@ pub(crate) fn slow_and_lossy(view: &View) -> (Set, Set) {
     )
 }
 
-/// Returns whether the current finding about slow paths would end without a recovery.
+/// Returns whether the current proposal about slow paths would end without a recovery.
 pub(super) fn has_new_baseline(view: &View) -> bool {
     let has_recovered = |(index, _)| {
         view.paths

@@ -2,7 +2,7 @@
 
 use model::verdict::Verdict;
 
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::Ms;
 use crate::labels::RuleId;
 use crate::stages::evidence::Vote;
@@ -13,7 +13,7 @@ use crate::types::MAX_PAUSE;
 const RATE_LIMIT_MEMORY_INTERVALS: Ms = 4;
 
 /// Earlier failures and successes say nothing about a target that now limits every probe.
-pub(super) fn fully_limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn fully_limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let is_shut_out = |index: usize| {
         let since = view.ballots.votes(index)[0].limited_since();
         since.is_some_and(|at| at + view.policy.interval < view.now)
@@ -22,7 +22,7 @@ pub(super) fn fully_limited(view: &View, tally: &Tally, memory: &Memory) -> Opti
 }
 
 /// Rule 4: a quorum is rate-limited, and more agents are rate-limited than succeed.
-pub(super) fn limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let found = tally.levels.iter().enumerate().find(|(_, level)| {
         let outnumber_successes = level.limited.count_ones() > level.ok.count_ones();
         // The pause that the limit has caused keeps the other agents' old results valid.
@@ -42,12 +42,12 @@ pub(super) fn limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Fin
     });
     let (level_index, level) = found?;
     let rule = memory.block.rule().unwrap_or(RuleId::Persistent);
-    Some(Finding::new(Verdict::RateLimited, rule).on(view, level_index, level.limited))
+    Some(Proposal::new(Verdict::RateLimited, rule).on(view, level_index, level.limited))
 }
 
 /// Keeps the `rate_limited` verdict while a limit lets occasional requests through. It ends
 /// once every agent has succeeded, or when no quorum has been rate-limited for a while.
-pub(super) fn still_limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn still_limited(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let period = (RATE_LIMIT_MEMORY_INTERVALS * view.policy.interval).min(MAX_PAUSE);
     let has_succeeded = |vote: &Vote| vote.observation.is_ok() && vote.began() > memory.limited_at;
     let is_over = view.set_of(|index| view.ballots.votes(index).iter().all(has_succeeded));
@@ -59,8 +59,8 @@ pub(super) fn still_limited(view: &View, tally: &Tally, memory: &Memory) -> Opti
     let level = view.current.evidence.level.min(tally.levels.len() - 1);
     let rule = memory.block.rule().unwrap_or(RuleId::Persistent);
     let limited = tally.levels[level].limited;
-    let mut finding = Finding::new(Verdict::RateLimited, rule).on(view, level, limited);
-    finding.reason = view.current.cause();
-    finding.scope = view.current.scope();
-    Some(finding)
+    let mut proposal = Proposal::new(Verdict::RateLimited, rule).on(view, level, limited);
+    proposal.reason = view.current.cause();
+    proposal.scope = view.current.scope();
+    Some(proposal)
 }

@@ -6,7 +6,7 @@ use super::flap::FLAP_WINDOW;
 use super::outage::failing_before_verdict;
 use super::rate_limit::limited;
 use super::share::unsteady_outage;
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::Ms;
 use crate::current::{Unrecovered, implies_success};
 use crate::labels::{Cause, RuleId};
@@ -20,7 +20,7 @@ const MIN_LATER_FAILURES: usize = 4;
 
 /// Rule 6: the target is up. Returns `None` if the evidence is not yet sufficient to leave the
 /// current verdict.
-pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let protocol = &tally.levels[0];
     let (ok, needed) = if view.witnesses.is_single() {
         (protocol.ok_since, 1)
@@ -65,9 +65,9 @@ pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Finding>
     if was_fault && !(has_reports && tally.levels.iter().all(has_recovered)) {
         return None;
     }
-    let mut finding = Finding::new(Verdict::Up, RuleId::Up);
-    finding.reason = super::path::has_new_baseline(view).then_some(Cause::NewBaseline);
-    (!lacks_history(view, memory)).then_some(finding)
+    let mut proposal = Proposal::new(Verdict::Up, RuleId::Up);
+    proposal.reason = super::path::has_new_baseline(view).then_some(Cause::NewBaseline);
+    (!lacks_history(view, memory)).then_some(proposal)
 }
 
 /// Returns whether results that the replay omitted could still support the current verdict.
@@ -84,22 +84,22 @@ fn lacks_history(view: &View, memory: &Memory) -> bool {
     memory.history_since.map(|since| since + period) > Some(view.now)
 }
 
-/// Returns `finding`, unless it implies a success that no agent has had since the last outage.
+/// Returns `proposal`, unless it implies a success that no agent has had since the last outage.
 /// Returns `None` to keep the current verdict.
 pub(super) fn require_recovery(
     view: &View,
-    finding: Finding,
+    proposal: Proposal,
     tally: &Tally,
     memory: &Memory,
-) -> Option<Finding> {
+) -> Option<Proposal> {
     let outage = view.unrecovered;
-    let outage = outage.filter(|_| implies_success(finding.verdict));
+    let outage = outage.filter(|_| implies_success(proposal.verdict));
     if outage.is_none_or(|outage| has_succeeded(view, outage, tally, memory)) {
-        return Some(finding);
+        return Some(proposal);
     }
     // The verdict `maintenance` must not outlast the maintenance.
     let is_stale = view.current.verdict == Verdict::Maintenance;
-    let unknown = Finding::new(Verdict::Unknown, RuleId::TooFewVotes);
+    let unknown = Proposal::new(Verdict::Unknown, RuleId::TooFewVotes);
     let limited = limited(view, tally, memory).filter(|_| view.policy.rule.is_none());
     limited.or_else(|| is_stale.then(|| unknown.with_reason(Cause::NoEvidence)))
 }
@@ -117,10 +117,10 @@ fn has_succeeded(view: &View, outage: Unrecovered, tally: &Tally, memory: &Memor
     tally.levels[level].ok & !failing & view.set_of(is_new) != 0
 }
 
-/// Returns whether `finding` ends an outage with steady challenges, which can be a recovery.
-pub(crate) fn is_challenged_again(view: &View, finding: &Finding) -> bool {
-    (view.current.verdict, finding.verdict) == (Verdict::Outage, Verdict::AuthWalled)
-        && finding.rule != RuleId::UnsteadyChallenge
+/// Returns whether `proposal` ends an outage with steady challenges, which can be a recovery.
+pub(crate) fn is_challenged_again(view: &View, proposal: &Proposal) -> bool {
+    (view.current.verdict, proposal.verdict) == (Verdict::Outage, Verdict::AuthWalled)
+        && proposal.rule != RuleId::UnsteadyChallenge
         && view.ballots.any_vote(|it| it.observation.is_challenge())
 }
 

@@ -4,7 +4,7 @@ use model::Reason;
 use model::verdict::Verdict;
 
 use super::outage::outvotes;
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::Ms;
 use crate::labels::{Cause, RuleId};
 use crate::stages::view::{Tally, View, tally_without};
@@ -72,7 +72,7 @@ pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize
 }
 
 /// Rule 2g: the only agents that report are singled out.
-pub(super) fn only_blocked(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+pub(super) fn only_blocked(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
     let witnesses = view.witnesses;
     if witnesses.blocked == 0 || tally.eligible != 0 {
         return None;
@@ -81,8 +81,8 @@ pub(super) fn only_blocked(view: &View, tally: &Tally, _: &Memory) -> Option<Fin
     let has_waited = view.now > witnesses.too_few_since()? + view.policy.ttl();
     let reporting = tally_without(view, view.faulty()).eligible;
     let (first, _) = view.panel.members(reporting).next()?;
-    let mut finding = Finding::new(Verdict::Unknown, RuleId::AgentsBlocked);
-    (finding.level, finding.failing) = (first_error(view.ballots.votes(first))?.0, reporting);
+    let mut proposal = Proposal::new(Verdict::Unknown, RuleId::AgentsBlocked);
+    (proposal.level, proposal.failing) = (first_error(view.ballots.votes(first))?.0, reporting);
     (has_waited || super::unknown::have_votes_ended(view))
-        .then(|| finding.with_reason(Cause::AgentsBlocked))
+        .then(|| proposal.with_reason(Cause::AgentsBlocked))
 }

@@ -3,7 +3,7 @@
 use model::verdict::{Fault, Verdict};
 
 use super::weak::has_waited_for_answers;
-use super::{Finding, Memory};
+use super::{Memory, Proposal};
 use crate::current::implies_success;
 use crate::labels::{Cause, RuleId};
 use crate::stages::view::{Tally, View};
@@ -17,11 +17,11 @@ pub(super) fn lacks_witnesses(view: &View, _: &Memory) -> bool {
 }
 
 /// Rule 2f: a verdict that rests on successes must not outlast the last vote.
-pub(super) fn no_votes(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+pub(super) fn no_votes(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
     let applies =
         tally.eligible == 0 && implies_success(view.current.verdict) && have_votes_ended(view);
     applies.then(|| {
-        Finding::new(Verdict::Unknown, RuleId::NoVotes).with_reason(Cause::WitnessesSilent)
+        Proposal::new(Verdict::Unknown, RuleId::NoVotes).with_reason(Cause::WitnessesSilent)
     })
 }
 
@@ -41,7 +41,7 @@ pub(super) fn have_votes_ended(view: &View) -> bool {
 }
 
 /// Rule 2: too few witnesses have voted for longer than a vote lasts.
-pub(super) fn too_few_witnesses(view: &View, _: &Tally, _: &Memory) -> Option<Finding> {
+pub(super) fn too_few_witnesses(view: &View, _: &Tally, _: &Memory) -> Option<Proposal> {
     let is_long = view.now > view.witnesses.too_few_since()? + view.policy.ttl();
     let needed = if view.allows_weak_evidence() { 1 } else { 2 };
     let reason = if view.panel.usual() < needed {
@@ -49,12 +49,12 @@ pub(super) fn too_few_witnesses(view: &View, _: &Tally, _: &Memory) -> Option<Fi
     } else {
         Cause::WitnessesSilent
     };
-    is_long.then(|| Finding::new(Verdict::Unknown, RuleId::TooFewVotes).with_reason(reason))
+    is_long.then(|| Proposal::new(Verdict::Unknown, RuleId::TooFewVotes).with_reason(reason))
 }
 
 /// Rules 2b and 2d: the target fails for every agent that answers, but they are fewer than the
 /// quorum. The last success of an agent that has stopped answering must not keep it `up`.
-pub(super) fn too_few_to_tell(view: &View, tally: &Tally, _: &Memory) -> Option<Finding> {
+pub(super) fn too_few_to_tell(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
     // A single witness is never a quorum, so it first gets the time that rule 1b needs.
     if view.panel.usual() < 2 && !has_waited_for_answers(view) {
         return None;
@@ -73,18 +73,18 @@ pub(super) fn too_few_to_tell(view: &View, tally: &Tally, _: &Memory) -> Option<
     } else {
         RuleId::TooFewToTell
     };
-    let mut finding = Finding::new(Verdict::Unknown, rule).with_reason(Cause::TooFewToTell);
-    (finding.level, finding.failing) = (level_index, level.fail & answering);
-    Some(finding)
+    let mut proposal = Proposal::new(Verdict::Unknown, rule).with_reason(Cause::TooFewToTell);
+    (proposal.level, proposal.failing) = (level_index, level.fail & answering);
+    Some(proposal)
 }
 
 /// Rule 2c: returns `unknown` if the target fails during a mesh anomaly, in which many targets and the
 /// agents' canaries fail at once. An existing `outage` or `auth_walled` verdict is kept.
-pub(super) fn mesh_anomaly(view: &View, _: &Tally, memory: &Memory) -> Option<Finding> {
+pub(super) fn mesh_anomaly(view: &View, _: &Tally, memory: &Memory) -> Option<Proposal> {
     let is_declared = matches!(view.current.verdict, Verdict::Outage | Verdict::AuthWalled);
     let applies = view.mesh.anomaly().is_some() && memory.fails_since.is_some() && !is_declared;
     applies.then(|| {
-        Finding::new(Verdict::Unknown, RuleId::MeshAnomaly).with_reason(Cause::MeshAnomaly)
+        Proposal::new(Verdict::Unknown, RuleId::MeshAnomaly).with_reason(Cause::MeshAnomaly)
     })
 }
 

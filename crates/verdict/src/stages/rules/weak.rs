@@ -6,7 +6,7 @@
 
 use model::verdict::{Fault, Verdict};
 
-use super::Finding;
+use super::Proposal;
 use super::share::{has_outage_evidence, hung_until, mostly_failing};
 use crate::Ms;
 use crate::labels::{Cause, RuleId};
@@ -59,7 +59,7 @@ pub(super) fn have_failed_while_connected(view: &View, level: usize, fail: Set) 
 
 /// Rule 1b: returns `outage` if the live agents are a single witness and all of them keep
 /// failing, or `auth_walled` if they are denied access.
-pub(super) fn weak_outage(view: &View, tally: &Tally) -> Option<Finding> {
+pub(super) fn weak_outage(view: &View, tally: &Tally) -> Option<Proposal> {
     view.witnesses.unopposed_since?;
     let answering = tally.eligible & !view.overdue;
     let live = if has_waited_for_answers(view) {
@@ -78,7 +78,7 @@ pub(super) fn weak_outage(view: &View, tally: &Tally) -> Option<Finding> {
         && walled.count_ones() <= rest.count_ones()
     {
         let found =
-            (0..tally.levels.len()).find_map(|level| weak_finding(view, level, rest, tally));
+            (0..tally.levels.len()).find_map(|level| weak_proposal(view, level, rest, tally));
         // If every agent had this refusal, the witness may merely have lost its network path.
         let refusal = common_error(view, 0, walled).map(|(_, it)| Cause::Reason(it));
         let was_shared =
@@ -98,11 +98,11 @@ pub(super) fn weak_outage(view: &View, tally: &Tally) -> Option<Finding> {
         return None;
     }
     let mut levels = 0..tally.levels.len();
-    levels.find_map(|level| weak_finding(view, level, live, tally))
+    levels.find_map(|level| weak_proposal(view, level, live, tally))
 }
 
 /// Applies the rule to one level.
-fn weak_finding(view: &View, level_index: usize, live: Set, tally: &Tally) -> Option<Finding> {
+fn weak_proposal(view: &View, level_index: usize, live: Set, tally: &Tally) -> Option<Proposal> {
     let (protocol, level) = (&tally.levels[0], &tally.levels[level_index]);
     // A tool is also unusable for an agent that cannot reach the server.
     let unreachable = if level_index > 0 { protocol.fail } else { 0 } & live;
@@ -157,7 +157,7 @@ fn weak_finding(view: &View, level_index: usize, live: Set, tally: &Tally) -> Op
             || (fault == Some(Fault::SelfTest) && !is_attested)
     });
     (failing & !has_lasted == 0 && !is_opposed)
-        .then(|| Finding::new(verdict, RuleId::WeakOutage).on(view, level_index, failing))
+        .then(|| Proposal::new(verdict, RuleId::WeakOutage).on(view, level_index, failing))
 }
 
 /// Returns whether an outage without a quorum is over: at least as many agents have succeeded

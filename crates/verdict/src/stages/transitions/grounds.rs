@@ -8,7 +8,7 @@ use crate::labels::{Cause, RuleId, SINGLED_OUT};
 use crate::stages::rules::alternative::with_alternative_votes;
 use crate::stages::rules::outage::span;
 use crate::stages::rules::share::failing_share;
-use crate::stages::rules::{Finding, Memory, degraded, path};
+use crate::stages::rules::{Memory, Proposal, degraded, path};
 use crate::stages::view::{Tally, View, tally};
 use crate::transition::{Abstains, Said, sentence_with_share};
 use crate::witness::fault_place::Sides;
@@ -27,32 +27,32 @@ pub(super) fn explain(view: &View, change: &Transition) -> String {
     model::internal::with_status(&why, latest.map(|it| it.status))
 }
 
-/// Returns the flags of the verdict that `finding` is about to become.
-pub(super) fn flags(view: &View, finding: &Finding, tally: &Tally) -> Vec<Flag> {
+/// Returns the flags of the verdict that `proposal` is about to become.
+pub(super) fn flags(view: &View, proposal: &Proposal, tally: &Tally) -> Vec<Flag> {
     let mut flags = Vec::new();
     // The quorum and attestation flags do not apply to alternative rules.
     let is_by_quorum = view.policy.rule.is_none();
     if view.quorum() == 2 && is_by_quorum {
         flags.push(Flag::WeakQuorum);
     }
-    let is_attested = |index| view.ballots.votes(index)[finding.level].is_fully_attested;
+    let is_attested = |index| view.ballots.votes(index)[proposal.level].is_fully_attested;
     let attested =
-        tally.levels[finding.level].attested | view.witnesses.blocked & view.set_of(is_attested);
-    let has_failures = finding.failing != 0 && !finding.is_about_paths();
-    if is_by_quorum && has_failures && attested & finding.failing == 0 {
+        tally.levels[proposal.level].attested | view.witnesses.blocked & view.set_of(is_attested);
+    let has_failures = proposal.failing != 0 && !proposal.is_about_paths();
+    if is_by_quorum && has_failures && attested & proposal.failing == 0 {
         flags.push(Flag::WeaklyAttested);
     }
-    if finding.period.is_some() {
+    if proposal.period.is_some() {
         flags.push(Flag::Flapping);
     }
     let previous = view.current.verdict;
     let was_accepted = matches!(previous, Verdict::Up | Verdict::Degraded)
         || previous == Verdict::Regional && view.witnesses.blocked != 0;
     let was_refused = view.current.flags.contains(&Flag::CredentialRefused);
-    let is_change = was_accepted || (previous == finding.verdict && was_refused);
+    let is_change = was_accepted || (previous == proposal.verdict && was_refused);
     // A bot challenge is not about the credential.
-    let is_rejection = finding.verdict == Verdict::AuthWalled
-        && finding.reason != Some(Cause::Reason(Reason::WafChallenge));
+    let is_rejection = proposal.verdict == Verdict::AuthWalled
+        && proposal.reason != Some(Cause::Reason(Reason::WafChallenge));
     if is_rejection && view.policy.holds_credential && is_change {
         flags.push(Flag::CredentialRefused);
     }
@@ -71,7 +71,7 @@ pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Option<Evidence> {
     }
     let level_index = current.evidence.level.min(tally.levels.len() - 1);
     let level = &tally.levels[level_index];
-    let mut finding = Finding::new(current.verdict, RuleId::Up);
+    let mut proposal = Proposal::new(current.verdict, RuleId::Up);
     let failing = match current.verdict {
         Verdict::Up | Verdict::Maintenance => 0,
         Verdict::Degraded => level.intermittent,
@@ -84,10 +84,10 @@ pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Option<Evidence> {
         if failing == 0 && is_by_votes {
             return None;
         }
-        finding.level = level_index;
+        proposal.level = level_index;
     }
-    finding.failing = failing;
-    let mut evidence = evidence(view, &finding, &tally, memory);
+    proposal.failing = failing;
+    let mut evidence = evidence(view, &proposal, &tally, memory);
     if current.verdict != Verdict::Up {
         evidence.rule.clone_from(&current.evidence.rule);
     }
@@ -95,19 +95,24 @@ pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Option<Evidence> {
     Some(evidence)
 }
 
-pub(crate) fn evidence(view: &View, finding: &Finding, tally: &Tally, memory: &Memory) -> Evidence {
-    let level = &tally.levels[finding.level];
-    let reach = level.ok & !finding.failing;
+pub(crate) fn evidence(
+    view: &View,
+    proposal: &Proposal,
+    tally: &Tally,
+    memory: &Memory,
+) -> Evidence {
+    let level = &tally.levels[proposal.level];
+    let reach = level.ok & !proposal.failing;
     let ttl = view.policy.ttl();
     let witness = |(index, witness): (usize, &Witness)| {
         let votes = view.ballots.votes(index);
         // If the agent cannot reach the server, show that failure instead of its tool vote.
         let is_cut_off = votes[0].observation.is_fail();
-        let vote = &votes[if is_cut_off { 0 } else { finding.level }];
+        let vote = &votes[if is_cut_off { 0 } else { proposal.level }];
         let in_a_row = vote.fails().max(u32::from(vote.oks));
         Said::new(witness, vote.observation.error(), vote.began(), in_a_row)
     };
-    let silent = view.panel.all() & !tally.eligible & !(finding.failing & view.witnesses.blocked);
+    let silent = view.panel.all() & !tally.eligible & !(proposal.failing & view.witnesses.blocked);
     let silent = view.panel.members(silent).map(|(index, witness)| {
         let fault = view.mesh.fault(&witness.agent).map(Fault::as_str);
         let ballot = &view.ballots[index];
@@ -123,37 +128,37 @@ pub(crate) fn evidence(view: &View, finding: &Finding, tally: &Tally, memory: &M
         }
     });
     let name = |(_, witness): (usize, &Witness)| witness.agent.clone();
-    let explanations = view.panel.explanations(finding.failing);
+    let explanations = view.panel.explanations(proposal.failing);
     let explanation = told(&explanations).filter(|it| !it.is_empty());
-    let figures = if finding.is_about_paths() {
-        Some(path::describe(view, finding.failing))
-    } else if finding.reason == Some(Cause::Latency) {
+    let figures = if proposal.is_about_paths() {
+        Some(path::describe(view, proposal.failing))
+    } else if proposal.reason == Some(Cause::Latency) {
         degraded::describe_latency(view, tally)
     } else {
         None
     };
     let mut evidence = Evidence {
         decided_by: None,
-        rule: finding.rule.label().to_owned(),
+        rule: proposal.rule.label().to_owned(),
         quorum: view.quorum(),
-        level: finding.level,
-        about: view.policy.scope(finding.level).label(),
+        level: proposal.level,
+        about: view.policy.scope(proposal.level).label(),
         independent: view.panel.independent(view.panel.all()),
         independent_eligible: view.panel.independent(tally.eligible),
-        independent_failing: view.panel.independent(finding.failing),
+        independent_failing: view.panel.independent(proposal.failing),
         independent_ok: view.panel.independent(reach),
-        failing: view.panel.members(finding.failing).map(witness).collect(),
+        failing: view.panel.members(proposal.failing).map(witness).collect(),
         ok: view.panel.members(reach).map(name).collect(),
         abstaining: silent.collect(),
-        span_ms: span(view, finding.failing, level),
+        span_ms: span(view, proposal.failing, level),
         explanations: explanation.into_iter().chain(figures).collect(),
         ttl_ms: ttl,
-        rhythm_ms: finding.period,
+        rhythm_ms: proposal.period,
         group: memory
             .fails_since
             .and_then(|_| view.mesh.group(&view.policy.hosting)),
     };
-    if is_partial(finding.verdict) && is_too_wide(view, &explanations, reach) {
+    if is_partial(proposal.verdict) && is_too_wide(view, &explanations, reach) {
         let place = Sides::of(&evidence, view.panel).label();
         evidence.explanations.extend(place);
     }

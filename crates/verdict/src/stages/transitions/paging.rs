@@ -3,7 +3,7 @@
 use model::verdict::Verdict;
 
 use crate::stages::rules::partial::intermittent;
-use crate::stages::rules::{Finding, Memory};
+use crate::stages::rules::{Memory, Proposal};
 use crate::stages::view::{Tally, View};
 use crate::{Ms, Transition};
 
@@ -35,12 +35,12 @@ impl Paging {
 
     /// Returns whether an outage may page now. An outage that closely follows another, or that fits
     /// a known pattern of failures, pages only if it continues.
-    pub(super) fn may_page(&self, view: &View, finding: &Finding, memory: &Memory) -> bool {
+    pub(super) fn may_page(&self, view: &View, proposal: &Proposal, memory: &Memory) -> bool {
         let is_long_ago = |time: Option<Ms>| {
             time.is_none_or(|time: Ms| view.now.saturating_sub(time) >= PAGE_DEDUP_WINDOW)
         };
         // Intermittent tool failures must not delay the page for a protocol outage.
-        let is_worse = finding.level == 0 && view.current.evidence.level > 0;
+        let is_worse = proposal.level == 0 && view.current.evidence.level > 0;
         let is_known = !is_worse && !is_long_ago(self.intermittent_at);
         is_long_ago(self.outage_ended)
             && !is_known
@@ -54,8 +54,8 @@ impl Paging {
         let is_recent = last.is_some_and(|time| view.now < time + PAGE_DEDUP_WINDOW);
         // Require a quorum that currently succeeds. Otherwise this may be the start of a full
         // outage.
-        let works = |finding: &Finding| {
-            let level = &tally.levels[finding.level];
+        let works = |proposal: &Proposal| {
+            let level = &tally.levels[proposal.level];
             view.is_quorum(level.intermittent & level.ok, tally)
         };
         let is_outage = view.current.verdict == Verdict::Outage;
@@ -65,10 +65,10 @@ impl Paging {
     }
 
     /// Updates the paging state for a transition. Returns whether the transition pages.
-    pub(crate) fn update(&mut self, view: &View, finding: &Finding, may_page: bool) -> bool {
+    pub(crate) fn update(&mut self, view: &View, proposal: &Proposal, may_page: bool) -> bool {
         let was_outage = view.current.verdict == Verdict::Outage;
-        let is_outage = finding.verdict == Verdict::Outage;
-        let (before, level) = (view.current.evidence.level, finding.level);
+        let is_outage = proposal.verdict == Verdict::Outage;
+        let (before, level) = (view.current.evidence.level, proposal.level);
         // Page again when a tool outage widens to a protocol outage.
         let is_worse = before > 0 && level == 0;
         let needs_page = is_outage && (!was_outage || self.is_page_deferred || is_worse);
