@@ -120,7 +120,7 @@ impl Contracts {
         let mut next_poll = Instant::now() + POLL_INTERVAL;
         loop {
             tokio::select! {
-                () = self.states.contracts_changed() => {}
+                () = self.states.contract_queue.notified() => {}
                 () = tokio::time::sleep_until(next_poll) => {
                     self.states.mark_incomplete_contracts();
                     next_poll = Instant::now() + POLL_INTERVAL;
@@ -129,7 +129,7 @@ impl Contracts {
             loop {
                 self.ledger.takeover.wait().await;
                 self.receive_tool_lists().await;
-                let changed = std::iter::from_fn(|| self.states.poll_contract());
+                let changed = std::iter::from_fn(|| self.states.contract_queue.poll_changed());
                 let changed: Vec<String> = changed.take(MAX_GROUP).collect();
                 if !changed.is_empty() {
                     self.update_group(&changed).await;
@@ -143,7 +143,7 @@ impl Contracts {
 
     /// Validates and stores the tool lists that agents have uploaded.
     async fn receive_tool_lists(&self) {
-        let received = std::iter::from_fn(|| self.states.poll_tool_list());
+        let received = std::iter::from_fn(|| self.states.contract_queue.poll_tool_list());
         let received: Vec<ReceivedToolList> = received.take(MAX_GROUP).collect();
         let sources = received.iter();
         let monitors: Vec<String> = sources.map(|it| it.source.monitor.clone()).collect();
@@ -158,7 +158,7 @@ impl Contracts {
             tokio::time::sleep(RETRY_DELAY).await;
         }
         for monitor in &monitors {
-            self.states.mark_contract(monitor);
+            self.states.contract_queue.mark(monitor);
         }
     }
 
@@ -232,7 +232,7 @@ impl Contracts {
             tokio::time::sleep(RETRY_DELAY).await;
         }
         for monitor in failed {
-            self.states.mark_contract(monitor);
+            self.states.contract_queue.mark(monitor);
         }
     }
 
@@ -352,11 +352,11 @@ impl Contracts {
         let actor = model::text::line(actor, 64);
         tracing::info!(monitor = %id, %fingerprint, %actor, "tool list approved");
         // Comparisons with the new pin run in the background.
-        self.states.mark_contract(id.as_str());
+        self.states.contract_queue.mark(id.as_str());
         if self.write(&[id.as_str()]).await? == 0 {
             return Err(StoreError::retryable(Unavailable).into());
         }
-        self.states.notify_contracts();
+        self.states.contract_queue.notify();
         Ok(())
     }
 }

@@ -88,12 +88,12 @@ pub(crate) struct MonitorStates {
     pub(crate) clock: MonotonicClock,
     /// Durations of MCP operations and probe traces, for OTLP push targets.
     pub(crate) operations: Operations,
+    pub(crate) contract_queue: contract::ContractQueue,
+    pub(crate) review_cache: contract::ReviewCache,
     state: Mutex<State>,
     summaries: Arc<Summaries>,
     /// Wakes the evaluation loop when there is new output or an earlier deadline.
     evaluation_signal: Notify,
-    /// Wakes the contracts task when a contract needs processing.
-    contract_signal: Notify,
     /// Wakes the task that stores transitions.
     backlog_signal: Notify,
     rejected: AtomicU64,
@@ -117,7 +117,8 @@ struct State {
     agent_changes: VecDeque<AgentChange>,
     /// The same changes, until the SLO counter takes them.
     health_log: VecDeque<AgentChange>,
-    contracts: contract::Contracts,
+    /// The monitors whose contract has a missing tool list or unstored changes.
+    incomplete_contracts: BTreeSet<Arc<str>>,
     disagreements: Disagreements,
     /// The lanes whose checkpoints lack the start or end of a slowdown.
     outdated_checkpoints: BTreeSet<u16>,
@@ -145,7 +146,8 @@ impl MonitorStates {
             }),
             summaries,
             evaluation_signal: Notify::new(),
-            contract_signal: Notify::new(),
+            contract_queue: contract::ContractQueue::default(),
+            review_cache: contract::ReviewCache::default(),
             backlog_signal: Notify::new(),
             rejected: AtomicU64::default(),
             gap_records: AtomicU64::default(),
@@ -199,8 +201,8 @@ impl MonitorStates {
         let is_due = entry.contract.set(&spec.contract, at) || has_reviews;
         // A new monitor that does not watch its contract has none to delete.
         if is_due && (spec.contract.watch || is_edited) {
-            state.mark_contract(id);
-            self.contract_signal.notify_one();
+            self.contract_queue.mark(id);
+            self.contract_queue.notify();
         }
         state.apply_pause(id, !is_new, at);
         state.collect_output(id);
@@ -221,7 +223,8 @@ impl MonitorStates {
                 state.unstored.retain(|queued| queued.monitor != monitor);
             }
         }
-        state.contracts.remove(monitor);
+        state.incomplete_contracts.remove(monitor);
+        self.contract_queue.remove(monitor);
         self.summaries.remove(monitor);
     }
 

@@ -40,7 +40,9 @@ impl<'a> Reviewer<'a> {
     /// Updates some of the queued monitors. Returns `true` if more may be waiting.
     pub(super) async fn update_queued(self) -> bool {
         let states = self.states;
-        let monitors = Vec::from_iter(std::iter::from_fn(|| states.poll_review()).take(MAX_GROUP));
+        let monitors = Vec::from_iter(
+            std::iter::from_fn(|| states.contract_queue.poll_review()).take(MAX_GROUP),
+        );
         if monitors.is_empty() {
             return false;
         }
@@ -50,7 +52,7 @@ impl<'a> Reviewer<'a> {
                 tracing::error!(%monitor, %error, "failed to review a tool list; retrying");
                 monitors[index..]
                     .iter()
-                    .for_each(|it| states.request_review(it));
+                    .for_each(|it| states.contract_queue.request_review(it));
                 tokio::time::sleep(RETRY_DELAY).await;
                 break;
             }
@@ -157,7 +159,7 @@ impl<'a> Reviewer<'a> {
         monitor: &str,
         fingerprint: &str,
     ) -> Result<Option<Arc<ToolReview>>, StoreError> {
-        if let Some(known) = self.states.cached_review(fingerprint) {
+        if let Some(known) = self.states.review_cache.get(fingerprint) {
             return Ok(Some(known));
         }
         let Some(list) = load_tool_list(self.store, monitor, fingerprint).await? else {
@@ -165,7 +167,7 @@ impl<'a> Reviewer<'a> {
         };
         let found = tokio::task::spawn_blocking(move || review(&list, tokens::estimate)).await;
         let found = Arc::new(found.map_err(|error| StoreError::Io(error.to_string()))?);
-        self.states.cache_review(&found);
+        self.states.review_cache.insert(&found);
         Ok(Some(found))
     }
 }

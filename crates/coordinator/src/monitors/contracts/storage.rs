@@ -50,7 +50,7 @@ pub(crate) async fn restore_lanes(
         for (monitor, row) in monitors.iter().zip(rows) {
             if let Some(row) = row {
                 states.restore_contract(monitor, row.standing, now);
-                states.request_review(monitor);
+                states.contract_queue.request_review(monitor);
             }
         }
         yield_after_slice().await;

@@ -1,6 +1,7 @@
 //! Tracks which tool list each agent sees for a monitor, and compares it with the pinned one. The
 //! ledger supplies the sightings. The task in `monitors::contracts` requests and stores the lists.
 
+mod queue;
 mod reviews;
 mod uploads;
 
@@ -19,7 +20,8 @@ use verdict::Ms;
 
 use super::monitors::names_after;
 use super::{MonitorStates, RecordContext, State};
-pub(super) use uploads::Contracts;
+pub(crate) use queue::ContractQueue;
+pub(crate) use reviews::ReviewCache;
 pub(crate) use uploads::{ReceivedToolList, ToolListSource};
 
 /// Minimum time between two writes of a contract if only its sightings changed. This limits the
@@ -146,14 +148,10 @@ impl State {
             return;
         };
         if entry.contract.is_unstored || entry.contract.has_missing_list() {
-            self.contracts.incomplete.insert(Arc::clone(&entry.name));
+            self.incomplete_contracts.insert(Arc::clone(&entry.name));
         } else {
-            self.contracts.incomplete.remove(monitor);
+            self.incomplete_contracts.remove(monitor);
         }
-    }
-
-    pub(super) fn mark_contract(&mut self, monitor: &str) {
-        self.contracts.changed.insert(monitor.to_owned());
     }
 }
 
@@ -248,21 +246,11 @@ impl MonitorStates {
         state.index_contract(&monitor);
         state.publish(&monitor);
         if is_due {
-            state.mark_contract(&monitor);
+            self.contract_queue.mark(&monitor);
             drop(state);
-            self.contract_signal.notify_one();
+            self.contract_queue.notify();
         }
         Ok(())
-    }
-
-    /// Returns the next monitor whose contract needs processing.
-    pub(crate) fn poll_contract(&self) -> Option<String> {
-        self.lock().contracts.next_changed()
-    }
-
-    /// Queues a monitor's contract for processing.
-    pub(crate) fn mark_contract(&self, monitor: &str) {
-        self.lock().mark_contract(monitor);
     }
 
     /// Queues every contract that has a missing tool list or unstored changes.
@@ -270,7 +258,7 @@ impl MonitorStates {
         let mut last: Option<Arc<str>> = None;
         loop {
             let state = &mut *self.lock();
-            let mut remaining = names_after(&state.contracts.incomplete, last.as_deref());
+            let mut remaining = names_after(&state.incomplete_contracts, last.as_deref());
             let Some(monitor) = remaining.next().cloned() else {
                 return;
             };
@@ -280,20 +268,10 @@ impl MonitorStates {
                 contract.is_unstored || is_missing && !contract.standing.wanted().is_empty()
             });
             if is_due {
-                state.mark_contract(&monitor);
+                self.contract_queue.mark(&monitor);
             }
             last = Some(monitor);
         }
-    }
-
-    /// Waits until a contract may need processing.
-    pub(crate) async fn contracts_changed(&self) {
-        self.contract_signal.notified().await;
-    }
-
-    /// Wakes the contracts task.
-    pub(crate) fn notify_contracts(&self) {
-        self.contract_signal.notify_one();
     }
 
     /// Returns a monitor's contract, or `None` if the monitor does not exist or does not watch it.
@@ -379,8 +357,8 @@ impl MonitorStates {
         });
         if restored.is_none() {
             // The coordinator stopped before it deleted a contract that is no longer watched.
-            self.mark_contract(monitor);
-            self.notify_contracts();
+            self.contract_queue.mark(monitor);
+            self.contract_queue.notify();
         }
     }
 }

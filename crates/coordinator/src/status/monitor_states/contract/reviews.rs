@@ -1,22 +1,33 @@
 //! Holds the reviews of the tool lists that agents see. Monitors with the same list share one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::internal::ToolReview;
+use parking_lot::Mutex;
 
 use super::{Contract, MonitorStates};
 
 /// Reviews that no monitor holds are dropped once there are at least this many in all.
 const MIN_CACHED: usize = 256;
 
+/// The reviews without any monitor's requirements, by fingerprint, and their number at the next sweep.
 #[derive(Debug, Default)]
-pub(super) struct Reviews {
-    /// The monitors whose tool lists or requirements may have changed.
-    pub(super) due: BTreeSet<String>,
-    /// The reviews without any monitor's requirements, by fingerprint.
-    cache: BTreeMap<String, Arc<ToolReview>>,
-    next_sweep: usize,
+pub(crate) struct ReviewCache(Mutex<(BTreeMap<String, Arc<ToolReview>>, usize)>);
+
+impl ReviewCache {
+    pub(crate) fn get(&self, fingerprint: &str) -> Option<Arc<ToolReview>> {
+        self.0.lock().0.get(fingerprint).cloned()
+    }
+
+    pub(crate) fn insert(&self, review: &Arc<ToolReview>) {
+        let (reviews, next_sweep) = &mut *self.0.lock();
+        if reviews.len() >= *next_sweep {
+            reviews.retain(|_, it| Arc::strong_count(it) > 1);
+            *next_sweep = MIN_CACHED.max(2 * reviews.len());
+        }
+        reviews.insert(review.fingerprint.clone(), Arc::clone(review));
+    }
 }
 
 impl Contract {
@@ -39,37 +50,6 @@ impl Contract {
 }
 
 impl MonitorStates {
-    /// Queues a monitor for a review of its tool lists.
-    pub(crate) fn request_review(&self, monitor: &str) {
-        self.lock().contracts.reviews.due.insert(monitor.to_owned());
-        self.notify_contracts();
-    }
-
-    /// Returns the next of those monitors.
-    pub(crate) fn poll_review(&self) -> Option<String> {
-        self.lock().contracts.reviews.due.pop_first()
-    }
-
-    pub(crate) fn cached_review(&self, fingerprint: &str) -> Option<Arc<ToolReview>> {
-        self.lock()
-            .contracts
-            .reviews
-            .cache
-            .get(fingerprint)
-            .cloned()
-    }
-
-    pub(crate) fn cache_review(&self, review: &Arc<ToolReview>) {
-        let reviews = &mut self.lock().contracts.reviews;
-        if reviews.cache.len() >= reviews.next_sweep {
-            reviews.cache.retain(|_, it| Arc::strong_count(it) > 1);
-            reviews.next_sweep = MIN_CACHED.max(2 * reviews.cache.len());
-        }
-        reviews
-            .cache
-            .insert(review.fingerprint.clone(), Arc::clone(review));
-    }
-
     /// Sets the reviews of the lists that a monitor's agents see, with its requirements applied.
     pub(crate) fn set_reviews(&self, monitor: &str, reviews: Vec<Arc<ToolReview>>) {
         if let Some(entry) = self.lock().monitors.get_mut(monitor) {

@@ -117,7 +117,7 @@ impl Fixture {
         for part in parts(surface, bytes).into_iter().rev() {
             self.states.apply_surface_part(agent, part).unwrap();
         }
-        self.states.poll_tool_list()
+        self.states.contract_queue.poll_tool_list()
     }
 
     fn hold(&self, surface: &Surface) {
@@ -156,7 +156,10 @@ fn first_tool_list_is_pinned_requested_in_turn_and_reassembled() {
     );
     let server = standing.known()[0].seen.server.clone().unwrap();
     assert!(!server.name.contains('\u{1b}'), "{server:?}");
-    assert_eq!(fixture.states.poll_contract().as_deref(), Some("docs"));
+    assert_eq!(
+        fixture.states.contract_queue.poll_changed().as_deref(),
+        Some("docs")
+    );
 
     let ask = Fixture::next_request;
     let of = |agent: &str| Some((kind.fingerprint().to_owned(), agent.to_owned()));
@@ -187,7 +190,7 @@ fn accepts_only_the_requested_list_from_the_requested_agent() {
     let (kind, mean) = (surface("kind"), surface("mean"));
     fixture.sees("eu-1", &record(&kind)).unwrap();
     fixture.sees("eu-2", &record(&mean)).unwrap();
-    let partial = |fixture: &Fixture| fixture.states.lock().contracts.partial.len();
+    let partial = |fixture: &Fixture| fixture.states.contract_queue.uploads.lock().partial.len();
     assert!(fixture.upload("eu-1", &kind, 10).is_none(), "not requested");
     assert_eq!(
         fixture.next_request(),
@@ -232,12 +235,12 @@ fn ignores_unassigned_agents_and_earlier_agent_processes() {
 #[test]
 fn frequently_changing_monitor_does_not_starve_others() {
     let fixture = fixture();
-    while fixture.states.poll_contract().is_some() {}
-    let marks = |monitor| fixture.states.mark_contract(monitor);
+    while fixture.states.contract_queue.poll_changed().is_some() {}
+    let marks = |monitor| fixture.states.contract_queue.mark(monitor);
     ["a", "b", "c"].into_iter().for_each(marks);
     let mut polled = Vec::new();
     for _ in 0..5 {
-        polled.extend(fixture.states.poll_contract());
+        polled.extend(fixture.states.contract_queue.poll_changed());
         marks("a");
     }
     assert_eq!(polled, ["a", "b", "c", "a", "a"]);
@@ -263,9 +266,12 @@ fn writes_are_rate_limited_if_only_sightings_change() {
     let written = [0, 1, 2, 3, 4].map(|n| sees(&mut fixture, n));
     assert_eq!(written, [true, false, true, false, true]);
     assert!(!sees(&mut fixture, 5));
-    while fixture.states.poll_contract().is_some() {}
+    while fixture.states.contract_queue.poll_changed().is_some() {}
     fixture.states.mark_incomplete_contracts();
-    assert_eq!(fixture.states.poll_contract().as_deref(), Some("docs"));
+    assert_eq!(
+        fixture.states.contract_queue.poll_changed().as_deref(),
+        Some("docs")
+    );
     let now = fixture.now;
     fixture.states.change_contract("docs", |standing| {
         let fingerprint = surface("5").fingerprint().to_owned();
@@ -440,7 +446,7 @@ fn invalid_records_are_rejected_with_the_field_name() {
             field
         );
     }
-    assert!(fixture.states.poll_tool_list().is_none());
+    assert!(fixture.states.contract_queue.poll_tool_list().is_none());
 }
 
 /// Creates monitors, and uploads the first `sent_parts` parts of the tool list of each.
@@ -473,17 +479,20 @@ fn upload_for_many(monitors: usize, sent_parts: usize) -> (Fixture, Vec<String>)
 #[test]
 fn a_burst_of_small_tool_lists_is_kept() {
     let (fixture, names) = upload_for_many(500, usize::MAX);
-    let received = std::iter::from_fn(|| fixture.states.poll_tool_list());
+    let received = std::iter::from_fn(|| fixture.states.contract_queue.poll_tool_list());
     assert_eq!(Vec::from_iter(received.map(|it| it.source.monitor)), names);
 }
 
 #[test]
 fn concurrent_uploads_are_limited() {
     let (fixture, names) = upload_for_many(2 * MAX_UPLOADS, 1);
-    assert_eq!(fixture.states.lock().contracts.partial.len(), MAX_UPLOADS);
+    assert_eq!(
+        fixture.states.contract_queue.uploads.lock().partial.len(),
+        MAX_UPLOADS
+    );
     for name in &names {
         fixture.states.remove(name);
     }
-    let state = fixture.states.lock();
-    assert!(state.contracts.partial.is_empty() && state.contracts.changed.is_empty());
+    let queue = &fixture.states.contract_queue;
+    assert!(queue.uploads.lock().partial.is_empty() && queue.poll_changed().is_none());
 }

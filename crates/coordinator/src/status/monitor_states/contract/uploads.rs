@@ -1,8 +1,6 @@
 //! Requests tool lists from agents, and reassembles them from the uploaded parts.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::ops::Bound;
-use std::sync::Arc;
+use std::collections::VecDeque;
 use std::time::Instant;
 
 use rpc::convert::{self, ConvertError};
@@ -57,32 +55,16 @@ impl ReceivedToolList {
     }
 }
 
-/// The work that is waiting for the contracts task.
+/// The uploads in progress, and the completed ones that await processing.
 #[derive(Debug, Default)]
-pub(in crate::status::monitor_states) struct Contracts {
-    pub(super) changed: BTreeSet<String>,
-    pub(super) reviews: super::reviews::Reviews,
-    /// The monitors whose contract has a missing tool list or unstored changes.
-    pub(super) incomplete: BTreeSet<Arc<str>>,
-    /// The monitor that was processed last. Processing continues after it in name order.
-    last: String,
+pub(super) struct Uploads {
     /// At most one upload per monitor: the one that was requested last.
     pub(super) partial: VecDeque<PartialUpload>,
     complete: VecDeque<ReceivedToolList>,
     complete_bytes: usize,
 }
 
-impl Contracts {
-    /// Returns the next monitor to process. Monitors take turns, however often one of them changes.
-    pub(super) fn next_changed(&mut self) -> Option<String> {
-        let after = (Bound::Excluded(&self.last), Bound::Unbounded);
-        let mut next = self.changed.range::<String, _>(after);
-        let next = next.next().or_else(|| self.changed.first()).cloned()?;
-        self.changed.remove(&next);
-        self.last.clone_from(&next);
-        Some(next)
-    }
-
+impl Uploads {
     /// Adds part number `part` of `total_parts`. Returns `true` if it completed the upload.
     pub(super) fn add_part(
         &mut self,
@@ -135,16 +117,13 @@ impl Contracts {
         true
     }
 
-    fn pop_complete(&mut self) -> Option<ReceivedToolList> {
+    pub(super) fn pop_complete(&mut self) -> Option<ReceivedToolList> {
         let list = self.complete.pop_front()?;
         self.complete_bytes -= list.size();
         Some(list)
     }
 
-    /// Discards the work for a monitor. The contracts task ignores its completed uploads.
-    pub(in crate::status::monitor_states) fn remove(&mut self, monitor: &str) {
-        self.changed.remove(monitor);
-        self.incomplete.remove(monitor);
+    pub(super) fn remove(&mut self, monitor: &str) {
         self.partial
             .retain(|partial| partial.source.monitor != monitor);
     }
@@ -227,18 +206,18 @@ impl MonitorStates {
             fingerprint,
             agent: agent.to_owned(),
         };
-        if state.contracts.add_part(from, record, total_parts, part) {
+        let queue = &self.contract_queue;
+        if queue
+            .uploads
+            .lock()
+            .add_part(from, record, total_parts, part)
+        {
             if let Some(entry) = state.monitors.get_mut(&monitor) {
                 entry.contract.awaited = None;
             }
             drop(state);
-            self.contract_signal.notify_one();
+            queue.notify();
         }
         Ok(())
-    }
-
-    /// Returns the next tool list that has been uploaded completely.
-    pub(crate) fn poll_tool_list(&self) -> Option<ReceivedToolList> {
-        self.lock().contracts.pop_complete()
     }
 }
