@@ -12,6 +12,13 @@ pub mod process;
 pub mod reread;
 pub mod service;
 pub mod signal;
+mod text_format;
+
+/// Items that only other Parallax crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::text_format::{label_value, seconds};
+}
 
 /// Static builds would otherwise use musl's allocator, whose single lock all threads contend for.
 #[cfg(target_env = "musl")]

@@ -3,7 +3,6 @@
 //! The client library that the coordinator uses has only OpenMetrics as a text format. Clients that
 //! state no preference, such as curl and many collectors, must get text format 0.0.4.
 
-use std::borrow::Cow;
 use std::fmt::{Display, Write as _};
 
 use http::HeaderMap;
@@ -11,6 +10,8 @@ use http::header::ACCEPT;
 use prometheus_client::encoding::prometheus_protobuf::prometheus_data_model as data;
 use prost::Message as _;
 pub(crate) use telemetry::exposition::Format;
+use telemetry::internal::label_value;
+pub(crate) use telemetry::internal::seconds;
 
 /// The initial capacity of a text page. It fits the metrics of a typical probe.
 const USUAL_PAGE_BYTES: usize = 8 << 10;
@@ -103,7 +104,7 @@ impl Page {
         for (n, (name, value)) in labels.iter().enumerate() {
             let separator = if n == 0 { "{" } else { "," };
             self.text
-                .extend([separator, name, "=\"", &escaped(value), "\""]);
+                .extend([separator, name, "=\"", &label_value(value), "\""]);
         }
         let end = if labels.is_empty() { "" } else { "}" };
         let _ = writeln!(self.text, "{end} {value}");
@@ -152,22 +153,6 @@ fn metric(kind: data::MetricType, labels: &[(&str, &str)], value: &str) -> data:
         gauge: (!is_counter).then_some(data::Gauge { value }),
         ..Default::default()
     }
-}
-
-/// Escapes a label value. Both text formats use the same escapes.
-fn escaped(text: &str) -> Cow<'_, str> {
-    if !text.contains(['\\', '"', '\n']) {
-        return text.into();
-    }
-    text.replace('\\', "\\\\")
-        .replace('"', "\\\"")
-        .replace('\n', "\\n")
-        .into()
-}
-
-/// Formats microseconds as seconds without rounding.
-pub(crate) fn seconds(us: u64) -> String {
-    format!("{}.{:06}", us / 1_000_000, us % 1_000_000)
 }
 
 #[cfg(test)]

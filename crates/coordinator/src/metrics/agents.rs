@@ -2,12 +2,10 @@
 //! of records that the coordinator has not acknowledged yet.
 
 use model::verdict::Fault;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::Result;
 use super::control_plane::ControlValues;
+use super::sink::{Kind, Sink};
 use crate::fleet::connections::AgentView;
 
 type AgentGauge = (&'static str, &'static str, fn(&AgentView) -> Option<f64>);
@@ -61,38 +59,38 @@ pub(super) fn labels_of(agent: &AgentView) -> [(&'static str, &str); 3] {
 }
 
 impl ControlValues {
-    pub(super) fn agents(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn agents(&self, out: &mut dyn Sink) -> Result {
         let help = "Region, provider and version of the agent.";
-        let mut family = out.encode_descriptor("parallax_agent", help, None, MetricType::Info)?;
+        out.family(Kind::Info, "parallax_agent", help)?;
         for agent in self.agents.iter().filter(|agent| agent.has_reported) {
             let version = ("version", agent.version.as_str());
             let [id, region, provider] = labels_of(agent);
-            family.encode_info(&[id, region, provider, version])?;
+            out.integer(&[id, region, provider, version], 1)?;
         }
         for (name, help, value) in AGENT_GAUGES {
-            let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            out.family(Kind::Gauge, name, help)?;
             // An agent that has not reported yet only has the `connected` gauge.
             let has_value = |agent: &&AgentView| agent.has_reported || name == AGENT_GAUGES[0].0;
             for agent in self.agents.iter().filter(has_value) {
                 if let Some(value) = value(agent) {
                     let labels = labels_of(agent);
-                    ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
+                    out.float(&labels, value)?;
                 }
             }
         }
         Ok(())
     }
 
-    pub(super) fn faults(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn faults(&self, out: &mut dyn Sink) -> Result {
         let name = "parallax_agent_fault";
         let help = "1 for the agent's current fault, 0 for the other faults. Every fault except minority makes the agent ineligible to vote.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        out.family(Kind::Gauge, name, help)?;
         for (agent, fault) in self.agents.iter().zip(&self.faults) {
             let [id, region, provider] = labels_of(agent);
             for known in Fault::ALL {
                 let labels = [id, region, provider, ("fault", known.as_str())];
                 let value = i64::from(*fault == Some(*known));
-                ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
+                out.count(&labels, value)?;
             }
         }
         Ok(())

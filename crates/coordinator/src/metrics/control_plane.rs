@@ -6,16 +6,12 @@ use std::time::Instant;
 
 use api_types::agents::Disagreement;
 use model::verdict::Fault;
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::gauge::ConstGauge;
 use verdict::Ms;
 
 use super::load::Load;
 use super::page::Page;
 use super::series_limits::AgentVersions;
-use super::sink::{Family, Sink};
+use super::sink::{Family, Kind, Sink};
 use super::{MetricsDetail, Result, deploys, incidents, notifications, slos};
 use crate::access::callers::Access;
 use crate::credentials::{CredentialSummary, Credentials};
@@ -145,26 +141,26 @@ impl ControlPlane {
     }
 }
 
-impl Collector for ControlValues {
-    fn encode(&self, mut out: DescriptorEncoder<'_>) -> Result {
-        self.agents(&mut out)?;
-        self.faults(&mut out)?;
-        self.disagreements(&mut out)?;
-        self.evidence(&mut out)?;
-        self.requests(&mut out)?;
-        self.access(&mut out)?;
-        self.notifications.encode(&mut out)?;
-        self.incidents.encode(&mut out)?;
+impl ControlValues {
+    pub(super) fn encode(&self, out: &mut dyn Sink) -> Result {
+        self.agents(out)?;
+        self.faults(out)?;
+        self.disagreements(out)?;
+        self.evidence(out)?;
+        self.requests(out)?;
+        self.access(out)?;
+        self.notifications.encode(out)?;
+        self.incidents.encode(out)?;
         if self.detail >= MetricsDetail::Standard {
-            self.peers(&mut out)?;
-            self.deploys.encode(&mut out)?;
-            self.slos.encode(&mut out)?;
+            self.peers(out)?;
+            self.deploys.encode(out)?;
+            self.slos.encode(out)?;
         }
         if let Some(is_ok) = self.directory_ok {
             let name = "parallax_coordinator_monitors_dir_ok";
             let help = "1 while the monitors match the files in --monitors-dir, 0 otherwise.";
-            let family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            ConstGauge::new(i64::from(is_ok)).encode(family)?;
+            out.family(Kind::Gauge, name, help)?;
+            out.count(&[], is_ok)?;
         }
         Ok(())
     }

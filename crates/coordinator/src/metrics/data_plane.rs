@@ -3,13 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::gauge::ConstGauge;
 use telemetry::process::Measure;
 
+use super::sink::{Kind, Sink};
 use super::{Gauge, Result};
 use crate::fleet::connections::Fleet;
 use crate::history::rollups::Rollups;
@@ -65,17 +61,15 @@ impl DataPlane {
     }
 }
 
-impl Collector for DataValues {
-    fn encode(&self, mut out: DescriptorEncoder<'_>) -> Result {
-        self.evidence(&mut out)?;
-        self.disk_usage(&mut out)?;
-        self.targets(&mut out)?;
-        self.process(&mut out)
-    }
-}
-
 impl DataValues {
-    fn evidence(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn encode(&self, out: &mut dyn Sink) -> Result {
+        self.evidence(out)?;
+        self.disk_usage(out)?;
+        self.targets(out)?;
+        self.process(out)
+    }
+
+    fn evidence(&self, out: &mut dyn Sink) -> Result {
         let counters = [
             (
                 "parallax_coordinator_rejected_records",
@@ -89,52 +83,50 @@ impl DataValues {
             ),
         ];
         for (name, help, value) in counters {
-            let family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
-            ConstCounter::new(value).encode(family)?;
+            out.family(Kind::Counter, name, help)?;
+            out.count(&[], value)?;
         }
         if let Some(lag) = self.lag {
             let name = "parallax_coordinator_ingest_lag_seconds";
             let help = "Maximum time from the end of a probe until its result was evaluated, over the last minute.";
-            let family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            ConstGauge::new(lag.as_secs_f64()).encode(family)?;
+            out.family(Kind::Gauge, name, help)?;
+            out.float(&[], lag.as_secs_f64())?;
         }
         let name = "parallax_coordinator_refused_records";
         let help = "Number of records from agents that were acknowledged but not stored or evaluated, by reason.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+        out.family(Kind::Counter, name, help)?;
         for (reason, count) in &self.refused {
-            ConstCounter::new(*count).encode(family.encode_family(&[("reason", *reason)])?)?;
+            out.count(&[("reason", *reason)], *count)?;
         }
         let name = "parallax_coordinator_store_ok";
         let help = "1 while the store accepts probe results and changes of verdicts. While it is 0, agents buffer their results, or no incident opens.";
-        let family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        ConstGauge::new(i64::from(self.store_ok)).encode(family)
+        out.family(Kind::Gauge, name, help)?;
+        out.count(&[], self.store_ok)
     }
 
-    fn process(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    fn process(&self, out: &mut dyn Sink) -> Result {
         let name = "parallax_coordinator_unexported_monitors";
         let help = "Number of monitors for which the series above the minimal level, or only those of the phases, are omitted to stay within --max-exported-series.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        out.family(Kind::Gauge, name, help)?;
         for (series, count) in &self.unexported {
             let labels = [("series", *series)];
-            let value = i64::try_from(*count).unwrap_or(i64::MAX);
-            ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
+            out.count(&labels, *count)?;
         }
         for gauge in &self.gauges {
-            let family = out.encode_descriptor(gauge.name, gauge.help, None, MetricType::Gauge)?;
-            ConstGauge::new(gauge.value).encode(family)?;
+            out.family(Kind::Gauge, gauge.name, gauge.help)?;
+            out.float(&[], gauge.value)?;
         }
         for measure in &self.process {
-            let (name, help) = (measure.name, measure.help);
-            if measure.is_counter {
-                let family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
-                ConstCounter::new(measure.value).encode(family)?;
+            let kind = if measure.is_counter {
+                Kind::Counter
             } else {
-                let family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-                ConstGauge::new(measure.value).encode(family)?;
-            }
+                Kind::Gauge
+            };
+            out.family(kind, measure.name, measure.help)?;
+            out.float(&[], measure.value)?;
         }
         let (name, help) = ("parallax_build", "Version of the coordinator.");
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Info)?;
-        family.encode_info(&[("version", env!("CARGO_PKG_VERSION"))])
+        out.family(Kind::Info, name, help)?;
+        out.integer(&[("version", env!("CARGO_PKG_VERSION"))], 1)
     }
 }

@@ -2,12 +2,9 @@
 
 use api_types::deploys::DeployKind;
 use api_types::gate_evidence::Decision;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::Result;
+use super::sink::{Kind, Sink};
 use crate::deploys::{DeployStats, Deploys};
 
 /// The values for one scrape.
@@ -33,10 +30,10 @@ impl Values {
         Self(stats)
     }
 
-    pub(super) fn encode(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn encode(&self, out: &mut dyn Sink) -> Result {
         let name = "parallax_deploy_timestamp_seconds";
         let help = "Time of the monitor's latest deploy, in seconds since the Unix epoch. Exported for 24 hours.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        out.family(Kind::Gauge, name, help)?;
         for (monitor, marker) in &self.0.latest {
             let labels = [
                 ("monitor", monitor),
@@ -45,20 +42,20 @@ impl Values {
             ];
             let labels = labels.map(|(name, value)| (name, value.as_str()));
             let seconds = i64::try_from(marker.at_ms / 1000).unwrap_or_default();
-            ConstGauge::new(seconds).encode(family.encode_family(&labels)?)?;
+            out.count(&labels, seconds)?;
         }
         let (name, help) = (
             "parallax_coordinator_deploys",
             "Number of recorded deploys.",
         );
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+        out.family(Kind::Counter, name, help)?;
         for kind in DeployKind::ALL.map(DeployKind::as_str) {
             let count = self.0.deploys.get(kind).copied().unwrap_or_default();
-            ConstCounter::new(count).encode(family.encode_family(&[("kind", kind)])?)?;
+            out.count(&[("kind", kind)], count)?;
         }
         let name = "parallax_coordinator_gate_decisions";
         let help = "Number of gate decisions, including overrides.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+        out.family(Kind::Counter, name, help)?;
         for decision in [
             Decision::Promote,
             Decision::Rollback,
@@ -71,11 +68,11 @@ impl Values {
                 .copied()
                 .unwrap_or_default();
             let labels = [("decision", decision.as_str())];
-            ConstCounter::new(count).encode(family.encode_family(&labels)?)?;
+            out.count(&labels, count)?;
         }
         let name = "parallax_coordinator_gates_running";
         let help = "Number of gates that are pending or armed. The limit is 256.";
-        let family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        ConstGauge::new(i64::try_from(self.0.running_gates).unwrap_or(i64::MAX)).encode(family)
+        out.family(Kind::Gauge, name, help)?;
+        out.count(&[], self.0.running_gates)
     }
 }

@@ -1,12 +1,9 @@
 //! Metrics for the lost records and late probes of each agent.
 
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-
 use super::Result;
 use super::agents::labels_of;
 use super::control_plane::ControlValues;
+use super::sink::{Kind, Sink};
 use crate::fleet::connections::AgentView;
 
 type AgentCounter = (&'static str, &'static str, fn(&AgentView) -> Option<u64>);
@@ -31,13 +28,13 @@ const AGENT_COUNTERS: [AgentCounter; 3] = [
 ];
 
 impl ControlValues {
-    pub(super) fn evidence(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn evidence(&self, out: &mut dyn Sink) -> Result {
         for (name, help, count) in AGENT_COUNTERS {
-            let mut family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+            out.family(Kind::Counter, name, help)?;
             for agent in &self.agents {
                 if let Some(count) = count(agent) {
                     let labels = labels_of(agent);
-                    ConstCounter::new(count).encode(family.encode_family(&labels)?)?;
+                    out.count(&labels, count)?;
                 }
             }
         }

@@ -7,8 +7,7 @@
 use std::time::{Duration, SystemTime};
 use std::{fmt, io};
 
-use prometheus_client::encoding::prometheus_protobuf::{encode, prometheus_data_model as data};
-use prometheus_client::registry::Registry;
+use prometheus_client::encoding::prometheus_protobuf::prometheus_data_model as data;
 use prost::Message as _;
 use verdict::Ms;
 use window::{Buckets, Native};
@@ -30,6 +29,7 @@ pub(super) struct Families<'a> {
     histograms: Histograms,
     /// The part of the current family that has not been passed on.
     piece: Option<data::MetricFamily>,
+    started: Ms,
 }
 
 impl<'a> Families<'a> {
@@ -41,6 +41,7 @@ impl<'a> Families<'a> {
             emit,
             histograms,
             piece: None,
+            started: 0,
         }
     }
 
@@ -60,19 +61,8 @@ impl<'a> Families<'a> {
 }
 
 impl Sink for Families<'_> {
-    fn registry(&mut self, registry: &Registry, started: Ms) -> Result {
-        self.finish()?;
-        for mut family in encode(registry)? {
-            // Counters that agents maintain get no start time.
-            if family.name.starts_with("parallax_coordinator_") {
-                let metrics = family.metric.iter_mut();
-                for counter in metrics.filter_map(|metric| metric.counter.as_mut()) {
-                    counter.start_timestamp = Some(system_time(started).into());
-                }
-            }
-            (self.emit)(family)?;
-        }
-        Ok(())
+    fn set_start(&mut self, started: Ms) {
+        self.started = started;
     }
 
     fn begin(&mut self, family: &Family) -> Result {
@@ -97,10 +87,21 @@ impl Sink for Families<'_> {
     }
 
     fn float(&mut self, labels: Labels<'_>, value: f64) -> Result {
-        let metric = data::Metric {
-            gauge: Some(data::Gauge { value }),
-            ..data::Metric::default()
-        };
+        let (piece, mut metric) = (
+            self.piece.as_ref().ok_or(fmt::Error)?,
+            data::Metric::default(),
+        );
+        if piece.r#type() == data::MetricType::Counter {
+            // Counters that agents maintain get no start time.
+            let is_own = piece.name.starts_with("parallax_coordinator_");
+            metric.counter = Some(data::Counter {
+                value,
+                exemplar: None,
+                start_timestamp: is_own.then(|| system_time(self.started).into()),
+            });
+        } else {
+            metric.gauge = Some(data::Gauge { value });
+        }
         self.add(labels, metric)
     }
 
@@ -154,6 +155,27 @@ impl Sink for Families<'_> {
             ..data::Metric::default()
         };
         self.add(labels, metric)
+    }
+
+    fn classic(&mut self, labels: Labels<'_>, sum: f64, buckets: &[(f64, u64)]) -> Result {
+        let bucket = |&(upper_bound, cumulative_count)| data::Bucket {
+            cumulative_count,
+            upper_bound,
+            ..data::Bucket::default()
+        };
+        let histogram = Some(data::Histogram {
+            sample_count: buckets.last().map_or(0, |it| it.1),
+            sample_sum: sum,
+            bucket: buckets.iter().map(bucket).collect(),
+            ..data::Histogram::default()
+        });
+        self.add(
+            labels,
+            data::Metric {
+                histogram,
+                ..data::Metric::default()
+            },
+        )
     }
 
     fn finish(&mut self) -> Result {

@@ -1,10 +1,6 @@
 //! The metrics of incidents.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::MetricsDetail::Minimal;
 use super::Result;
@@ -52,16 +48,15 @@ impl Values {
         Self::default()
     }
 
-    pub(super) fn encode(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn encode(&self, out: &mut dyn Sink) -> Result {
         let help = "Number of incidents that are open or acknowledged, including drills.";
         let name = "parallax_incidents_open";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        out.family(Kind::Gauge, name, help)?;
         for kind in IncidentKind::ALL {
             for severity in IncidentSeverity::ALL {
                 let count = self.0.open.get(&(*kind, *severity)).copied();
                 let labels = [("kind", kind.as_str()), ("severity", severity.as_str())];
-                let gauge = ConstGauge::new(count.unwrap_or_default());
-                gauge.encode(family.encode_family(&labels)?)?;
+                out.count(&labels, count.unwrap_or_default())?;
             }
         }
         let totals = [
@@ -77,25 +72,27 @@ impl Values {
             ),
         ];
         for (name, help, counts) in totals {
-            let mut family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+            out.family(Kind::Counter, name, help)?;
             for kind in IncidentKind::ALL {
-                let counter = ConstCounter::new(counts.get(kind).copied().unwrap_or_default());
-                counter.encode(family.encode_family(&[("kind", kind.as_str())])?)?;
+                out.count(
+                    &[("kind", kind.as_str())],
+                    counts.get(kind).copied().unwrap_or_default(),
+                )?;
             }
         }
         self.encode_critical(out)
     }
 
-    fn encode_critical(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    fn encode_critical(&self, out: &mut dyn Sink) -> Result {
         let help = "Number of critical problems in open or acknowledged incidents that belong to no monitor.";
         let name = "parallax_mesh_critical_incidents";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        out.family(Kind::Gauge, name, help)?;
         let mut counts = self.0.critical_in_mesh.clone();
         // One series always exists, from which rules see that critical incidents are exported.
         counts.entry(("mesh", "no_agents".to_owned())).or_default();
         for ((kind, reason), count) in counts {
             let labels = [("kind", kind), ("reason", &reason)];
-            ConstGauge::new(count).encode(family.encode_family(&labels)?)?;
+            out.count(&labels, count)?;
         }
         Ok(())
     }

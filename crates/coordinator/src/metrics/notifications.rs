@@ -2,12 +2,9 @@
 
 use api_types::deliveries::{ChannelHealth, ChannelState};
 use notify::outbox::{ChannelStats, LATENCY_BOUNDS, RESULTS};
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _, NoLabelSet};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::Result;
+use super::sink::{Kind, Sink};
 use crate::notifications::Notifier;
 
 type Gauge = (&'static str, &'static str, fn(&ChannelHealth) -> u64);
@@ -59,36 +56,43 @@ impl Values {
         Self(vec![(health, ChannelStats::default())])
     }
 
-    pub(super) fn encode(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn encode(&self, out: &mut dyn Sink) -> Result {
         for (name, help, value) in GAUGES {
-            let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            out.family(Kind::Gauge, name, help)?;
             for (health, _) in &self.0 {
                 let labels = [("channel", health.channel.as_str())];
-                let value = i64::try_from(value(health)).unwrap_or(i64::MAX);
-                ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
+                out.count(&labels, value(health))?;
             }
         }
         let name = "parallax_coordinator_delivery_attempts";
         let help = "Number of attempts to notify a channel, by result: `delivered`, `failed` (it is retried) or `rejected` (it is not).";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+        out.family(Kind::Counter, name, help)?;
         for (health, stats) in &self.0 {
             for (result, count) in RESULTS.into_iter().zip(stats.attempts) {
                 let labels = [("channel", health.channel.as_str()), ("result", result)];
-                ConstCounter::new(count).encode(family.encode_family(&labels)?)?;
+                out.count(&labels, count)?;
             }
         }
         let name = "parallax_channel_delivery_latency_seconds";
         let help =
             "Time from queueing a notification until the service accepted it, including retries.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
+        out.family(Kind::Histogram, name, help)?;
         let seconds = |ms: u64| ms as f64 / 1000.0;
         for (health, stats) in &self.0 {
-            let bounds = LATENCY_BOUNDS.into_iter().map(seconds).chain([f64::MAX]);
-            let buckets: Vec<(f64, u64)> = bounds.zip(stats.latencies).collect();
-            let (sum, count) = (seconds(stats.latency_sum), stats.latencies.iter().sum());
+            let bounds = LATENCY_BOUNDS
+                .into_iter()
+                .map(seconds)
+                .chain([f64::INFINITY]);
+            let below = stats.latencies.iter().scan(0, |below, count| {
+                *below += count;
+                Some(*below)
+            });
             let labels = [("channel", health.channel.as_str())];
-            let mut series = family.encode_family(&labels)?;
-            series.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
+            out.classic(
+                &labels,
+                seconds(stats.latency_sum),
+                &Vec::from_iter(bounds.zip(below)),
+            )?;
         }
         Ok(())
     }

@@ -1,12 +1,10 @@
 //! Metrics for the network paths between agents. Each agent has only a few peers.
 
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::gauge::ConstGauge;
 use rpc::v1::PeerPath;
 
 use super::Result;
 use super::control_plane::ControlValues;
+use super::sink::{Kind, Sink};
 
 type Gauge = (&'static str, &'static str, fn(&PeerPath) -> Option<f64>);
 
@@ -37,9 +35,9 @@ const GAUGES: [Gauge; 4] = [
 ];
 
 impl ControlValues {
-    pub(super) fn peers(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn peers(&self, out: &mut dyn Sink) -> Result {
         for (name, help, value) in GAUGES {
-            let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            out.family(Kind::Gauge, name, help)?;
             for path in &self.peers {
                 if let Some(value) = value(&path.measurement) {
                     let labels = [
@@ -48,7 +46,7 @@ impl ControlValues {
                         ("peer", path.peer.agent.as_str()),
                         ("peer_region", path.peer.region.as_str()),
                     ];
-                    ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
+                    out.float(&labels, value)?;
                 }
             }
         }

@@ -1,14 +1,11 @@
 //! Counters of the requests that the coordinator sends to agents and to authorization servers.
 
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-
 use super::Result;
 use super::control_plane::ControlValues;
+use super::sink::{Kind, Sink};
 
 impl ControlValues {
-    pub(super) fn requests(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn requests(&self, out: &mut dyn Sink) -> Result {
         let (asked, dropped) = self.confirmations;
         let counters = [
             (
@@ -28,8 +25,8 @@ impl ControlValues {
             ),
         ];
         for (name, help, value) in counters {
-            let family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
-            ConstCounter::new(value).encode(family)?;
+            out.family(Kind::Counter, name, help)?;
+            out.count(&[], value)?;
         }
         let by_result = [
             (
@@ -49,10 +46,10 @@ impl ControlValues {
             ),
         ];
         for (name, help, counts) in by_result {
-            let mut family = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+            out.family(Kind::Counter, name, help)?;
             for (result, count) in counts {
                 let labels = [("result", *result)];
-                ConstCounter::new(*count).encode(family.encode_family(&labels)?)?;
+                out.count(&labels, *count)?;
             }
         }
         Ok(())

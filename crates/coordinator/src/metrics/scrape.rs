@@ -2,8 +2,6 @@
 
 use std::io;
 
-use prometheus_client::collector::Collector;
-use prometheus_client::registry::Registry;
 use telemetry::exposition::Format;
 use verdict::Ms;
 
@@ -52,19 +50,14 @@ impl Scrape {
     ) -> Result {
         let page = Page::new(source, self.detail, histograms, self.max_series);
         self.data.unexported = page.unexported();
-        out.registry(&registry(self.data), self.started)?;
+        out.set_start(self.started);
+        self.data.encode(out)?;
         if let Some((values, monitors)) = self.control {
-            let started = values.started;
-            out.registry(&registry(values), started)?;
+            out.set_start(values.started);
+            values.encode(out)?;
             page.write_control(out, &monitors)?;
         }
         page.write(out)?;
         out.finish()
     }
-}
-
-fn registry(values: impl Collector) -> Registry {
-    let mut registry = Registry::default();
-    registry.register_collector(Box::new(values));
-    registry
 }

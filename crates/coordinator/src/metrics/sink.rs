@@ -1,6 +1,5 @@
 //! The interface between the metric families and the formats in which they are written.
 
-use prometheus_client::registry::Registry;
 use verdict::Ms;
 use window::Buckets;
 
@@ -31,7 +30,7 @@ pub(super) enum Bounds {
     Fine,
 }
 
-/// A metric family that has series for each monitor.
+/// A metric family.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Family {
     /// The smallest level that contains the family.
@@ -56,17 +55,16 @@ impl Family {
 
 /// Receives the families of one scrape or push, each as one uninterrupted run of series.
 pub(super) trait Sink {
-    /// Writes whole families that do not grow with the number of monitors. The coordinator's
-    /// counters among them were 0 at `started`.
-    fn registry(&mut self, registry: &Registry, started: Ms) -> Result;
+    /// Sets when the following counters of the coordinator itself were 0.
+    fn set_start(&mut self, _started: Ms) {}
 
     /// Starts the family to which the following series belong.
     fn begin(&mut self, family: &Family) -> Result;
 
-    /// Writes a gauge or an info series.
+    /// Writes a gauge, an info series or a counter without an exemplar.
     fn integer(&mut self, labels: Labels<'_>, value: i64) -> Result;
 
-    /// Writes a gauge.
+    /// Writes a gauge or a counter without an exemplar.
     fn float(&mut self, labels: Labels<'_>, value: f64) -> Result;
 
     /// Writes a counter. Its `since` is 0 if its start time is unknown.
@@ -82,8 +80,29 @@ pub(super) trait Sink {
         exemplars: Option<&Exemplars>,
     ) -> Result;
 
+    /// Writes a histogram that has only classic buckets, each with its bound and cumulative count.
+    fn classic(&mut self, labels: Labels<'_>, sum: f64, buckets: &[(f64, u64)]) -> Result;
+
     /// Writes everything that is still buffered, and ends the output.
     fn finish(&mut self) -> Result;
+}
+
+impl dyn Sink + '_ {
+    /// Starts a family that does not grow with the number of monitors.
+    pub(super) fn family(&mut self, kind: Kind, name: &'static str, help: &'static str) -> Result {
+        let level = MetricsDetail::Minimal;
+        self.begin(&Family {
+            level,
+            kind,
+            name,
+            help,
+        })
+    }
+
+    /// Like [`Sink::integer`], for any type of number.
+    pub(super) fn count(&mut self, labels: Labels<'_>, value: impl TryInto<i64>) -> Result {
+        self.integer(labels, value.try_into().unwrap_or(i64::MAX))
+    }
 }
 
 /// A probe that a counter or a bucket has counted.

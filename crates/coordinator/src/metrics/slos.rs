@@ -3,9 +3,6 @@
 use std::collections::BTreeMap;
 
 use api_types::slos::SloStatus;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::MetricsDetail::Minimal;
 use super::Result;
@@ -76,24 +73,24 @@ impl Values {
         Self { slos: vec![slo] }
     }
 
-    pub(super) fn encode(&self, out: &mut DescriptorEncoder<'_>) -> Result {
+    pub(super) fn encode(&self, out: &mut dyn Sink) -> Result {
         for (name, help, value) in GAUGES {
-            let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            out.family(Kind::Gauge, name, help)?;
             for slo in &self.slos {
                 if let Some(value) = value(slo) {
                     let labels = [("slo", slo.name.as_str())];
-                    ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
+                    out.float(&labels, value)?;
                 }
             }
         }
         let name = "parallax_slo_burn_rate";
         let help = "Share of bad probes in the window, divided by the share that the SLO allows. Absent if no probe was counted.";
-        let mut family = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        out.family(Kind::Gauge, name, help)?;
         for slo in &self.slos {
             for burn in &slo.burn_rates {
                 if let Some(rate) = burn.rate {
                     let labels = [("slo", slo.name.as_str()), ("window", burn.window.as_str())];
-                    ConstGauge::new(rate).encode(family.encode_family(&labels)?)?;
+                    out.float(&labels, rate)?;
                 }
             }
         }

@@ -3,8 +3,7 @@
 use std::fmt::{self, Write as _};
 use std::io;
 
-use prometheus_client::encoding::text;
-use prometheus_client::registry::Registry;
+use telemetry::internal::label_value;
 use verdict::Ms;
 use window::Buckets;
 
@@ -35,7 +34,11 @@ impl<'a> Text<'a> {
     /// Writes a series up to its value. `bound` is the `le` label of a bucket.
     fn series(&mut self, suffix: &str, bound: Option<f64>, labels: Labels<'_>) -> Result {
         let text = &mut self.buffer;
-        text.extend([&self.name, suffix, "{"]);
+        text.extend([&self.name, suffix]);
+        if labels.is_empty() && bound.is_none() {
+            return text.write_char(' ');
+        }
+        text.push('{');
         match bound {
             Some(bound) if bound.is_finite() => write!(text, "le=\"{bound:?}\",")?,
             Some(_) => text.push_str("le=\"+Inf\","),
@@ -43,16 +46,7 @@ impl<'a> Text<'a> {
         }
         for (at, (name, value)) in labels.iter().enumerate() {
             text.extend([if at == 0 { "" } else { "," }, name, "=\""]);
-            if value
-                .bytes()
-                .any(|byte| matches!(byte, b'\\' | b'"' | b'\n'))
-            {
-                let value = value.replace('\\', "\\\\").replace('"', "\\\"");
-                text.push_str(&value.replace('\n', "\\n"));
-            } else {
-                text.push_str(value);
-            }
-            text.push('"');
+            text.extend([&label_value(value), "\""]);
         }
         text.push_str("} ");
         Ok(())
@@ -84,11 +78,6 @@ impl<'a> Text<'a> {
 }
 
 impl Sink for Text<'_> {
-    fn registry(&mut self, registry: &Registry, _started: Ms) -> Result {
-        text::encode_registry(&mut self.buffer, registry)?;
-        self.flush()
-    }
-
     fn begin(&mut self, family: &Family) -> Result {
         self.name = family.series_name();
         let Family { name, help, .. } = family;
@@ -135,8 +124,20 @@ impl Sink for Text<'_> {
         Ok(())
     }
 
+    fn classic(&mut self, labels: Labels<'_>, sum: f64, buckets: &[(f64, u64)]) -> Result {
+        self.series("_sum", None, labels)?;
+        self.value(sum, None)?;
+        self.series("_count", None, labels)?;
+        self.value(buckets.last().map_or(0, |it| it.1), None)?;
+        for (bound, below) in buckets {
+            self.series("_bucket", Some(*bound), labels)?;
+            self.value(below, None)?;
+        }
+        Ok(())
+    }
+
     fn finish(&mut self) -> Result {
-        text::encode_eof(&mut self.buffer)?;
+        self.buffer.push_str("# EOF\n");
         self.flush()
     }
 }

@@ -1,0 +1,19 @@
+//! Writes values as the Prometheus text format and OpenMetrics require.
+
+use std::borrow::Cow;
+
+/// Escapes a label value.
+#[must_use]
+pub fn label_value(text: &str) -> Cow<'_, str> {
+    if !text.bytes().any(|it| matches!(it, b'\\' | b'"' | b'\n')) {
+        return text.into();
+    }
+    let text = text.replace('\\', "\\\\").replace('"', "\\\"");
+    text.replace('\n', "\\n").into()
+}
+
+/// Formats microseconds as seconds without rounding.
+#[must_use]
+pub fn seconds(us: u64) -> String {
+    format!("{}.{:06}", us / 1_000_000, us % 1_000_000)
+}
