@@ -1,12 +1,12 @@
 //! Monitors defined in files, applied by the CLI or watched by the coordinator.
 
 use std::path::Path;
-use std::time::Duration;
 
 use model::file::{self, Format, Source};
 use serde_json::{Value, json};
 use support::mesh::Coordinator;
 use support::process::binary;
+use support::wait;
 use tokio::process::Command;
 
 /// Runs `parallax apply` and returns its exit code, stdout and stderr.
@@ -178,15 +178,8 @@ async fn until_response(
     what: &str,
     condition: impl Fn(&Value) -> bool,
 ) -> Value {
-    let mut last = Value::Null;
-    for _ in 0..600 {
-        last = coordinator.call("GET", path, "").await.json();
-        if condition(&last) {
-            return last;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("timed out waiting until {what}: {last:#}");
+    let read = async || coordinator.call("GET", path, "").await.json();
+    wait::value(60, what, read, condition).await
 }
 
 #[tokio::test]

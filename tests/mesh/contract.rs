@@ -9,6 +9,7 @@ use store::{Kind, MemoryStore, Store as _};
 use support::eventually;
 use support::mesh::{Agent, Coordinator};
 use support::process::{Daemon, binary};
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 const SECRET: &str = "k3y-that-nobody-sees";
@@ -63,15 +64,8 @@ async fn contract(coordinator: &Coordinator) -> Value {
 
 /// Waits up to 40 s for the contract to satisfy `condition`.
 async fn until(coordinator: &Coordinator, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
-    let mut last = Value::Null;
-    for _ in 0..400 {
-        last = contract(coordinator).await;
-        if condition(&last) {
-            return last;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
-    panic!("timed out waiting until {what}: {last:#}");
+    let read = async || contract(coordinator).await;
+    wait::value(40, what, read, condition).await
 }
 
 /// Returns the IDs of the stored contracts and tool lists.

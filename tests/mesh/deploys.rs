@@ -5,11 +5,10 @@ mod gates;
 mod lockouts;
 mod quota;
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use support::http_client::Response;
 use support::mesh::Coordinator;
+use support::wait;
 use testbed::receivers::{Receiver, Service};
 
 /// Starts a coordinator with monitors that no agent probes.
@@ -41,15 +40,8 @@ async fn until(
     route: &str,
     condition: impl Fn(&Value) -> bool,
 ) -> Value {
-    let mut last = Value::Null;
-    for _ in 0..450 {
-        last = get(coordinator, route).await;
-        if condition(&last) {
-            return last;
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    panic!("timed out waiting for {route}: {last:#}");
+    let read = async || get(coordinator, route).await;
+    wait::value(90, route, read, condition).await
 }
 
 fn ids(list: &Value) -> Vec<u64> {

@@ -3,10 +3,10 @@
 
 use std::io::Write as _;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator, config};
+use support::wait;
 use testbed::ca::{Ca, Flaw};
 use testbed::dns::NameServer;
 use testbed::server::{Dialect, Options, Server};
@@ -40,15 +40,8 @@ fn spec(url: &str) -> Value {
 
 /// Waits up to a minute for the response from `path` to satisfy `condition`.
 async fn until(coordinator: &Coordinator, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
-    let mut last = Value::Null;
-    for _ in 0..600 {
-        last = coordinator.call("GET", path, "").await.json();
-        if condition(&last) {
-            return last;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("timed out waiting for {path}: {last:#}");
+    let read = async || coordinator.call("GET", path, "").await.json();
+    wait::value(60, path, read, condition).await
 }
 
 async fn stop(agents: Vec<Agent>, coordinator: Coordinator) {

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::process::Output;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator};
 use support::process::binary;
 use support::real::{fixture, installed, python};
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 /// Number of results by outcome and reason.
@@ -50,13 +50,10 @@ async fn history(coordinator: &Coordinator, query: &str) -> Value {
 
 /// Waits up to 40 s for the stored evidence to be rolled up.
 async fn until_rolled_up(coordinator: &Coordinator) {
-    for _ in 0..400 {
-        if !history(coordinator, "").await["as_of"].is_null() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("the evidence was not rolled up");
+    wait::until(40, "the rollups", async || {
+        !history(coordinator, "").await["as_of"].is_null()
+    })
+    .await;
 }
 
 /// Runs the CLI with the coordinator's admin key.

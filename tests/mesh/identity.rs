@@ -14,6 +14,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use support::member::Member;
 use support::mesh::{Agent, Coordinator};
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 use tonic::Code;
 
@@ -69,15 +70,8 @@ async fn until_lacking(coordinator: &Coordinator, expected: &[&str]) {
 }
 
 async fn until_ca_field(coordinator: &Coordinator, field: &str, expected: &[&str]) {
-    let mut last = Value::Null;
-    for _ in 0..600 {
-        last = ca_status(coordinator).await;
-        if last[field] == json!(expected) {
-            return;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
-    panic!("{last}");
+    let read = async || ca_status(coordinator).await;
+    wait::value(60, field, read, |last| last[field] == json!(expected)).await;
 }
 
 /// A CA rotation needs no action on the agents. It refuses to finish while an agent would be locked

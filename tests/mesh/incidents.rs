@@ -11,14 +11,8 @@ use testbed::server::{Dialect, Options, Server};
 
 const PATH: &str = "/api/v1/incidents";
 
-async fn eventually<T>(what: &str, mut find: impl AsyncFnMut() -> Option<T>) -> T {
-    for _ in 0..900 {
-        if let Some(found) = find().await {
-            return found;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("timed out waiting for {what}");
+async fn eventually<T>(what: &str, find: impl AsyncFnMut() -> Option<T>) -> T {
+    support::wait::found(90, what, find).await
 }
 
 async fn call(coordinator: &Coordinator, path: &str, body: &Value, status: u16) -> Value {

@@ -10,6 +10,7 @@ use store::{Kind, MemoryStore, Store as _};
 use support::http_client::send;
 use support::issuer::{CERTIFICATE, KEY, KEY_ID, Provider};
 use support::mesh::{Agent, Coordinator};
+use support::wait;
 use testbed::ca::Ca;
 use testbed::oauth::{CLIENT, Flaw, Walled};
 use testbed::server::{Dialect, Options, Server};
@@ -52,15 +53,8 @@ async fn agents(coordinator: &Coordinator) -> Vec<Agent> {
 
 /// Waits up to 40 s for the status of `docs` to satisfy `condition`.
 async fn until(coordinator: &Coordinator, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
-    let mut last = Value::Null;
-    for _ in 0..400 {
-        last = coordinator.status("docs").await;
-        if condition(&last) {
-            return last;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("timed out waiting until {what}: {last:#}");
+    let read = async || coordinator.status("docs").await;
+    wait::value(40, what, read, condition).await
 }
 
 /// Returns the refresh tokens that the server received, in order. Asserts that none was sent twice.

@@ -1,11 +1,10 @@
 //! Channel tests, deliveries and dead letters, through the API and the CLI.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use support::eventually;
 use support::mesh::Coordinator;
 use support::process::binary;
+use support::wait;
 use testbed::receivers::{Receiver, Reply, Service};
 
 async fn call(coordinator: &Coordinator, method: &str, route: &str, body: &Value) -> Value {
@@ -40,21 +39,19 @@ async fn open_incident(coordinator: &Coordinator) -> Value {
 
 /// Waits until `count` deliveries match `query`, and returns the page.
 async fn until_deliveries(coordinator: &Coordinator, query: &str, count: usize) -> Value {
-    let mut page = Value::Null;
-    for _ in 0..300 {
-        page = call(
+    let read = async || {
+        call(
             coordinator,
             "GET",
             &format!("deliveries?{query}"),
             &Value::Null,
         )
-        .await;
-        if page["deliveries"].as_array().unwrap().len() == count {
-            return page;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("expected {count} deliveries for {query}: {page:#}");
+        .await
+    };
+    wait::value(30, query, read, |page| {
+        page["deliveries"].as_array().unwrap().len() == count
+    })
+    .await
 }
 
 /// Runs `parallax channel` and returns its exit status and output.

@@ -4,12 +4,12 @@
 //! Agents cache successful responses by URL, so each test has its own servers and agents.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator, config};
 use support::process::binary;
 use support::real::{RealServer, fixture, installed, installed_for_long_tests, node, python};
+use support::wait;
 use tokio::process::Command;
 
 /// A protected server and its issuer.
@@ -91,15 +91,11 @@ async fn incident(coordinator: &Coordinator) -> Value {
 
 /// Waits up to 90 s for `docs` to have a critical incident, and returns it.
 async fn until_critical(coordinator: &Coordinator) -> Value {
-    let mut last = Value::Null;
-    for _ in 0..360 {
-        last = incident(coordinator).await;
-        if last["severity"] == "critical" {
-            return last;
-        }
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
-    panic!("timed out waiting for a critical incident: {last:#}");
+    let read = async || incident(coordinator).await;
+    wait::value(90, "a critical incident", read, |last| {
+        last["severity"] == "critical"
+    })
+    .await
 }
 
 /// Asserts that the client fails with `error`, the probe fails, and a mesh pages.

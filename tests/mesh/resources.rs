@@ -4,12 +4,12 @@
 mod editing;
 
 use std::path::Path;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::http_client::{Response, send, send_with_headers};
 use support::mesh::{Agent, Coordinator};
 use support::process::binary;
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 use tokio::process::Command;
 
@@ -294,13 +294,7 @@ async fn apply_checks_references_before_it_changes_anything() {
 }
 
 async fn until(to: &Coordinator, path: &str, condition: impl Fn(&Response) -> bool) {
-    for _ in 0..600 {
-        if condition(&get(to, path).await) {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("timed out: {:?}", get(to, path).await);
+    wait::value(60, path, async || get(to, path).await, condition).await;
 }
 
 fn replace_file(folder: &Path, text: &str) {

@@ -12,6 +12,7 @@ use recount::{Settings, evidence, recount};
 use serde_json::{Value, json};
 use support::http_client::send_with_headers;
 use support::mesh::{Agent, Coordinator, config};
+use support::wait;
 use tempfile::NamedTempFile;
 use testbed::ca::{Ca, Flaw};
 use testbed::proxy::{Fault, Path};
@@ -33,15 +34,11 @@ async fn until_slo(
     condition: impl Fn(&Value) -> bool,
 ) -> Value {
     let path = format!("/api/v1/slos/{name}/status");
-    let mut status = Value::Null;
-    for _ in 0..480 {
-        status = coordinator.call("GET", &path, "").await.json();
-        if status["backfilling"] == false && condition(&status) {
-            return status;
-        }
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
-    panic!("timed out waiting for SLO {name}: {status:#}");
+    let read = async || coordinator.call("GET", &path, "").await.json();
+    wait::value(120, &format!("SLO {name}"), read, |status| {
+        status["backfilling"] == false && condition(status)
+    })
+    .await
 }
 
 /// Starts `count` TLS servers with certificates from a new CA, and returns them with the CA's file.

@@ -10,6 +10,7 @@ use store::{MemoryStore, Store as _};
 use support::http_client::{Response, client};
 use support::mesh::{Agent, Coordinator, config};
 use support::process::binary;
+use support::wait;
 use testbed::free_address;
 use testbed::server::{Dialect, Options, Server};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -113,17 +114,8 @@ impl Site {
 
     /// Waits up to two minutes for the body at `path` to contain `text`, and returns the response.
     async fn until(&self, path: &str, text: &str) -> Response {
-        for _ in 0..600 {
-            let response = self.get(path).await;
-            if response.body.contains(text) {
-                return response;
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-        panic!(
-            "timed out waiting for {text}: {}",
-            self.get(path).await.body
-        );
+        let read = async || self.get(path).await;
+        wait::value(120, text, read, |response| response.body.contains(text)).await
     }
 
     /// Searches the headers and body of every response, including errors, for private values.

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use support::Probe;
 use support::mesh::{Agent, Coordinator, config};
 use support::process::binary;
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 use tokio::process::Command;
 
@@ -117,16 +118,10 @@ async fn until_paused(coordinator: &Coordinator, region: &str, min_slots: f64) {
     let series = format!(
         "parallax_probe_missed_total{{monitor=\"docs\",region=\"{region}\",reason=\"held\"}}"
     );
-    for _ in 0..600 {
-        if coordinator.metric(&series).await >= Some(min_slots) {
-            return;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
-    panic!(
-        "{region} did not skip enough slots: {:#}",
-        coordinator.status("docs").await
-    );
+    wait::until(60, &series, async || {
+        coordinator.metric(&series).await >= Some(min_slots)
+    })
+    .await;
 }
 
 /// Two monitors of one server may send only ten requests per minute in total. Both are throttled,

@@ -14,11 +14,11 @@ mod sessions;
 mod setup;
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
 use support::mesh::Coordinator;
+use support::wait;
 
 /// The pages that exist on every coordinator.
 const LISTS: [&str; 7] = [
@@ -189,14 +189,11 @@ impl Browser {
 
     /// Waits up to 90 s for a page to contain `text`, and returns the page.
     async fn until(&self, path: &str, text: &str) -> String {
-        for _ in 0..300 {
-            let page = self.page(path).await;
-            if page.contains(text) {
-                return page;
-            }
-            tokio::time::sleep(Duration::from_millis(300)).await;
-        }
-        panic!("{path} does not show {text}: {}", self.page(path).await);
+        let read = async || self.page(path).await;
+        wait::value(90, &format!("{text} in {path}"), read, |page| {
+            page.contains(text)
+        })
+        .await
     }
 
     async fn has_session(&self) -> bool {
@@ -246,13 +243,10 @@ async fn add_records(coordinator: &Coordinator, monitor: &str, text: &str) {
     let slo = json!({ "monitors": [monitor], "objective": 99.9 });
     api(coordinator, "PUT", &format!("slos/{monitor}"), slo).await;
     let status = format!("/api/v1/slos/{monitor}/status");
-    for _ in 0..300 {
-        if coordinator.call("GET", &status, "").await.status == 200 {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("the SLO {monitor} has no status");
+    wait::until(30, &status, async || {
+        coordinator.call("GET", &status, "").await.status == 200
+    })
+    .await;
 }
 
 /// Returns the action and target of each successful call in the audit log that `actor` made.

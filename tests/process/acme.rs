@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use support::process::Daemon;
 use support::receiver::Receiver;
+use support::wait;
 
 use crate::reverse_proxy::{curl, write_certificate};
 use crate::rig::{ALLOW, Canaries, Rig};
@@ -32,16 +33,6 @@ fn enter_namespace() -> bool {
     false
 }
 
-async fn until(rig: &Rig, what: &str, condition: impl Fn() -> bool) {
-    for _ in 0..300 {
-        if condition() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
-    panic!("timed out until {what}: {}", rig.log());
-}
-
 /// Starts a CA with a new root, `root.pem`. Its certificates last 45 s, and it validates at `port`.
 async fn pebble(rig: &Rig, port: u16) -> Daemon {
     let config = json!({ "pebble": {
@@ -60,7 +51,7 @@ async fn pebble(rig: &Rig, port: u16) -> Daemon {
         .env("PEBBLE_VA_NOSLEEP", "1");
     let pebble = Daemon::run(command, rig.path("pebble.log").as_ref());
     let root = ["-o", "root.pem", "https://localhost:15000/roots/0"];
-    until(rig, "Pebble listens", || {
+    wait::until(150, "Pebble listens", async || {
         curl(rig, "tls.crt", &root).is_some()
     })
     .await;
@@ -134,7 +125,7 @@ async fn certificate_is_obtained_renewed_and_reused_and_alerts_need_no_ca() {
     rig.until_logged("cannot use the CA at acme-directory")
         .await;
     let mut ca = pebble(&rig, 443).await;
-    until(&rig, "a certificate is served", || {
+    wait::until(150, "a certificate is served", async || {
         chain(&rig, 443).is_some()
     })
     .await;
@@ -144,7 +135,7 @@ async fn certificate_is_obtained_renewed_and_reused_and_alerts_need_no_ca() {
     let canaries = Canaries::start(&rig).await;
     let _agent = rig.start_agent("eu", &canaries.args()).await;
 
-    until(&rig, "it is renewed", || {
+    wait::until(150, "it is renewed", async || {
         chain(&rig, 443).expect("it is valid") != first
     })
     .await;
@@ -164,9 +155,12 @@ async fn certificate_is_obtained_renewed_and_reused_and_alerts_need_no_ca() {
             .map(|it| String::from_utf8(it.body).unwrap());
         bodies.any(|body| texts.iter().all(|it| body.contains(it)))
     };
-    until(&rig, "the outage pages", || has_received(&["docs is down"])).await;
+    wait::until(150, "the outage pages", async || {
+        has_received(&["docs is down"])
+    })
+    .await;
     let title = "cannot renew its HTTPS certificate for localhost";
-    until(&rig, "the renewal warns", || {
+    wait::until(150, "the renewal warns", async || {
         has_received(&[title, "warning", "tcp_refused"])
     })
     .await;
@@ -175,7 +169,7 @@ async fn certificate_is_obtained_renewed_and_reused_and_alerts_need_no_ca() {
     rig.until_logged("port 443 must reach http-listen").await;
     ca.kill();
     let _ca = pebble(&rig, 7081).await;
-    until(&rig, "the warning ends", || {
+    wait::until(150, "the warning ends", async || {
         has_received(&[title, "incident.resolved"])
     })
     .await;

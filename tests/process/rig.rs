@@ -1,12 +1,12 @@
 //! A coordinator, a few agents and an MCP server as real processes on loopback.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::eventually;
 use support::http_client::{Response, send};
 use support::process::Daemon;
+use support::wait;
 use tempfile::TempDir;
 use testbed::ca::{Ca, Flaw};
 use testbed::free_address;
@@ -91,13 +91,7 @@ impl Rig {
 
     /// Waits up to 30 s for `text` in the coordinator's log.
     pub(crate) async fn until_logged(&self, text: &str) {
-        for _ in 0..600 {
-            if self.log().contains(text) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        panic!("{text:?} was not logged: {}", self.log());
+        wait::until(30, text, async || self.log().contains(text)).await;
     }
 
     pub(crate) fn key(&self) -> String {
@@ -169,15 +163,8 @@ impl Rig {
         seconds: u32,
         condition: impl Fn(&Value) -> bool,
     ) -> Value {
-        let mut last = Value::Null;
-        for _ in 0..seconds * 10 {
-            last = self.get(route).await;
-            if condition(&last) {
-                return last;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("timed out waiting for {route}: {last:#}\n{}", self.log());
+        let read = async || self.get(route).await;
+        wait::value(seconds.into(), route, read, condition).await
     }
 
     /// Waits up to 30 s for the status of `docs` to satisfy `condition`, and returns it.

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use support::http_client::{Response, client_trusting, send};
 use support::openapi::DOCUMENT;
 use support::process::{Daemon, binary};
+use support::wait;
 use testbed::ca::Ca;
 use testbed::connect_proxy::{ConnectProxy, Manner};
 use testbed::free_address;
@@ -178,16 +179,7 @@ impl Mesh {
     }
 
     async fn until(&self, what: &str, condition: impl Fn() -> bool) {
-        for _ in 0..600 {
-            if condition() {
-                return;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-        }
-        panic!(
-            "timed out waiting until {what}: {}",
-            self.coordinator.as_ref().unwrap().log()
-        );
+        wait::until(60, what, async || condition()).await;
     }
 
     /// Enrols an agent that also serves `/probe`, through a proxy that requires a password.
@@ -236,15 +228,8 @@ impl Mesh {
 
     async fn until_up(&self, monitor: &str) {
         let path = format!("/api/v1/monitors/{monitor}/status");
-        let mut last = Value::Null;
-        for _ in 0..600 {
-            last = self.call("GET", &path, &Value::Null).await;
-            if last["regions"][0]["state"] == "ok" {
-                return;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-        }
-        panic!("{monitor} did not become ok: {last:#}");
+        let read = async || self.call("GET", &path, &Value::Null).await;
+        wait::value(60, &path, read, |last| last["regions"][0]["state"] == "ok").await;
     }
 
     /// Searches the responses of every GET endpoint of the API and the exporter.

@@ -1,13 +1,13 @@
 //! SLO counts across a crash, and the `parallax slo` commands.
 
 use std::process::Command;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use support::eventually;
 use support::process::binary;
 use support::processes::{AgentSpec, Mesh};
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 const MONITORS: usize = 10;
@@ -15,15 +15,11 @@ const MONITORS: usize = 10;
 /// Waits up to two minutes for the status of an SLO to satisfy `condition`, and returns it.
 async fn until_slo(mesh: &Mesh, name: &str, condition: impl Fn(&Value) -> bool) -> Value {
     let path = format!("/api/v1/slos/{name}/status");
-    let mut status = Value::Null;
-    for _ in 0..480 {
-        status = mesh.call("GET", &path, &Value::Null).await.json();
-        if status["backfilling"] == false && condition(&status) {
-            return status;
-        }
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
-    panic!("timed out waiting for SLO {name}: {status:#}");
+    let read = async || mesh.call("GET", &path, &Value::Null).await.json();
+    wait::value(120, &format!("SLO {name}"), read, |status| {
+        status["backfilling"] == false && condition(status)
+    })
+    .await
 }
 
 /// Runs the command line against the mesh, and returns its exit status and output.

@@ -13,7 +13,6 @@ use reqwest::RequestBuilder;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use testbed::free_address;
-use tokio::time::{Instant, sleep};
 
 use crate::http_client::{Response, client};
 use crate::process::{Daemon, binary};
@@ -23,9 +22,6 @@ use crate::processes::stops_with_unsent_records;
 pub const REPLICAS: usize = 3;
 /// The response header of a replica that has lost the database.
 pub const STALE_HEADER: &str = "parallax-stale-since";
-/// Time limit for each condition. It exceeds an agent's longest reconnect backoff.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of runs that an agent may need to upload its spool on a busy machine.
 const MAX_DRAIN_ATTEMPTS: usize = 10;
@@ -83,15 +79,8 @@ pub async fn try_fetch(request: RequestBuilder) -> Option<Response> {
 ///
 /// # Panics
 /// After two minutes.
-pub async fn until_found<T>(what: &str, mut find: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        if let Some(found) = find().await {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        sleep(POLL_INTERVAL).await;
-    }
+pub async fn until_found<T>(what: &str, find: impl AsyncFnMut() -> Option<T>) -> T {
+    crate::wait::found(120, what, find).await
 }
 
 /// Polls until `condition` holds.

@@ -29,6 +29,7 @@ pub mod receiver;
 #[cfg(feature = "rocksdb")]
 pub mod stored;
 pub mod tsdb;
+pub mod wait;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

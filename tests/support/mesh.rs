@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::http_client::{Response, send};
+use crate::wait;
 
 /// Changes a coordinator's configuration before each start.
 type Configure = Arc<dyn Fn(&mut Config) + Send + Sync>;
@@ -211,15 +212,14 @@ impl Coordinator {
     /// # Panics
     /// On timeout.
     pub async fn until_verdict(&self, monitor: &str, verdict: &str) -> Value {
-        let mut last = Value::Null;
-        for _ in 0..600 {
-            last = self.status(monitor).await;
-            if last["verdict"] == verdict {
-                return last;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("timed out waiting for {monitor} to become {verdict}: {last:#}");
+        let read = async || self.status(monitor).await;
+        wait::value(
+            60,
+            &format!("{monitor} to become {verdict}"),
+            read,
+            |last| last["verdict"] == verdict,
+        )
+        .await
     }
 
     /// Returns a monitor's transitions as (verdict, scope, whether it pages).
@@ -255,15 +255,8 @@ impl Coordinator {
     /// # Panics
     /// On timeout.
     pub async fn until(&self, what: &str, condition: impl Fn(&Value) -> bool) {
-        let mut last = Value::Null;
-        for _ in 0..600 {
-            last = self.call("GET", "/api/v1/agents", "").await.json();
-            if condition(&last["agents"]) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("timed out waiting until {what}: {last:#}");
+        let read = async || self.call("GET", "/api/v1/agents", "").await.json();
+        wait::value(60, what, read, |last| condition(&last["agents"])).await;
     }
 
     /// Waits until an agent is connected.

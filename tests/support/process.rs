@@ -135,5 +135,15 @@ impl Drop for Daemon {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+        #[expect(
+            clippy::print_stderr,
+            reason = "a failed test shows what its processes did"
+        )]
+        if std::thread::panicking() {
+            let log = self.log();
+            let last = Vec::from_iter(log.lines().rev().take(100));
+            eprintln!("{}:", self.log.display());
+            last.iter().rev().for_each(|line| eprintln!("{line}"));
+        }
     }
 }

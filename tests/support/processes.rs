@@ -13,6 +13,7 @@ use testbed::server::Server;
 use crate::eventually;
 use crate::http_client::{Response, send};
 use crate::process::Daemon;
+use crate::wait;
 
 /// The default regions.
 pub const REGIONS: [&str; 3] = ["ap", "eu", "us"];
@@ -270,25 +271,19 @@ impl Mesh {
     /// # Panics
     /// After 90 s.
     pub async fn until_connected(&self, region: &str) {
-        for _ in 0..900 {
-            if self.agent(region).await["connected"] == true {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("{region} did not connect: {}", self.log_tail(region));
+        wait::until(90, &format!("{region} to connect"), async || {
+            self.agent(region).await["connected"] == true
+        })
+        .await;
     }
 
     /// Waits until the coordinator has noticed that a region's agent stopped. Otherwise the old
     /// connection passes for the next process, which is then signalled before it can handle signals.
     async fn until_disconnected(&self, region: &str) {
-        for _ in 0..900 {
-            if self.agent(region).await["connected"] == false {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("{region} is still connected");
+        wait::until(90, &format!("{region} to disconnect"), async || {
+            self.agent(region).await["connected"] == false
+        })
+        .await;
     }
 
     /// Waits until the coordinator serves requests.

@@ -13,6 +13,7 @@ use url::Url;
 
 use crate::process::Daemon;
 use crate::receiver::Request;
+use crate::wait;
 
 /// For each label set, the sample values by time in milliseconds since the Unix epoch.
 pub type Samples = BTreeMap<BTreeMap<String, String>, BTreeMap<i64, f64>>;
@@ -166,15 +167,8 @@ impl Tsdb {
     /// # Panics
     /// On timeout.
     pub async fn until(&self, query: &str, condition: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-        let mut last = Vec::new();
-        for _ in 0..600 {
-            last = self.query(query).await;
-            if condition(&last) {
-                return last;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("{query}: {last:#?}; {}", self.daemon.log());
+        let read = async || self.query(query).await;
+        wait::value(60, query, read, |last| condition(last)).await
     }
 
     /// Waits until a query returns a single value that satisfies `condition`, and returns it.

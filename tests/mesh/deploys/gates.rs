@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator, config};
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 use super::{coordinator_with, events, get, post, until, webhook};
@@ -55,13 +56,10 @@ async fn decided(coordinator: &Coordinator, route: &str, decision: &str) -> Valu
 
 async fn until_load(coordinator: &Coordinator, requests_per_minute: impl Fn(f64) -> bool) {
     let series = r#"parallax_monitor_scheduled_requests_per_minute{monitor="docs"}"#;
-    for _ in 0..300 {
-        if requests_per_minute(coordinator.metric(series).await.unwrap()) {
-            return;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
-    panic!("the schedule did not change");
+    wait::until(30, "a new schedule", async || {
+        requests_per_minute(coordinator.metric(series).await.unwrap())
+    })
+    .await;
 }
 
 fn probes(gate: &Value) -> u64 {

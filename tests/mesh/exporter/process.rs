@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use support::process::{Daemon, binary};
+use support::wait;
 
 /// Starts an exporter on a free loopback port, limited to `max_files` open files.
 async fn start(folder: &Path, args: &[&str], max_files: u32) -> (Daemon, SocketAddr) {
@@ -20,7 +21,7 @@ async fn start(folder: &Path, args: &[&str], max_files: u32) -> (Daemon, SocketA
         .env_remove("STATE_DIRECTORY");
     let daemon = Daemon::run(command, &folder.join("log"));
     let mut to = None;
-    until("the exporter is listening", async || {
+    wait::until(60, "the exporter is listening", async || {
         let log = daemon.log();
         let line = log.lines().find(|line| line.contains("serving /probe"));
         to = line.and_then(|line| line.split_once("address=")?.1.parse().ok());
@@ -28,17 +29,6 @@ async fn start(folder: &Path, args: &[&str], max_files: u32) -> (Daemon, SocketA
     })
     .await;
     (daemon, to.unwrap())
-}
-
-/// Waits up to a minute for a condition.
-async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    for _ in 0..600 {
-        if condition().await {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("timed out waiting until {what}");
 }
 
 fn send_sighup(daemon: &Daemon) {
@@ -91,7 +81,7 @@ async fn reloads_modules_and_credentials_and_ignores_invalid_ones() {
     assert_eq!(get(to, &path("late"), &[]).await.status, 400);
     // A changed file is reloaded without a signal.
     write("late", "auto");
-    until("the new module is loaded", async || {
+    wait::until(60, "the new module is loaded", async || {
         get(to, &path("late"), &[]).await.status == 200
     })
     .await;
@@ -99,24 +89,24 @@ async fn reloads_modules_and_credentials_and_ignores_invalid_ones() {
     // An invalid file is logged and changes nothing.
     write("worse", "none");
     send_sighup(&daemon);
-    until("the reload fails", async || {
+    wait::until(60, "the reload fails", async || {
         get(to, "/metrics", &[]).await.value(RELOAD_SUCCEEDED) == Some(0.0)
     })
     .await;
     assert_eq!(get(to, &path("late"), &[]).await.status, 200);
     let problem = "the previous configuration stays active: modules.worse.era";
-    until(problem, async || daemon.log().contains(problem)).await;
+    wait::until(60, problem, async || daemon.log().contains(problem)).await;
     // The same applies to a missing credential file. The exporter recovers once the file is back.
     std::fs::remove_file(&token).unwrap();
     write("mended", "auto");
-    until("the missing credential is logged", async || {
+    wait::until(60, "the missing credential is logged", async || {
         daemon
             .log()
             .contains("modules.mended.headers.authorization")
     })
     .await;
     std::fs::write(&token, "second-token\n").unwrap();
-    until("the reload succeeds", async || {
+    wait::until(60, "the reload succeeds", async || {
         get(to, &path("mended"), &[]).await.status == 200
     })
     .await;
@@ -155,11 +145,14 @@ async fn reloads_certificate_and_ignores_an_invalid_one() {
     assert!(serves(&old).await && !serves(&new).await);
     write(&new);
     send_sighup(&daemon);
-    until("the new certificate is served", async || serves(&new).await).await;
+    wait::until(60, "the new certificate is served", async || {
+        serves(&new).await
+    })
+    .await;
     assert!(!serves(&old).await);
     std::fs::write(&chain, "no certificate").unwrap();
     send_sighup(&daemon);
-    until("the invalid certificate is logged", async || {
+    wait::until(60, "the invalid certificate is logged", async || {
         let problem = format!(
             "http-tls-cert: {}: the file contains no PEM",
             chain.display()
@@ -181,7 +174,10 @@ async fn running_out_of_file_descriptors_is_logged_once_and_recovers() {
         connections.push(TcpStream::connect(to).await.unwrap());
     }
     let failing = "cannot accept connections";
-    until("accepting fails", async || daemon.log().contains(failing)).await;
+    wait::until(60, "accepting fails", async || {
+        daemon.log().contains(failing)
+    })
+    .await;
     drop(connections);
     assert_eq!(get(to, "/livez", &[]).await.status, 200);
     let log = daemon.log();

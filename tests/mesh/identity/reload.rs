@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use rcgen::{CertifiedKey, KeyPair};
 use support::process::Daemon;
+use support::wait;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -17,17 +17,6 @@ fn send_sighup(daemon: &Daemon) {
     let pid = daemon.pid().to_string();
     let signalled = Command::new("kill").args(["-HUP", &pid]).status();
     assert!(signalled.unwrap().success());
-}
-
-/// Waits up to a minute for a condition.
-async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    for _ in 0..600 {
-        if condition().await {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("timed out waiting until {what}");
 }
 
 /// Opens a TLS connection that succeeds only if the server presents the given certificate.
@@ -104,7 +93,7 @@ async fn api_certificate_reloads_without_closing_connections() {
     assert!(responds(&mut open).await);
 
     install("..2", &new);
-    until("the new certificate is served", async || {
+    wait::until(60, "the new certificate is served", async || {
         // Keep the connection busy, because it is closed after ten idle seconds.
         assert!(responds(&mut open).await, "the connection stays open");
         connect(to, &new).await.is_ok()
@@ -115,7 +104,7 @@ async fn api_certificate_reloads_without_closing_connections() {
 
     swap(&volume, "..3", "no certificate", "no key");
     send_sighup(&daemon);
-    until("the invalid certificate is logged", async || {
+    wait::until(60, "the invalid certificate is logged", async || {
         assert!(responds(&mut open).await);
         let problem = format!(
             "stays active: http-tls-cert: {}: the file contains no PEM",
@@ -162,7 +151,7 @@ async fn daemons_survive_sighup() {
     ];
     for (name, args, startup_message) in table {
         let daemon = Daemon::start(name, args, &folder.path().join(name));
-        until("the daemon is running", async || {
+        wait::until(60, "the daemon is running", async || {
             daemon.log().contains(startup_message)
         })
         .await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator, config};
+use support::wait;
 use tempfile::NamedTempFile;
 use testbed::ca::{Ca, Flaw};
 use testbed::server::{Dialect, Options, Server};
@@ -24,14 +25,8 @@ fn file(cas: &[&Ca]) -> NamedTempFile {
 }
 
 async fn until_traced(coordinator: &Coordinator) -> Value {
-    for _ in 0..300 {
-        let status = coordinator.status("docs").await;
-        if status["trace"].is_object() {
-            return status;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("no trace: {:#}", coordinator.status("docs").await);
+    let read = async || coordinator.status("docs").await;
+    wait::value(30, "traced", read, |status| status["trace"].is_object()).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

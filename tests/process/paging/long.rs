@@ -2,12 +2,13 @@
 
 mod issuer;
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use testbed::receivers::{Receiver, Reply, Service};
-use tokio::task::JoinHandle;
+use tokio::task::LocalSet;
 use tokio::time::sleep;
 
 use super::pager::Pager;
@@ -18,10 +19,10 @@ use super::{Mesh, PAGE_SECONDS, Target, team_route, within};
 const RESOLVE_SECONDS: u64 = 60 + PAGE_SECONDS;
 
 /// Waits for all cases, so that one failure does not hide the others.
-async fn join(cases: impl IntoIterator<Item = JoinHandle<()>>) {
-    let mut failures = Vec::new();
-    for case in cases {
-        failures.extend(case.await.err().map(|error| error.to_string()));
+async fn join<const N: usize>(cases: [Pin<Box<dyn Future<Output = ()>>>; N]) {
+    let (tasks, mut failures) = (LocalSet::new(), Vec::new());
+    for case in cases.map(|case| tasks.spawn_local(case)) {
+        failures.extend(tasks.run_until(case).await.err().map(|it| it.to_string()));
     }
     assert!(failures.is_empty(), "{failures:#?}");
 }
@@ -30,12 +31,12 @@ async fn join(cases: impl IntoIterator<Item = JoinHandle<()>>) {
 async fn every_outage_reaches_its_team() {
     let mesh = Mesh::start().await;
     join([
-        tokio::spawn(second_outage_pages(Arc::clone(&mesh))),
-        tokio::spawn(flapping_server_keeps_an_alert(Arc::clone(&mesh))),
-        tokio::spawn(acknowledgement_misses_a_later_outage(Arc::clone(&mesh))),
-        tokio::spawn(acknowledgement_misses_the_other_team(Arc::clone(&mesh))),
-        tokio::spawn(resolving_a_live_outage_is_a_snooze(Arc::clone(&mesh))),
-        tokio::spawn(burn_pages_only_its_cause(Arc::clone(&mesh))),
+        Box::pin(second_outage_pages(Arc::clone(&mesh))),
+        Box::pin(flapping_server_keeps_an_alert(Arc::clone(&mesh))),
+        Box::pin(acknowledgement_misses_a_later_outage(Arc::clone(&mesh))),
+        Box::pin(acknowledgement_misses_the_other_team(Arc::clone(&mesh))),
+        Box::pin(resolving_a_live_outage_is_a_snooze(Arc::clone(&mesh))),
+        Box::pin(burn_pages_only_its_cause(Arc::clone(&mesh))),
     ])
     .await;
 }
@@ -44,8 +45,8 @@ async fn every_outage_reaches_its_team() {
 async fn failing_channels_recover_or_are_reported() {
     let mesh = Mesh::start().await;
     join([
-        tokio::spawn(one_404_does_not_disable_a_channel(Arc::clone(&mesh))),
-        tokio::spawn(rejected_page_is_reported(Arc::clone(&mesh))),
+        Box::pin(one_404_does_not_disable_a_channel(Arc::clone(&mesh))),
+        Box::pin(rejected_page_is_reported(Arc::clone(&mesh))),
     ])
     .await;
 }

@@ -1,0 +1,48 @@
+//! Polls until something has happened. Each function panics after its number of seconds.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+const POLLS_PER_SECOND: u64 = 10;
+
+/// Waits until `condition` holds for what `read` returns, and returns that.
+///
+/// # Panics
+/// On timeout, with the last value. Only the pauses count, so a busy machine gets more time.
+pub async fn value<T: Debug>(
+    seconds: u64,
+    what: &str,
+    mut read: impl AsyncFnMut() -> T,
+    condition: impl Fn(&T) -> bool,
+) -> T {
+    let mut last = read().await;
+    for _ in 0..seconds * POLLS_PER_SECOND {
+        if condition(&last) {
+            return last;
+        }
+        sleep(Duration::from_millis(1000 / POLLS_PER_SECOND)).await;
+        last = read().await;
+    }
+    panic!("timed out waiting for {what}: {last:#?}");
+}
+
+/// Waits until `condition` holds.
+pub async fn until(seconds: u64, what: &str, condition: impl AsyncFnMut() -> bool) {
+    value(seconds, what, condition, |holds| *holds).await;
+}
+
+/// Waits until `find` returns a value, and returns it.
+///
+/// # Panics
+/// On timeout.
+pub async fn found<T>(seconds: u64, what: &str, mut find: impl AsyncFnMut() -> Option<T>) -> T {
+    let mut found = None;
+    let is_found = async || {
+        found = find().await;
+        found.is_some()
+    };
+    until(seconds, what, is_found).await;
+    found.unwrap()
+}
