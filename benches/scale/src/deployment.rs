@@ -9,9 +9,9 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use http::Method;
 use serde_json::json;
+use store_postgres::testing::Server as Postgres;
 
 use crate::client::Client;
-use crate::postgres::Postgres;
 use crate::process::{self, Process, START_TIMEOUT, free_addresses, wait_until};
 
 /// The highest value that the coordinator and the agent accept for their request limits.
@@ -56,7 +56,8 @@ impl Deployment {
             key: String::new(),
         };
         if replicas.is_some() {
-            deployment.postgres = Some(Postgres::start(dir).await?);
+            // This restores the default, which tests turn off.
+            deployment.postgres = Some(Postgres::start_with("fsync = on")?);
         }
         for number in 0..replicas.unwrap_or(1) {
             let [grpc, http, public, cluster] = free_addresses();
@@ -74,7 +75,7 @@ impl Deployment {
             ]);
             match &deployment.postgres {
                 Some(postgres) => command
-                    .arg(format!("--database-url={}", postgres.url))
+                    .arg(format!("--database-url={}", postgres.url()))
                     .arg(format!("--cluster-listen={cluster}")),
                 None => command.arg("--data-dir").arg(dir.join("data")),
             };
@@ -139,7 +140,7 @@ impl Deployment {
     }
 
     pub(crate) fn database_cpu_time(&self) -> anyhow::Result<Duration> {
-        let pid = self.postgres.as_ref().map(|server| server.process.pid());
+        let pid = self.postgres.as_ref().and_then(Postgres::pid);
         pid.map_or(Ok(Duration::ZERO), process::cpu_time_with_children)
     }
 

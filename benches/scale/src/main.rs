@@ -15,7 +15,6 @@ mod disk;
 mod fixture;
 mod generator;
 mod history;
-mod postgres;
 mod process;
 mod table;
 mod workload;

@@ -213,7 +213,7 @@ fn detail(report: &Report) -> v1::OutcomeDetail {
         edge: String::new(),
         address: connection.map(|c| c.address.clone()).unwrap_or_default(),
         certificate_sha256: leaf
-            .map(|cert| bytes_of_hex(&cert.sha256))
+            .map(|cert| hex::decode(&cert.sha256).unwrap_or_default())
             .unwrap_or_default(),
         text,
         http_status: failed
@@ -356,13 +356,6 @@ pub(crate) fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Decodes a hexadecimal fingerprint from a report.
-fn bytes_of_hex(hex: &str) -> Vec<u8> {
-    let pairs = hex.as_bytes().chunks_exact(2);
-    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    pairs.filter_map(byte).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::{CheckId, CheckReport, violation};
@@ -390,11 +383,5 @@ mod tests {
         assert_eq!(super::truncate("größe", 3), "gr");
         assert_eq!(super::truncate("größe", 4), "grö");
         assert_eq!(super::truncate("a", 9), "a");
-    }
-
-    #[test]
-    fn hex_fingerprint_is_decoded() {
-        assert_eq!(super::bytes_of_hex("00ff7f"), [0x00, 0xff, 0x7f]);
-        assert_eq!(super::bytes_of_hex(&"ab".repeat(32)).len(), 32);
     }
 }

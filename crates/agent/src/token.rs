@@ -26,8 +26,7 @@ impl Token {
     /// token later.
     pub(crate) fn id(&self) -> String {
         let hash = digest(&SHA256, self.secret.as_bytes());
-        let bytes = hash.as_ref().iter().take(8);
-        bytes.map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(&hash.as_ref()[..8])
     }
 }
 
@@ -67,15 +66,8 @@ impl FromStr for Token {
     }
 }
 
-fn read_pin(hex: &str) -> Option<[u8; 32]> {
-    if hex.len() != 64 || !hex.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return None;
-    }
-    let mut pin = [0; 32];
-    for (byte, pair) in pin.iter_mut().zip(hex.as_bytes().chunks_exact(2)) {
-        *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-    }
-    Some(pin)
+fn read_pin(digits: &str) -> Option<[u8; 32]> {
+    hex::FromHex::from_hex(digits).ok()
 }
 
 #[cfg(test)]

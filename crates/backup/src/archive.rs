@@ -9,7 +9,7 @@ use std::path::Path;
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::{Buf as _, Bytes, BytesMut};
 
-use crate::manifest::{About, File, Manifest, hex, is_valid_name};
+use crate::manifest::{About, File, Manifest, is_valid_name};
 use crate::{MAX_FILE_BYTES, MAX_FILES};
 
 /// The size of the buffer for reading a file.
@@ -72,7 +72,7 @@ fn append_file(
     Ok(File {
         name,
         bytes,
-        sha256: hex(reader.hash.finish().as_ref()),
+        sha256: hex::encode(reader.hash.finish()),
     })
 }
 

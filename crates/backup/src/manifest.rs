@@ -83,20 +83,9 @@ impl File {
         Self {
             name: name.to_owned(),
             bytes: body.len() as u64,
-            sha256: hex(digest(&SHA256, body).as_ref()),
+            sha256: hex::encode(digest(&SHA256, body)),
         }
     }
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex(hex: &str) -> Option<Vec<u8>> {
-    let pairs = (0..hex.len()).step_by(2);
-    pairs
-        .map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok())
-        .collect()
 }
 
 impl Manifest {
@@ -119,7 +108,7 @@ impl Manifest {
     ) -> io::Result<Self> {
         let seal = seal(&self.text())?;
         Ok(Self {
-            seal: Some(hex(&seal)),
+            seal: Some(hex::encode(&seal)),
             ..self
         })
     }
@@ -145,7 +134,7 @@ impl Manifest {
     #[must_use]
     pub fn seal(&self) -> Option<Vec<u8>> {
         let seal = self.seal.as_ref()?;
-        Some(unhex(seal).unwrap_or_default())
+        Some(hex::decode(seal).unwrap_or_default())
     }
 
     /// Parses and validates a manifest. It does not verify the authentication tag.

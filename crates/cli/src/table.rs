@@ -35,6 +35,11 @@ pub(crate) fn millis(ms: Option<f64>) -> String {
     optional(ms.map(|ms| format!("{ms:.0} ms")))
 }
 
+/// Formats microseconds as milliseconds with one decimal.
+pub(crate) fn micros(us: u64) -> String {
+    format!("{:.1} ms", us as f64 / 1000.0)
+}
+
 /// Formats a count with the singular or plural noun: `1 agent`, `2 agents`.
 pub(crate) fn plural(count: u64, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })

@@ -1,6 +1,5 @@
 //! The format in which tool lists are uploaded and stored: compressed canonical JSON.
 
-use std::fmt::Write as _;
 use std::io::{Read as _, Write as _};
 
 use flate2::Compression;
@@ -79,15 +78,7 @@ impl Surface {
 /// Formats a SHA-256 digest as a fingerprint. Returns `None` if the digest has the wrong length.
 #[must_use]
 pub fn fingerprint_of(digest: &[u8]) -> Option<String> {
-    if digest.len() != DIGEST_BYTES {
-        return None;
-    }
-    let mut fingerprint = "sha256:".to_owned();
-    for byte in digest {
-        // Writing to a string cannot fail.
-        let _ = write!(fingerprint, "{byte:02x}");
-    }
-    Some(fingerprint)
+    (digest.len() == DIGEST_BYTES).then(|| format!("sha256:{}", hex::encode(digest)))
 }
 
 /// Decodes a fingerprint to its digest. Returns `None` if the fingerprint is invalid.
@@ -96,9 +87,7 @@ pub fn digest_of(fingerprint: &str) -> Option<Vec<u8>> {
     if !model::contract::is_fingerprint(fingerprint) {
         return None;
     }
-    let digits = fingerprint.strip_prefix("sha256:")?;
-    let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    (0..digits.len()).step_by(2).map(byte).collect()
+    hex::decode(fingerprint.strip_prefix("sha256:")?).ok()
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use model::internal::long_duration;
 use model::report::CertificateFault as Fault;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, Error};
@@ -199,10 +200,10 @@ fn common_time(path: &[&X509Certificate<'_>], now: i64) -> Option<UnixTime> {
 fn leaf_validity_fault(own: &X509Certificate<'_>, now: i64) -> Option<(Fault, String)> {
     let (begin, end) = times(own);
     if now > end {
-        let ago = duration(now - end);
+        let ago = long_duration(now - end);
         return Some((Fault::Expired, format!("the certificate expired {ago} ago")));
     }
-    let ahead = duration(begin - now);
+    let ahead = long_duration(begin - now);
     let description = || format!("the certificate becomes valid in {ahead}");
     (now < begin).then(|| (Fault::NotYetValid, description()))
 }
@@ -213,12 +214,12 @@ fn intermediate_validity_fault(cert: &X509Certificate<'_>, now: i64) -> Option<(
     if now > end {
         let description = format!(
             "the intermediate certificate {name} expired {} ago",
-            duration(now - end)
+            long_duration(now - end)
         );
         return Some((Fault::IntermediateExpired, description));
     }
     let description = || {
-        let ahead = duration(begin - now);
+        let ahead = long_duration(begin - now);
         format!("the intermediate certificate {name} becomes valid in {ahead}")
     };
     (now < begin).then(|| (Fault::IntermediateNotYetValid, description()))
@@ -331,14 +332,4 @@ fn expiry(der: &CertificateDer<'_>) -> Option<i64> {
 
 fn subject(cert: &X509Certificate<'_>) -> String {
     model::text::line(&cert.subject().to_string(), MAX_TEXT)
-}
-
-/// Formats a duration in the largest unit in which it is at least 2.
-fn duration(seconds: i64) -> String {
-    match seconds {
-        172_800.. => format!("{} d", seconds / 86_400),
-        7_200.. => format!("{} h", seconds / 3_600),
-        120.. => format!("{} min", seconds / 60),
-        _ => format!("{seconds} s"),
-    }
 }

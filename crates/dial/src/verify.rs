@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use model::Severity;
 use model::report::{Certificate, CertificateFault};
 use parking_lot::Mutex;
@@ -238,7 +239,7 @@ fn describe_parsed(der: &[u8], cert: &X509Certificate<'_>) -> Certificate {
         names: names(cert),
         not_before: cert.validity().not_before.timestamp(),
         not_after: cert.validity().not_after.timestamp(),
-        sha256: fingerprint(der),
+        sha256: hex::encode(digest(&SHA256, der)),
     }
 }
 
@@ -269,15 +270,4 @@ fn general_name(name: &GeneralName<'_>) -> Option<String> {
         },
         _ => None,
     }
-}
-
-/// Returns the SHA-256 of a DER certificate in lower-case hexadecimal.
-fn fingerprint(der: &[u8]) -> String {
-    use std::fmt::Write as _;
-    let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, der);
-    let mut hex = String::with_capacity(64);
-    for byte in digest.as_ref() {
-        let _ = write!(hex, "{byte:02x}");
-    }
-    hex
 }

@@ -28,6 +28,7 @@ pub mod client;
 pub mod closed;
 pub mod contract;
 pub mod credential;
+mod durations;
 pub mod era;
 pub mod expect;
 pub mod fields;
@@ -75,6 +76,7 @@ pub mod internal {
     }
 
     pub use crate::client::marks::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
+    pub use crate::durations::{backoff, long_duration, short_duration};
     pub use crate::json_schema::meta::Draft;
     pub use crate::lifetime::certificate_lifetime;
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};

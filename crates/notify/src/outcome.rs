@@ -99,9 +99,9 @@ pub fn retry_delay(
     } else {
         jitter.clamp(0.0, 1.0)
     };
-    let doubled = FIRST_DELAY * (1 << failures.saturating_sub(1).min(16));
     // The jitter adds up to a quarter, so the longest delay starts at four fifths of the maximum.
-    let backoff = doubled.min(MAX_DELAY * 4 / 5).mul_f64(1.0 + jitter / 4.0);
+    let doubled = model::internal::backoff(FIRST_DELAY, MAX_DELAY * 4 / 5, failures);
+    let backoff = doubled.mul_f64(1.0 + jitter / 4.0);
     Some(backoff.max(after.unwrap_or_default().min(MAX_RETRY_AFTER)))
 }
 

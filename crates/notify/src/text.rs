@@ -1,5 +1,7 @@
 //! Makes untrusted text inert, and fits it into a limit.
 
+pub(crate) use model::internal::long_duration as duration;
+
 /// Text that clients turn into a link or a mention, and its inert spelling.
 const DEFANGED: [(&str, &str); 7] = [
     ("://", "[:]//"),
@@ -64,20 +66,6 @@ pub(crate) fn list<T: AsRef<str>>(items: &[T], max: usize) -> String {
     match words.split_last() {
         Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         Some(_) | None => words.concat(),
-    }
-}
-
-/// Formats a duration, as in `41 s`, `3 min 12 s` or `2 h 5 min`.
-pub(crate) fn duration(seconds: i64) -> String {
-    let (large, unit, small, small_unit) = match seconds.max(0) {
-        seconds @ ..60 => return format!("{seconds} s"),
-        seconds @ ..3600 => (seconds / 60, "min", seconds % 60, "s"),
-        seconds @ ..86_400 => (seconds / 3600, "h", seconds / 60 % 60, "min"),
-        seconds => (seconds / 86_400, "d", seconds / 3600 % 24, "h"),
-    };
-    match small {
-        0 => format!("{large} {unit}"),
-        _ => format!("{large} {unit} {small} {small_unit}"),
     }
 }
 

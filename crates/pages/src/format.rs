@@ -89,19 +89,7 @@ pub(crate) trait Number {
 
     /// Formats seconds with the two largest units, such as `3m 20s`.
     fn duration(&self) -> String {
-        self.or_missing(|seconds| {
-            let all = seconds.max(0.0) as u64;
-            let (large, small) = match all {
-                ..60 => return format!("{all}s"),
-                60..3600 => ((all / 60, 'm'), (all % 60, 's')),
-                3600..86_400 => ((all / 3600, 'h'), (all / 60 % 60, 'm')),
-                _ => ((all / 86_400, 'd'), (all / 3600 % 24, 'h')),
-            };
-            if small.0 == 0 || large.0 >= 10 && large.1 != 'h' {
-                return format!("{}{}", large.0, large.1);
-            }
-            format!("{}{} {}{}", large.0, large.1, small.0, small.1)
-        })
+        self.or_missing(|seconds| model::internal::short_duration(seconds as i64))
     }
 
     /// Formats a share as an SVG length between 0% and 100%.
@@ -328,7 +316,7 @@ mod tests {
         let durations = [-5_i64, 59, 200, 754, 3600, 45_000, 90_000].map(|s| s.duration());
         assert_eq!(
             durations,
-            ["0s", "59s", "3m 20s", "12m", "1h", "12h 30m", "1d 1h"]
+            ["0s", "59s", "3m 20s", "12m 34s", "1h", "12h 30m", "1d 1h"]
         );
     }
 

@@ -23,14 +23,14 @@ impl Backoff {
     /// Otherwise the delay doubles up to one minute, and jitter reduces it by up to half. `random`
     /// is between 0 and 1.
     pub(crate) fn next_delay(&mut self, requested: Option<Duration>, random: f64) -> Duration {
-        let doubled = Self::INITIAL_DELAY.saturating_mul(1 << self.failures.min(16));
         self.failures = self.failures.saturating_add(1);
+        let doubled = model::internal::backoff(Self::INITIAL_DELAY, Self::MAX_DELAY, self.failures);
         let random = random.clamp(0.0, 1.0);
         match requested {
             Some(requested) => requested
                 .max(Self::INITIAL_DELAY)
                 .mul_f64(1.0 + random / 10.0),
-            None => doubled.min(Self::MAX_DELAY).mul_f64(0.5 + random / 2.0),
+            None => doubled.mul_f64(0.5 + random / 2.0),
         }
     }
 }

@@ -156,6 +156,12 @@ impl Server {
         self.port
     }
 
+    /// Returns the ID of the server's main process, if it is running.
+    #[must_use]
+    pub fn pid(&self) -> Option<u32> {
+        self.process.as_ref().map(Child::id)
+    }
+
     /// Returns the URL of the database `parallax`.
     #[must_use]
     pub fn url(&self) -> String {

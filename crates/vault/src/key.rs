@@ -97,7 +97,7 @@ impl KeyId {
 
 impl fmt::Display for KeyId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
@@ -106,11 +106,7 @@ const MAX_FILE_BYTES: u64 = 4096;
 
 /// Decodes a key that is written as 64 hexadecimal digits.
 fn decode_hex(text: &[u8]) -> Option<Vec<u8>> {
-    let text = std::str::from_utf8(text).ok()?;
-    let is_hex = text.len() == 2 * KEY_LEN && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let pairs =
-        is_hex.then(|| (0..KEY_LEN).map(|n| u8::from_str_radix(&text[2 * n..2 * n + 2], 16)));
-    pairs?.collect::<Result<_, _>>().ok()
+    hex::decode(text).ok().filter(|key| key.len() == KEY_LEN)
 }
 
 /// Returns `false` for printable text and for repetitive patterns.

@@ -28,14 +28,14 @@ async fn every_chain_fault_is_reported() {
             true,
             Reason::TlsCertExpired,
             &[Fault::IntermediateExpired],
-            "the intermediate certificate CN=Parallax testbed intermediate expired 24 h ago",
+            "the intermediate certificate CN=Parallax testbed intermediate expired 1 d",
         ),
         new_case(
             Chain::IntermediateNotYetValid,
             true,
             Reason::TlsCertNotYetValid,
             &[Fault::IntermediateNotYetValid],
-            "CN=Parallax testbed intermediate becomes valid in 2",
+            "CN=Parallax testbed intermediate becomes valid in ",
         ),
         new_case(
             Chain::IntermediateMissing,

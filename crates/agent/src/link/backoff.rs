@@ -10,8 +10,7 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Returns an exponential back-off with full jitter: a random delay up to a bound that doubles with
 /// each failure.
 pub(crate) fn reconnect_delay(failures: u32, random: f64) -> Duration {
-    let doubled = INITIAL_DELAY.saturating_mul(1 << failures.saturating_sub(1).min(16));
-    doubled.min(MAX_DELAY).mul_f64(random.clamp(0.0, 1.0))
+    model::internal::backoff(INITIAL_DELAY, MAX_DELAY, failures).mul_f64(random.clamp(0.0, 1.0))
 }
 
 /// Returns the delay after a coordinator requested one of `ms` milliseconds. Adds up to 25% jitter,

@@ -39,7 +39,8 @@ pub(super) fn delay(
     if attempts >= MAX_ATTEMPTS || !is_transient(answer) {
         return None;
     }
-    let backoff = (INITIAL_DELAY * (1 << attempts) / 2).mul_f64(1.0 - random / 2.0);
+    let doubled = model::internal::backoff(INITIAL_DELAY, RETRY_PERIOD, attempts);
+    let backoff = doubled.mul_f64(1.0 - random / 2.0);
     let requested = answer.as_ref().ok().and_then(|it| it.retry_after(None));
     let delay = backoff.max(requested.unwrap_or_default().min(MAX_RETRY_AFTER));
     (elapsed + delay <= RETRY_PERIOD).then_some(delay)

@@ -6,6 +6,7 @@ use model::{Outcome, Report};
 
 use super::wrap;
 use crate::style::{Canvas, Tone};
+use crate::table::micros;
 use crate::table::plural;
 
 /// Returns short facts about the responding server and the connection, for the report's header.
@@ -38,28 +39,22 @@ pub(super) fn facts(report: &Report) -> Vec<String> {
     if alternatives.any(|alternative| alternative.protocol == "h3") {
         facts.push(match &report.http3 {
             Some(result) if matches!(result.outcome, Outcome::Ok | Outcome::Degraded { .. }) => {
-                format!("HTTP/3 as advertised, in {}", millis(result.total_us))
+                format!("HTTP/3 as advertised, in {}", micros(result.total_us))
             }
             Some(_) => "advertises HTTP/3, which fails".to_owned(),
             None => "advertises HTTP/3".to_owned(),
         });
     }
     if let Some(quic) = connection.and_then(|connection| connection.quic) {
-        facts.push(format!("QUIC handshake {}", millis(quic.handshake_us)));
+        facts.push(format!("QUIC handshake {}", micros(quic.handshake_us)));
         if let Some(rtt) = quic.min_rtt_us {
-            facts.push(format!("QUIC round trip {}", millis(rtt)));
+            facts.push(format!("QUIC round trip {}", micros(rtt)));
         }
         if let Some(lost @ 1..) = quic.lost_packets {
             facts.push(format!("{} lost", plural(lost, "packet", "packets")));
         }
     }
     facts
-}
-
-fn millis(micros: u64) -> String {
-    #[expect(clippy::cast_precision_loss, reason = "only used for display")]
-    let millis = micros as f64 / 1000.0;
-    format!("{millis:.1} ms")
 }
 
 fn edge(edge: &Edge) -> String {

@@ -5,6 +5,7 @@ use super::Run;
 use crate::human;
 use crate::results::{LoadSummary, RepeatSummary, StepTimes, ValueCount};
 use crate::style::{Canvas, Tone};
+use crate::table::micros;
 
 /// Maximum rows shown per list. The JSON output has the rest.
 const MAX_ROWS: usize = 8;
@@ -39,7 +40,7 @@ fn repeat_table(repeat: &RepeatSummary, canvas: Canvas) -> String {
         max_us,
     } in &repeat.steps
     {
-        let [min, median, max] = [min_us, median_us, max_us].map(|us| millis(*us));
+        let [min, median, max] = [min_us, median_us, max_us].map(|us| micros(*us));
         out.push_str(&format!(
             " {step:<16} {count:>5}  {min:>10}  {median:>10}  {max:>10}\n"
         ));
@@ -72,11 +73,11 @@ fn load_table(load: &LoadSummary, canvas: Canvas) -> String {
     let latency = &load.latency_us;
     let mut out = format!(
         "\n latency incl. queueing: min {}  p50 {}  p95 {}  p99 {}  max {}\n",
-        millis(latency.min),
-        millis(latency.p50),
-        millis(latency.p95),
-        millis(latency.p99),
-        millis(latency.max),
+        micros(latency.min),
+        micros(latency.p50),
+        micros(latency.p95),
+        micros(latency.p99),
+        micros(latency.max),
     );
     out.push_str(&counts("result", &load.results, canvas));
     for threshold in &load.thresholds {
@@ -89,10 +90,4 @@ fn load_table(load: &LoadSummary, canvas: Canvas) -> String {
         out.push_str(&format!(" {}\n", canvas.paint(tone, &line)));
     }
     out
-}
-
-fn millis(us: u64) -> String {
-    #[expect(clippy::cast_precision_loss, reason = "only used for display")]
-    let millis = us as f64 / 1000.0;
-    format!("{millis:.1} ms")
 }

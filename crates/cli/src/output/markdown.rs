@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use super::Run;
 use super::finding::{self, Finding, Level};
+use crate::table::micros;
 
 /// Maximum number of findings shown. GitHub limits a summary to 1 MiB.
 const MAX_FINDINGS: usize = 50;
@@ -31,10 +32,10 @@ pub(super) fn summary(run: &Run) -> String {
         let reason = step.reason.map_or("ok", |reason| reason.as_str());
         let detail = step.detail.as_deref().unwrap_or_default();
         let result = format!("{reason} {detail}");
-        let (name, time, result) = (text(&name), millis(step.total_us), text(result.trim()));
+        let (name, time, result) = (text(&name), micros(step.total_us), text(result.trim()));
         let _ = writeln!(out, "| {name} | {time} | {result} |");
     }
-    let _ = writeln!(out, "| **total** | {} | |\n", millis(report.total_us));
+    let _ = writeln!(out, "| **total** | {} | |\n", micros(report.total_us));
     out.push_str(&table(&finding::collect_findings(run)));
     out
 }
@@ -77,12 +78,6 @@ pub(super) fn text(text: &str) -> String {
         }
     }
     out
-}
-
-pub(super) fn millis(us: u64) -> String {
-    #[expect(clippy::cast_precision_loss, reason = "only used for display")]
-    let millis = us as f64 / 1000.0;
-    format!("{millis:.1} ms")
 }
 
 #[cfg(test)]

@@ -6,6 +6,8 @@ use std::fmt::Write as _;
 
 use model::report::Certificate;
 use model::{Outcome, Report};
+pub(super) use telemetry::internal::label_value as label;
+use telemetry::internal::seconds;
 
 use super::Run;
 
@@ -172,17 +174,6 @@ impl Page {
     pub(super) fn text(self) -> String {
         self.families.into_iter().map(|(_, text)| text).collect()
     }
-}
-
-/// Escapes a label value.
-pub(super) fn label(text: &str) -> String {
-    text.replace('\\', "\\\\")
-        .replace('"', "\\\"")
-        .replace('\n', "\\n")
-}
-
-fn seconds(us: u64) -> String {
-    format!("{}.{:06}", us / 1_000_000, us % 1_000_000)
 }
 
 #[cfg(test)]

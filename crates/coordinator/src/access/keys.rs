@@ -16,7 +16,7 @@ use super::callers::Access;
 pub(crate) use admin_file::{FILE_ID, load_admin_key, watch_admin_key};
 pub(crate) use pipeline_keys::{PipelineKey, PipelineKeys};
 pub(crate) use record::{KeyProof, KeyRecord, KeyRejection, Person, PreviousSecret};
-pub(crate) use scope::Scope;
+pub(crate) use scope::{Scope, grants};
 
 /// The prefix of every API key. It lets secret scanners recognise a key in a repository.
 pub(crate) const PREFIX: &str = "plxk_";

@@ -70,8 +70,7 @@ pub(super) async fn installer(
         .ok()
         .filter(|it| is_protected(it));
     let base = base.ok_or_else(|| missing("external-url: agents download their binary only over HTTPS; set it to the coordinator's https:// address".to_owned()))?;
-    let hash = digest(&SHA256, &script);
-    let sha256 = String::from_iter(hash.as_ref().iter().map(|byte| format!("{byte:02x}")));
+    let sha256 = hex::encode(digest(&SHA256, &script));
     Ok(Json(Installer {
         url: format!("{base}/download"),
         sha256,

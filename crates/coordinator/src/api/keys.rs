@@ -103,7 +103,7 @@ pub(super) fn new_record(
     if !problems.is_empty() {
         return Err(Problem::fields(problems));
     }
-    let scopes = scopes.into_iter().map(convert::stored_scope);
+    let scopes = scopes.into_iter();
     Ok(KeyRecord {
         monitors: request.monitors,
         expires_at_ms,

@@ -12,7 +12,6 @@ use tokio_util::sync::CancellationToken;
 use super::config::{Config, Storage};
 use crate::base::clock::unix_ms;
 use crate::base::tasks::TaskGroup;
-use crate::base::token_hash::hex;
 use crate::identity::roster::{self, Location, Member};
 use crate::state::AppState;
 
@@ -153,9 +152,9 @@ impl LocalAgent {
         let roots = state.agents.ca.roots();
         let mut trusted = [Some(roots.current()), roots.next()].into_iter().flatten();
         member.location == self.location
-            && member.key_sha256 == hex(key)
+            && member.key_sha256 == hex::encode(key)
             && member.locked_at_ms.is_none()
-            && trusted.any(|root| hex(&root.pin()) == member.root)
+            && trusted.any(|root| hex::encode(root.pin()) == member.root)
     }
 }
 

@@ -24,22 +24,17 @@ pub(crate) fn new_secret() -> Result<String, NoRandomness> {
 pub(crate) fn new_id() -> Result<String, NoRandomness> {
     let mut bytes = [0; 6];
     aws_lc_rs::rand::fill(&mut bytes).map_err(|_| NoRandomness)?;
-    Ok(hex(&bytes))
+    Ok(hex::encode(bytes))
 }
 
 /// Returns the SHA-256 hash of a secret in hexadecimal, which is its stored form.
 pub(crate) fn hash(secret: &str) -> String {
-    hex(digest(&SHA256, secret.as_bytes()).as_ref())
+    hex::encode(digest(&SHA256, secret.as_bytes()))
 }
 
 /// Returns whether a secret matches a stored hash. The comparison takes constant time.
 pub(crate) fn verify(secret: &str, stored_hash: &str) -> bool {
     verify_slices_are_equal(hash(secret).as_bytes(), stored_hash.as_bytes()).is_ok()
-}
-
-/// Encodes bytes as lower-case hexadecimal.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use model::monitor::{Authorization, Secret as SpecSecret};
 use model::{MonitorSpec, Reason};
 use serde_json::{Value, json};
 
-use crate::base::token_hash::{self, hex};
+use crate::base::token_hash;
 
 /// Maximum number of used refresh tokens remembered per monitor, from its most recent logins.
 const MAX_SPENT: usize = 16;
@@ -71,7 +71,7 @@ impl Entry {
         }
         let inputs = Value::Array(inputs).to_string();
         Self {
-            spec_hash: hex(digest(&SHA256, inputs.as_bytes()).as_ref()),
+            spec_hash: hex::encode(digest(&SHA256, inputs.as_bytes())),
             ..Self::default()
         }
     }

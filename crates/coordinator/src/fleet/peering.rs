@@ -16,7 +16,6 @@ use peer::KeyHash;
 use rpc::v1;
 use schedule::peers::{Place, choose, watchers};
 
-use crate::base::token_hash::hex;
 use crate::fleet::connections::Identity;
 
 pub(crate) use manager::PeerManager;
@@ -153,7 +152,7 @@ impl Peering {
     /// for too long. `members` maps agent names to key hashes in hexadecimal.
     fn retain_members(&self, members: &BTreeMap<String, String>, now: Instant) {
         self.lock().retain(|agent, state| {
-            let is_member = members.get(agent) == Some(&hex(&state.key));
+            let is_member = members.get(agent) == Some(&hex::encode(state.key));
             let is_recent = state.streams > 0
                 || now.saturating_duration_since(state.disconnected_at) < DISCONNECT_GRACE;
             is_member && is_recent

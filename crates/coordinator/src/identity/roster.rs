@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError};
 
-use crate::base::token_hash::{self, hex};
+use crate::base::token_hash;
 use crate::identity::ca::IssuedCertificate;
 
 pub(crate) use enrolment::enrol;
@@ -187,7 +187,7 @@ pub(crate) async fn create_token(
 
 /// Formats the token that an agent enrols with. `pin` is the key hash of the mesh's CA.
 pub(crate) fn format_token(secret: &str, endpoint: &str, pin: &[u8; 32]) -> String {
-    format!("plxj_{secret}@{endpoint}#sha256:{}", hex(pin))
+    format!("plxj_{secret}@{endpoint}#sha256:{}", hex::encode(pin))
 }
 
 /// Returns the agent that an unexpired token would enrol, without redeeming the token.
@@ -215,7 +215,7 @@ pub(crate) async fn active_member(
     let stored = store.entry(Kind::Agent, agent).await?;
     let stored = stored.ok_or_else(|| RosterError::NotEnrolled(agent.to_owned()))?;
     let member: Member = decode(&stored)?;
-    if member.key_sha256 != hex(key_sha256) {
+    if member.key_sha256 != hex::encode(key_sha256) {
         return Err(RosterError::KeyMismatch(agent.to_owned()));
     }
     if member.revoked_at_ms.is_some() {
@@ -248,7 +248,7 @@ pub(crate) async fn record_renewal(
     issued: &IssuedCertificate,
 ) -> Result<Member, RosterError> {
     let agent = member.location.agent.clone();
-    if member.key_sha256 != hex(&issued.key_sha256) {
+    if member.key_sha256 != hex::encode(issued.key_sha256) {
         return Err(RosterError::KeyMismatch(agent));
     }
     member.generation = member.generation.saturating_add(1);

@@ -49,7 +49,7 @@ pub(crate) enum BadLink {
 
 /// Returns half of the tag (RFC 2104, section 5) in hexadecimal, which no chat service cuts off.
 fn signature(key: &hmac::Key, text: &str) -> String {
-    token_hash::hex(&hmac::sign(key, text.as_bytes()).as_ref()[..16])
+    hex::encode(&hmac::sign(key, text.as_bytes()).as_ref()[..16])
 }
 
 impl AckClaims {

@@ -1,7 +1,7 @@
 //! The life cycle of the shards that a replica has claimed.
 //!
 //! The replica loads a shard from the store and serves it without a leader. It then subscribes to the
-//! shard at the leader, which corrects the monitors and sends every later change.
+//! shard at the leader, which sends the current state of its monitors and every later change.
 
 mod loading;
 mod maintenance;

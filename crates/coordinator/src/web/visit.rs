@@ -11,7 +11,7 @@ use super::Web;
 use super::client::{Client, with_query};
 use super::failure::Failure;
 use super::fields::Fields;
-use crate::access::keys::{KeyRecord, Scope};
+use crate::access::keys::{KeyRecord, Scope, grants};
 use crate::state::AppState;
 
 /// The result of a handler. An error is shown as a page of its own.
@@ -84,7 +84,7 @@ impl Visit {
     }
 
     pub(super) fn has_scope(&self, scope: Scope) -> bool {
-        scope.is_granted_by(&self.key.scopes)
+        grants(&self.key.scopes, scope)
     }
 
     /// Returns the display name of a monitor that the key is known to be allowed to read.

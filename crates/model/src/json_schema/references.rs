@@ -80,16 +80,6 @@ fn last_segment(uri: &str) -> &str {
 }
 
 fn percent_decode(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let code = part.get(..2).map(|digits| u8::from_str_radix(digits, 16));
-        let (byte, rest) = match code {
-            Some(Ok(byte)) => (byte, &part[2..]),
-            Some(Err(_)) | None => (b'%', part),
-        };
-        bytes.push(byte);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    let decoded = percent_encoding::percent_decode_str(text);
+    decoded.decode_utf8_lossy().into_owned()
 }

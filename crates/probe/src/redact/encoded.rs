@@ -140,8 +140,7 @@ fn parts(secret: &str) -> Vec<String> {
 }
 
 fn encodings(secret: &str) -> Vec<String> {
-    let hex = secret.bytes().map(|byte| format!("{byte:02x}"));
-    let hex = hex.collect::<Vec<_>>().concat();
+    let hex = hex::encode(secret);
     let mut forms = vec![secret.to_owned(), secret.replace(' ', "+"), hex];
     // Base64 depends on the secret's offset in the encoded text. The characters at both ends also
     // depend on its neighbours.

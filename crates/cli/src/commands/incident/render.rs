@@ -190,10 +190,5 @@ fn entry(entry: &TimelineEntry) -> [String; 3] {
 /// Returns how long the incident has been, or was, open.
 fn duration(incident: &Incident, now: Time) -> String {
     let end = api_types::internal::ended_at(incident).unwrap_or(now);
-    match (end.0.as_second() - incident.opened_at.0.as_second()).max(0) {
-        seconds @ ..60 => format!("{seconds}s"),
-        seconds @ ..3600 => format!("{}m", seconds / 60),
-        seconds @ ..86_400 => format!("{}h{:02}m", seconds / 3600, seconds % 3600 / 60),
-        seconds => format!("{}d{}h", seconds / 86_400, seconds % 86_400 / 3600),
-    }
+    model::internal::short_duration(end.0.as_second() - incident.opened_at.0.as_second())
 }

@@ -3,7 +3,6 @@
 //! Manifests cannot contain generated values, because GitOps controllers render them again at each
 //! sync. A Job therefore runs this command in the cluster.
 
-use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -118,10 +117,7 @@ fn keys() -> Result<Value, Error> {
         let mut bytes = [0_u8; 32];
         aws_lc_rs::rand::fill(&mut bytes)
             .map_err(|_| invalid("--keys-secret", "the random number generator failed"))?;
-        Ok::<_, Error>(bytes.iter().fold(String::new(), |mut hex, byte| {
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        }))
+        Ok::<_, Error>(hex::encode(bytes))
     };
     Ok(json!({ "admin.key": format!("plxk_file_{}", random()?), "secrets.key": random()? }))
 }

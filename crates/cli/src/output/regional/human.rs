@@ -10,6 +10,7 @@ use super::{Regional, RegionalRun};
 use crate::exit;
 use crate::human;
 use crate::style::{Canvas, Tone};
+use crate::table::millis;
 use crate::table::table;
 
 /// Maximum number of reports shown in full. The JSON output has the rest.
@@ -94,7 +95,10 @@ fn row(result: &RegionalResult) -> [String; 5] {
     let shown =
         |text: Option<&String>| text.map_or("-".to_owned(), |text| model::text::line(text, 40));
     let (word, time) = match (&result.report, &result.no_report) {
-        (Some(report), _) => (plain_result(report), millis(report.total_us)),
+        (Some(report), _) => (
+            plain_result(report),
+            millis(Some(report.total_us as f64 / 1000.0)),
+        ),
         (None, Some(no_report)) => (no_report.reason.to_string(), "-".to_owned()),
         (None, None) => ("-".to_owned(), "-".to_owned()),
     };
@@ -113,10 +117,4 @@ fn plain_result(report: &model::Report) -> String {
     };
     let status = report.failed_step().and_then(|it| it.http_status);
     model::internal::failure(failure.reason, status, Some(failure.step))
-}
-
-fn millis(us: u64) -> String {
-    #[expect(clippy::cast_precision_loss, reason = "only used for display")]
-    let millis = us as f64 / 1000.0;
-    format!("{millis:.0} ms")
 }

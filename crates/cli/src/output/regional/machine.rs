@@ -6,12 +6,13 @@ use std::fmt::Write as _;
 use model::Outcome;
 use model::regional::RegionalResult;
 
-use super::super::markdown::{millis, table, text};
+use super::super::markdown::{table, text};
 use super::super::{junit, nagios, prom};
 use super::RegionalRun;
 use super::document::{describe, elapsed_us, from};
 use super::finding::HasFindings as _;
 use crate::exit;
+use crate::table::micros;
 
 pub(super) fn junit(run: &RegionalRun) -> String {
     junit::document(&suites(run))
@@ -74,7 +75,8 @@ pub(super) fn prom(run: &RegionalRun) -> String {
         out.sample(&labels, u8::from(*is_ok));
     }
     for result in &document.probe.results {
-        let name = |text: Option<&String>| prom::label(text.map_or("", String::as_str));
+        let name =
+            |text: Option<&String>| prom::label(text.map_or("", String::as_str)).into_owned();
         let labels = format!(
             "{base_labels},region=\"{}\",agent=\"{}\",provider=\"{}\"",
             prom::label(&result.region),
@@ -156,7 +158,7 @@ pub(in crate::output) fn summary(run: &RegionalRun) -> String {
     for result in &run.document.probe.results {
         let time = result.report.as_ref().map_or(0, |report| report.total_us);
         let (from, message) = (text(&from(result)), text(&describe(result)));
-        let _ = writeln!(out, "| {from} | {} | {message} |", millis(time));
+        let _ = writeln!(out, "| {from} | {} | {message} |", micros(time));
     }
     out.push('\n');
     out.push_str(&table(&run.findings().findings));

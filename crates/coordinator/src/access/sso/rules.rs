@@ -6,7 +6,7 @@ use model::MonitorId;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::access::keys::Scope;
+use crate::access::keys::{Scope, grants};
 use crate::access::oidc_rules::Claim;
 
 type Claims = Map<String, Value>;
@@ -164,7 +164,7 @@ pub(super) fn permissions(
 ) -> Option<(BTreeSet<Scope>, Option<BTreeSet<String>>)> {
     let matching = rules.iter().filter(|rule| rule.mismatch(claims).is_none());
     let scopes = &matching.clone().next()?.scopes;
-    let granting = matching.filter(|rule| scopes.iter().all(|it| it.is_granted_by(&rule.scopes)));
+    let granting = matching.filter(|rule| scopes.iter().all(|it| grants(&rule.scopes, *it)));
     let lists: Option<Vec<_>> = granting.map(|rule| rule.monitors.as_ref()).collect();
     let monitors = lists.map(|all| {
         all.into_iter()

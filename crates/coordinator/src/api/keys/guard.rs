@@ -12,7 +12,7 @@ use store::{Kind, Store as _, StoreError};
 
 use crate::access::audit::{Call, Calls, Entry, Outcome, Target, Unchanged};
 use crate::access::callers::{ClientAddress, RequestPermit};
-use crate::access::keys::{KeyProof, KeyRecord, KeyRejection, Scope};
+use crate::access::keys::{KeyProof, KeyRecord, KeyRejection, Scope, grants};
 use crate::api::connection::Peer;
 use crate::api::load_shedding::{rate_limited, reserve_buffer};
 use crate::api::policy::{Auth, Matched, Restriction, TokenSource};
@@ -39,7 +39,7 @@ impl Caller {
             id: id.to_owned(),
             monitors: record.monitors.clone(),
             is_admin: record.scopes.contains(&Scope::Admin),
-            may_write: Scope::Write.is_granted_by(&record.scopes),
+            may_write: grants(&record.scopes, Scope::Write),
         }
     }
 
@@ -349,7 +349,7 @@ fn authorize(key: &KeyRecord, auth: Auth, in_path: Option<&str>) -> Result<(), P
     let Auth::Key(needed, restriction) = auth else {
         return Ok(());
     };
-    if !needed.is_granted_by(&key.scopes) {
+    if !grants(&key.scopes, needed) {
         let has: Vec<&str> = key.scopes.iter().map(|scope| scope.as_str()).collect();
         let (has, needed) = (has.join(", "), needed.as_str());
         let detail = format!("this request needs the scope {needed}, but the key has only: {has}");

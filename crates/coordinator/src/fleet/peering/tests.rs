@@ -97,7 +97,7 @@ fn peers_keep_their_bits_and_free_bits_are_reused() {
     let peering = fleet(&["eu-a", "us-b", "ap-c"], now);
     let before = list_of(&peering.pending_lists(), "eu-a");
     assert_eq!(names(&before), [("ap-c", 0), ("us-b", 1)]);
-    let members = ["eu-a", "us-b", "sa-d"].map(|name| (name.to_owned(), hex(&key(name))));
+    let members = ["eu-a", "us-b", "sa-d"].map(|name| (name.to_owned(), hex::encode(key(name))));
     peering.retain_members(&members.into(), now);
     peering.stream_opened(&identity("sa-d", false), key("sa-d"), from(), 7444, now);
     for check in peering.due_checks(100, now) {
@@ -115,14 +115,14 @@ fn disconnected_members_stay_peers_for_the_grace_period() {
     let peering = fleet(&["eu-a", "us-b"], now);
     peering.pending_lists();
     let members: BTreeMap<String, String> = ["eu-a", "us-b"]
-        .map(|name| (name.to_owned(), hex(&key(name))))
+        .map(|name| (name.to_owned(), hex::encode(key(name))))
         .into();
     peering.stream_closed("us-b", now);
     peering.retain_members(&members, now + DISCONNECT_GRACE / 2);
     assert_eq!(peering.pending_lists(), []);
     peering.retain_members(&members, now + DISCONNECT_GRACE);
     assert_eq!(names(&list_of(&peering.pending_lists(), "eu-a")), []);
-    let other: BTreeMap<String, String> = [("eu-a".to_owned(), hex(&key("x")))].into();
+    let other: BTreeMap<String, String> = [("eu-a".to_owned(), hex::encode(key("x")))].into();
     peering.retain_members(&other, now);
     assert!(peering.statuses().is_empty(), "its key has changed");
 }

@@ -3,7 +3,7 @@
 use store::{DynStore, Kind, Store as _};
 
 use super::{Member, RosterError, TokenRow, decode, encode, update_member};
-use crate::base::token_hash::{self, hex};
+use crate::base::token_hash;
 use crate::identity::ca::IssuedCertificate;
 
 /// Redeems a token for a key and enrols the agent. The same key may repeat the request until the
@@ -15,7 +15,7 @@ pub(crate) async fn enrol(
     now_ms: u64,
 ) -> Result<Member, RosterError> {
     let id = token_hash::hash(secret);
-    match redeem(store, &id, &hex(&issued.key_sha256), now_ms).await? {
+    match redeem(store, &id, &hex::encode(issued.key_sha256), now_ms).await? {
         Redemption::AlreadyMember(member) => Ok(member),
         Redemption::NewMember(member, previous) => {
             store_member(store, &id, member, previous, now_ms).await
@@ -132,12 +132,12 @@ mod tests {
         let mut token = create_token(&store, location(), 1000, false).await.unwrap();
         for key in [1, 2] {
             let id = token_hash::hash(&token);
-            let redemption = redeem(&store, &id, &hex(&[key; 32]), 10).await;
+            let redemption = redeem(&store, &id, &hex::encode([key; 32]), 10).await;
             assert!(
                 matches!(redemption, Ok(Redemption::NewMember(..))),
                 "{redemption:?}"
             );
-            let redemption = redeem(&store, &id, &hex(&[key; 32]), 11).await;
+            let redemption = redeem(&store, &id, &hex::encode([key; 32]), 11).await;
             let Ok(Redemption::NewMember(new, previous)) = redemption else {
                 panic!("{redemption:?}");
             };
@@ -154,7 +154,9 @@ mod tests {
         let store = DynStore::new(MemoryStore::new(0));
         let token = create_token(&store, location(), 1000, false).await.unwrap();
         let id = token_hash::hash(&token);
-        let redemption = redeem(&store, &id, &hex(&[1; 32]), 10).await.unwrap();
+        let redemption = redeem(&store, &id, &hex::encode([1; 32]), 10)
+            .await
+            .unwrap();
         let Redemption::NewMember(new, previous) = redemption else {
             panic!("{redemption:?}");
         };

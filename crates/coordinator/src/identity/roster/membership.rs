@@ -9,7 +9,6 @@
 use store::{DynStore, Kind, Store as _, StoreError};
 
 use super::{Member, RosterError, TokenRow, active_member, decode, find, members, update_member};
-use crate::base::token_hash::hex;
 use crate::identity::tls::AgentCertificate;
 
 /// How many times a member may renew an expired certificate within [`RECOVERY_WINDOW_MS`].
@@ -26,7 +25,7 @@ pub(crate) async fn authenticate(
 ) -> Result<(Member, Vec<u8>), RosterError> {
     let (agent, key) = &certificate.agent;
     let active = active_member(store, agent, key).await?;
-    let root = certificate.root.map(|root| hex(&root)).unwrap_or_default();
+    let root = certificate.root.map(hex::encode).unwrap_or_default();
     let is_same_root =
         active.0.root == root && active.0.has_previous_root == certificate.has_previous_root;
     if active.0.newest_generation_seen == certificate.generation && is_same_root {
@@ -124,7 +123,7 @@ pub(crate) async fn agents_without_root(
     root: &[u8; 32],
     now_ms: u64,
 ) -> Result<Vec<String>, StoreError> {
-    let root = hex(root);
+    let root = hex::encode(root);
     let members = members(store).await?.into_iter();
     let members = members.filter(|member| member.revoked_at_ms.is_none() && member.root != root);
     let mut lacking: Vec<String> = members.map(|member| member.location.agent).collect();
