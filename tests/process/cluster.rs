@@ -106,7 +106,13 @@ async fn session_and_status_page_work_everywhere(cluster: &Cluster, monitor: &st
     assert_eq!(login.status, 303, "{login:?}");
     let cookie = login.header("set-cookie").unwrap().split(';').next();
     for replica in 0..REPLICAS {
-        let request = || cluster.request(replica, "GET", &format!("/ui/monitors/{monitor}"));
+        let request = || {
+            cluster.request(
+                replica,
+                "GET",
+                &format!("/ui/monitors/{monitor}?tab=probes"),
+            )
+        };
         assert_eq!(Response::fetch(request()).await.status, 303);
         let page = Response::fetch(request().header("cookie", cookie.unwrap())).await;
         assert!(
