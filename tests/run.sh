@@ -38,12 +38,17 @@ esac
 # The same commit must give the same result. `make test-seeds` tries other cases.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 
-PARALLAX_INITDB_CACHE=$(mktemp -d)
-export PARALLAX_INITDB_CACHE
-trap 'rm -rf "$PARALLAX_INITDB_CACHE"' EXIT
-# Each process would otherwise read the system's roots from the bundle and again from the directory.
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+export PARALLAX_INITDB_CACHE=$work
+# Without optimisation, parsing all of the system's CAs would take a sixth of the tests' CPU time. The
+# short tests call no public host, so one CA is enough. The long tests read them all.
 roots=/etc/ssl/certs/ca-certificates.crt
-if [ "$1" != build ] && [ -s "$roots" ]; then
+if [ "$1" = short ] && [ -s "$roots" ]; then
+  sed '/END CERTIFICATE/q' "$roots" > "$work/root.pem"
+  export SSL_CERT_FILE=$work/root.pem
+  unset SSL_CERT_DIR
+elif [ "$1" = long ] && [ -s "$roots" ]; then
   export SSL_CERT_FILE=${SSL_CERT_FILE:-$roots}
   unset SSL_CERT_DIR
 fi

@@ -9,6 +9,7 @@ use std::process::Command;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use memchr::memmem;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Value, json};
@@ -51,16 +52,13 @@ impl Secrets {
     /// hexadecimal.
     fn search(&self, source: &str, output: &[u8]) {
         assert!(!output.is_empty(), "{source} is empty");
-        let output = text(output);
         for (name, secret) in &self.0 {
             let listed = format!("{secret:?}");
             let digits: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
             let listed = listed.trim_matches(['[', ']']);
-            for form in [&text(secret), listed, &digits] {
-                let before = output.split_once(form).map(|(before, _)| {
-                    let last = before.chars().rev().take(200).collect::<Vec<_>>();
-                    last.into_iter().rev().collect::<String>()
-                });
+            for form in [secret, listed.as_bytes(), digits.as_bytes()] {
+                let before = memmem::find(output, form)
+                    .map(|at| String::from_utf8_lossy(&output[at.saturating_sub(200)..at]));
                 assert_eq!(before, None, "{source} contains the {name} after this text");
             }
         }
@@ -70,11 +68,6 @@ impl Secrets {
 /// Returns the secret part of an API key, `plxk_ID_SECRET`.
 fn secret(key: &str) -> &str {
     key.splitn(3, '_').nth(2).unwrap()
-}
-
-/// Maps each byte to one character, so that binary data can be searched with fast string matching.
-fn text(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| char::from(*byte)).collect()
 }
 
 /// Lists all files under a directory, recursively.
@@ -425,7 +418,10 @@ async fn plant_channels(mesh: &Mesh, secrets: &mut Secrets) {
 fn search_files(mesh: &Mesh, secrets: &Secrets) {
     for log in ["coordinator.log", "agent.log"] {
         let log = std::fs::read(mesh.path(log)).unwrap();
-        assert!(text(&log).contains("TRACE"), "trace logging is enabled");
+        assert!(
+            memmem::find(&log, b"TRACE").is_some(),
+            "trace logging is enabled"
+        );
         secrets.search("a log", &log);
     }
     secrets.search(
