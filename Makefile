@@ -303,9 +303,11 @@ test-seeds: rocksdb tools
 	@export PROPTEST_RNG_SEED=$$(date +%s); echo "PROPTEST_RNG_SEED=$$PROPTEST_RNG_SEED"; \
 	  $(RUN_TESTS) short --cargo-profile $(PROFILE) -E 'not package(tests)'
 
+MAKE_UNITY = CARGO_TARGET_DIR=$(TARGET_DIR)/unity $(MAKE) --no-print-directory ROCKSDB=unity
+
 # A machine with micromamba would otherwise never test the unity build.
 test-unity:
-	@CARGO_TARGET_DIR=$(TARGET_DIR)/unity $(MAKE) --no-print-directory nextest ROCKSDB=unity CRATE=store-rocksdb
+	@$(MAKE_UNITY) nextest CRATE=store-rocksdb
 
 # --- Generated files
 
@@ -355,11 +357,12 @@ packages:
 	@$(BUILD_BUNDLED)
 	@tests/packages/packages.sh $(BUNDLED_BIN)
 
-# The first part of `packages`: installs them and enrols an agent.
+# The first part of `packages`: installs them and enrols an agent. The unity build is static too, and
+# saves half an hour.
 installs:
 	@deploy/prepare.sh $(PACKAGE_TOOLS)
-	@$(BUILD_BUNDLED)
-	@tests/packages/packages.sh $(BUNDLED_BIN) quick
+	@$(MAKE_UNITY) build
+	@tests/packages/packages.sh $(TARGET_DIR)/unity/$(PROFILE) quick
 
 # Starts a Docker engine if none is running.
 containers:
