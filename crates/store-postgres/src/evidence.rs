@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use store::{EvidenceKey, Kept, StoreError};
+use store::{EvidenceKey, Kept, Position, StoreError};
 
 use crate::partitions::{self, EVIDENCE};
 use crate::sql::{Columns as _, sql};
@@ -146,6 +146,22 @@ pub(crate) async fn lane_since(
         next = next_hour(store, after.hour).await?.map(start_of);
     }
     Ok(found)
+}
+
+/// Implements [`store::History::evidence_ends`].
+pub(crate) async fn ends(
+    store: &PostgresStore,
+    hour: u32,
+    lanes: &[u16],
+) -> Result<Vec<Position>, StoreError> {
+    // Each maximum is one step in the index, whereas `GROUP BY` would scan the whole hour.
+    let select = sql(
+        "SELECT (SELECT coalesce(max(position), 0) FROM parallax.evidence WHERE part = $1 AND lane = given.lane)
+         FROM unnest($2) WITH ORDINALITY AS given (lane, number) ORDER BY number",
+    );
+    let select = select.bind(hour).bind_all(lanes.iter().copied());
+    let rows = store.read(select).await?;
+    rows.iter().map(|row| Ok(row.number(0)?)).collect()
 }
 
 /// Returns the first hour after `hour` that has a partition.

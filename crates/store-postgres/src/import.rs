@@ -203,7 +203,7 @@ impl Import {
                 let table = rollups::table(level);
                 self.partitions.ensure(&self.database, table, part).await?;
             }
-            inserts.push(rollups::insert(level, &periods));
+            inserts.push(rollups::insert(level, [&periods]));
         }
         self.run(inserts).await
     }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use model::MonitorId;
-use store::{EvidenceKey, Position, RollupKey, StoreError};
+use store::{EvidenceKey, Position, RollupKey, RollupStep, StoreError};
 use window::{Level, Rollup};
 
 use crate::PostgresStore;
@@ -61,11 +61,14 @@ pub(crate) async fn ensure_partitions(
 }
 
 /// Returns a statement that adds rollups as new blocks.
-pub(crate) fn insert(level: Level, periods: &Periods) -> Statement<'static> {
+pub(crate) fn insert<'a>(
+    level: Level,
+    periods: impl IntoIterator<Item = &'a Periods>,
+) -> Statement<'static> {
     let mut compressor = Compressor::new();
     let (mut lanes, mut begins) = (Vec::new(), Vec::new());
     let (mut names, mut positions, mut bodies) = (Vec::new(), Vec::new(), Vec::new());
-    for ((lane, begin), monitors) in periods {
+    for ((lane, begin), monitors) in periods.into_iter().flatten() {
         for Block {
             monitors,
             offsets,
@@ -93,30 +96,82 @@ pub(crate) fn insert(level: Level, periods: &Periods) -> Statement<'static> {
     insert.bind_all(names).bind_all(positions).bind_all(bodies)
 }
 
+/// A [`RollupStep`] whose rollups are grouped, and whose partitions exist.
+struct Step {
+    after: Position,
+    through: EvidenceKey,
+    levels: BTreeMap<Level, Periods>,
+}
+
+impl Step {
+    async fn new(store: &PostgresStore, step: RollupStep) -> Result<Self, SqlError> {
+        let (after, through, levels) = (step.0, step.1, group(step.2));
+        ensure_partitions(store, &levels).await?;
+        Ok(Self {
+            after,
+            through,
+            levels,
+        })
+    }
+}
+
 /// Implements [`store::History::roll_up`].
 pub(crate) async fn roll_up(
     store: &PostgresStore,
     level: Level,
-    after: Position,
-    through: EvidenceKey,
-    rollups: Vec<(RollupKey, Rollup)>,
+    step: RollupStep,
 ) -> Result<bool, StoreError> {
-    let mut levels = group(rollups);
-    ensure_partitions(store, &levels).await?;
-    let advance = sql("SELECT parallax.advance_rollups($1, $2, $3, $4, $5)").bind(through.hour);
-    let advance = advance
-        .bind(level.as_str())
-        .bind(through.lane)
-        .bind(after)
-        .bind(through.position);
+    let mut step = Step::new(store, step).await?;
     let mut transaction = store.begin().await?;
-    if let Some(days) = levels.get_mut(&Level::Day) {
+    if let Some(days) = step.levels.get_mut(&Level::Day) {
         take_stored_days(&mut transaction, days).await?;
     }
-    let inserts = levels
-        .iter()
-        .map(|(level, periods)| insert(*level, periods));
-    let statements = std::iter::once(advance).chain(inserts).collect();
+    commit(store, transaction, level, &[step]).await
+}
+
+/// Implements [`store::History::roll_up_minutes`].
+pub(crate) async fn roll_up_minutes(
+    store: &PostgresStore,
+    given: Vec<RollupStep>,
+) -> Result<(), StoreError> {
+    let mut steps = Vec::new();
+    for step in given {
+        steps.push(Step::new(store, step).await?);
+    }
+    if steps.is_empty() || commit(store, store.begin().await?, Level::Minute, &steps).await? {
+        return Ok(());
+    }
+    // Another replica has rolled up one of the lanes, which must not hold back the others.
+    for step in steps.chunks(1) {
+        commit(store, store.begin().await?, Level::Minute, step).await?;
+    }
+    Ok(())
+}
+
+/// Writes all steps. Writes nothing and returns `false` if the progress is not where one expects it.
+async fn commit(
+    store: &PostgresStore,
+    transaction: Transaction,
+    level: Level,
+    steps: &[Step],
+) -> Result<bool, StoreError> {
+    let advance = sql(
+        "SELECT count(parallax.advance_rollups(hour, $1, lane, previous, through))
+         FROM unnest($2, $3, $4, $5) AS given (hour, lane, previous, through)",
+    );
+    let advance = advance
+        .bind(level.as_str())
+        .bind_all(steps.iter().map(|step| step.through.hour))
+        .bind_all(steps.iter().map(|step| step.through.lane))
+        .bind_all(steps.iter().map(|step| step.after))
+        .bind_all(steps.iter().map(|step| step.through.position));
+    let mut statements = vec![advance];
+    for level in Level::ALL {
+        let periods = Vec::from_iter(steps.iter().filter_map(|step| step.levels.get(&level)));
+        if !periods.is_empty() {
+            statements.push(insert(level, periods));
+        }
+    }
     match transaction.commit(statements).await {
         Ok(_) => Ok(true),
         Err(error) if error.code() == Some(ALREADY_ROLLED_UP) => Ok(false),

@@ -1,4 +1,4 @@
-//! Runs a private PostgreSQL server for tests and the testbed. All calls block.
+//! Runs a private PostgreSQL server for tests and benchmarks. All calls block.
 //!
 //! The server listens on a loopback port. PostgreSQL refuses to run as root, so for root it runs as
 //! the user `postgres`.

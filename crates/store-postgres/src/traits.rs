@@ -6,8 +6,8 @@ use delivery::Applied;
 use model::{Monitor, MonitorId, MonitorSpec};
 use store::{
     Batch, Collection, CommitOutcome, EntryValue, EvidenceKey, FeedPage, FeedPosition, History,
-    Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, RollupKey, Snapshot,
-    Store, StoreError, Transaction,
+    Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, RollupKey, RollupStep,
+    Snapshot, Store, StoreError, Transaction,
 };
 use tokio::sync::watch;
 use window::{Level, Rollup};
@@ -309,6 +309,10 @@ impl History for PostgresStore {
         evidence::lane_since(self, lane, since_ms, after, limit).await
     }
 
+    async fn evidence_ends(&self, hour: u32, lanes: &[u16]) -> Result<Vec<Position>, StoreError> {
+        evidence::ends(self, hour, lanes).await
+    }
+
     async fn rolled_up(&self, level: Level, hour: u32) -> Result<Vec<(u16, Position)>, StoreError> {
         rollups::progress(self, level, hour).await
     }
@@ -320,7 +324,11 @@ impl History for PostgresStore {
         through: EvidenceKey,
         rollups: Vec<(RollupKey, Rollup)>,
     ) -> Result<bool, StoreError> {
-        rollups::roll_up(self, level, after, through, rollups).await
+        rollups::roll_up(self, level, (after, through, rollups)).await
+    }
+
+    async fn roll_up_minutes(&self, steps: Vec<RollupStep>) -> Result<(), StoreError> {
+        rollups::roll_up_minutes(self, steps).await
     }
 
     async fn rollups(

@@ -31,6 +31,7 @@ pub async fn all<S: Store>(fresh: impl Fn() -> S) {
     entries(&fresh()).await;
     contract::tool_lists_are_stored_per_monitor(&fresh()).await;
     rollups::are_added_once(&fresh()).await;
+    rollups::of_several_lanes_are_added_once(&fresh()).await;
     rollups::are_read_by_monitor_and_time(&fresh()).await;
     rollups::are_deleted_by_level(&fresh()).await;
     rollups::outlive_their_evidence(&fresh()).await;

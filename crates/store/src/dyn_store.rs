@@ -11,8 +11,8 @@ use window::{Level, Rollup};
 
 use crate::{
     Batch, Collection, CommitOutcome, EntryValue, EvidenceKey, FeedPage, FeedPosition, History,
-    Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, RollupKey, Snapshot,
-    Store, StoreError, Transaction,
+    Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, RollupKey, RollupStep,
+    Snapshot, Store, StoreError, Transaction,
 };
 
 /// A shared handle to any [`Store`] backend.
@@ -183,6 +183,8 @@ erase! {
             limit: usize
         ) -> Vec<Kept>;
         async fn rolled_up(level: Level, hour: u32) -> Vec<(u16, Position)>;
+        async fn evidence_ends(hour: u32, lanes: &'a [u16] => &[u16]) -> Vec<Position>;
+        async fn roll_up_minutes(steps: Vec<RollupStep>) -> ();
         async fn roll_up(
             level: Level,
             after: Position,

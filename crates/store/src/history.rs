@@ -18,7 +18,10 @@ pub struct RollupKey {
     pub region: String,
 }
 
-/// Stores rollups and reads the evidence that they are built from. Every method is atomic.
+/// The arguments `after`, `through` and `rollups` of [`History::roll_up`].
+pub type RollupStep = (Position, EvidenceKey, Vec<(RollupKey, Rollup)>);
+
+/// Stores rollups and reads the evidence that they are built from. Every required method is atomic.
 ///
 /// The evidence that one lane received in one hour is an append-only log. A single position per
 /// level therefore records how much of it has been rolled up. That position is written atomically
@@ -66,6 +69,18 @@ pub trait History: Send + Sync + 'static {
         }
     }
 
+    /// Returns the position of the last batch that each of `lanes` received in `hour`, or 0, so that
+    /// callers can skip lanes without new evidence.
+    ///
+    /// A backend whose reads are cheap can keep the default, which is [`Position::MAX`] for each.
+    fn evidence_ends(
+        &self,
+        _hour: u32,
+        lanes: &[u16],
+    ) -> impl Future<Output = Result<Vec<Position>, StoreError>> + Send {
+        async move { Ok(vec![Position::MAX; lanes.len()]) }
+    }
+
     /// Returns, for each lane, the position up to which the evidence of `hour` is rolled up at
     /// `level`. Omits lanes of which nothing is rolled up.
     fn rolled_up(
@@ -84,6 +99,20 @@ pub trait History: Send + Sync + 'static {
         through: EvidenceKey,
         rollups: Vec<(RollupKey, Rollup)>,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send;
+
+    /// Has the effect of [`Self::roll_up`] at [`Level::Minute`] for each step in turn. A backend can
+    /// write them together. After an error, some of the steps may have been written.
+    fn roll_up_minutes(
+        &self,
+        steps: Vec<RollupStep>,
+    ) -> impl Future<Output = Result<(), StoreError>> + Send {
+        async move {
+            for (after, through, rollups) in steps {
+                self.roll_up(Level::Minute, after, through, rollups).await?;
+            }
+            Ok(())
+        }
+    }
 
     /// Returns a monitor's rollups that start in `from..to` (seconds since the Unix epoch), ordered
     /// by time and then by region. There is no limit, so the caller must bound the range.

@@ -29,7 +29,7 @@ pub use entries::{Collection, CollectionName, Kind};
 pub use error::StoreError;
 pub use evidence::{Batch, EvidenceKey, Kept, PIECE_MS, Position, Provenance};
 pub use feed::{DEFAULT_FEED_CAPACITY, FeedEntry, FeedPage, FeedPosition};
-pub use history::{History, RollupKey};
+pub use history::{History, RollupKey, RollupStep};
 pub use memory::MemoryStore;
 pub use monitor_write::{MonitorCommit, MonitorWrite, Put};
 pub use snapshot::Snapshot;

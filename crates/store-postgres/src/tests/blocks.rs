@@ -55,6 +55,15 @@ async fn pages_cross_chunks_of_different_sizes() {
             .await;
         assert_eq!(page.unwrap(), all[since..since + 20]);
     }
+    let last_of = |lane| {
+        all.iter()
+            .rfind(|it| it.key.lane == lane)
+            .unwrap()
+            .key
+            .position
+    };
+    let ends = store.evidence_ends(1, &[1, 2, 0]).await;
+    assert_eq!(ends, Ok(vec![last_of(1), 0, last_of(0)]));
     assert_eq!(store.evidence_bytes().await.unwrap().len(), 1);
     store.forget_evidence(2 * PIECE_MS).await.unwrap();
     assert_eq!(count(&server, "partitions"), 0);

@@ -80,6 +80,26 @@ pub(super) async fn are_added_once<S: Store>(store: &S) {
     assert!(rolled.is_empty());
 }
 
+/// Steps that are written together count once each, also beside one that is already rolled up.
+pub(super) async fn of_several_lanes_are_added_once<S: Store>(store: &S) {
+    let at = key(Level::Minute, HOUR, "docs", "eu");
+    let step = |lane, after, to, us| {
+        let rows = vec![(at.clone(), rollup(&[us]))];
+        (after, through(7, lane, to), rows)
+    };
+    for steps in [
+        vec![],
+        vec![step(3, 0, 10, 2), step(3, 10, 11, 4), step(4, 0, 12, 8)],
+        vec![step(3, 11, 13, 16), step(4, 0, 14, 32), step(5, 0, 15, 64)],
+    ] {
+        store.roll_up_minutes(steps).await.expect("roll up");
+    }
+    let found = store.rollups(Level::Minute, &id("docs"), 0, 2 * HOUR).await;
+    assert_eq!(found.expect("rollups"), [(at, rollup(&[2, 4, 8, 16, 64]))]);
+    let rolled = store.rolled_up(Level::Minute, 7).await.expect("rolled up");
+    assert_eq!(rolled, [(3, 13), (4, 12), (5, 15)]);
+}
+
 /// A query returns one monitor's rollups in order, even across time partitions and when monitor
 /// names share a prefix.
 pub(super) async fn are_read_by_monitor_and_time<S: Store>(store: &S) {
@@ -162,6 +182,8 @@ pub(super) async fn outlive_their_evidence<S: Store>(store: &S) {
     assert_eq!(read(5, 3, positions[0], 1).await, [positions[2]]);
     assert!(read(5, 3, last, 9).await.is_empty());
     assert!(read(5, 2, 0, 9).await.is_empty());
+    let ends = store.evidence_ends(5, &[3, 2]).await.expect("ends");
+    assert!(ends == [last, 0] || ends == [Position::MAX; 2], "{ends:?}");
     let rows = vec![(key(Level::Minute, HOUR, "docs", "eu"), rollup(&[1]))];
     let result = store
         .roll_up(Level::Minute, 0, through(5, 3, last), rows)

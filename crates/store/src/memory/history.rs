@@ -48,6 +48,23 @@ impl History for MemoryStore {
             .collect())
     }
 
+    async fn evidence_ends(&self, hour: u32, lanes: &[u16]) -> Result<Vec<Position>, StoreError> {
+        let state = self.lock();
+        let end = |&lane: &u16| {
+            let key = |position| EvidenceKey {
+                hour,
+                lane,
+                position,
+            };
+            let last = state
+                .evidence
+                .range(key(0)..=key(Position::MAX))
+                .next_back();
+            last.map_or(0, |(key, _)| key.position)
+        };
+        Ok(lanes.iter().map(end).collect())
+    }
+
     async fn rolled_up(&self, level: Level, hour: u32) -> Result<Vec<(u16, Position)>, StoreError> {
         let state = self.lock();
         let lanes = (hour, level, 0)..=(hour, level, u16::MAX);
