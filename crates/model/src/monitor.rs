@@ -37,7 +37,7 @@ pub use contract::{ContractPin, ContractSpec};
 pub use definition::MonitorDefinition;
 pub use diff::FieldChange;
 pub use gate::{ErrorRateSpec, GateSpec, HistoryCheckSpec, PromqlSpec, ThresholdSpec};
-pub use id::{LANES, MonitorId, MonitorIdError};
+pub use id::{LANES, MonitorId, MonitorIdError, SHARDS};
 pub use maintenance::{LONGEST_MAINTENANCE, WindowSpec, length_problem, reason_problem};
 pub use options::{MonitorOptions, PromptSpec};
 pub use policy::{OutageRule, PolicySpec, Preset};

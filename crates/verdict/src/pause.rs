@@ -40,6 +40,6 @@ pub fn pause(evaluator: &mut Evaluator, is_paused: bool, at: Ms) -> Option<Trans
         },
     };
     let history = std::slice::from_ref(&transition);
-    evaluator.end_reading(history, at);
+    evaluator.end_replay(history, at);
     Some(transition)
 }

@@ -19,7 +19,7 @@ use crate::history::rollups::TimestampResolver;
 
 /// A page ends with the batch that brings it to this many records.
 const MAX_RECORDS: usize = 1000;
-/// Maximum number of batches scanned for one page. Batches of other monitors in the same lane also
+/// Maximum number of batches scanned for one page. Batches of other monitors in the same shard also
 /// count.
 const MAX_BATCHES: usize = 2000;
 /// Number of batches fetched in one store read.
@@ -51,10 +51,10 @@ pub(super) async fn list(
     let mut records = Vec::new();
     let mut batches = 0;
     while cursor.hour <= last && records.len() < MAX_RECORDS && batches < MAX_BATCHES {
-        let lane = monitor.id.lane();
+        let shard = monitor.id.shard();
         let page = state
             .store
-            .lane_evidence(cursor.hour, lane, cursor.position, BATCHES_PER_READ);
+            .lane_evidence(cursor.hour, shard, cursor.position, BATCHES_PER_READ);
         let page = page.await?;
         let Some(end) = page.last() else {
             cursor = Cursor {
@@ -83,7 +83,7 @@ pub(super) async fn list(
     Ok(axum::Json(page).into_response())
 }
 
-/// A read position in the lane (the storage partition) that holds a monitor's evidence.
+/// A read position in the shard that holds a monitor's evidence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Cursor {
     hour: u32,

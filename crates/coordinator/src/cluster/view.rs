@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// The number of the leader's lease. The leases below it are the shards.
-pub(crate) const LEADER: u16 = model::monitor::LANES;
+pub(crate) const LEADER: u16 = model::monitor::SHARDS;
 
 /// How to reach a replica. It is stored encrypted in the replica's row.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! Stores one checkpoint for each lane, with the baselines of its monitors. A replay then needs
+//! Stores one checkpoint for each shard, with the baselines of its monitors. A replay then needs
 //! only the last minutes of evidence. A checkpoint is an aid: without one, the replay is longer.
 
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use model::monitor::LANES;
+use model::monitor::SHARDS;
 use serde::{Deserialize, Serialize};
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};
 use tokio::time::{Instant, sleep, timeout};
@@ -19,13 +19,13 @@ use crate::base::clock::unix_ms;
 use crate::ingest::ledger::Ledger;
 use crate::status::monitor_states::{MonitorCheckpoint, MonitorStates};
 
-/// A [`Checkpoint`] as compressed JSON, by lane.
+/// A [`Checkpoint`] as compressed JSON, by shard.
 pub(super) const CHECKPOINTS: Collection = Collection::named("checkpoints");
 /// Raise this when the stored form or the meaning of the baselines changes.
 const VERSION: u32 = 1;
-/// Time between the checkpoints of a lane.
+/// Time between the checkpoints of a shard.
 const INTERVAL: Duration = Duration::from_mins(10);
-/// Time until a lane that has no checkpoint of this process is tried again. It also limits how often
+/// Time until a shard that has no checkpoint of this process is tried again. It also limits how often
 /// slowdowns cause a write, and is shorter than any replay.
 const MIN_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,10 +33,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_AGE: Ms = 72 * 3_600_000;
 /// How long the last checkpoints may delay a shutdown or a handover.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(1);
-/// A write ends with the lane that reaches this number of monitors.
+/// A write ends with the shard that reaches this number of monitors.
 const MONITORS_PER_WRITE: usize = 1000;
 
-/// The monitors of one lane at one time.
+/// The monitors of one shard at one time.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Checkpoint {
     version: u32,
@@ -46,13 +46,13 @@ pub(super) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Returns a lane's checkpoint, unless it is missing, unreadable or outdated.
+    /// Returns a shard's checkpoint, unless it is missing, unreadable or outdated.
     pub(super) async fn read(
         store: &DynStore,
-        lane: u16,
+        shard: u16,
         now: Ms,
     ) -> Result<Option<Self>, StoreError> {
-        let stored = store.read_entry(CHECKPOINTS, &lane.to_string()).await?;
+        let stored = store.read_entry(CHECKPOINTS, &shard.to_string()).await?;
         let checkpoint = stored.and_then(|bytes| Self::decode(&bytes));
         Ok(checkpoint.filter(|it| it.version == VERSION && now.abs_diff(it.at) < MAX_AGE))
     }
@@ -70,13 +70,13 @@ impl Checkpoint {
     }
 }
 
-/// Writes the checkpoints of the lanes that this coordinator serves.
+/// Writes the checkpoints of the shards that this coordinator serves.
 #[derive(Debug)]
 pub(crate) struct CheckpointWriter {
     pub(crate) store: DynStore,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) states: Arc<MonitorStates>,
-    /// Held during a write, so that a lane's last write follows any other.
+    /// Held during a write, so that a shard's last write follows any other.
     pub(crate) writing: tokio::sync::Mutex<()>,
 }
 
@@ -84,26 +84,26 @@ impl CheckpointWriter {
     /// Writes each checkpoint when it is due. Runs until it is aborted.
     pub(crate) async fn run(self: Arc<Self>) {
         let start = Instant::now();
-        // The earliest and the regular time of each lane's next write. The lanes take turns.
-        let first = |lane| {
+        // The earliest and the regular time of each shard's next write. The shards take turns.
+        let first = |shard| {
             (
                 start,
-                start + MIN_INTERVAL + MIN_INTERVAL * lane / u32::from(LANES),
+                start + MIN_INTERVAL + MIN_INTERVAL * shard / u32::from(SHARDS),
             )
         };
-        let mut times = Vec::from_iter((0..LANES.into()).map(first));
+        let mut times = Vec::from_iter((0..SHARDS.into()).map(first));
         let mut outdated = BTreeSet::new();
         loop {
             sleep(POLL_INTERVAL).await;
             outdated.extend(self.states.take_outdated_checkpoints());
-            for (lane, (earliest, regular)) in (0..LANES).zip(&mut times) {
+            for (shard, (earliest, regular)) in (0..SHARDS).zip(&mut times) {
                 let now = Instant::now();
-                if now < *regular && (now < *earliest || !outdated.contains(&lane)) {
+                if now < *regular && (now < *earliest || !outdated.contains(&shard)) {
                     continue;
                 }
-                outdated.remove(&lane);
+                outdated.remove(&shard);
                 let _writing = self.writing.lock().await;
-                let is_written = self.ledger.owns(lane) && self.write_or_log(&[lane]).await > 0;
+                let is_written = self.ledger.owns(shard) && self.write_or_log(&[shard]).await > 0;
                 *earliest = now + MIN_INTERVAL;
                 *regular = if is_written {
                     now + INTERVAL
@@ -114,49 +114,49 @@ impl CheckpointWriter {
         }
     }
 
-    /// Writes the checkpoints of all served lanes before a shutdown.
+    /// Writes the checkpoints of all served shards before a shutdown.
     pub(crate) async fn finish_all(&self) {
-        let lanes = (0..LANES).filter(|lane| self.ledger.owns(*lane));
-        self.finish(&Vec::from_iter(lanes)).await;
+        let shards = (0..SHARDS).filter(|shard| self.ledger.owns(*shard));
+        self.finish(&Vec::from_iter(shards)).await;
     }
 
-    /// Writes the checkpoints of loaded lanes that receive no more results, as far as time allows.
-    pub(crate) async fn finish(&self, lanes: &[u16]) {
+    /// Writes the checkpoints of loaded shards that receive no more results, as far as time allows.
+    pub(crate) async fn finish(&self, shards: &[u16]) {
         let write = async {
             let _writing = self.writing.lock().await;
-            self.write_or_log(lanes).await
+            self.write_or_log(shards).await
         };
         let _ = timeout(FINAL_TIMEOUT, write).await;
     }
 
     /// Returns the number of monitors that were written.
-    async fn write_or_log(&self, lanes: &[u16]) -> usize {
-        self.write(lanes).await.unwrap_or_else(|error| {
+    async fn write_or_log(&self, shards: &[u16]) -> usize {
+        self.write(shards).await.unwrap_or_else(|error| {
             // The store's own alert and log report a failure that lasts.
             tracing::debug!(%error, "cannot store a checkpoint");
             0
         })
     }
 
-    async fn write(&self, lanes: &[u16]) -> Result<usize, StoreError> {
+    async fn write(&self, shards: &[u16]) -> Result<usize, StoreError> {
         let (mut transaction, mut pending, mut written) = (Transaction::new(), 0, 0);
-        for (index, &lane) in lanes.iter().enumerate() {
+        for (index, &shard) in shards.iter().enumerate() {
             let checkpoint = Checkpoint {
                 version: VERSION,
                 at: unix_ms(telemetry::clock::wall()),
-                monitors: self.states.checkpoint(lane).await,
+                monitors: self.states.shards(&[shard]).checkpoint().await,
             };
             let count = checkpoint.monitors.len();
-            if let Some(fence) = self.ledger.fence(lane).filter(|_| count > 0) {
+            if let Some(fence) = self.ledger.fence(shard).filter(|_| count > 0) {
                 let row = checkpoint.encode().map_err(StoreError::permanent)?;
                 // One fence is enough, because a replica that is evicted loses all of its leases.
                 transaction =
                     transaction
-                        .fenced(lane, fence)
-                        .put(CHECKPOINTS, lane.to_string(), row);
+                        .fenced(shard, fence)
+                        .put(CHECKPOINTS, shard.to_string(), row);
                 pending += count;
             }
-            if pending >= MONITORS_PER_WRITE || (pending > 0 && index + 1 == lanes.len()) {
+            if pending >= MONITORS_PER_WRITE || (pending > 0 && index + 1 == shards.len()) {
                 // A transaction without preconditions cannot conflict.
                 let _ = self.store.commit(std::mem::take(&mut transaction)).await?;
                 written += std::mem::take(&mut pending);

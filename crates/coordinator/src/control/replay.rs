@@ -1,5 +1,5 @@
 //! Rebuilds the monitor states from stored evidence and transitions, after a restart or when a
-//! replica takes over lanes.
+//! replica takes over shards.
 //!
 //! Transitions restore the verdicts, and checkpoints the baselines. Evidence restores only the votes,
 //! so a short tail is enough. Older evidence is read in the background, for the percentiles.
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use model::MonitorId;
-use model::monitor::LANES;
+use model::monitor::SHARDS;
 use parking_lot::Mutex;
 use store::{DynStore, EvidenceKey, History as _, Kept, StoreError};
 use tokio::time::Instant;
@@ -32,7 +32,7 @@ const MAX_WINDOW: Ms = 2 * 3_600_000;
 const MIN_WINDOW: Ms = 90_000;
 /// The window is shortened so that it holds about this many results.
 const MAX_RESULTS: u64 = 25_000;
-/// Replaces [`MAX_RESULTS`] for the backfill, and for lanes that have no recent checkpoint.
+/// Replaces [`MAX_RESULTS`] for the backfill, and for shards that have no recent checkpoint.
 const MAX_HISTORY_RESULTS: u64 = 1_500_000;
 /// A checkpoint is recent for this long.
 const RECENT: Ms = 1_800_000;
@@ -74,23 +74,23 @@ pub(crate) async fn replay_at(
         last_notified: Some(Mutex::new(Instant::now())),
         ..Replay::new(store, states, admission, wall)
     };
-    replay.run(&Vec::from_iter(0..LANES), 0, now).await
+    replay.run(&Vec::from_iter(0..SHARDS), 0, now).await
 }
 
-/// Like [`replay`], for the monitors of `lanes` only. The other lanes can be live. After an error,
-/// the verdicts of these lanes do not change until another call succeeds.
+/// Like [`replay`], for the monitors of `shards` only. The other shards can be live. After an error,
+/// the verdicts of these shards do not change until another call succeeds.
 ///
 /// `takeover_size` is the number of monitors that share the limit of results with these.
-pub(crate) async fn replay_lanes(
+pub(crate) async fn replay_shards(
     store: &DynStore,
     states: &MonitorStates,
     admission: &Admission,
-    lanes: &[u16],
+    shards: &[u16],
     takeover_size: usize,
 ) -> Result<Vec<Omitted>, StoreError> {
     let replay = Replay::new(store, states, admission, telemetry::clock::wall());
     replay
-        .run(lanes, takeover_size, Instant::now().into_std())
+        .run(shards, takeover_size, Instant::now().into_std())
         .await
 }
 
@@ -101,7 +101,7 @@ fn window(results: u64, results_per_day: u64) -> Ms {
 
 async fn read_page(
     store: &DynStore,
-    lane: u16,
+    shard: u16,
     since: Ms,
     after: Option<EvidenceKey>,
 ) -> Result<Vec<Kept>, StoreError> {
@@ -109,17 +109,17 @@ async fn read_page(
     let store = store.clone();
     let read = async move {
         store
-            .lane_evidence_since(lane, since, after, PAGE_SIZE)
+            .lane_evidence_since(shard, since, after, PAGE_SIZE)
             .await
     };
     let page = tokio::spawn(read).await;
     page.map_err(|error| StoreError::Io(error.to_string()))?
 }
 
-/// The evidence of one lane that its replay has omitted.
+/// The evidence of one shard that its replay has omitted.
 #[derive(Debug)]
 pub(crate) struct Omitted {
-    pub(crate) lane: u16,
+    pub(crate) shard: u16,
     received: Range<Ms>,
 }
 
@@ -131,13 +131,13 @@ impl Omitted {
         states: &MonitorStates,
         admission: &Admission,
     ) {
-        let (lane, mut after) = (self.lane, None);
+        let (shard, mut after) = (self.shard, None);
         loop {
             let started = Instant::now();
-            let mut page = match read_page(store, lane, self.received.start, after).await {
+            let mut page = match read_page(store, shard, self.received.start, after).await {
                 Ok(page) => page,
                 Err(error) => {
-                    return tracing::warn!(lane, %error, "cannot read stored evidence; percentiles cover a shorter time");
+                    return tracing::warn!(shard, %error, "cannot read stored evidence; percentiles cover a shorter time");
                 }
             };
             after = page.last().map(|it| it.key);
@@ -184,11 +184,11 @@ impl<'a> Replay<'a> {
 
     async fn run(
         &self,
-        lanes: &[u16],
+        shards: &[u16],
         takeover_size: usize,
         now: std::time::Instant,
     ) -> Result<Vec<Omitted>, StoreError> {
-        let mut monitors = self.states.begin_replay(lanes).await;
+        let mut monitors = self.states.shards(shards).begin_replay().await;
         monitors.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         let (count, rate) = (
             monitors.len() as u64,
@@ -196,18 +196,18 @@ impl<'a> Replay<'a> {
         );
         let rate = rate.sum::<u64>() * count.max(takeover_size as u64) / count.max(1);
         let [short, long] = [MAX_RESULTS, MAX_HISTORY_RESULTS].map(|it| window(it, rate));
-        let lanes: BTreeSet<u16> = monitors.iter().map(|monitor| monitor.lane).collect();
-        let checkpoints = self.checkpoints(lanes).await?;
-        let replay = |(lane, checkpoint): (u16, Option<Checkpoint>)| async move {
+        let shards: BTreeSet<u16> = monitors.iter().map(|monitor| monitor.shard).collect();
+        let checkpoints = self.checkpoints(shards).await?;
+        let replay = |(shard, checkpoint): (u16, Option<Checkpoint>)| async move {
             let is_recent = |it: &Checkpoint| it.at + RECENT > self.until;
             let window = checkpoint.as_ref().filter(|it| is_recent(it));
             let window = window.map_or(long, |_| short);
-            let replayed = self.lane(lane, checkpoint, window, now).await;
+            let replayed = self.shard(shard, checkpoint, window, now).await;
             // The stored transitions still provide each monitor's verdict.
             if let Err(error) = &replayed {
-                tracing::error!(lane, %error, "cannot read stored evidence; skipping the rest of the replay");
+                tracing::error!(shard, %error, "cannot read stored evidence; skipping the rest of the replay");
             }
-            (lane, replayed.map_or(0, |()| window))
+            (shard, replayed.map_or(0, |()| window))
         };
         let replays = stream::iter(checkpoints)
             .map(replay)
@@ -231,8 +231,8 @@ impl<'a> Replay<'a> {
         let shortened = windows
             .into_iter()
             .filter(|(_, window)| (1..long).contains(window));
-        let omitted = shortened.map(|(lane, window)| Omitted {
-            lane,
+        let omitted = shortened.map(|(shard, window)| Omitted {
+            shard,
             received: self.until.saturating_sub(long)..self.until.saturating_sub(window),
         });
         Ok(omitted.collect())
@@ -241,23 +241,23 @@ impl<'a> Replay<'a> {
     /// Reads all checkpoints before any evidence is applied, so that a failure can be retried.
     async fn checkpoints(
         &self,
-        lanes: BTreeSet<u16>,
+        shards: BTreeSet<u16>,
     ) -> Result<Vec<(u16, Option<Checkpoint>)>, StoreError> {
-        let read = |lane| async move {
-            match Checkpoint::read(self.store, lane, self.until).await {
-                // If the lane were served now, its next checkpoint would replace the baselines.
+        let read = |shard| async move {
+            match Checkpoint::read(self.store, shard, self.until).await {
+                // If the shard were served now, its next checkpoint would replace the baselines.
                 Err(error) if error.is_retryable() => Err(error),
-                result => Ok((lane, result.unwrap_or_default())),
+                result => Ok((shard, result.unwrap_or_default())),
             }
         };
-        let reads = stream::iter(lanes).map(read);
+        let reads = stream::iter(shards).map(read);
         reads.buffered(CONCURRENT_READS).try_collect().await
     }
 
-    /// Replays the last `window` of one lane, and restores its checkpoint at the right point.
-    async fn lane(
+    /// Replays the last `window` of one shard, and restores its checkpoint at the right point.
+    async fn shard(
         &self,
-        lane: u16,
+        shard: u16,
         mut checkpoint: Option<Checkpoint>,
         window: Ms,
         now: std::time::Instant,
@@ -273,7 +273,7 @@ impl<'a> Replay<'a> {
         let (since, mut after) = (self.until.saturating_sub(window), None);
         loop {
             self.notify_progress();
-            let page = read_page(self.store, lane, since, after).await;
+            let page = read_page(self.store, shard, since, after).await;
             let page = page.inspect_err(|_| restore(checkpoint.take()))?;
             let Some(last) = page.last() else {
                 restore(checkpoint);
@@ -295,7 +295,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Restores the verdicts of some monitors from their stored transitions. `windows` has the
-    /// replayed period of each lane, which is at most `longest`.
+    /// replayed period of each shard, which is at most `longest`.
     async fn finish(
         &self,
         monitors: Vec<MonitorId>,
@@ -307,7 +307,7 @@ impl<'a> Replay<'a> {
         let since = self.until.saturating_sub(longest + TRANSITION_MARGIN);
         let histories = transitions::histories(self.store, &monitors, since).await?;
         for (monitor, past) in monitors.iter().zip(histories) {
-            let window = windows.get(&monitor.lane()).copied().unwrap_or_default();
+            let window = windows.get(&monitor.shard()).copied().unwrap_or_default();
             if window < MAX_WINDOW {
                 self.states.limit_history(monitor.as_str(), window, now);
             }

@@ -211,7 +211,7 @@ impl TransitionWriter {
         for ((unstored, monitor), newest) in group.iter().zip(&ids).zip(newest) {
             let number = newest.first().map_or(0, |(number, _)| *number);
             rows.push(NewTransition {
-                fence: self.ledger.fence(monitor.lane()).unwrap_or_default(),
+                fence: self.ledger.fence(monitor.shard()).unwrap_or_default(),
                 monitor: monitor.clone(),
                 expected: *unstored.previous_number.get_or_init(|| number),
                 row: encode(&unstored.transition)?,

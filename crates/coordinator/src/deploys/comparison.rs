@@ -14,7 +14,7 @@ use crate::history::probes;
 
 /// Length of the periods before and after a deploy, in milliseconds.
 const PERIOD_MS: u64 = 30 * 60_000;
-/// Maximum number of monitors that are compared. Each needs up to two hours of its lane's evidence.
+/// Maximum number of monitors that are compared. Each needs up to two hours of its shard's evidence.
 const MAX_MONITORS: usize = 10;
 /// Number of later deploys that are searched for the next one.
 const MAX_LATER_DEPLOYS: usize = 1000;

@@ -13,7 +13,7 @@ use super::request::check_texts;
 use super::runner::{Progress, RunningGate};
 use super::{DeployError, Deploys, Requester, Written, now_ms};
 
-/// Maximum number of pending or armed gates. Each reads its monitor's lane twice a second.
+/// Maximum number of pending or armed gates. Each reads its monitor's shard twice a second.
 const MAX_RUNNING: usize = 256;
 /// The same limit for one monitor, so that one pipeline cannot block the others.
 const MAX_RUNNING_PER_MONITOR: usize = 8;

@@ -5,7 +5,7 @@ mod disk_limit;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::monitor::LANES;
+use model::monitor::SHARDS;
 use store::{DynStore, History as _, Store as _};
 use tokio::time::Instant;
 use window::Level;
@@ -46,7 +46,7 @@ impl Cleanup {
         }
     }
 
-    /// Rolls up the evidence of the lanes that a replica owns. Runs until it is aborted.
+    /// Rolls up the evidence of the shards that a replica owns. Runs until it is aborted.
     pub(crate) async fn run_rollups(self: Arc<Self>) {
         loop {
             self.ledger.takeover.wait().await;
@@ -71,10 +71,12 @@ impl Cleanup {
             admission: &self.admission,
             is_failed_self_test: &|agent, test| self.states.is_failed_self_test(agent, test),
         };
-        let lanes = (0..LANES).filter(|lane| self.ledger.owns(*lane)).collect();
+        let shards = (0..SHARDS)
+            .filter(|shard| self.ledger.owns(*shard))
+            .collect();
         let now = unix_ms(telemetry::clock::wall());
         // The next pass picks up any evidence that this one does not reach.
-        if let Err(error) = self.rollups.pass_over(sources, lanes, now).await {
+        if let Err(error) = self.rollups.pass_over(sources, shards, now).await {
             tracing::error!(%error, "failed to roll up evidence");
         }
     }

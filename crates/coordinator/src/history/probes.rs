@@ -1,5 +1,5 @@
 //! Reads the probes of one monitor from the raw evidence, which is more recent and more detailed
-//! than the rollups. Only the monitor's lane is read.
+//! than the rollups. Only the monitor's shard is read.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -120,7 +120,7 @@ pub(crate) async fn read_prompt(
     };
     let (mut after, mut records) = (None, 0);
     while records < MAX_PROMPT_RECORDS {
-        let page = store.lane_evidence_since(monitor.lane(), range.start, after, PAGE_SIZE);
+        let page = store.lane_evidence_since(monitor.shard(), range.start, after, PAGE_SIZE);
         let page = page.await?;
         for batch in &page {
             visit_batch(batch, monitor.as_str(), &mut visit);
@@ -173,7 +173,7 @@ async fn read_hour(
 ) -> Result<usize, StoreError> {
     let mut records = 0;
     loop {
-        let page = store.lane_evidence(hour, monitor.lane(), *after, PAGE_SIZE);
+        let page = store.lane_evidence(hour, monitor.shard(), *after, PAGE_SIZE);
         let page = page.await?;
         if page.is_empty() {
             return Ok(records);

@@ -5,6 +5,7 @@
 
 mod aggregation;
 mod timestamps;
+mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -20,6 +21,7 @@ use crate::ingest::admission::Admission;
 use aggregation::Aggregator;
 pub(crate) use aggregation::missed_reason;
 pub(crate) use timestamps::{Intervals, TimestampResolver, by_age};
+use writer::Writer;
 
 /// Number of evidence batches read at a time.
 const PAGE_SIZE: usize = 256;
@@ -48,8 +50,8 @@ pub(crate) struct Rollups {
     complete_until: AtomicU64,
     /// The first hour that may contain evidence that is not rolled up yet.
     first_pending_hour: AtomicU32,
-    /// The lanes of the last complete pass. Other lanes may also be pending in earlier hours.
-    scanned_lanes: Mutex<BTreeSet<u16>>,
+    /// The shards of the last complete pass. Other shards may also be pending in earlier hours.
+    scanned_shards: Mutex<BTreeSet<u16>>,
     /// The reference time for retention, in milliseconds since the Unix epoch. See [`aging`].
     reference_ms: AtomicU64,
     /// When minute rollups were last updated, in milliseconds since the Unix epoch, or 0 if never.
@@ -68,7 +70,7 @@ impl Rollups {
             retention,
             complete_until: AtomicU64::new(complete_until(now_ms)),
             first_pending_hour: AtomicU32::default(),
-            scanned_lanes: Mutex::default(),
+            scanned_shards: Mutex::default(),
             reference_ms: AtomicU64::default(),
             as_of_ms: AtomicU64::default(),
             evidence_bytes: AtomicU64::default(),
@@ -131,7 +133,7 @@ impl Rollups {
         self.retention.oldest(level, reference)
     }
 
-    /// Runs [`Self::pass_over`] for all lanes.
+    /// Runs [`Self::pass_over`] for all shards.
     #[cfg(test)]
     pub(crate) async fn pass(
         &self,
@@ -140,7 +142,7 @@ impl Rollups {
         now_ms: u64,
     ) -> Result<(), StoreError> {
         let admission = &Admission::default();
-        let lanes = (0..model::monitor::LANES).collect();
+        let shards = (0..model::monitor::SHARDS).collect();
         self.pass_over(
             Sources {
                 store,
@@ -148,18 +150,18 @@ impl Rollups {
                 admission,
                 is_failed_self_test: &|_, test| test.canaries_ok == 0,
             },
-            lanes,
+            shards,
             now_ms,
         )
         .await
     }
 
-    /// Rolls up the evidence that `lanes` received since the last pass. The first pass over a lane
+    /// Rolls up the evidence that `shards` received since the last pass. The first pass over a shard
     /// scans all of its evidence, because a crash or a long downtime can leave some unprocessed.
     pub(crate) async fn pass_over(
         &self,
         sources: Sources<'_>,
-        lanes: BTreeSet<u16>,
+        shards: BTreeSet<u16>,
         now_ms: u64,
     ) -> Result<(), StoreError> {
         let current = EvidenceKey::hour_of(now_ms);
@@ -169,12 +171,12 @@ impl Rollups {
         self.reference_ms.store(reference, Ordering::Relaxed);
         let since = self.first_pending_hour.load(Ordering::Relaxed).min(current);
         let first_due = since.saturating_sub(RESCAN_HOURS);
-        let new_lanes = &lanes - &*self.scanned_lanes.lock();
+        let new_shards = &shards - &*self.scanned_shards.lock();
         for hour in hours.into_iter().filter(|hour| *hour <= current) {
             let due = if hour >= first_due {
-                &lanes
+                &shards
             } else {
-                &new_lanes
+                &new_shards
             };
             if due.is_empty() {
                 continue;
@@ -183,10 +185,13 @@ impl Rollups {
             self.first_pending_hour.store(hour, Ordering::Relaxed);
             // Little more evidence arrives for a completed hour, so waiting for it means that each
             // hourly or daily row is written only once or twice.
-            self.roll_up_hour(sources, hour, due, hour < current)
-                .await?;
+            let mut writer = Writer::new(sources.store);
+            let result = self.roll_up_hour(sources, &mut writer, hour, due, hour < current);
+            // An error in one shard must not discard the work on those before it.
+            result.await.and(writer.flush().await)?;
+            tokio::task::yield_now().await;
         }
-        *self.scanned_lanes.lock() = lanes;
+        *self.scanned_shards.lock() = shards;
         self.first_pending_hour.store(current, Ordering::Relaxed);
         self.complete_until
             .store(complete_until(now_ms), Ordering::Relaxed);
@@ -194,67 +199,74 @@ impl Rollups {
         Ok(())
     }
 
-    /// Rolls up the evidence that `lanes` received in `hour` into minutes, and into hours and days
+    /// Rolls up the evidence that `shards` received in `hour` into minutes, and into hours and days
     /// if the hour `is_over`.
     async fn roll_up_hour(
         &self,
         sources: Sources<'_>,
+        writer: &mut Writer<'_>,
         hour: u32,
-        lanes: &BTreeSet<u16>,
+        shards: &BTreeSet<u16>,
         is_over: bool,
     ) -> Result<(), StoreError> {
         let mut progress = BTreeMap::new();
         for level in Level::ALL {
             if level == Level::Minute || is_over {
                 let done = sources.store.rolled_up(level, hour).await?.into_iter();
-                progress.extend(done.map(|(lane, position)| ((level, lane), position)));
+                progress.extend(done.map(|(shard, position)| ((level, shard), position)));
             }
         }
-        for &lane in lanes {
+        let shards = Vec::from_iter(shards.iter().copied());
+        let ends = sources.store.evidence_ends(hour, &shards).await;
+        // Reading each shard then reports the error, and skips only what is unreadable.
+        let ends = ends.unwrap_or_else(|_| vec![Position::MAX; shards.len()]);
+        for (shard, end) in shards.into_iter().zip(ends) {
             let start = |level| EvidenceKey {
                 hour,
-                lane,
-                position: progress.get(&(level, lane)).copied().unwrap_or_default(),
+                lane: shard,
+                position: progress.get(&(level, shard)).copied().unwrap_or_default(),
             };
+            let after = start(Level::Minute);
             let end = self
-                .roll_up(sources, &[Level::Minute], start(Level::Minute))
+                .roll_up(sources, writer, &[Level::Minute], after, end)
                 .await?;
             // Hours and days share one scan, unless a pass was interrupted between their writes.
-            let scans: &[&[Level]] = if start(Level::Hour) == start(Level::Day) {
+            let scans: &[&[Level]] = if !is_over {
+                &[]
+            } else if start(Level::Hour) == start(Level::Day) {
                 &[&[Level::Hour, Level::Day]]
             } else {
                 &[&[Level::Hour], &[Level::Day]]
             };
             for levels in scans {
-                let after = start(levels[0]);
-                if is_over && after.position < end {
-                    self.roll_up(sources, levels, after).await?;
-                }
+                self.roll_up(sources, writer, levels, start(levels[0]), end)
+                    .await?;
             }
         }
-        tokio::task::yield_now().await;
         Ok(())
     }
 
-    /// Rolls up the batches that follow `after` in its hour and lane. `levels` is ordered from
-    /// short to long. Returns the position of the last batch.
+    /// Rolls up the batches that follow `after` in its hour and shard, at least up to `end`. `levels`
+    /// is ordered from short to long. Returns the position of the last batch.
     async fn roll_up(
         &self,
         sources: Sources<'_>,
+        writer: &mut Writer<'_>,
         levels: &[Level],
         mut after: EvidenceKey,
+        end: Position,
     ) -> Result<Position, StoreError> {
-        let (store, EvidenceKey { hour, lane, .. }) = (sources.store, after);
+        let (store, hour, shard) = (sources.store, after.hour, after.lane);
         let oldest = levels.iter().map(|level| self.oldest(*level)).min();
         loop {
             let mut aggregator = Aggregator::new(sources, levels[0], oldest.unwrap_or_default());
             let mut through = after;
-            while !aggregator.is_full() {
-                let page = store.lane_evidence(hour, lane, through.position, PAGE_SIZE);
+            while through.position < end && !aggregator.is_full() {
+                let page = store.lane_evidence(hour, shard, through.position, PAGE_SIZE);
                 let page = page.await.unwrap_or_else(|error| {
-                    // Continue with the other lanes and hours, which are unaffected.
+                    // Continue with the other shards and hours, which are unaffected.
                     tracing::error!(
-                        %error, hour, lane,
+                        %error, hour, shard,
                         "failed to read stored evidence; it will be missing from the history"
                     );
                     Vec::new()
@@ -277,9 +289,8 @@ impl Rollups {
                 } else {
                     aggregator.copy_rollups(level, self.oldest(level))
                 };
-                // If another writer has already rolled up this range, its result is equivalent.
-                store
-                    .roll_up(level, after.position, through, rollups)
+                writer
+                    .write(level, (after.position, through, rollups))
                     .await?;
             }
             if is_last {

@@ -184,7 +184,7 @@ impl Admission {
     }
 
     /// Removes the state of all monitors of a lane that another replica takes over.
-    pub(crate) fn remove_lane(&self, lane: u16) {
+    pub(crate) fn remove_shard(&self, lane: u16) {
         if let Some(monitors) = self.lanes.get(usize::from(lane)) {
             *monitors.lock() = Lane::default();
         }

@@ -32,7 +32,7 @@ pub(crate) use cache::ComparisonCache;
 use reviewer::Reviewer;
 use storage::NewToolList;
 use storage::delete;
-pub(crate) use storage::{load_tool_list, restore, restore_lanes};
+pub(crate) use storage::{load_tool_list, restore, restore_shards};
 
 /// How often contracts with missing tool lists are rechecked when nothing else changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);

@@ -147,7 +147,7 @@ impl LeaderLink {
     fn answer(&self, call: Call) -> impl Future<Output = Reply> + use<> {
         let (states, contracts) = (Arc::clone(&self.states), Arc::clone(&self.contracts));
         let serving = self.shards.serving();
-        let is_served = move |id: &MonitorId| serving.binary_search(&id.lane()).is_ok();
+        let is_served = move |id: &MonitorId| serving.binary_search(&id.shard()).is_ok();
         async move {
             match call {
                 Call::Details(requests) => {
@@ -210,7 +210,7 @@ impl LeaderLink {
                 let changed = changed.into_iter().filter_map(|(name, summary)| {
                     let id: MonitorId = name.parse().ok()?;
                     serving
-                        .binary_search(&id.lane())
+                        .binary_search(&id.shard())
                         .ok()
                         .map(|_| (id, summary))
                 });

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use model::monitor::LANES;
+use model::monitor::SHARDS;
 use parking_lot::Mutex;
 use store::StoreError;
 use tokio::time::{Instant, sleep};
@@ -73,7 +73,7 @@ impl Owners {
             clock,
             elected_at: Instant::now(),
             loaded_at: OnceLock::new(),
-            routes: Mutex::new((0..LANES).map(|_| Route::default()).collect()),
+            routes: Mutex::new((0..SHARDS).map(|_| Route::default()).collect()),
             links: Mutex::default(),
             agents: Mutex::default(),
             last_evidence: AtomicU64::default(),
@@ -91,7 +91,7 @@ impl Owners {
             sleep(PROGRESS_INTERVAL).await;
             let mut routes = self.routes.lock();
             let mut overdue = Vec::new();
-            for (shard, route) in (0..LANES).zip(routes.iter_mut()) {
+            for (shard, route) in (0..SHARDS).zip(routes.iter_mut()) {
                 if !route.is_stale && route.reported.is_some_and(|at| at.elapsed() > STALE_AFTER) {
                     (route.is_stale, route.served_since) = (true, None);
                     overdue.push(shard);
@@ -120,7 +120,7 @@ impl Owners {
             if !self.summaries.has(monitor.as_str()) {
                 results[index] = Ok(None);
             } else if let Some(link) = self
-                .link_of(monitor.lane())
+                .link_of(monitor.shard())
                 .filter(|_| results[index].is_err())
             {
                 let group = by_link.entry(link.replica.clone());
@@ -155,7 +155,10 @@ impl RemoteOwners for Owners {
         } else if let Update::Remove(monitor) = &update {
             self.summaries.remove(monitor.as_str());
         }
-        match update.monitor().map(|monitor| self.link_of(monitor.lane())) {
+        match update
+            .monitor()
+            .map(|monitor| self.link_of(monitor.shard()))
+        {
             Some(Some(link)) => link.send(ToOwner::Update(update)),
             // The next owner asks for all monitors of the shard.
             Some(None) => {}
@@ -233,7 +236,7 @@ impl Approvals for Owners {
         Box::pin(async move {
             let unavailable = || StoreError::retryable(Unavailable);
             let link = self
-                .link_of(approval.monitor.lane())
+                .link_of(approval.monitor.shard())
                 .ok_or_else(unavailable)?;
             match link.call(Call::Approve(approval)).await {
                 Some(Reply::Approved(result)) => Ok(result?),

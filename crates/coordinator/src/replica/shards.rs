@@ -153,7 +153,7 @@ impl Shards {
         self.end_takeover();
         self.ledger.release(&self.store, shards).await?;
         // A replay suspends the evaluators, so that no further transition is produced.
-        self.states.begin_replay(shards).await;
+        self.states.shards(shards).begin_replay().await;
         let now = self.states.clock.ms(tokio::time::Instant::now().into_std());
         self.checkpoints.finish(&served).await;
         let is_pending = || {
@@ -164,9 +164,9 @@ impl Shards {
         while is_pending() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        self.states.remove_lanes(shards).await;
+        self.states.shards(shards).remove().await;
         for shard in shards {
-            self.admission.remove_lane(*shard);
+            self.admission.remove_shard(*shard);
         }
         Ok(())
     }
@@ -244,7 +244,7 @@ impl Shards {
             return self.placement.apply(update);
         };
         let mut shards = self.shards.lock();
-        let shard = shards.get_mut(&id.lane());
+        let shard = shards.get_mut(&id.shard());
         let Some(shard) = shard.filter(|it| it.phase.is_subscribed()) else {
             return;
         };
@@ -262,11 +262,11 @@ impl Shards {
     /// Completes a subscription. Monitors that it did not deliver were deleted in the meantime.
     pub(super) async fn complete(&self, number: u64) {
         let is_this = |phase: &Phase| matches!(phase, Phase::Subscribing(it, _) if *it == number);
-        for lane in self.in_phase(is_this) {
-            let names = self.states.names_in_lanes(&[lane]).await;
+        for index in self.in_phase(is_this) {
+            let names = self.states.shards(&[index]).names().await;
             let received = {
                 let mut shards = self.shards.lock();
-                let shard = shards.get_mut(&lane).filter(|it| is_this(&it.phase));
+                let shard = shards.get_mut(&index).filter(|it| is_this(&it.phase));
                 shard.map(|it| std::mem::replace(&mut it.phase, Phase::Following))
             };
             if let Some(Phase::Subscribing(_, received)) = received {

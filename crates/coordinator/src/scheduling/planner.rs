@@ -126,7 +126,7 @@ pub(crate) fn item(
     Some(v1::ScheduleItem {
         monitor_id: id.to_string(),
         generation: definition.generation,
-        lane: id.lane().into(),
+        lane: id.shard().into(),
         interval_ms: millis(interval),
         next_slot,
         next_slot_in_ms: millis(begins.saturating_sub(since_epoch)),

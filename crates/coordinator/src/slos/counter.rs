@@ -215,7 +215,7 @@ impl Counter {
                 recent.push(dated);
             }
         };
-        if through.position > from.position && !selection.lanes.is_empty() {
+        if through.position > from.position && !selection.shards.is_empty() {
             for hours in self.hours_between(from.at, now).await? {
                 let range = EvidenceRange {
                     hours,

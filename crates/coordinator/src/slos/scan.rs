@@ -55,8 +55,8 @@ pub(super) async fn scan(
     range: &EvidenceRange,
     visit: &mut (dyn FnMut(DatedProbe) + Send),
 ) -> Result<(), StoreError> {
-    for &lane in &monitors.lanes {
-        let mut scan = LaneScan {
+    for &shard in &monitors.shards {
+        let mut scan = ShardScan {
             sources,
             votes,
             monitors,
@@ -65,11 +65,11 @@ pub(super) async fn scan(
             failures: BTreeMap::new(),
             visit: &mut *visit,
         };
-        match scan.read(lane, range).await {
+        match scan.read(shard, range).await {
             Ok(()) => {}
             Err(error) if error.is_retryable() => return Err(error),
             Err(error) => tracing::error!(
-                %error, lane, "failed to read stored evidence; it will be missing from SLOs"
+                %error, shard, "failed to read stored evidence; it will be missing from SLOs"
             ),
         }
         scan.failures.into_values().for_each(scan.visit);
@@ -77,8 +77,8 @@ pub(super) async fn scan(
     Ok(())
 }
 
-/// The scan of one lane (a partition of the monitors).
-struct LaneScan<'a> {
+/// The scan of one shard.
+struct ShardScan<'a> {
     sources: &'a Sources,
     votes: &'a VoteHistory,
     monitors: &'a Selection,
@@ -89,8 +89,8 @@ struct LaneScan<'a> {
     visit: &'a mut (dyn FnMut(DatedProbe) + Send),
 }
 
-impl LaneScan<'_> {
-    async fn read(&mut self, lane: u16, range: &EvidenceRange) -> Result<(), StoreError> {
+impl ShardScan<'_> {
+    async fn read(&mut self, shard: u16, range: &EvidenceRange) -> Result<(), StoreError> {
         let store = &self.sources.store;
         // The hour after the range is read only for self-tests.
         for hour in *range.hours.start()..=range.hours.end().saturating_add(1) {
@@ -101,7 +101,7 @@ impl LaneScan<'_> {
                 if is_past_range && (self.failures.is_empty() || beyond >= PAGE_SIZE) {
                     break;
                 }
-                let page = store.lane_evidence(hour, lane, after, PAGE_SIZE).await?;
+                let page = store.lane_evidence(hour, shard, after, PAGE_SIZE).await?;
                 let Some(last) = page.last() else { break };
                 after = last.key.position;
                 for batch in &page {

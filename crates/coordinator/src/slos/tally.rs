@@ -17,8 +17,8 @@ use super::{Tracked, storage};
 pub(super) struct Selection {
     /// The SLOs that select each monitor, as indices into the list of a [`Tally`].
     slos: HashMap<String, Vec<usize>>,
-    /// The lanes of those monitors.
-    pub(super) lanes: BTreeSet<u16>,
+    /// The shards of those monitors.
+    pub(super) shards: BTreeSet<u16>,
 }
 
 impl Selection {
@@ -78,8 +78,8 @@ impl Tally {
                 }
             }
             let ids = slos.keys().filter_map(|it| it.parse::<MonitorId>().ok());
-            let lanes = ids.map(|id| id.lane()).collect();
-            Arc::new(Selection { slos, lanes })
+            let shards = ids.map(|id| id.shard()).collect();
+            Arc::new(Selection { slos, shards })
         });
         build.await.map_err(StoreError::permanent)
     }

@@ -13,7 +13,6 @@ mod eligibility;
 mod evaluation;
 mod ingest_lag;
 mod interner;
-mod lanes;
 mod losses;
 mod monitors;
 mod outcomes;
@@ -26,6 +25,7 @@ mod recent;
 mod region;
 mod responder;
 mod scan;
+mod shards;
 mod slow_probes;
 mod small_map;
 mod twin;
@@ -48,12 +48,12 @@ pub(crate) use contract::{ReceivedToolList, ToolListSource};
 pub(crate) use counters::{Exemplars, ProbeCounter};
 pub(crate) use digest::Digest;
 use disagreement::Disagreements;
-pub(crate) use lanes::ReplayedMonitor;
 use monitors::{MonitorEntry, Monitors};
 pub(crate) use probes::{FailingPart, LastProbe};
 pub(crate) use protocols::ServerProtocol;
 pub(crate) use recent::Percentiles;
 pub(crate) use region::{Region, RegionView};
+pub(crate) use shards::ReplayedMonitor;
 pub(crate) use small_map::SmallMap;
 pub(crate) use twin::TwinState;
 
@@ -120,7 +120,7 @@ struct State {
     /// The monitors whose contract has a missing tool list or unstored changes.
     incomplete_contracts: BTreeSet<Arc<str>>,
     disagreements: Disagreements,
-    /// The lanes whose checkpoints lack the start or end of a slowdown.
+    /// The shards whose checkpoints lack the start or end of a slowdown.
     outdated_checkpoints: BTreeSet<u16>,
     /// `None` in a single coordinator.
     cluster: Option<digest::Cluster>,

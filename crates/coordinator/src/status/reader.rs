@@ -153,17 +153,17 @@ impl StatusReader {
             return self.details(requests).await;
         }
         let deadline = tokio::time::Instant::now() + timeout;
-        // One replica has all monitors of a lane.
-        let mut lanes = BTreeMap::<u16, Vec<usize>>::new();
+        // One replica has all monitors of a shard.
+        let mut shards = BTreeMap::<u16, Vec<usize>>::new();
         for (at, request) in requests.iter().enumerate() {
-            lanes.entry(request.monitor.lane()).or_default().push(at);
+            shards.entry(request.monitor.shard()).or_default().push(at);
         }
         let ask = |indexes: Vec<usize>| async move {
             let own: Vec<_> = indexes.iter().map(|at| requests[*at].clone()).collect();
             let found = tokio::time::timeout_at(deadline, self.details(&own)).await;
             indexes.into_iter().zip(found.unwrap_or_default())
         };
-        let calls: Vec<_> = lanes.into_values().map(ask).collect();
+        let calls: Vec<_> = shards.into_values().map(ask).collect();
         let mut results: Vec<DetailResult> = requests.iter().map(|_| Err(Unavailable)).collect();
         for (at, result) in join_all(calls).await.into_iter().flatten() {
             results[at] = result;
@@ -227,7 +227,7 @@ impl StatusReader {
     /// Returns `false` while a monitor's latest results may be waiting for a new owner of its shard.
     pub(crate) fn is_current(&self, monitor: &MonitorId) -> bool {
         let remote = self.remote.as_ref();
-        remote.is_none_or(|it| it.is_current(monitor.lane()))
+        remote.is_none_or(|it| it.is_current(monitor.shard()))
     }
 
     /// Returns since when a shard of the cluster has been without an owner that reports, if one is.

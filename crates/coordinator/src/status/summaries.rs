@@ -83,7 +83,7 @@ pub(crate) struct Declaration {
     pub(crate) url: Box<str>,
     /// Whether the name was derived from the URL, and so contains the host.
     pub(crate) is_named_after_url: bool,
-    lane: u16,
+    shard: u16,
 }
 
 /// A copy of one monitor's row.
@@ -138,7 +138,7 @@ impl Summaries {
             labels: Arc::new(spec.labels.clone()),
             url: spec.url.to_string().into(),
             is_named_after_url: monitor.id == MonitorId::of_url(&spec.url),
-            lane: monitor.id.lane(),
+            shard: monitor.id.shard(),
         };
         self.table.lock().declare(declaration, now);
     }
@@ -154,9 +154,9 @@ impl Summaries {
         self.table.lock().set_summary(monitor, summary, false);
     }
 
-    /// Marks the rows of the lanes that `is_lost` selects as stale, until their next update.
+    /// Marks the rows of the shards that `is_lost` selects as stale, until their next update.
     pub(crate) fn mark_stale(&self, is_lost: impl Fn(u16) -> bool) {
-        for row in self.rows().filter(|row| is_lost(row.monitor.lane)) {
+        for row in self.rows().filter(|row| is_lost(row.monitor.shard)) {
             let (mut table, name) = (self.table.lock(), &row.monitor.name);
             if let Some(summary) = table.rows.get(name).map(|current| current.summary) {
                 table.set_summary(name, summary, true);

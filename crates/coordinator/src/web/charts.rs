@@ -162,7 +162,7 @@ async fn phases(
     for hour in EvidenceKey::hour_of(from_ms)..=EvidenceKey::hour_of(period.end) {
         let mut after = 0;
         loop {
-            let page = store.lane_evidence(hour, monitor.lane(), after, PAGE_SIZE);
+            let page = store.lane_evidence(hour, monitor.shard(), after, PAGE_SIZE);
             let page = page.await?;
             let Some(last) = page.last() else { break };
             after = last.key.position;

@@ -1,6 +1,6 @@
 //! Reads the single probes of a monitor's page from the raw evidence, newest first.
 //!
-//! The store reads a lane only forwards, and the lane holds other monitors too. A search therefore
+//! The store reads a shard only forwards, and the shard holds other monitors too. A search therefore
 //! reads slices of time that double in length, and stops when it has enough or has used its budget.
 
 use std::fmt;
@@ -204,7 +204,7 @@ fn times_to_search(period: Period, failures: Option<&History>) -> Vec<Range<u64>
     times
 }
 
-/// One search through a monitor's lane.
+/// One search through a monitor's shard.
 struct Search<'a> {
     store: &'a DynStore,
     timestamps: TimestampResolver<'a>,
@@ -249,11 +249,11 @@ impl Search<'_> {
         slice: &Range<u64>,
         ignores_budget: bool,
     ) -> Result<Option<Vec<(Key, StoredProbe)>>, StoreError> {
-        let (mut found, mut after, lane) = (Vec::new(), None, self.monitor.id.lane());
+        let (mut found, mut after, shard) = (Vec::new(), None, self.monitor.id.shard());
         while ignores_budget || self.budget > 0 {
             let page = self
                 .store
-                .lane_evidence_since(lane, slice.start, after, BATCHES_PER_READ);
+                .lane_evidence_since(shard, slice.start, after, BATCHES_PER_READ);
             let page = page.await?;
             let records: usize = page.iter().map(|batch| batch.records.len()).sum();
             self.budget = self.budget.saturating_sub(records + READ_COST);

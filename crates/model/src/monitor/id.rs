@@ -1,4 +1,4 @@
-//! Monitor names and their assignment to lanes.
+//! Monitor names and their assignment to shards.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::TargetUrl;
 
-/// Number of lanes. A lane is a shard of the monitors. This value must never change, because
-/// sequence numbers are counted per lane.
-pub const LANES: u16 = 256;
+/// Number of shards. This value must never change, because agents number their records per shard.
+pub const SHARDS: u16 = 256;
+/// Number of lanes in an agent's spool. Each holds the records of one shard.
+pub const LANES: u16 = SHARDS;
 
 /// The name of a monitor, which is also its ID. It has 1 to 63 characters from `a-z`, `0-9` and
 /// `-`, and does not start or end with `-`.
@@ -54,11 +55,17 @@ impl MonitorId {
         Self(format!("{slug}-{hash:016x}"))
     }
 
-    /// Returns the lane of this monitor, which is less than [`LANES`].
+    /// Returns the shard of this monitor, which is less than [`SHARDS`].
+    #[must_use]
+    pub fn shard(&self) -> u16 {
+        let hash = xxhash_rust::xxh3::xxh3_64(self.0.as_bytes());
+        u16::try_from(hash % u64::from(SHARDS)).unwrap_or_default()
+    }
+
+    /// Returns the lane that carries this monitor's records. It has the number of its shard.
     #[must_use]
     pub fn lane(&self) -> u16 {
-        let hash = xxhash_rust::xxh3::xxh3_64(self.0.as_bytes());
-        u16::try_from(hash % u64::from(LANES)).unwrap_or_default()
+        self.shard()
     }
 }
 

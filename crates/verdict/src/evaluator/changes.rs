@@ -20,8 +20,20 @@ const RECONNECT_GRACE: Ms = 30_000;
 
 impl Evaluator {
     /// Starts replaying stored results. They update the votes but cause no transitions.
-    pub fn begin_reading(&mut self) {
+    pub fn begin_replay(&mut self) {
         self.is_replaying = true;
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "use `begin_replay`"]
+    pub fn begin_reading(&mut self) {
+        self.begin_replay();
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "use `end_replay`"]
+    pub fn end_reading(&mut self, past: &[Transition], now: Ms) {
+        self.end_replay(past, now);
     }
 
     /// Records that the replay omits the results from before `since`. A fault that some agents see,
@@ -31,7 +43,7 @@ impl Evaluator {
     }
 
     /// Ends the replay and restores the verdict from `past`, the stored transitions, newest first.
-    pub fn end_reading(&mut self, past: &[Transition], now: Ms) {
+    pub fn end_replay(&mut self, past: &[Transition], now: Ms) {
         self.is_replaying = false;
         if let Some(last) = past.first() {
             self.current = CurrentVerdict::after(last);

@@ -118,7 +118,7 @@ impl Verdicts {
             let mut evaluator = Evaluator::new(policy(truth, index), now);
             evaluator.assign(panel(truth, index), now);
             evaluator.handle_maintenance(monitor.in_maintenance, now);
-            evaluator.begin_reading();
+            evaluator.begin_replay();
             for (agent, seen, at) in &entry.evidence {
                 let agent = AGENTS[*agent].0;
                 evaluator.handle_response(agent, seen, status(seen), &self.mesh, *at);
@@ -126,7 +126,7 @@ impl Verdicts {
                     evaluator.handle_attestation(agent, seen.seq, Attested::Full, &self.mesh, *at);
                 }
             }
-            evaluator.end_reading(&entry.transitions, now);
+            evaluator.end_replay(&entry.transitions, now);
             (entry.evaluator, entry.generation) = (Some(evaluator), monitor.generation);
             self.collect(index);
         }

@@ -102,8 +102,8 @@ pub(super) async fn run(process: &Arc<Process>, store: PostgresStore) -> anyhow:
         Err(LeasesError::Interrupted(reason)) => {
             data_tasks.abort().await;
             // The exporter outlives the term. Other replicas now export these monitors.
-            let lanes = Vec::from_iter(0..model::monitor::LANES);
-            data.states.remove_lanes(&lanes).await;
+            let shards = Vec::from_iter(0..model::monitor::SHARDS);
+            data.states.shards(&shards).remove().await;
             Ok(TermEnd::Interrupted { reason, leadership })
         }
         Err(LeasesError::Fatal(error)) => {

@@ -93,7 +93,7 @@ impl Fixture {
         let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
         store.put_monitor(&monitor, spec).await.unwrap();
         Self {
-            fence: store.take_shard(monitor.lane()).await.unwrap(),
+            fence: store.take_shard(monitor.shard()).await.unwrap(),
             store,
             monitor,
             appended: 0,

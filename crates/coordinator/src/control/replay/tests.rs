@@ -55,7 +55,7 @@ fn held(is_limited: bool) -> Records {
 /// Stores records as an earlier coordinator would have, with its clock `ahead_ms` ahead.
 async fn store_records(store: &DynStore, agent: &str, records: &Records, ahead_ms: u64) {
     let id: MonitorId = "docs".parse().unwrap();
-    let fence = store.take_shard(id.lane()).await.unwrap();
+    let fence = store.take_shard(id.shard()).await.unwrap();
     let now = unix_ms(telemetry::clock::wall()) + ahead_ms;
     for (seq, (minute, kind)) in (0..).zip(records) {
         let record = v1::Record {
@@ -72,7 +72,7 @@ async fn store_records(store: &DynStore, agent: &str, records: &Records, ahead_m
                 sent_at_us: minute * MINUTE_US + 1,
                 received_at_ms: now - (MINUTES - minute) * 60_000,
             },
-            lane: id.lane(),
+            lane: id.shard(),
             applied: delivery::Applied::default(),
             records: vec![(seq, record.encode_to_vec())],
         };
@@ -208,7 +208,7 @@ async fn store_failures(store: &DynStore, fence: u64, agent: &str) {
                 sent_at_us: started_at_us + 1,
                 received_at_ms: now - (5 - minute) * 60_000,
             },
-            lane: "docs".parse::<MonitorId>().unwrap().lane(),
+            lane: "docs".parse::<MonitorId>().unwrap().shard(),
             applied: delivery::Applied::default(),
             records: (seq..).zip(records.map(|it| it.encode_to_vec())).collect(),
         };
@@ -224,7 +224,7 @@ async fn unstored_transition_is_derived_again_after_a_restart() {
     spec.accept_weak = true;
     let id: MonitorId = "docs".parse().unwrap();
     let monitor = store.put_monitor(&id, spec).await.unwrap().monitor;
-    let fence = store.take_shard(id.lane()).await.unwrap();
+    let fence = store.take_shard(id.shard()).await.unwrap();
     for agent in AGENTS {
         store_failures(&store, fence, agent).await;
     }
@@ -269,24 +269,24 @@ fn window_shrinks_only_for_large_installations() {
 }
 
 #[tokio::test]
-async fn replays_and_removes_only_the_given_lanes() {
+async fn replays_and_removes_only_the_given_shards() {
     let store = DynStore::new(MemoryStore::new(0));
     let now = Instant::now().into_std();
     let states = MonitorStates::new(MonotonicClock::new(now, telemetry::clock::wall()));
     let [docs, mail]: [MonitorId; 2] = ["docs", "mail"].map(|name| name.parse().unwrap());
-    assert_ne!(docs.lane(), mail.lane());
+    assert_ne!(docs.shard(), mail.shard());
     for id in [&docs, &mail] {
         let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
         states.set(&store.put_monitor(id, spec).await.unwrap().monitor, now);
     }
     store_records(&store, "a", &outcome(&Outcome::Ok), 0).await;
     let admission = Admission::default();
-    for (lane, regions) in [(mail.lane(), 0), (docs.lane(), 1)] {
-        replay_lanes(&store, &states, &admission, &[lane], 1)
+    for (shard, regions) in [(mail.shard(), 0), (docs.shard(), 1)] {
+        replay_shards(&store, &states, &admission, &[shard], 1)
             .await
             .unwrap();
         assert_eq!(states.view("docs", now).unwrap().regions.len(), regions);
     }
-    states.remove_lanes(&[docs.lane()]).await;
+    states.shards(&[docs.shard()]).remove().await;
     assert_eq!((states.has("docs"), states.has("mail")), (false, true));
 }

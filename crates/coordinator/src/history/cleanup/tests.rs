@@ -25,8 +25,8 @@ async fn store_with_result(memory: MemoryStore, hour: u64) -> DynStore {
 }
 
 async fn add_result(store: &DynStore, hour: u64) {
-    let lane = docs().lane();
-    let fence = store.take_shard(lane).await.unwrap();
+    let shard = docs().shard();
+    let fence = store.take_shard(shard).await.unwrap();
     let mut outcome = v1::ProbeOutcome {
         monitor_id: "docs".into(),
         generation: 1,
@@ -49,7 +49,7 @@ async fn add_result(store: &DynStore, hour: u64) {
             sent_at_us: 1,
             received_at_ms: hour * PIECE_MS,
         },
-        lane,
+        lane: shard,
         applied: delivery::Applied::default(),
         records: vec![(hour, record.encode_to_vec())],
     };

@@ -1,4 +1,4 @@
-//! Aggregates the evidence of one lane (a partition of the monitors) into rollups of one level.
+//! Aggregates the evidence of one shard into rollups of one level.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};

@@ -59,8 +59,17 @@ async fn store_batch(
     agent_ms: u64,
     records: Vec<v1::Record>,
 ) {
-    let lane = docs().lane();
-    let fence = store.take_shard(lane).await.unwrap();
+    store_in_shard(store, docs().shard(), received_at_ms, agent_ms, records).await;
+}
+
+async fn store_in_shard(
+    store: &DynStore,
+    shard: u16,
+    received_at_ms: u64,
+    agent_ms: u64,
+    records: Vec<v1::Record>,
+) {
+    let fence = store.take_shard(shard).await.unwrap();
     let records = (0..).zip(&records);
     let batch = Batch {
         provenance: Provenance {
@@ -72,7 +81,7 @@ async fn store_batch(
             sent_at_us: agent_ms * 1000,
             received_at_ms,
         },
-        lane,
+        lane: shard,
         applied: delivery::Applied::default(),
         records: records
             .map(|(seq, record)| (seq, record.encode_to_vec()))
@@ -144,6 +153,45 @@ async fn interrupted_passes_count_each_result_once() {
         assert_eq!(sum, (10..50).sum::<u64>() * 3, "{level:?}");
     }
     assert_eq!(rollups.complete_until(), (now - HOUR) / 1000);
+}
+
+/// The minutes of many shards are written together, and after their hours. The first pass is
+/// interrupted between those writes.
+#[tokio::test]
+async fn results_of_many_shards_count_once() {
+    let (store, budgets) = (store().await, RequestBudgets::new(600));
+    let ids = (0..60).map(|number| format!("m{number}").parse().unwrap());
+    let ids: Vec<MonitorId> = ids.collect();
+    for id in &ids {
+        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        store.put_monitor(id, spec).await.unwrap();
+        for minute in 0..50 {
+            let mut ok = outcome(&Outcome::Ok, 0, 10);
+            ok.monitor_id = id.to_string();
+            let records = vec![record_from_boot(Kind::Outcome(ok), "")];
+            store_in_shard(&store, id.shard(), DAY_START + minute * MINUTE, 0, records).await;
+        }
+    }
+    let (rollups, now) = (rollups(), DAY_START + HOUR);
+    let hour = EvidenceKey::hour_of(DAY_START);
+    {
+        let mut pass = pin!(rollups.pass(&store, &budgets, now));
+        while store.rolled_up(Level::Hour, hour).await.unwrap().len() < 3 {
+            let polled = pass.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+            assert!(polled.is_pending());
+        }
+    }
+    assert_eq!(store.rolled_up(Level::Minute, hour).await, Ok(vec![]));
+    for _ in 0..2 {
+        rollups.pass(&store, &budgets, now).await.unwrap();
+    }
+    for id in &ids {
+        for level in Level::ALL {
+            let rows = store.rollups(level, id, 0, now / 1000).await.unwrap();
+            let counted: u64 = rows.iter().map(|(_, rollup)| oks(rollup)).sum();
+            assert_eq!(counted, 50, "{id} {level:?}");
+        }
+    }
 }
 
 /// Results buffered while the coordinator was down are dated by when the probes ran, even if the
@@ -317,9 +365,9 @@ async fn only_scheduled_probes_of_monitors_that_exist_count() {
     assert!(ancient.is_empty());
 }
 
-/// A replica that takes a lane over also rolls up the hours that its previous owner left behind.
+/// A replica that takes a shard over also rolls up the hours that its previous owner left behind.
 #[tokio::test]
-async fn rolls_up_a_lane_only_once_it_is_owned() {
+async fn rolls_up_a_shard_only_once_it_is_owned() {
     let store = store().await;
     let (budgets, rollups) = (RequestBudgets::new(600), rollups());
     let ok = record_from_boot(Kind::Outcome(outcome(&Outcome::Ok, 0, 9)), "");
@@ -330,10 +378,10 @@ async fn rolls_up_a_lane_only_once_it_is_owned() {
         admission: &Admission::default(),
         is_failed_self_test: &|_, _| false,
     };
-    let lane = docs().lane();
-    for (lanes, rows) in [([lane ^ 1].into(), 0), ([lane ^ 1, lane].into(), 1)] {
+    let shard = docs().shard();
+    for (shards, rows) in [([shard ^ 1].into(), 0), ([shard ^ 1, shard].into(), 1)] {
         let now = DAY_START + 9 * HOUR;
-        rollups.pass_over(sources, lanes, now).await.unwrap();
+        rollups.pass_over(sources, shards, now).await.unwrap();
         for level in Level::ALL {
             assert_eq!(stored_rollups(&store, level).await.len(), rows);
         }

@@ -243,8 +243,8 @@ fn backlog_is_limited_by_the_interval_that_applied_at_the_time() {
 #[test]
 fn removing_a_lane_removes_only_its_monitors() {
     let admission = with_one_agent();
-    admission.remove_lane(docs().lane() ^ 1);
+    admission.remove_shard(docs().lane() ^ 1);
     assert_eq!(counted(&admission, "a", 0..1, NOW), 1);
-    admission.remove_lane(docs().lane());
+    admission.remove_shard(docs().lane());
     assert_eq!(counted(&admission, "a", 1..2, NOW + HOUR), 0);
 }

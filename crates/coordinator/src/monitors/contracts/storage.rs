@@ -33,17 +33,17 @@ fn tool_list_key(monitor: &str, fingerprint: &str) -> String {
 
 /// Loads the stored contracts into `states` at startup.
 pub(crate) async fn restore(store: &DynStore, states: &MonitorStates) -> Result<(), StoreError> {
-    restore_lanes(store, states, &Vec::from_iter(0..model::monitor::LANES)).await
+    restore_shards(store, states, &Vec::from_iter(0..model::monitor::SHARDS)).await
 }
 
-/// Like [`restore`], for the monitors of `lanes` only. `states` must hold all of those monitors.
-pub(crate) async fn restore_lanes(
+/// Like [`restore`], for the monitors of `shards` only. `states` must hold all of those monitors.
+pub(crate) async fn restore_shards(
     store: &DynStore,
     states: &MonitorStates,
-    lanes: &[u16],
+    shards: &[u16],
 ) -> Result<(), StoreError> {
     let now = tokio::time::Instant::now().into_std();
-    let mut names = states.names_in_lanes(lanes).await;
+    let mut names = states.shards(shards).names().await;
     names.sort_unstable();
     let restore = |monitors: Vec<String>| async move {
         let rows = CONTRACTS.get_all(store, &monitors).await?;
@@ -77,7 +77,7 @@ impl Contracts {
     /// Stores the state of contracts with one write, and deletes the tool lists that they no longer
     /// refer to. Returns the number of contracts that it stored.
     ///
-    /// Skips the lanes that this coordinator does not serve. During a takeover, a contract would
+    /// Skips the shards that this coordinator does not serve. During a takeover, a contract would
     /// otherwise replace the stored one before that is restored.
     pub(super) async fn write(&self, monitors: &[&str]) -> Result<usize, StoreError> {
         if monitors.is_empty() {
@@ -87,14 +87,15 @@ impl Contracts {
         let mut transaction = Transaction::new();
         let mut revisions = Vec::new();
         for monitor in monitors {
-            let lane = monitor.parse().ok().map(|id: MonitorId| id.lane());
-            let lane = lane.filter(|lane| self.ledger.owns(*lane));
-            let Some((lane, fence)) = lane.and_then(|lane| Some((lane, self.ledger.fence(lane)?)))
+            let shard = monitor.parse().ok().map(|id: MonitorId| id.shard());
+            let shard = shard.filter(|shard| self.ledger.owns(*shard));
+            let Some((shard, fence)) =
+                shard.and_then(|shard| Some((shard, self.ledger.fence(shard)?)))
             else {
                 continue;
             };
             // One fence is enough, because a replica that is evicted loses all of its leases.
-            transaction = transaction.fenced(lane, fence);
+            transaction = transaction.fenced(shard, fence);
             let taken = self.states.change_contract(monitor, |standing| {
                 let dropped: Vec<String> = std::iter::from_fn(|| standing.poll_dropped()).collect();
                 (dropped, standing.clone())

@@ -78,7 +78,7 @@ impl Owners {
     ) {
         let (link, queued) = Link::new(replica);
         self.add_link(&link);
-        let (subscribed, subscriptions) = mpsc::channel(model::monitor::LANES.into());
+        let (subscribed, subscriptions) = mpsc::channel(model::monitor::SHARDS.into());
         let loaded = &assigner.assignments.loaded;
         if loaded.is_open() {
             tokio::select! {
@@ -144,7 +144,7 @@ impl Owners {
                     ToLeader::Summaries(summaries) => {
                         for (id, summary) in summaries {
                             if self
-                                .link_of(id.lane())
+                                .link_of(id.shard())
                                 .is_some_and(|it| Arc::ptr_eq(&it, link))
                             {
                                 self.summaries.update(id.as_str(), summary);

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Phase, RETRY_DELAY, Shards};
 use crate::base::clock::Stopwatch;
 use crate::base::sync::yield_after_slice;
-use crate::control::replay::replay_lanes;
+use crate::control::replay::replay_shards;
 use crate::deploys;
 use crate::identity::roster;
 use crate::monitors::contracts;
@@ -96,7 +96,7 @@ impl Shards {
             let page = self.store.monitor_ids(after.as_ref(), IDS_PER_READ).await?;
             (after, has_more) = (page.last().cloned(), page.len() == IDS_PER_READ);
             for id in page {
-                found.entry(id.lane()).and_modify(|ids| ids.push(id));
+                found.entry(id.shard()).and_modify(|ids| ids.push(id));
             }
         }
         let mut shards = self.shards.lock();
@@ -123,7 +123,7 @@ impl Shards {
         if fences.is_empty() {
             return Ok(());
         }
-        let lanes = Vec::from_iter(fences.iter().map(|(lane, _)| *lane));
+        let numbers = Vec::from_iter(fences.iter().map(|(number, _)| *number));
         let mut stopwatch = Stopwatch::start();
         // Ending the replay can produce transitions, which need the fencing tokens.
         self.ledger.set_fences(&fences).await;
@@ -131,22 +131,23 @@ impl Shards {
         ids.sort_unstable();
         self.place(&ids).await?;
         let monitors_ms = stopwatch.lap_ms();
-        contracts::restore_lanes(&self.store, &self.states, &lanes).await?;
+        contracts::restore_shards(&self.store, &self.states, &numbers).await?;
         let contracts_ms = stopwatch.lap_ms();
         let (store, states) = (&self.store, &self.states);
-        let omitted = replay_lanes(store, states, &self.admission, &lanes, takeover_size).await?;
+        let omitted =
+            replay_shards(store, states, &self.admission, &numbers, takeover_size).await?;
         let replay_ms = stopwatch.lap_ms();
-        let mut omitted = BTreeMap::from_iter(omitted.into_iter().map(|it| (it.lane, it)));
-        for lane in &lanes {
-            self.admission.finish_takeover(*lane);
-            self.shards.lock().entry(*lane).and_modify(|shard| {
-                (shard.phase, shard.omitted) = (Phase::Unsubscribed, omitted.remove(lane));
+        let mut omitted = BTreeMap::from_iter(omitted.into_iter().map(|it| (it.shard, it)));
+        for number in &numbers {
+            self.admission.finish_takeover(*number);
+            self.shards.lock().entry(*number).and_modify(|shard| {
+                (shard.phase, shard.omitted) = (Phase::Unsubscribed, omitted.remove(number));
             });
         }
         self.is_maintenance_stale.store(true, Ordering::SeqCst);
         self.ledger.acquire(&fences).await;
         tracing::info!(
-            added = lanes.len(),
+            added = numbers.len(),
             shards = self.serving().len(),
             monitors = ids.len(),
             monitors_ms,

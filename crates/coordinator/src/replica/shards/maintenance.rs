@@ -12,7 +12,7 @@ use crate::scheduling::placement::Update;
 
 impl Shards {
     pub(super) async fn load_maintenance(&self) -> Result<(), StoreError> {
-        let is_own = |id: &MonitorId| self.has(id.lane());
+        let is_own = |id: &MonitorId| self.has(id.shard());
         self.maintenance.load(&self.store, is_own).await
     }
 
@@ -33,7 +33,7 @@ impl Shards {
             for (id, is_declared) in due {
                 // The lock keeps this from overtaking the leader's decision.
                 let shards = self.shards.lock();
-                let is_undirected = match shards.get(&id.lane()).map(|it| &it.phase) {
+                let is_undirected = match shards.get(&id.shard()).map(|it| &it.phase) {
                     Some(Phase::Unsubscribed) => true,
                     Some(Phase::Subscribing(_, received)) => !received.contains(&id),
                     Some(Phase::Claimed | Phase::Listed(_) | Phase::Following) | None => false,

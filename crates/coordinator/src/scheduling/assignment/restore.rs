@@ -128,7 +128,7 @@ impl Assigner {
         Ok(())
     }
 
-    /// Sends the complete current placement of the monitors after `after` whose lanes `is_wanted`
+    /// Sends the complete current placement of the monitors after `after` whose shards `is_wanted`
     /// selects, for one page. Returns the position of the next page. The caller must not hold the
     /// write lock.
     pub(crate) async fn resend(
@@ -139,7 +139,7 @@ impl Assigner {
         let _writing = self.writes.lock().await;
         let mut ids = self.assignments.ids(after, PAGE_SIZE);
         let next = ids.get(PAGE_SIZE - 1).cloned();
-        ids.retain(|id| is_wanted(id.lane()));
+        ids.retain(|id| is_wanted(id.shard()));
         let page = self.store.read_monitors(&ids).await?;
         let histories = histories(&self.store, &ids).await?;
         let members = self.assignments.members();

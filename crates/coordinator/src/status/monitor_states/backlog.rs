@@ -73,7 +73,7 @@ impl State {
         if is_full && entry.backlog.len >= RESERVED_PER_MONITOR && !entry.backlog.is_frozen {
             entry.backlog.is_frozen = true;
             // In replay mode, an evaluator updates votes and region states but not the verdict.
-            entry.evaluator.begin_reading();
+            entry.evaluator.begin_replay();
         }
     }
 }
@@ -160,7 +160,7 @@ impl MonitorStates {
             entry.backlog.is_frozen = false;
             let at = self.clock.ms(now);
             let history = self.clock.import_transitions(history, at);
-            entry.evaluator.end_reading(&history, at);
+            entry.evaluator.end_replay(&history, at);
             state.collect_output(&stored.monitor);
             self.unlock_and_wake(state);
         }

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use verdict::internal::Baselines;
 
+use super::shards::ShardStates;
 use super::{MonitorEntry, MonitorStates};
 
-/// One monitor in the stored checkpoint of its lane.
+/// One monitor in the stored checkpoint of its shard.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct MonitorCheckpoint {
     name: String,
@@ -18,19 +19,21 @@ pub(crate) struct MonitorCheckpoint {
     baselines: Baselines,
 }
 
-impl MonitorStates {
-    /// Copies the monitors of a lane.
-    pub(crate) async fn checkpoint(&self, lane: u16) -> Vec<MonitorCheckpoint> {
+impl ShardStates<'_> {
+    /// Copies the monitors.
+    pub(crate) async fn checkpoint(&self) -> Vec<MonitorCheckpoint> {
         let copy = |entry: &MonitorEntry| MonitorCheckpoint {
             name: entry.name.to_string(),
             generation: entry.generation,
             interval_ms: entry.evaluator.policy().interval,
-            baselines: Baselines::of(&entry.evaluator, |at| self.clock.wall(at)),
+            baselines: Baselines::of(&entry.evaluator, |at| self.states.clock.wall(at)),
         };
-        self.in_lanes(&[lane], copy).await
+        self.map(copy).await
     }
+}
 
-    /// Returns the lanes in which a slowdown has begun or ended since the previous call.
+impl MonitorStates {
+    /// Returns the shards in which a slowdown has begun or ended since the previous call.
     pub(crate) fn take_outdated_checkpoints(&self) -> BTreeSet<u16> {
         std::mem::take(&mut self.lock().outdated_checkpoints)
     }

@@ -76,7 +76,7 @@ impl State {
         entry.evaluator.tell(monitor, &mut self.mesh);
         let slow_generation = Baselines::decide(&entry.evaluator).then_some(entry.generation);
         if std::mem::replace(&mut entry.slow_generation, slow_generation) != slow_generation {
-            self.outdated_checkpoints.insert(entry.lane);
+            self.outdated_checkpoints.insert(entry.shard);
         }
         // A frozen or replaying evaluator does not advance its deadline, so it would always be due.
         // The evaluator of a paused monitor must not run either.

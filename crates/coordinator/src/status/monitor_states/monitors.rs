@@ -21,7 +21,7 @@ const MAX_REGIONS: usize = 256;
 #[derive(Debug)]
 pub(super) struct MonitorEntry {
     pub(super) name: Arc<str>,
-    pub(super) lane: u16,
+    pub(super) shard: u16,
     pub(super) generation: u64,
     /// A hash of the settings that decide whether a probe succeeds.
     pub(super) probe_hash: u64,
@@ -56,7 +56,7 @@ impl MonitorEntry {
     pub(super) fn new(monitor: &Monitor, evaluator: Evaluator) -> Self {
         Self {
             name: monitor.id.as_str().into(),
-            lane: monitor.id.lane(),
+            shard: monitor.id.shard(),
             generation: monitor.generation,
             probe_hash: 0,
             is_paused: false,
@@ -119,12 +119,12 @@ impl MonitorEntry {
     }
 }
 
-/// All monitors, with a hash index for results, and ordered indexes for passes over all or one lane.
+/// All monitors, with a hash index for results, and ordered indexes for passes over all or one shard.
 #[derive(Debug, Default)]
 pub(super) struct Monitors {
     entries: HashMap<Arc<str>, Box<MonitorEntry>, RandomState>,
     names: BTreeSet<Arc<str>>,
-    lanes: BTreeMap<u16, BTreeSet<Arc<str>>>,
+    shards: BTreeMap<u16, BTreeSet<Arc<str>>>,
 }
 
 impl Monitors {
@@ -146,8 +146,8 @@ impl Monitors {
 
     pub(super) fn insert(&mut self, entry: MonitorEntry) {
         self.names.insert(Arc::clone(&entry.name));
-        let lane = self.lanes.entry(entry.lane).or_default();
-        lane.insert(Arc::clone(&entry.name));
+        let shard = self.shards.entry(entry.shard).or_default();
+        shard.insert(Arc::clone(&entry.name));
         self.entries
             .insert(Arc::clone(&entry.name), Box::new(entry));
     }
@@ -155,17 +155,20 @@ impl Monitors {
     pub(super) fn remove(&mut self, name: &str) -> Option<Box<MonitorEntry>> {
         self.names.remove(name);
         let entry = self.entries.remove(name)?;
-        self.lanes.entry(entry.lane).or_default().remove(name);
+        self.shards.entry(entry.shard).or_default().remove(name);
         Some(entry)
     }
 
-    /// Like [`Self::after`], within one lane.
-    pub(super) fn in_lane<'a>(
+    /// Like [`Self::after`], within one shard.
+    pub(super) fn in_shard<'a>(
         &'a self,
-        lane: u16,
+        shard: u16,
         last: Option<&str>,
     ) -> impl Iterator<Item = &'a MonitorEntry> + use<'a> {
-        let names = self.lanes.get(&lane).map(|names| names_after(names, last));
+        let names = self
+            .shards
+            .get(&shard)
+            .map(|names| names_after(names, last));
         names
             .into_iter()
             .flatten()

@@ -16,7 +16,7 @@ impl State {
             return;
         };
         if entry.backlog.is_frozen {
-            entry.evaluator.begin_reading();
+            entry.evaluator.begin_replay();
         }
         if entry.is_paused {
             // A change of an assigned agent's health would run the evaluator.

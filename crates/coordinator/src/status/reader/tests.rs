@@ -290,7 +290,7 @@ async fn frozen_replica_does_not_cost_the_replies_of_the_others() {
             is_brief: false,
         }
     });
-    assert_ne!(requests[0].monitor.lane(), requests[1].monitor.lane());
+    assert_ne!(requests[0].monitor.shard(), requests[1].monitor.shard());
     let owners = Arc::new(Frozen(Owners(vec![owner_states()])));
     let leader = StatusReader::remote(states(), summaries, owners);
     let timeout = Duration::from_millis(10);

@@ -98,10 +98,10 @@ fn each_subscriber_receives_the_latest_summary_once() {
 #[test]
 fn stale_row_is_unknown_until_its_next_update() {
     let summaries = table(&["a"]);
-    let lane = monitor("a", "search").id.lane();
-    summaries.mark_stale(|lost| lost != lane);
+    let shard = monitor("a", "search").id.shard();
+    summaries.mark_stale(|lost| lost != shard);
     assert_eq!(count(&summaries, Verdict::Up), 1);
-    summaries.mark_stale(|lost| lost == lane);
+    summaries.mark_stale(|lost| lost == shard);
     assert_eq!(count(&summaries, Verdict::Unknown), 1);
     assert_eq!(summaries.get("a").unwrap().summary, summary(Verdict::Up));
     summaries.update("a", summary(Verdict::Up));

@@ -10,7 +10,7 @@ const MINUTE_MS: u64 = 60_000;
 
 /// Stores one batch each minute, with three probes of `docs` and 20 of another monitor. Probe `n`
 /// of `docs` takes `n` milliseconds, and every hundredth one fails.
-async fn lane(minutes: u64) -> (DynStore, Monitor) {
+async fn shard(minutes: u64) -> (DynStore, Monitor) {
     let store = DynStore::new(MemoryStore::new(0));
     let id: MonitorId = "docs".parse().unwrap();
     let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
@@ -50,11 +50,11 @@ async fn lane(minutes: u64) -> (DynStore, Monitor) {
                 sent_at_us: 0,
                 received_at_ms: START_MS + minute * MINUTE_MS,
             },
-            lane: id.lane(),
+            lane: id.shard(),
             applied: delivery::Applied::default(),
             records: records.collect(),
         };
-        let fence = store.take_shard(id.lane()).await.unwrap();
+        let fence = store.take_shard(id.shard()).await.unwrap();
         store.append(fence, batch).await.unwrap();
     }
     let monitor = store.monitor(&id).await.unwrap().unwrap();
@@ -72,7 +72,7 @@ impl crate::history::rollups::Intervals for NotThrottled {
 
 #[tokio::test]
 async fn pages_have_each_probe_once_whatever_the_budget() {
-    let (store, monitor) = lane(200).await;
+    let (store, monitor) = shard(200).await;
     for (only_failures, budget, least_pages) in [
         (false, BUDGET, 86),
         (true, BUDGET, 1),

@@ -106,7 +106,7 @@ fn flap_history_survives_a_restart() {
     let witnesses = evaluator.panel().witnesses().to_vec();
     evaluator = Evaluator::new(policy(), 0);
     evaluator.assign(witnesses, 0);
-    evaluator.begin_reading();
+    evaluator.begin_replay();
     let mut seq = 0;
     for (second, is_down) in [(60, true), (66, false), (180, true), (186, false)]
         .into_iter()
@@ -132,7 +132,7 @@ fn flap_history_survives_a_restart() {
             }
         }
     }
-    evaluator.end_reading(&[outage], secs(310));
+    evaluator.end_replay(&[outage], secs(310));
     let known: Vec<(Ms, bool)> = evaluator.flaps().map(|f| (f.from, f.was_outage)).collect();
     assert_eq!(
         known,

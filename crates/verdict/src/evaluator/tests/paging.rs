@@ -119,9 +119,9 @@ fn outage_survives_a_restart_when_limited_agents_report_first() {
     world.run(900 * SECOND);
     let past: Vec<Transition> = world.log.iter().rev().cloned().collect();
     let mut evaluator = Evaluator::new(policy(), world.now);
-    evaluator.begin_reading();
+    evaluator.begin_replay();
     evaluator.assign(world.evaluator.panel().witnesses().to_vec(), world.now);
-    evaluator.end_reading(&past, world.now);
+    evaluator.end_replay(&past, world.now);
     (world.evaluator, world.mesh) = (evaluator, Mesh::default());
     world.run(1500 * SECOND);
     assert_eq!(world.log.len(), past.len(), "{:#?}", world.verdicts());

@@ -33,9 +33,9 @@ fn apply(world: &mut World, change: Change) {
         Change::Restart => {
             let past: Vec<Transition> = world.log.iter().rev().cloned().collect();
             let mut evaluator = Evaluator::new(policy, world.now);
-            evaluator.begin_reading();
+            evaluator.begin_replay();
             evaluator.assign(world.evaluator.panel().witnesses().to_vec(), world.now);
-            evaluator.end_reading(&past, world.now);
+            evaluator.end_replay(&past, world.now);
             (world.evaluator, world.mesh) = (evaluator, Mesh::default());
         }
     }

@@ -8,9 +8,9 @@ fn verdict_survives_a_restart() {
     world.run(120 * SECOND);
     let past: Vec<Transition> = world.log.iter().rev().cloned().collect();
     let mut evaluator = Evaluator::new(policy(), world.now);
-    evaluator.begin_reading();
+    evaluator.begin_replay();
     evaluator.assign(world.evaluator.panel().witnesses().to_vec(), world.now);
-    evaluator.end_reading(&past, world.now);
+    evaluator.end_replay(&past, world.now);
     assert_eq!(evaluator.standing(), world.evaluator.standing());
     world.evaluator = evaluator;
     world.run(400 * SECOND);
@@ -22,13 +22,13 @@ fn verdict_survives_a_restart() {
 #[test]
 fn replay_restores_region_states_without_transitions() {
     let mut world = World::new(8, |_, _| Behavior::Healthy);
-    world.evaluator.begin_reading();
+    world.evaluator.begin_replay();
     world.run(60 * SECOND);
     assert_eq!(world.log, []);
     let views = world.evaluator.regions(&world.mesh, world.now);
     let is_old = |view: &RegionView| view.since.is_some_and(|since| since <= 10 * SECOND);
     assert!(views.iter().all(is_old), "{views:#?}");
-    world.evaluator.end_reading(&[], world.now);
+    world.evaluator.end_replay(&[], world.now);
     world.run(61 * SECOND);
     assert_eq!(world.verdicts(), [UP]);
     let after = world.evaluator.regions(&world.mesh, world.now);
@@ -38,7 +38,7 @@ fn replay_restores_region_states_without_transitions() {
 /// Returns a new evaluator in replay mode with the same panel, as after a coordinator restart.
 fn restarted(world: &World) -> Evaluator {
     let mut evaluator = Evaluator::new(policy(), world.now);
-    evaluator.begin_reading();
+    evaluator.begin_replay();
     evaluator.assign(world.evaluator.panel().witnesses().to_vec(), world.now);
     evaluator
 }
@@ -56,7 +56,7 @@ fn replayed_votes_that_expire_leave_agents_time_to_reconnect() {
     world.evaluator = restarted(&world);
     let ttl = policy().ttl();
     world.run(50 * SECOND + ttl / 2);
-    world.evaluator.end_reading(&actual(&world), world.now);
+    world.evaluator.end_replay(&actual(&world), world.now);
     world.run(world.now + ttl);
     assert_eq!(world.verdicts(), [UP]);
     world.run(world.now + 2 * ttl);
@@ -90,7 +90,7 @@ fn stored_outage_with_future_timestamp_does_not_suppress_pages() {
     past.iter_mut()
         .for_each(|change| change.at += 7200 * SECOND);
     let mut evaluator = restarted(&world);
-    evaluator.end_reading(&past, world.now);
+    evaluator.end_replay(&past, world.now);
     assert!(evaluator.standing().since <= world.now);
     world.evaluator = evaluator;
     world.run(660 * SECOND);
@@ -111,7 +111,7 @@ fn target_is_probed_when_maintenance_ends_during_a_restart() {
     let (past, mut evaluator) = (actual(&world), restarted(&world));
     let policy = world.evaluator.policy().clone();
     evaluator.handle_policy(policy, world.now);
-    evaluator.end_reading(&past, world.now);
+    evaluator.end_replay(&past, world.now);
     world.evaluator = evaluator;
     let restarted = world.now;
     world.run(2600 * SECOND);
@@ -140,7 +140,7 @@ fn maintenance_that_ends_during_a_restart_does_not_page() {
     let (past, evaluator) = (actual(&world), restarted(&world));
     world.evaluator = evaluator;
     world.run(70 * SECOND);
-    world.evaluator.end_reading(&past, world.now);
+    world.evaluator.end_replay(&past, world.now);
     world.run(200 * SECOND);
     let maintenance = (Verdict::Maintenance, None);
     assert_eq!(world.verdicts(), [UP, maintenance, UP], "{:#?}", world.log);
@@ -152,7 +152,7 @@ pub(super) fn restart_without_history(world: &mut World) {
     let mut evaluator = restarted(world);
     evaluator.handle_policy(world.evaluator.policy().clone(), world.now);
     evaluator.limit_history(world.now);
-    evaluator.end_reading(&actual(world), world.now);
+    evaluator.end_replay(&actual(world), world.now);
     world.evaluator = evaluator;
 }
 
@@ -163,7 +163,7 @@ pub(super) fn restart_from_baselines(world: &mut World) {
     evaluator.handle_policy(world.evaluator.policy().clone(), world.now);
     baselines.restore(&mut evaluator, |at| at - 5000, world.now);
     evaluator.limit_history(world.now);
-    evaluator.end_reading(&actual(world), world.now);
+    evaluator.end_replay(&actual(world), world.now);
     world.evaluator = evaluator;
 }
 
@@ -216,7 +216,7 @@ fn failure_in_a_short_replay_is_confirmed_once_the_agents_are_back() {
     evaluator.handle_outcome("agent-0", &seen, &world.mesh, now);
     while evaluator.poll_ask().is_some() {}
     evaluator.limit_history(now - 90 * SECOND);
-    evaluator.end_reading(&actual(&world), now);
+    evaluator.end_replay(&actual(&world), now);
     world.evaluator = evaluator;
     world.run(now + 31 * SECOND);
     assert!(world.confirmations >= 8, "{}", world.confirmations);

@@ -334,9 +334,9 @@ impl World {
     fn restart(&mut self) {
         let past: Vec<Transition> = self.log.iter().rev().cloned().collect();
         let mut evaluator = Evaluator::new(self.evaluator.policy().clone(), self.now);
-        evaluator.begin_reading();
+        evaluator.begin_replay();
         evaluator.assign(self.evaluator.panel().witnesses().to_vec(), self.now);
-        evaluator.end_reading(&past, self.now);
+        evaluator.end_replay(&past, self.now);
         self.evaluator = evaluator;
     }
 }

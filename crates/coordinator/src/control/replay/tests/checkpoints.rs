@@ -55,7 +55,7 @@ async fn aged(minutes: u64) -> (DynStore, Arc<Ledger>) {
                 sent_at_us: minute * MINUTE_US + 1,
                 received_at_ms: now - (minutes - minute) * 60_000 - 1000,
             },
-            lane: docs().lane(),
+            lane: docs().shard(),
             applied: delivery::Applied::default(),
             records: vec![(minute, record.encode_to_vec())],
         };
@@ -79,11 +79,11 @@ async fn take_over(store: &DynStore, size: usize) -> (Arc<MonitorStates>, Vec<Om
         ..Witness::default()
     });
     states.assign("docs", witnesses.to_vec(), now);
-    let omitted = replay_lanes(
+    let omitted = replay_shards(
         store,
         &states,
         &Admission::default(),
-        &[docs().lane()],
+        &[docs().shard()],
         size,
     )
     .await;
@@ -121,7 +121,7 @@ fn percentiles(states: &MonitorStates) -> (u64, u64) {
 }
 
 async fn baselines(states: &MonitorStates) -> serde_json::Value {
-    serde_json::to_value(states.checkpoint(docs().lane()).await).unwrap()
+    serde_json::to_value(states.shards(&[docs().shard()]).checkpoint().await).unwrap()
 }
 
 #[tokio::test]
@@ -157,7 +157,7 @@ async fn put_checkpoint(store: &DynStore, json: &str) {
     encoder.write_all(json.as_bytes()).unwrap();
     let put = Transaction::new().put(
         CHECKPOINTS,
-        docs().lane().to_string(),
+        docs().shard().to_string(),
         encoder.finish().unwrap(),
     );
     assert!(store.commit(put).await.unwrap().is_committed());
@@ -212,7 +212,7 @@ async fn without_a_recent_checkpoint_the_replay_is_long() {
 }
 
 #[tokio::test]
-async fn start_of_a_slowdown_is_stored_without_waiting_for_the_lanes_turn() {
+async fn start_of_a_slowdown_is_stored_without_waiting_for_the_shards_turn() {
     let (store, ledger) = aged(19).await;
     let writer = CheckpointWriter {
         store: store.clone(),
@@ -222,6 +222,6 @@ async fn start_of_a_slowdown_is_stored_without_waiting_for_the_lanes_turn() {
     };
     let _ = tokio::time::timeout(Duration::from_secs(2), Arc::new(writer).run()).await;
     let now = unix_ms(telemetry::clock::wall());
-    let stored = Checkpoint::read(&store, docs().lane(), now).await.unwrap();
+    let stored = Checkpoint::read(&store, docs().shard(), now).await.unwrap();
     assert_eq!(stored.unwrap().monitors.len(), 1);
 }

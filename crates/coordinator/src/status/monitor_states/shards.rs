@@ -1,4 +1,4 @@
-//! Starts and ends the state of whole lanes: at start-up, and when a replica gains or loses them.
+//! Starts and ends the state of whole shards: at start-up, and when a replica gains or loses them.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,25 +16,27 @@ const BATCH_SIZE: usize = 128;
 #[derive(Debug)]
 pub(crate) struct ReplayedMonitor {
     pub(crate) name: Arc<str>,
-    pub(crate) lane: u16,
+    pub(crate) shard: u16,
     /// Number of results that its agents report in a day.
     pub(crate) results_per_day: u64,
 }
 
-impl MonitorStates {
-    /// Returns the result of `copy` for each monitor in `lanes`.
-    pub(super) async fn in_lanes<T>(
-        &self,
-        lanes: &[u16],
-        copy: impl Fn(&MonitorEntry) -> T,
-    ) -> Vec<T> {
+/// The monitors of some shards. Each method works in batches, so that results are not held up.
+pub(crate) struct ShardStates<'a> {
+    pub(super) states: &'a MonitorStates,
+    shards: &'a [u16],
+}
+
+impl ShardStates<'_> {
+    /// Returns the result of `copy` for each monitor.
+    pub(super) async fn map<T>(&self, copy: impl Fn(&MonitorEntry) -> T) -> Vec<T> {
         let mut copies = Vec::new();
-        for lane in lanes {
+        for shard in self.shards {
             let mut last: Option<Arc<str>> = None;
             loop {
                 {
-                    let state = self.lock();
-                    let batch = state.monitors.in_lane(*lane, last.take().as_deref());
+                    let state = self.states.lock();
+                    let batch = state.monitors.in_shard(*shard, last.take().as_deref());
                     for entry in batch.take(BATCH_SIZE) {
                         copies.push(copy(entry));
                         last = Some(Arc::clone(&entry.name));
@@ -50,41 +52,51 @@ impl MonitorStates {
         copies
     }
 
-    /// Returns the names of the monitors in `lanes`.
-    pub(crate) async fn names_in_lanes(&self, lanes: &[u16]) -> Vec<String> {
-        self.in_lanes(lanes, |entry| entry.name.to_string()).await
+    /// Returns the names of the monitors.
+    pub(crate) async fn names(&self) -> Vec<String> {
+        self.map(|entry| entry.name.to_string()).await
     }
 
-    /// Deletes the monitors of `lanes` as [`Self::remove`] does. The store is not changed.
-    pub(crate) async fn remove_lanes(&self, lanes: &[u16]) {
-        let names = self.names_in_lanes(lanes).await;
+    /// Deletes the monitors as [`MonitorStates::remove`] does. The store is not changed.
+    pub(crate) async fn remove(&self) {
+        let names = self.names().await;
         for batch in names.chunks(BATCH_SIZE / 4) {
             for name in batch {
-                self.remove(name);
+                self.states.remove(name);
             }
             yield_after_slice().await;
         }
     }
 
-    /// Starts replaying stored evidence for the monitors of `lanes`, and returns them. Their
-    /// verdicts do not change until [`Self::end_replay`].
-    pub(crate) async fn begin_replay(&self, lanes: &[u16]) -> Vec<ReplayedMonitor> {
+    /// Starts replaying stored evidence, and returns the monitors. Their verdicts do not change
+    /// until [`MonitorStates::end_replay`].
+    pub(crate) async fn begin_replay(&self) -> Vec<ReplayedMonitor> {
         let describe = |entry: &MonitorEntry| {
             let agents = entry.evaluator.panel().witnesses().len() as u64;
             ReplayedMonitor {
                 name: Arc::clone(&entry.name),
-                lane: entry.lane,
+                shard: entry.shard,
                 results_per_day: agents * 86_400_000 / entry.evaluator.policy().interval.max(1),
             }
         };
-        let monitors = self.in_lanes(lanes, describe).await;
+        let monitors = self.map(describe).await;
         for batch in monitors.chunks(BATCH_SIZE) {
             for monitor in batch {
-                self.suspend(&monitor.name);
+                self.states.suspend(&monitor.name);
             }
             yield_after_slice().await;
         }
         monitors
+    }
+}
+
+impl MonitorStates {
+    /// Selects the monitors of `shards`.
+    pub(crate) const fn shards<'a>(&'a self, shards: &'a [u16]) -> ShardStates<'a> {
+        ShardStates {
+            states: self,
+            shards,
+        }
     }
 
     /// Stops a monitor's verdict from changing until [`Self::end_replay`].
@@ -92,7 +104,7 @@ impl MonitorStates {
         let state = &mut *self.lock();
         if let Some(entry) = state.monitors.get_mut(monitor) {
             entry.is_replaying = true;
-            entry.evaluator.begin_reading();
+            entry.evaluator.begin_replay();
             state.collect_output(monitor);
         }
     }
@@ -117,7 +129,7 @@ impl MonitorStates {
         if let Some(entry) = state.monitors.get_mut(monitor) {
             entry.is_replaying = false;
             let past = self.clock.import_transitions(past, at);
-            entry.evaluator.end_reading(&past, at);
+            entry.evaluator.end_replay(&past, at);
             // The coordinator may have stopped before it stored the pause or the resumption.
             state.apply_pause(monitor, true, at);
             state.collect_output(monitor);
