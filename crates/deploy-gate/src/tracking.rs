@@ -1,4 +1,4 @@
-//! The decisions around a [`Gate`](crate::Gate). [`History`] tells a monitor's releases apart, and
+//! The decisions around a [`Gate`]. [`History`] tells a monitor's releases apart, and
 //! [`Watch`] turns what the coordinator sees into the evidence of one gate.
 
 mod harms;
