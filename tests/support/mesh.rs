@@ -192,19 +192,15 @@ impl Coordinator {
         region: &str,
         condition: impl Fn(&Value) -> bool,
     ) -> Value {
-        let mut last = Value::Null;
-        for _ in 0..400 {
-            last = self.status(monitor).await;
-            let regions = last["regions"].as_array().cloned().unwrap_or_default();
-            let found = regions
-                .into_iter()
-                .find(|r| r["region"] == region && condition(r));
-            if let Some(found) = found {
-                return found;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("timed out waiting for {monitor} in {region}: {last:#}");
+        let find = |status: &Value| {
+            let mut regions = status["regions"].as_array()?.iter();
+            regions
+                .find(|it| it["region"] == region && condition(it))
+                .cloned()
+        };
+        let what = format!("{monitor} in {region}");
+        let read = async || self.status(monitor).await;
+        find(&wait::value(40, &what, read, |it| find(it).is_some()).await).unwrap()
     }
 
     /// Waits up to a minute for a monitor to reach `verdict`, and returns the monitor's status.

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-const POLLS_PER_SECOND: u64 = 10;
+/// A poll of the API takes several milliseconds of CPU time, and many tests wait at once.
+const POLLS_PER_SECOND: u64 = 4;
 
 /// Waits until `condition` holds for what `read` returns, and returns that.
 ///
