@@ -32,6 +32,7 @@ pub mod witness;
 
 pub use evaluator::{Ask, Call, Evaluator, Policy, RegionView, Seen, Suspicion};
 #[doc(hidden)]
+#[deprecated(note = "renamed to `Agreement`")]
 pub use mesh::Stance;
 pub use mesh::{AgentChange, Agreement, Attested, Mesh, SelfTest};
 pub use rule::Rule;
