@@ -51,7 +51,7 @@ TARGET_DIR = $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 BIN = $(TARGET_DIR)/$(PROFILE)
 
 .PHONY: help run up demo down build where env prepare prepare-build prepare-test prepare-lint rocksdb tools real real-long postfix \
-  check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver deny build-tests nextest nextest-long test-seeds test-unity \
+  check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver deny build-tests nextest nextest-long test-releases test-seeds test-unity \
   generate captures screenshots release packages installs containers \
   live fuzz simulate simulate-paging soak-verdict alert-latency kill-cycles mixed cluster-faults flood page-load away push-away bench
 
@@ -227,7 +227,7 @@ LONG_TESTS := prepare-test real-long postfix build-tests nextest-long
 test-long: export PARALLAX_REQUIRE_REAL ?= $(if $(IS_ROOT),1,0)
 test-long:
 ifeq ($(CRATE)$(FILTER),)
-	@$(STAGES) prepare clippy-lean doc doctest semver $(LONG_TESTS) test-seeds test-unity $(ROOT_STAGES)
+	@$(STAGES) prepare clippy-lean doc doctest semver $(LONG_TESTS) test-releases test-seeds test-unity $(ROOT_STAGES)
 	@$(if $(ROOT_STAGES),:,echo "skipped: test-deploy and installs need root")
 else
 	@$(STAGES) $(LONG_TESTS)
@@ -270,8 +270,8 @@ doctest: rocksdb
 	  $(cargo) test --locked $(ALL) --doc --profile $(PROFILE); \
 	else echo "skipped: there are no doctests"; fi
 
-# The commit of release 0.4.0. The arguments are those of `doc`, so both use the same dependencies.
-RELEASE := c0b31484e285
+# The commit of release 0.5.0. The arguments are those of `doc`, so both use the same dependencies.
+RELEASE := dca3ea37992b
 semver: rocksdb
 	@deploy/prepare.sh jq:jq
 	@deploy/cargo-tools.sh $(TOOLS) semver-checks
@@ -297,6 +297,10 @@ nextest-quick: rocksdb tools
 
 nextest-long: rocksdb tools
 	@$(RUN_TESTS) long --cargo-profile $(PROFILE)
+
+# The long tests open the data of the older releases. This adds that of the two latest.
+test-releases: rocksdb tools
+	@$(RUN_TESTS) short --cargo-profile $(PROFILE) -E 'test(/^compatibility::/)'
 
 # Runs the crates' tests with new cases for their properties.
 test-seeds: rocksdb tools

@@ -105,6 +105,7 @@ monitors:
   paused:
     url: http://$host:19410/mcp
     paused: true
+    display_name: Paused server
     policy: {strict: true}
     page_on_refusal: true
     max_tool_tokens: 5000
@@ -143,6 +144,7 @@ status_pages:
     regions: {eu: Europe, us: North America}
 END
 post maintenance "$(jq -n '{monitors: ["paused"], from: (now + 86400 | todate), for: "1h", public_text: "New disks"}')" > /dev/null
+post maintenance "$(jq -n '{monitors: ["paused"], from: (now + 172800 | todate), for: "1h", repeat: "weekly", time_zone: "Europe/Berlin"}')" > /dev/null
 post keys '{"name": "grafana", "scope": "read"}' | jq -r .key > read.key
 retry holds monitors/docs/status '.verdict == "up"'
 retry holds monitors/gated/status '.verdict == "up"'

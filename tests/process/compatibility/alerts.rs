@@ -311,3 +311,4 @@ macro_rules! upgrades {
 upgrades!(from_0_2, "0.2.0");
 upgrades!(from_0_3, "0.3.0");
 upgrades!(from_0_4, "0.4.0");
+upgrades!(from_0_5, "0.5.0");
