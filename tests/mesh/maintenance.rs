@@ -230,8 +230,8 @@ async fn every_start_names_what_it_replaces_and_the_real_end() {
         ("docs --for 8h", "until", 1),
         (
             "docs shop --for 10m --public Soon",
-            "replaced the maintenance now-docs",
-            1,
+            "for docs, maintenance continues until",
+            2,
         ),
         ("docs --for 5m", "had a public text", 2),
         (

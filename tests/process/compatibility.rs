@@ -10,6 +10,7 @@ mod data;
 mod flags;
 mod metrics;
 mod recording;
+mod scripts;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

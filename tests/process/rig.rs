@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 use support::eventually;
 use support::http_client::{Response, send};
-use support::process::Daemon;
+use support::process::{Daemon, binary};
 use support::wait;
 use tempfile::TempDir;
 use testbed::ca::{Ca, Flaw};
@@ -107,6 +107,26 @@ impl Rig {
 
     pub(crate) async fn get(&self, route: &str) -> Value {
         self.call("GET", route, &Value::Null).await.json()
+    }
+
+    /// Returns a `parallax` command with the admin key. It runs in the rig's folder.
+    pub(crate) fn command(&self, line: &str) -> tokio::process::Command {
+        let mut command = tokio::process::Command::new(binary("parallax"));
+        command
+            .args(line.split_whitespace())
+            .current_dir(&self.folder)
+            .env("PARALLAX_API", format!("http://{}", self.http))
+            .env("PARALLAX_API_KEY_FILE", self.path("data/admin.key"))
+            .kill_on_drop(true);
+        command
+    }
+
+    /// Runs a `parallax` command that must succeed. Returns its standard output and standard error.
+    pub(crate) async fn parallax(&self, line: &str) -> String {
+        let output = self.command(line).output().await.unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(output.status.success(), "{line}: {text:.2000}");
+        text
     }
 
     /// Enrols an agent at `place`, which is `REGION/PROVIDER`, and waits until it is connected.

@@ -104,22 +104,25 @@ fn offset_problem(
     let pieces = Pieces::parse(text).ok()?;
     let (offset, clock) = (pieces.to_numeric_offset()?, pieces.time()?);
     let minutes = offset.seconds() / 60;
-    let is_informal = !is_spaced && !text.contains(['T', 't']) && text.matches(':').count() <= 2;
+    let has_seconds = text
+        .rsplit_once(['+', '-'])
+        .is_some_and(|(local, _)| local.matches(':').count() >= 2);
+    // People write a range without a `T` and without seconds.
+    let could_be_range = !has_seconds && !text.contains(['T', 't']);
     let is_later = -minutes > i32::from(clock.hour()) * 60 + i32::from(clock.minute())
         || text.ends_with("-00:00");
     if !(-12 * 60..=14 * 60).contains(&minutes) || minutes % 15 != 0 {
         Some(
             "ends with an offset that does not exist; for a range, give the start and the end separately",
         )
-    } else if zone.is_some_and(|it| it.to_offset(time) == offset) {
+    } else if !could_be_range || zone.is_some_and(|it| it.to_offset(time) == offset) {
         None
-    } else if is_informal && is_later {
+    } else if !is_spaced && is_later {
         Some(
             "could be a range or an offset; give the start and the end separately, or put a T before the time",
         )
     } else {
-        // A range has no seconds.
-        (zone.is_some() && minutes != 0 && text.matches(':').count() <= 2).then_some("ends with an offset that the time zone does not have then; remove it, and give the end of a range separately")
+        (zone.is_some() && minutes != 0).then_some("ends with an offset that the time zone does not have then; remove it, and give the end of a range separately")
     }
 }
 

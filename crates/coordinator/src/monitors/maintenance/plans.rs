@@ -173,6 +173,13 @@ impl Plan {
         })
     }
 
+    /// Returns whether this period comes from `PUT /monitors/{name}/maintenance`.
+    fn is_manual(&self) -> bool {
+        self.id
+            .as_ref()
+            .is_some_and(|id| id.starts_with(MANUAL_PREFIX))
+    }
+
     /// Returns whether `other` came from the same request. Releases derive different IDs from one.
     fn is_same_as(&self, other: &Self) -> bool {
         let terms = |it: &Self| {

@@ -14,7 +14,7 @@ use crate::monitors::registry::RegistryError;
 
 impl Maintenance {
     /// Plans maintenance for all of `monitors`, or for none, in place of `old`. A plan that starts now
-    /// replaces their active maintenance from the API, as [`Self::declare`] does.
+    /// replaces their active plans. Maintenance from [`Self::declare`] ends only if it is `old`.
     pub(crate) async fn plan(
         &self,
         monitors: &BTreeSet<MonitorId>,
@@ -56,9 +56,9 @@ impl Maintenance {
             .try_for_each(|id| self.check_capacity(id))?;
         let starts_now = plan.from.0 <= now && old_start != Some(plan.from.0);
         let is_other = |it: &Plan| it.id != old.id && !plan.is_same_as(it);
-        let mut warnings = self
-            .schedule
-            .replaced(monitors, now, |it| starts_now && is_other(it));
+        let mut warnings = self.schedule.replaced(monitors, now, |it| {
+            starts_now && is_other(it) && !it.is_manual()
+        });
         self.edit_plans(monitors.union(&former), |id, plans| {
             let own = plans
                 .iter()
@@ -71,9 +71,8 @@ impl Maintenance {
             }
         })
         .await?;
-        for id in monitors.union(&former) {
-            if starts_now && monitors.contains(id) || old.id == Some(format!("{MANUAL_PREFIX}{id}"))
-            {
+        for id in &former {
+            if old.id == Some(format!("{MANUAL_PREFIX}{id}")) {
                 self.end_manual(id).await?;
             }
         }
