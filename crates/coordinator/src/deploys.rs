@@ -20,7 +20,7 @@ mod runner;
 mod start;
 mod stats;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,6 +70,8 @@ pub(crate) struct Deploys {
     gate_writes: WriteLock,
     /// When each rollback was last sent to the client that started its gate.
     reported: Mutex<BTreeMap<u64, u64>>,
+    /// Recent running deploys, each with the name of a key that recorded it. `actor` can name a person instead.
+    deployers: Mutex<BTreeSet<(u64, String)>>,
     /// The gates that are pending or armed, by ID.
     running: Mutex<BTreeMap<u64, Arc<RunningGate>>>,
     /// Wakes the runner when a gate starts.
@@ -102,6 +104,7 @@ impl Deploys {
             marker_writes: WriteLock::default(),
             gate_writes: WriteLock::default(),
             reported: Mutex::default(),
+            deployers: Mutex::default(),
             running: Mutex::default(),
             gate_started: Notify::new(),
             stats: Mutex::default(),

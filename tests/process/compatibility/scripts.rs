@@ -1,9 +1,13 @@
 //! Runs scripts that follow the documentation of a release.
 
+use std::time::Duration;
+
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use crate::rig::Rig;
+use crate::rig::{Canaries, Rig};
+
+const QUICK_GATE: &str = "--warmup 1s --for 10s --interval 1s --error-rate 10% --error-limit 50%";
 
 async fn with_monitors(names: &[&str]) -> Rig {
     let rig = Rig::start(&[]).await;
@@ -47,4 +51,55 @@ async fn maintenance_starts_at_the_times_that_date_and_psql_write() {
     }
     let range = json!({ "monitors": ["db"], "from": format!("{day} 14:00-16:00"), "for": "1h" });
     assert_eq!(rig.call("POST", "maintenance", &range).await.status, 422);
+}
+
+/// Returns the exit status of a command that must end long before a running deploy's 10 minutes.
+async fn exit_status(command: &mut tokio::process::Command) -> Option<i32> {
+    let output = tokio::time::timeout(Duration::from_secs(150), command.output()).await;
+    output
+        .expect("the gate outlasted its timeout")
+        .unwrap()
+        .status
+        .code()
+}
+
+#[tokio::test]
+async fn a_deploy_can_get_its_result_after_or_during_its_gate() {
+    let rig = with_monitors(&["after", "also", "during", "same-key", "other-key"]).await;
+    let canaries = Canaries::start(&rig).await;
+    let _agent = rig.agent("eu-1", "eu/a", &canaries.args()).await;
+    let key = json!({ "name": "other", "scope": "deploy" });
+    let key = rig.call("POST", "keys", &key).await.json();
+    std::fs::write(rig.path("other.key"), key["key"].as_str().unwrap()).unwrap();
+    for name in ["during", "same-key", "other-key"] {
+        rig.parallax(&format!(
+            "deploy create {name} --version 2 --result running"
+        ))
+        .await;
+    }
+    let request = json!({
+        "monitor": "during", "deploy": 1, "warmup": "1s", "for": "10s", "interval": "1s",
+        "error_rate": { "acceptable": 0.1, "limit": 0.5 },
+    });
+    assert_eq!(rig.call("POST", "gates", &request).await.status, 201);
+
+    let gate =
+        async |line: &str| exit_status(&mut rig.command(&format!("{line} {QUICK_GATE}"))).await;
+    let statuses = tokio::join!(
+        gate(
+            "deploy create after also --version 2 --result running --actor release --gate --timeout 2m"
+        ),
+        gate("gate run same-key --timeout 25s"),
+        gate("gate run other-key --deploy 3 --api-key-file other.key --timeout 25s"),
+    );
+    assert_eq!(statuses, (Some(0), Some(8), Some(8)));
+    for name in ["during", "same-key", "other-key"] {
+        let gates = rig.get(&format!("gates?monitor={name}")).await;
+        let why = gates["gates"][0]["why"].as_str().unwrap();
+        assert!(why.contains("still `running`"), "{name}: {why}");
+    }
+    rig.parallax("deploy create during --version 2 --result succeeded")
+        .await;
+    rig.until("gates/1", 120, |gate| gate["decision"] == "promote")
+        .await;
 }

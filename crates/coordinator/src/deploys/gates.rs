@@ -1,6 +1,7 @@
 //! Reads, lists and overrides gates.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api_types::Time;
@@ -82,8 +83,11 @@ impl Deploys {
         id: u64,
         limit: Duration,
     ) -> Result<Gate, DeployError> {
-        self.gates.read_for(requester, id).await?;
+        let stored = self.gates.read_for(requester, id).await?;
         if let Some(running) = self.running_gate(id) {
+            if !limit.is_zero() && stored.actor.as_ref() == Some(&requester.actor) {
+                running.blocks_caller.store(true, Ordering::Relaxed);
+            }
             let mut view = running.view.subscribe();
             let decided = view.wait_for(|gate| gate.decision != Decision::Pending);
             drop(tokio::time::timeout(limit, decided).await);

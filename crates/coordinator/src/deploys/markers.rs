@@ -1,7 +1,7 @@
 //! Records, updates and lists deploy markers.
 
 use api_types::Time;
-use api_types::deploys::{Deploy, DeployKind, DeployList, DeployRequest};
+use api_types::deploys::{Deploy, DeployKind, DeployList, DeployRequest, DeployResult};
 use deploy_gate::internal::{marker_key, update_marker};
 use model::MonitorId;
 use model::monitor::FieldError;
@@ -17,6 +17,8 @@ use crate::base::table::{OnCorrupt, Table};
 
 /// Maximum number of monitors of one deploy.
 const MAX_MONITORS: usize = 100;
+/// Number of running deploys whose key is remembered. It is several times the limit of running gates.
+const MAX_DEPLOYERS: usize = 1000;
 const MAX_URL_BYTES: usize = 2048;
 /// How far a client's clock may be ahead, in milliseconds. Such a time is replaced by the present.
 const MAX_SKEW_MS: u64 = 300_000;
@@ -77,6 +79,32 @@ impl Deploys {
 
     /// Records a deploy, or updates the one that the request repeats.
     pub(crate) async fn record(
+        &self,
+        requester: &Requester,
+        request: DeployRequest,
+    ) -> Result<(Deploy, Written), DeployError> {
+        let is_running = request.result == Some(DeployResult::Running);
+        let (deploy, written) = self.write_marker(requester, request).await?;
+        if is_running {
+            let mut deployers = self.deployers.lock();
+            deployers.insert((deploy.id, requester.actor.clone()));
+            if deployers.len() > MAX_DEPLOYERS {
+                deployers.pop_first();
+            }
+        }
+        Ok((deploy, written))
+    }
+
+    /// Returns whether the key with this name recorded a running deploy.
+    pub(super) fn is_deployer(&self, key_name: &str, deploy: &Deploy) -> bool {
+        deploy.actor.as_deref() == Some(key_name)
+            || self
+                .deployers
+                .lock()
+                .contains(&(deploy.id, key_name.to_owned()))
+    }
+
+    async fn write_marker(
         &self,
         requester: &Requester,
         request: DeployRequest,

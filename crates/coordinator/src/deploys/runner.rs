@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api_types::gates::Gate;
@@ -68,11 +69,14 @@ pub(super) struct RunningGate {
     pub(super) progress: Mutex<Progress>,
     /// The gate as clients see it: the latest evidence, with the stored decision.
     pub(super) view: watch::Sender<Gate>,
+    /// Whether the caller that started the gate has waited for its decision.
+    pub(super) blocks_caller: AtomicBool,
 }
 
 impl RunningGate {
     pub(super) fn new(progress: Progress) -> Self {
         Self {
+            blocks_caller: AtomicBool::new(false),
             monitor: progress.monitor.clone(),
             requested_interval: progress.watch.core.spec().effective_interval(),
             view: watch::Sender::new(progress.watch.gate.clone()),
@@ -174,6 +178,9 @@ impl Deploys {
         };
         let seen = self.observe(progress, detail.as_ref()).await?;
         let history = self.later_history(&progress.watch).await?;
+        if running.blocks_caller.load(Ordering::Relaxed) {
+            progress.watch.handle_blocked_caller();
+        }
         progress.watch.tick(&seen, &history, now_ms);
         let before = running.view.borrow().clone();
         let is_running = progress.watch.core.is_running();

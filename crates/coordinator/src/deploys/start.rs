@@ -43,7 +43,7 @@ impl Deploys {
         self.require_capacity(monitor)?;
         gate.actor = Some(requester.actor.clone());
         let started = self
-            .launch(monitor, gate, rules, deployed_ms, &history)
+            .launch(&request, gate, rules, deployed_ms, &history)
             .await;
         if started.is_err() {
             // The first error is the one to report. The schedule changes even if this write fails.
@@ -55,12 +55,13 @@ impl Deploys {
     /// Speeds up the schedule, stores the gate and passes it to the runner.
     async fn launch(
         &self,
-        monitor: &MonitorId,
+        request: &GateRequest,
         mut gate: Gate,
         rules: GateSpec,
         deployed_ms: u64,
         history: &History,
     ) -> Result<Gate, DeployError> {
+        let monitor = &request.monitor;
         self.reschedule(monitor, Some(rules.effective_interval()))
             .await?;
         let agents = self
@@ -79,7 +80,16 @@ impl Deploys {
         gate.id = id;
         let stored = self.store.monitor(monitor).await?;
         let seen = self.observe_schedule(monitor, stored.as_ref(), &witnesses);
-        let watch = Watch::start(gate, deployed_ms, rules, history, &seen);
+        let mut watch = Watch::start(gate, deployed_ms, rules, history, &seen);
+        let deploy = history
+            .deploys
+            .iter()
+            .find(|it| Some(it.id) == watch.gate.deploy);
+        if let (Some(actor), Some(deploy)) = (&watch.gate.actor, deploy)
+            && self.is_deployer(actor, deploy)
+        {
+            watch.set_deployer(request.deploy.is_some());
+        }
         let progress = Progress::new(monitor.clone(), watch);
         self.commit(progress.store(transaction)?).await?;
         let gate = progress.watch.gate.clone();

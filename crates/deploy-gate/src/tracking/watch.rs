@@ -1,5 +1,6 @@
 //! Follows one running gate: which probes are its evidence, when they have arrived, and what ends it.
 
+mod deploy;
 mod monitor;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,8 @@ pub struct Watch {
     /// Whether the pipeline has yet to report the result of its deploy.
     #[serde(default)]
     awaits_deploy: bool,
+    #[serde(default)]
+    deployer: Option<deploy::Deployer>,
     /// Probes that have arrived and are not counted yet, in the order of arrival.
     queue: Vec<QueuedProbe>,
     /// The highest ID of a marker when the gate started. Release 0.2.0 did not store it.
@@ -84,13 +87,14 @@ impl Watch {
             had_partial_fault: false,
             harms: Harms::default(),
             awaits_deploy: true,
+            deployer: None,
             queue: Vec::new(),
             known_marker: Some(history.deploys.iter().map(|it| it.id).max().unwrap_or(0)),
             versions: BTreeMap::new(),
             gap_end: None,
             ticked: Some(started),
         };
-        watch.observe_deploy(history, started);
+        watch.observe_deploy(seen, history, started);
         watch.observe_schedule(seen, started);
         watch.update_gate();
         watch
@@ -180,7 +184,7 @@ impl Watch {
         if self.is_superseded(history) {
             self.core.interrupt("A later deploy has started.", now);
         }
-        self.observe_deploy(history, now);
+        self.observe_deploy(seen, history, now);
         self.add_agents(seen);
         let awaited = self.awaited_agents(seen, now);
         if awaited.is_none() {
@@ -314,14 +318,19 @@ impl Watch {
 
     /// Copies the core's decision and evidence to the gate.
     fn update_gate(&mut self) {
+        let advice = self.awaits_deploy.then(|| self.deploy_advice());
         let (gate, core) = (&mut self.gate, &self.core);
         gate.decision = core.decision().into();
         gate.why = core.why();
         gate.decided_at = core.decided_at().map(Time::from_unix_ms);
         gate.evidence = core.evidence();
         gate.armed_until = gate.evidence.armed_until;
-        if self.awaits_deploy && gate.decision == Decision::Pending {
-            gate.why = "The deploy is still `running`. The warm-up starts with its result, or 10 minutes after its start.".to_owned();
+        if let Some(advice) = advice
+            && gate.decision == Decision::Pending
+        {
+            gate.why = format!(
+                "{advice} The warm-up starts with the result, or 10 minutes after the deploy began."
+            );
             gate.evidence.missing.insert(0, gate.why.clone());
         }
         if gate.decision == Decision::Rollback

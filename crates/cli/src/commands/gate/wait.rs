@@ -90,8 +90,13 @@ impl WaitArgs {
             if pending == 0 || gates.iter().any(|gate| gate.decision == Decision::Rollback) {
                 return Ok(gates);
             }
-            // Waiting for one of several gates would delay the rollback of another.
-            let wait = if pending == 1 { "?wait=5s" } else { "" };
+            // Waiting for one of several gates would delay the rollback of another. Even the shortest
+            // wait shows the coordinator that this job is blocked, and cannot record a deploy's result.
+            let wait = if pending == 1 {
+                "?wait=5s"
+            } else {
+                "?wait=1ms"
+            };
             let next_round = Instant::now() + RETRY_DELAY;
             let is_due = reported.elapsed() >= PROGRESS_INTERVAL;
             for (gate, shown) in gates

@@ -1,12 +1,10 @@
-//! Passes the state of the monitor, its deploy and its agents to a gate.
+//! Passes the state of the monitor and its agents to a gate.
 
-use api_types::deploys::DeployResult;
 use api_types::gate_evidence::Decision;
-use assessment::internal::{DEPARTURE_TIMEOUT, Downtime, MAX_DEPLOY_DURATION};
+use assessment::internal::{DEPARTURE_TIMEOUT, Downtime};
 
 use super::Watch;
-use crate::tracking::history::controller;
-use crate::tracking::{AgentState, History, Interruption, Observation, set_fleet, unix_ms};
+use crate::tracking::{AgentState, Interruption, Observation, set_fleet, unix_ms};
 use crate::{Ms, ms};
 
 /// How long the verdict can still be `maintenance` after a pipeline has ended it to start a gate.
@@ -15,28 +13,6 @@ const MAINTENANCE_LAG: Ms = 15_000;
 const REPAIR_TIME: Ms = 60_000;
 
 impl Watch {
-    /// Delays the warm-up while a pipeline's deploy is running, because the former release may still respond.
-    /// A controller's deploy runs until its gate has decided.
-    pub(super) fn observe_deploy(&mut self, history: &History, now: Ms) {
-        if self.awaits_deploy && self.core.is_running() {
-            self.core.restart_warmup(now);
-            let marker = history
-                .deploy(self.gate.deploy)
-                .filter(|it| controller(it).is_none());
-            if now > unix_ms(self.gate.started_at)
-                && marker.is_some_and(|it| it.result == DeployResult::Failed)
-            {
-                self.core.interrupt(
-                    "The deploy failed, so the former release may still run.",
-                    now,
-                );
-            }
-            self.awaits_deploy = marker.is_some_and(|it| {
-                it.result == DeployResult::Running && now < unix_ms(it.at) + MAX_DEPLOY_DURATION
-            });
-        }
-    }
-
     /// Rolls back if the gate's own probes agree. A verdict alone can still rest on those of the former release.
     fn observe_downtime(&mut self, downtime: &Downtime, now: Ms) {
         let core = &mut self.core;

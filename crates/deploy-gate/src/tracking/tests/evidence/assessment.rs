@@ -130,6 +130,35 @@ fn observation_starts_with_the_result_of_a_pipelines_deploy_or_after_ten_minutes
 }
 
 #[test]
+fn only_a_blocked_deployer_ends_the_wait_for_its_deploy() {
+    for (has_named_deploy, is_blocked, served, decision) in [
+        (Some(true), true, "1", Promote),
+        (Some(true), false, "2", Pending),
+        (Some(false), true, "1", Pending),
+        (Some(false), true, "2", Promote),
+        (None, true, "2", Pending),
+    ] {
+        let mut run = during_deploy("deploy:2");
+        run.watch.gate.version = Some("2".into());
+        for agent in &mut run.seen.agents {
+            agent.server_version = Some(served.into());
+        }
+        if let Some(has_named_deploy) = has_named_deploy {
+            run.watch.set_deployer(has_named_deploy);
+        }
+        run.restart(0);
+        if is_blocked {
+            run.watch.handle_blocked_caller();
+        }
+        let gate = run.run(PAIR, 0..150, |_, _| Outcome::Ok);
+        assert_eq!(
+            gate.decision, decision,
+            "{has_named_deploy:?} {is_blocked} {served}"
+        );
+    }
+}
+
+#[test]
 fn a_reason_names_only_the_new_harm_that_caused_the_rollback() {
     let degraded = |checks: &[CheckId]| Outcome::Degraded {
         checks: checks.to_vec(),
