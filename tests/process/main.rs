@@ -30,6 +30,7 @@ mod panics;
 mod people;
 mod postgres;
 mod promql;
+mod recovery;
 mod reverse_proxy;
 mod rig;
 mod rollups;

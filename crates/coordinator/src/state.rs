@@ -88,6 +88,7 @@ pub(crate) struct HandlerOptions {
 pub(crate) struct Clients {
     pub(crate) access: Arc<Access>,
     pub(crate) keys: Arc<ApiKeys>,
+    pub(crate) sessions: Arc<Sessions>,
     pub(crate) audit: Arc<AuditLog>,
 }
 
@@ -178,7 +179,6 @@ pub(crate) struct Features {
 /// The sessions of the web UI, and how browsers reach it.
 #[derive(Debug)]
 pub(crate) struct Ui {
-    pub(crate) sessions: Sessions,
     pub(crate) sso: Option<Sso>,
     /// The base of links to the UI, if `--external-url` is set.
     pub(crate) external_url: Option<url::Url>,

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use rocksdb::checkpoint::Checkpoint;
-use rocksdb::{DB, WriteBatch, WriteOptions};
-use store::{Kind, Snapshot, StoreError};
+use rocksdb::{DB, WriteBatch};
+use store::internal::SESSIONS;
+use store::{Collection, Kind, Snapshot, StoreError};
 use vault::{Key, Keyring};
 
-use crate::control::{counter, family, key_id, scan_prefix};
+use crate::control::{counter, family, key_id, scan_prefix, write_batch};
 use crate::error::db_error;
 use crate::keys;
 use crate::open::{OpenError, checked_format, create_private_dir, open_database};
@@ -119,8 +120,8 @@ pub fn restoring(
 /// Completes a restore by moving the files from the staging directory of [`restoring`] into place.
 ///
 /// Agents and pipelines remember numbers that the lost store issued after the backup, so all
-/// counters jump ahead. `seed` is as in [`crate::Options`]. Enrolment tokens are deleted, because
-/// they may have been used since the backup.
+/// counters jump ahead. `seed` is as in [`crate::Options`]. Enrolment tokens, pending invitations and
+/// web sessions are deleted, because they may have been used or ended since the backup.
 ///
 /// # Errors
 /// Fails if the files are not a store that this release supports, or if the key is wrong. `folder`
@@ -139,6 +140,7 @@ pub fn restored(folder: &Path, seed: u64, secrets_key: Option<&Path>) -> Result<
         });
     }
     advance_counters(&db, seed).map_err(failed)?;
+    delete_temporary_access(&db, &Keyring::new(key)).map_err(failed)?;
     drop(db);
     let moved = std::fs::rename(staging.join("db"), folder.join("db"))
         .and_then(|()| std::fs::remove_dir_all(&staging))
@@ -177,13 +179,27 @@ fn advance_counters(db: &DB, seed: u64) -> Result<(), StoreError> {
             last.saturating_add(RESTORE_COUNTER_JUMP).to_be_bytes(),
         );
     }
+    write_batch(db, batch, true)
+}
+
+/// Deletes enrolment tokens, web sessions and the API keys that are still invitations.
+fn delete_temporary_access(db: &DB, keyring: &Keyring) -> Result<(), StoreError> {
     let entries = family(db, keys::ENTRIES)?;
-    for (token, _) in scan_prefix(db, keys::ENTRIES, &keys::entry(Kind::Token, ""))? {
-        batch.delete_cf(entries, token);
+    let rows =
+        |collection: Collection| scan_prefix(db, keys::ENTRIES, &keys::entry(collection, ""));
+    let mut batch = WriteBatch::default();
+    for (key, _) in [rows(Kind::Token.into())?, rows(SESSIONS)?].concat() {
+        batch.delete_cf(entries, key);
     }
-    let mut durable = WriteOptions::default();
-    durable.set_sync(true);
-    db.write_opt(batch, &durable).map_err(db_error)
+    for (key, sealed) in rows(Kind::ApiKey.into())? {
+        // Format 1 is encrypted in another way, but has no invitations.
+        let plain = keyring.open(&key, &sealed).unwrap_or_default();
+        let record: serde_json::Value = serde_json::from_slice(&plain).unwrap_or_default();
+        if record["invitation"].is_object() {
+            batch.delete_cf(entries, key);
+        }
+    }
+    write_batch(db, batch, true)
 }
 
 #[cfg(test)]

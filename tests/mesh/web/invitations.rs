@@ -164,3 +164,15 @@ async fn revoking_a_key_ends_its_invitations_and_long_sessions() {
     assert!(!browser.has_session().await);
     assert_refused(&browser, &token).await;
 }
+
+#[tokio::test]
+async fn a_logout_on_a_full_disk_is_stored_when_writes_resume() {
+    let coordinator = Coordinator::start().await;
+    let mut browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    coordinator.memory().set_full(true);
+    assert_eq!(browser.post("/ui/logout", &[]).await.status, 303);
+    coordinator.memory().set_full(false);
+    let coordinator = coordinator.stop().await.start().await;
+    browser.address = coordinator.bound.http;
+    assert!(!browser.has_session().await);
+}

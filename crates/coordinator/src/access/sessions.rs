@@ -7,13 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use store::{Collection, DynStore, Store as _, StoreError, Transaction};
+use store::internal::SESSIONS;
+use store::{DynStore, Store as _, StoreError, Transaction};
 
 use super::keys::KeyProof;
 use crate::base::token_hash::{self, NoRandomness};
 
-/// A [`Grant`] for each session, by the hash of its token.
-const SESSIONS: Collection = Collection::named("web-sessions");
 /// How long an unused login link is valid.
 const LINK_LIFETIME_MS: u64 = 10 * 60 * 1000;
 /// Maximum number of sessions, and of unused links.
@@ -160,6 +159,16 @@ impl Sessions {
         }
     }
 
+    /// Retries the deletions that the store rejected earlier.
+    pub(crate) async fn retry_deletions(&self) {
+        self.delete(Vec::new()).await;
+    }
+
+    /// Returns the number of ended sessions that are still in the store.
+    pub(crate) fn undeleted(&self) -> usize {
+        self.ended.lock().len()
+    }
+
     /// Deletes ended sessions from the store. The next call retries a rejected deletion.
     async fn delete(&self, hashes: Vec<String>) {
         let pending = {
@@ -179,7 +188,7 @@ impl Sessions {
         match self.store.commit(write).await {
             Ok(_) => self.ended.lock().retain(|hash| !pending.contains(hash)),
             Err(error) => {
-                tracing::warn!(%error, "ended web sessions could not be deleted from the store");
+                tracing::warn!(%error, "ended web sessions could not be deleted from the store; retrying");
             }
         }
     }

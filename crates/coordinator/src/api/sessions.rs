@@ -33,9 +33,9 @@ pub(super) async fn create_link(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<(StatusCode, Json<LoginLink>), Problem> {
-    let ui = &state.features.ui;
     let base = base_url(&state, &uri, &headers)?;
-    let link = ui
+    let link = state
+        .clients
         .sessions
         .create_link(key, unix_ms(telemetry::clock::wall()));
     let (token, expiry) = link.map_err(|error| Problem::internal(error.to_string()))?;

@@ -15,6 +15,8 @@ use super::features::{self, Parts};
 use crate::access::audit::AuditLog;
 use crate::access::callers::Access;
 use crate::access::keys::{self, ApiKeys};
+use crate::access::sessions::Sessions;
+use crate::base::clock::unix_ms;
 use crate::base::limits::{MAX_CLUSTER_MONITORS, MAX_MONITORS};
 use crate::base::log_cap::AgentLogCaps;
 use crate::base::sync::{ChangeSignal, WriteLock};
@@ -255,7 +257,9 @@ impl<'a> Wiring<'a> {
             store: self.store.clone(),
             access: access.clone(),
         });
+        let sessions = Sessions::load(self.store.clone(), unix_ms(telemetry::clock::wall())).await;
         Ok(Clients {
+            sessions: Arc::new(sessions.context("loading the web sessions")?),
             access,
             keys,
             audit: Arc::new(audit),
@@ -282,6 +286,7 @@ impl<'a> Wiring<'a> {
             placement: scheduling.placement.clone(),
             fleet: self.fleet.clone(),
             keys: clients.keys.clone(),
+            sessions: clients.sessions.clone(),
             writes: self.writes.clone(),
             roster_changes: self.roster_changes.clone(),
         });

@@ -7,6 +7,7 @@ use std::time::Duration;
 use store::DynStore;
 
 use crate::access::keys::ApiKeys;
+use crate::access::sessions::Sessions;
 use crate::base::clock::unix_ms;
 use crate::base::sync::{ChangeSignal, WriteLock};
 use crate::fleet::connections::Fleet;
@@ -16,13 +17,14 @@ use crate::scheduling::placement::{Placement, Update};
 /// How often unstored revocations are retried. Also the time limit of the last attempt at shutdown.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Revokes agents, and retries the agent revocations and key removals that the store rejected.
+/// Revokes agents, and retries the agent revocations, key removals and logouts that the store rejected.
 #[derive(Debug)]
 pub(crate) struct Revocations {
     pub(crate) store: DynStore,
     pub(crate) placement: Arc<Placement>,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) keys: Arc<ApiKeys>,
+    pub(crate) sessions: Arc<Sessions>,
     pub(crate) writes: WriteLock,
     pub(crate) roster_changes: ChangeSignal,
 }
@@ -74,23 +76,31 @@ impl Revocations {
         revoked
     }
 
-    /// Retries unstored agent revocations and key removals until the task is aborted.
+    /// Retries unstored agent revocations, key removals and logouts until the task is aborted.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             tokio::time::sleep(RETRY_INTERVAL).await;
-            self.finish_all().await;
-            self.keys.retry_removals().await;
+            self.retry().await;
         }
+    }
+
+    async fn retry(&self) {
+        self.finish_all().await;
+        self.keys.retry_removals().await;
+        self.sessions.retry_deletions().await;
     }
 
     /// Retries once more at shutdown, and logs the agents and keys that a restart will reinstate.
     pub(crate) async fn retry_before_exit(&self) {
-        let finishing = async {
-            self.finish_all().await;
-            self.keys.retry_removals().await;
-        };
         // A store that hangs must not prevent the shutdown.
-        let _ = tokio::time::timeout(RETRY_INTERVAL, finishing).await;
+        let _ = tokio::time::timeout(RETRY_INTERVAL, self.retry()).await;
+        let sessions = self.sessions.undeleted();
+        if sessions > 0 {
+            tracing::error!(
+                sessions,
+                "logouts could not be stored, so those web sessions are valid again after a restart; rotate their keys to end them"
+            );
+        }
         for agent in self.fleet.blocked_agents() {
             tracing::error!(%agent, "the agent's revocation could not be stored, so the agent is accepted again after a restart; revoke it again");
         }

@@ -82,7 +82,7 @@ pub(super) async fn submit(
 
 pub(super) async fn log_out(State(web): State<Arc<Web>>, headers: HeaderMap) -> Response {
     if let Some(token) = session::token(&headers) {
-        web.state.features.ui.sessions.end(&token).await;
+        web.state.clients.sessions.end(&token).await;
     }
     let cookie = session::set_cookie(&web.state, &headers, None);
     ([(header::SET_COOKIE, cookie)], Redirect::to("/ui/login")).into_response()
@@ -117,10 +117,7 @@ async fn log_in(
     next: &str,
 ) -> Result<Response, Failure> {
     let address = address(head);
-    let (sessions, now_ms) = (
-        &state.features.ui.sessions,
-        unix_ms(telemetry::clock::wall()),
-    );
+    let (sessions, now_ms) = (&state.clients.sessions, unix_ms(telemetry::clock::wall()));
     let (proof, lifetime) = match credential {
         Credential::Key(key, lifetime) => (KeyProof::of_key(key), lifetime),
         Credential::Link(token) => (sessions.redeem_link(token, now_ms), Lifetime::Short),
@@ -155,10 +152,7 @@ pub(super) async fn start_session(
     (name, subject): (String, Option<String>),
     lifetime: Lifetime,
 ) -> Result<[(header::HeaderName, String); 1], Failure> {
-    let (sessions, now_ms) = (
-        &state.features.ui.sessions,
-        unix_ms(telemetry::clock::wall()),
-    );
+    let (sessions, now_ms) = (&state.clients.sessions, unix_ms(telemetry::clock::wall()));
     let entry = Entry {
         key: Some(proof.id.clone()),
         actor: Some(name),

@@ -73,10 +73,7 @@ pub(super) async fn current(
     state: &AppState,
     headers: &HeaderMap,
 ) -> Result<Option<Session>, Failure> {
-    let (sessions, now_ms) = (
-        &state.features.ui.sessions,
-        unix_ms(telemetry::clock::wall()),
-    );
+    let (sessions, now_ms) = (&state.clients.sessions, unix_ms(telemetry::clock::wall()));
     let found = token(headers).and_then(|token| Some((sessions.find(&token, now_ms)?, token)));
     let Some((proof, token)) = found else {
         return Ok(None);

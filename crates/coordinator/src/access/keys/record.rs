@@ -31,7 +31,7 @@ pub(crate) struct KeyRecord {
     /// Updated only periodically.
     #[serde(default)]
     pub(crate) last_used_at_ms: Option<u64>,
-    /// Set until the invited person accepts the key.
+    /// Set until the invited person accepts the key. A restore deletes the keys that have this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) invitation: Option<Box<Invitation>>,
 }

@@ -152,6 +152,8 @@ fn restore(from: &str, unsealed: bool, folder: DataDirArgs) -> anyhow::Result<St
          - API keys revoked or rotated since then are valid again. Check `parallax key list` and \
          revoke them again.\n\
          - Existing enrolment tokens are no longer valid.\n\
+         - Pending invitations are void, and all web sessions have ended. Invite those people \
+         again, including anyone who joined since then.\n\
          - Alerts sent since then are unknown to this coordinator, which never resolves them. \
          Resolve them in PagerDuty and in webhook receivers. An incident that continues pages \
          again.\n\

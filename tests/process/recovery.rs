@@ -1,0 +1,3 @@
+//! What survives a restart, a restore or a fault of Parallax's own hosts.
+
+mod restore;
