@@ -46,7 +46,7 @@ pub const MAX_MONITORS: usize = 10_000;
 /// limit.
 pub const MAX_MONITOR_BYTES: usize = 64 << 10;
 /// Maximum nesting depth of a file. Tool arguments are the most deeply nested part.
-const MAX_DEPTH: usize = 32;
+pub(crate) const MAX_DEPTH: usize = 32;
 /// The start of [`Skipped::why`] for an entry that the user must fix.
 const PROBLEM_PREFIX: &str = "cannot be imported: ";
 

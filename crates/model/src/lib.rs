@@ -80,6 +80,7 @@ pub mod internal {
     pub use crate::json_schema::meta::Draft;
     pub use crate::lifetime::certificate_lifetime;
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
+    pub use crate::monitor::limits::export_problem;
     pub use crate::monitor::minimal::without_defaults;
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};

@@ -9,6 +9,7 @@ mod diff;
 mod export;
 pub(crate) mod gate;
 mod id;
+pub(crate) mod limits;
 mod load;
 mod maintenance;
 pub(crate) mod minimal;

@@ -24,7 +24,13 @@ pub(crate) struct Change {
 impl Change {
     fn item(&self) -> ApplyItem {
         // Serializing the spec itself would redact its secrets.
-        let spec = self.spec.written();
+        let mut spec = self.spec.written();
+        // The defaults of nested fields could take a large monitor over the API's limit.
+        if serde_json::to_vec(&spec).is_ok_and(|json| json.len() > MAX_BATCH_BYTES)
+            && let Value::Object(shorter) = model::internal::without_defaults(&self.spec)
+        {
+            spec = shorter;
+        }
         ApplyItem {
             name: self.id.clone(),
             spec,

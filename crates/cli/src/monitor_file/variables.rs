@@ -2,6 +2,8 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
 
 use model::monitor::{FieldChange, Secret};
 use model::{MonitorId, MonitorSpec};
@@ -10,8 +12,9 @@ use serde_json::Value;
 /// Prefix of the variables that stand for secrets. If one is not set, the stored secret is kept.
 pub(crate) const SECRET_PREFIX: &str = "MONITOR_SECRET_";
 /// The value of such a variable while the file is parsed, followed by the variable's name. The
-/// parser would reject the redaction marker itself.
-const KEPT: &str = "kept-2f6c9d1e-";
+/// parser would reject the redaction marker itself. It is random, so that no stored text contains it.
+static KEPT: LazyLock<String> =
+    LazyLock::new(|| format!("kept-{:08x}-", RandomState::new().hash_one(()) >> 32));
 /// A shorter value is not hidden, because it would match unrelated text.
 const MIN_HIDDEN_LEN: usize = 4;
 
@@ -37,7 +40,7 @@ impl Variables {
     pub(crate) fn value(&self, name: &str) -> Option<String> {
         let value = std::env::var(name).ok().filter(|value| !value.is_empty());
         if name.starts_with(SECRET_PREFIX) && (value.is_none() || self.ignores_secret_variables) {
-            return Some(format!("{KEPT}{name}"));
+            return Some(KEPT.clone() + name);
         }
         let long = value.as_deref().filter(|text| text.len() >= MIN_HIDDEN_LEN);
         self.used.borrow_mut().extend(long.map(comparable));
@@ -54,7 +57,7 @@ impl Variables {
     ) -> Result<Vec<String>, String> {
         let mut names = Vec::new();
         for (_, secret) in spec.secrets_mut() {
-            let name = secret.expose().strip_prefix(KEPT);
+            let name = secret.expose().strip_prefix(KEPT.as_str());
             if let Some(name) = name.filter(|name| name.chars().all(is_name_char)) {
                 names.push(name.to_owned());
                 *secret = Secret::hidden();
@@ -72,7 +75,7 @@ impl Variables {
     /// Returns the name of a secret's variable that `fields` uses although it is not set.
     pub(crate) fn unset_secret(fields: &Value) -> Option<String> {
         let written = fields.to_string();
-        let (_, rest) = written.split_once(KEPT)?;
+        let (_, rest) = written.split_once(KEPT.as_str())?;
         rest.split(|c| !is_name_char(c)).next().map(str::to_owned)
     }
 

@@ -1,5 +1,7 @@
 //! Converts one file entry into a monitor: expands its variables and validates every field.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize as _;
 
 use super::variables::Variables;
@@ -33,8 +35,10 @@ pub(super) fn parse(
         problems.len() == before
     });
     normalize(&mut fields);
-    // The limit applies to the JSON form after variable expansion, including escapes.
-    if serde_json::to_vec(&fields).is_ok_and(|json| json.len() > MAX_MONITOR_BYTES) {
+    // The limit applies to the JSON form after variable expansion, including escapes. It omits
+    // `paused`, which a command can add to a monitor of any size.
+    let counted = BTreeMap::from_iter(fields.iter().filter(|(name, _)| *name != "paused"));
+    if serde_json::to_vec(&counted).is_ok_and(|json| json.len() > MAX_MONITOR_BYTES) {
         let detail = format!("is larger than the API limit of {MAX_MONITOR_BYTES} bytes");
         return Err(vec![FieldError::new("", detail)]);
     }

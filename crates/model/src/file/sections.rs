@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::problem::{Problem, Problems};
 use super::variables::Variables;
-use super::{MAX_MONITOR_BYTES, pointer_to};
+use super::{MAX_FILE_BYTES, pointer_to};
 use crate::fields::{Map, Node};
 use crate::monitor::FieldError;
 
@@ -99,8 +99,8 @@ fn expand(
         let names = variables.expand(&pointer_to(name), value, &mut problems);
         used.insert(name.clone(), names);
     }
-    if serde_json::to_vec(&fields).is_ok_and(|json| json.len() > MAX_MONITOR_BYTES) {
-        let detail = format!("is larger than the API limit of {MAX_MONITOR_BYTES} bytes");
+    if serde_json::to_vec(&fields).is_ok_and(|json| json.len() > MAX_FILE_BYTES) {
+        let detail = format!("is larger than the API limit of {MAX_FILE_BYTES} bytes");
         problems.push(FieldError::new("", detail));
     }
     if problems.is_empty() {

@@ -90,6 +90,12 @@ fn with_lookalike(mut error: ParseError, text: &str) -> ParseError {
     error
 }
 
+/// Returns whether a key starts with a no-break space. YAML takes such indentation as part of the key,
+/// which moves the key to another map.
+pub(crate) fn looks_indented(key: &str) -> bool {
+    key.starts_with(|c: char| c.is_whitespace() && is_invisible(c))
+}
+
 pub(super) fn sanitize(message: &str) -> String {
     crate::text::line(message, 300)
 }
@@ -212,9 +218,7 @@ impl<'de> Visitor<'de> for Seed<'_> {
         let is_yaml = self.numbers.is_none();
         let mut map = Map::new();
         while let Some(name) = input.next_key::<String>()? {
-            // YAML takes such indentation as part of the key, which moves the key to another map.
-            let first = name.chars().next();
-            if is_yaml && first.is_some_and(|c| c.is_whitespace() && is_invisible(c)) {
+            if is_yaml && looks_indented(&name) {
                 let problem = "the line is indented with no-break spaces; use plain spaces";
                 return Err(Error::custom(problem));
             }

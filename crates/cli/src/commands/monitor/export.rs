@@ -10,7 +10,7 @@ use resource::Kind;
 
 use super::Error;
 use crate::api::Options;
-use crate::api::monitors::{self, Filter};
+use crate::api::monitors::{self, Filter, Listed};
 use crate::commands::probe;
 use crate::monitor_file::Definitions;
 use crate::style;
@@ -60,6 +60,7 @@ pub(super) async fn export(args: &ExportArgs) -> Result<(), Error> {
                 "omitted {omitted} from --monitors-dir; name a monitor to export it anyway\n"
             ));
         }
+        omit_oversized(&mut selected);
     }
     let mut definitions = Definitions::default();
     for listed in &selected {
@@ -80,7 +81,8 @@ pub(crate) async fn export_all(
     format: Option<Format>,
 ) -> Result<(), Error> {
     let (mut definitions, mut omitted) = (Definitions::default(), 0);
-    let all = monitors::list(api, &Filter::default()).await?;
+    let mut all = monitors::list(api, &Filter::default()).await?;
+    omit_oversized(&mut all);
     for listed in &all {
         if listed.monitor.managed_by == ManagedBy::File {
             omitted += 1;
@@ -106,6 +108,26 @@ pub(crate) async fn export_all(
         ));
     }
     write(&definitions, all.len(), file, format)
+}
+
+/// Removes the monitors for which `apply` would reject the whole file, with a warning for each.
+/// Releases up to 0.5.0 accepted them.
+fn omit_oversized(monitors: &mut Vec<Listed>) {
+    monitors.retain(|Listed { monitor, .. }| {
+        let Some(problem) = monitor
+            .definition()
+            .as_ref()
+            .and_then(model::internal::export_problem)
+        else {
+            return true;
+        };
+        let id = &monitor.id;
+        style::eprint(&format!(
+            "warning: omitted {id}{}: {}. `parallax monitor export {id}` writes it anyway\n",
+            problem.pointer, problem.detail
+        ));
+        false
+    });
 }
 
 fn write(

@@ -197,6 +197,9 @@ impl Registry {
                 .map_err(RegistryError::Fields)?;
         }
         validate(&id, &spec)?;
+        if let Some(problem) = model::internal::export_problem(&spec) {
+            return Err(RegistryError::Fields(vec![problem]));
+        }
         if known.is_from_file && self.has_directory {
             return Err(RegistryError::InFile(id));
         }
