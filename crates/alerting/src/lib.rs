@@ -8,6 +8,7 @@ mod facts;
 mod findings;
 mod pager;
 mod periods;
+mod storage;
 mod store_alarm;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ pub mod internal {
     pub use crate::periods::{
         MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, lead_in, period,
     };
+    pub use crate::storage::UnreadableRow;
     pub use crate::store_alarm::{StoreAlarm, StoreHealth};
     pub use crate::tools::ToolChange;
     pub use crate::tracker::Tracker;

@@ -16,13 +16,14 @@ mod listing;
 mod paths;
 mod rows;
 mod tasks;
+mod unreadable;
 mod unwatched;
 mod verdicts;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alerting::internal::Tracker;
+use alerting::internal::{Tracker, UnreadableRow};
 use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::failures::IncidentDetail;
 use api_types::incidents::{Incident, IncidentDelivery, TimelineEntry, TimelineEvent};
@@ -82,6 +83,8 @@ pub(crate) struct Incidents {
     loaded: Mutex<Option<Loaded>>,
     counter: parking_lot::Mutex<counts::Counter>,
     unwatched: parking_lot::Mutex<unwatched::Unwatched>,
+    /// `None` until the store has been checked.
+    unreadable: parking_lot::Mutex<Option<Vec<UnreadableRow>>>,
 }
 
 /// The engine and its position in the store.
@@ -168,6 +171,7 @@ impl Incidents {
         let service = Self {
             sources,
             loaded: Mutex::default(),
+            unreadable: parking_lot::Mutex::default(),
             unwatched: parking_lot::Mutex::default(),
             counter: parking_lot::Mutex::default(),
         };

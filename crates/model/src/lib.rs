@@ -77,10 +77,11 @@ pub mod internal {
 
     pub use crate::client::marks::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
     pub use crate::durations::{backoff, long_duration, short_duration};
+    pub use crate::file::json::json_depth;
     pub use crate::json_schema::meta::Draft;
     pub use crate::lifetime::certificate_lifetime;
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
-    pub use crate::monitor::limits::export_problem;
+    pub use crate::monitor::limits::{MAX_STORED_DEPTH, export_problem};
     pub use crate::monitor::minimal::without_defaults;
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};

@@ -44,16 +44,20 @@ pub(crate) fn context(collection: &str, id: &[u8]) -> Vec<u8> {
     [b"entry\0", collection.as_bytes(), b"\0", id].concat()
 }
 
-fn decrypt(
-    keyring: &Keyring,
+/// Decrypts the value of an entry, where `None` stands for an absent one.
+async fn decrypt(
+    store: &PostgresStore,
     collection: Collection,
     id: &str,
-    sealed: &[u8],
-) -> Result<Vec<u8>, StoreError> {
-    let plain = keyring.open(&context(name(collection), id.as_bytes()), sealed);
-    plain.map_err(|error| {
-        StoreError::permanent(format_args!("entry {id} of {}: {error}", name(collection)))
-    })
+    sealed: Option<&[u8]>,
+) -> Result<Option<Vec<u8>>, StoreError> {
+    let Some(sealed) = sealed else {
+        return Ok(None);
+    };
+    let context = context(name(collection), id.as_bytes());
+    crate::keys::decrypt(store, &context, sealed)
+        .await
+        .map(Some)
 }
 
 /// Returns the value of an entry, or `None` if it does not exist.
@@ -66,10 +70,8 @@ pub(crate) async fn read(
     let rows = store
         .read(select.bind(name(collection)).bind(id.as_bytes()))
         .await?;
-    let value = rows
-        .first()
-        .map(|row| decrypt(store.shared.keys.ring(), collection, id, row.column(0)?));
-    value.transpose()
+    let sealed = rows.first().map(|row| row.column(0)).transpose()?;
+    decrypt(store, collection, id, sealed).await
 }
 
 /// Implements [`store::Store::read_entries`].
@@ -88,8 +90,7 @@ pub(crate) async fn read_all(
     let mut values = Vec::with_capacity(ids.len());
     for (id, row) in ids.iter().zip(store.read(select).await?) {
         let sealed: Option<&[u8]> = row.column(0)?;
-        let value = sealed.map(|it| decrypt(store.shared.keys.ring(), collection, id, it));
-        values.push(value.transpose()?);
+        values.push(decrypt(store, collection, id, sealed).await?);
     }
     Ok(values)
 }
@@ -121,8 +122,8 @@ pub(crate) async fn page(
         .await?
     {
         let id = String::from_utf8(row.column(0)?).map_err(|_| corrupt("an entry's ID"))?;
-        let value = decrypt(store.shared.keys.ring(), collection, &id, row.column(1)?)?;
-        entries.push((id, value));
+        let value = decrypt(store, collection, &id, row.column(1)?).await?;
+        entries.extend(value.map(|value| (id, value)));
         tokio::task::consume_budget().await;
     }
     Ok(entries)
@@ -196,7 +197,7 @@ pub(crate) async fn prepare<'a>(
     let lock = lock(preconditions.iter().chain(writes));
     if preconditions.is_empty() {
         statements.insert(0, lock);
-    } else if let Some(conflict) = check(open, keyring, lock, preconditions).await? {
+    } else if let Some(conflict) = check(open, store, lock, preconditions).await? {
         return Ok(Err(conflict));
     }
     let affects_trust = |entry: &EntryValue| {
@@ -226,7 +227,7 @@ fn lock<'a>(entries: impl Iterator<Item = &'a EntryValue>) -> Statement<'static>
 /// Takes the locks, and returns the conflict of the first precondition that does not hold.
 async fn check(
     open: &mut database::Transaction,
-    keyring: &Keyring,
+    store: &PostgresStore,
     lock: Statement<'static>,
     preconditions: &[EntryValue],
 ) -> Result<Option<CommitOutcome>, StoreError> {
@@ -237,9 +238,7 @@ async fn check(
     let rows = open.run(vec![lock, select]).await?;
     for (expected, row) in preconditions.iter().zip(rows) {
         let sealed: Option<&[u8]> = row.column(0)?;
-        let value =
-            sealed.map(|sealed| decrypt(keyring, expected.collection, &expected.id, sealed));
-        if value.transpose()? != expected.value {
+        if decrypt(store, expected.collection, &expected.id, sealed).await? != expected.value {
             return Ok(Some(expected.conflict()));
         }
     }

@@ -1,4 +1,10 @@
 //! Reads the transition feed and manages its consumers. [`crate::transitions`] appends to it.
+//!
+//! Positions do not come from a sequence, because concurrent writers could commit them out of order
+//! and a reader would skip one. Instead, each transition's transaction ends by updating a one-row
+//! counter to `GREATEST(position + 1, now in microseconds)`. The row lock is held until the commit, so
+//! positions follow commit order, and the clock prevents reuse after a restore. That row also has the
+//! highest removed position, which is read in the same statement as a page.
 
 use store::{CommitOutcome, CursorAdvance, FeedEntry, FeedPage, FeedPosition, StoreError};
 

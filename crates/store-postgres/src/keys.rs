@@ -4,10 +4,11 @@ use std::fmt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use store::StoreError;
 use vault::{Key, Keyring};
 
-use crate::OpenError;
-use crate::sql::{Statement, sql};
+use crate::sql::{Columns as _, Statement, sql};
+use crate::{OpenError, PostgresStore};
 
 /// The value of `schema_info.key_id`. A release that cannot rotate keys takes the value of a
 /// rotation for an unknown key, and does not start.
@@ -76,6 +77,13 @@ impl Keys {
     /// Selects the key for encryption from the value of `schema_info.key_id`. Fails if the database
     /// needs a key that is missing.
     pub(crate) fn follow(&self, stored: &str) -> Result<(), OpenError> {
+        self.uses_next
+            .store(self.index_for(stored)? > 0, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Returns the position in [`Self::ids`] of the key that [`Self::follow`] would select.
+    fn index_for(&self, stored: &str) -> Result<usize, OpenError> {
         let (state, ids) = (KeyState::parse(stored), self.ids());
         let index = |id: &str| ids.iter().position(|it| it == id);
         let has_previous = state.previous.is_none_or(|id| index(id).is_some());
@@ -92,8 +100,7 @@ impl Keys {
                 },
             });
         };
-        self.uses_next.store(current > 0, Ordering::Relaxed);
-        Ok(())
+        Ok(current)
     }
 
     /// Returns the statements that record the keys of a replica that has just joined, for
@@ -111,6 +118,24 @@ impl Keys {
         );
         vec![expired, insert.bind(replica).bind_all(self.ids())]
     }
+}
+
+/// Decrypts a stored value. A corrupt one reads as empty, so that its reader treats it like any other
+/// value that it cannot decode, and can still replace or delete it.
+pub(crate) async fn decrypt(
+    store: &PostgresStore,
+    context: &[u8],
+    sealed: &[u8],
+) -> Result<Vec<u8>, StoreError> {
+    let keys = &store.shared.keys;
+    if let Ok(plain) = keys.ring().open(context, sealed) {
+        return Ok(plain);
+    }
+    // A replica that missed a rotation must not take every value for corrupt.
+    let rows = Box::pin(store.read(sql("SELECT key_id FROM parallax.schema_info"))).await?;
+    keys.index_for(rows.column(0)?)
+        .map_err(StoreError::permanent)?;
+    Ok(Vec::new())
 }
 
 /// Returns a statement that selects the IDs of the live replicas that do not hold a key.

@@ -1,5 +1,6 @@
 //! Monitors, whose specs are stored as encrypted JSON.
 
+use model::internal::{MAX_STORED_DEPTH, json_depth};
 use model::{Monitor, MonitorId, MonitorSpec};
 use store::{MonitorCommit, MonitorWrite, StoreError, Transaction};
 use tokio_postgres::Row;
@@ -7,7 +8,7 @@ use vault::Keyring;
 
 use crate::error::corrupt;
 use crate::sql::{Columns as _, Statement, sql};
-use crate::{PostgresStore, database, entries};
+use crate::{PostgresStore, database, entries, keys};
 
 /// Maximum number of monitors that one statement of [`all`] reads.
 const PAGE_SIZE: usize = 2000;
@@ -26,7 +27,7 @@ pub(crate) async fn commit(
     let (put, existed) = if write.is_delete() {
         (None, !open.run(deletion(id)).await?.is_empty())
     } else {
-        let (stored, generation) = lock(&mut open, store.shared.keys.ring(), id).await?;
+        let (stored, generation) = lock(&mut open, store, id).await?;
         let existed = stored.is_some();
         (write.into_put(id, stored, generation), existed)
     };
@@ -79,7 +80,7 @@ pub(crate) async fn put_all(
 /// Locks a monitor. Returns it if it exists, and an unused generation.
 async fn lock(
     open: &mut database::Transaction,
-    keyring: &Keyring,
+    store: &PostgresStore,
     id: &MonitorId,
 ) -> Result<(Option<Monitor>, u64), StoreError> {
     let statements = vec![
@@ -90,9 +91,7 @@ async fn lock(
         .bind(id.as_str()),
     ];
     let rows = open.run(statements).await?;
-    let exists = rows.column::<Option<&str>>(0)?.is_some();
-    let stored = rows.first().filter(|_| exists);
-    let stored = stored.map(|row| decode(keyring, row)).transpose()?;
+    let stored = decode(store, rows.first()).await?;
     Ok((stored, rows.number(3)?))
 }
 
@@ -136,9 +135,7 @@ pub(crate) async fn read(
 ) -> Result<Option<Monitor>, StoreError> {
     let select = sql("SELECT id, generation, spec FROM parallax.monitors WHERE id = $1");
     let rows = store.read(select.bind(id.as_str())).await?;
-    rows.first()
-        .map(|row| decode(store.shared.keys.ring(), row))
-        .transpose()
+    decode(store, rows.first()).await
 }
 
 /// Implements [`store::Store::read_monitors`].
@@ -154,11 +151,7 @@ pub(crate) async fn read_all(
         .read(select.bind_all(ids.iter().map(MonitorId::as_str)))
         .await?
     {
-        let id: Option<&str> = row.column(0)?;
-        monitors.push(
-            id.map(|_| decode(store.shared.keys.ring(), &row))
-                .transpose()?,
-        );
+        monitors.push(decode(store, Some(&row)).await?);
         tokio::task::consume_budget().await;
     }
     Ok(monitors)
@@ -170,18 +163,47 @@ pub(crate) async fn page(
     after: Option<&MonitorId>,
     limit: usize,
 ) -> Result<Vec<Monitor>, StoreError> {
-    let select = sql(
-        "SELECT id, generation, spec FROM parallax.monitors WHERE id > $1 ORDER BY id LIMIT $2",
-    );
+    let mut after = after.map(MonitorId::to_string).unwrap_or_default();
     let mut monitors = Vec::new();
-    for row in store
-        .read(select.bind(after.map_or("", MonitorId::as_str)).bind(limit))
-        .await?
-    {
-        monitors.push(decode(store.shared.keys.ring(), &row)?);
-        tokio::task::consume_budget().await;
+    // Only the last page may be short, so further rows take the place of unreadable ones.
+    while monitors.len() < limit {
+        let wanted = limit - monitors.len();
+        let select = sql(
+            "SELECT id, generation, spec FROM parallax.monitors WHERE id > $1 ORDER BY id LIMIT $2",
+        );
+        let rows = store.read(select.bind(after.as_str()).bind(wanted)).await?;
+        for row in &rows {
+            monitors.extend(decode(store, Some(row)).await?);
+            tokio::task::consume_budget().await;
+        }
+        match rows.get(wanted - 1) {
+            Some(last) => after = last.column(0)?,
+            None => break,
+        }
     }
     Ok(monitors)
+}
+
+/// Implements [`store::Store::unreadable_monitors`]. Reads them again, because any replica may have
+/// replaced or deleted them.
+pub(crate) async fn unreadable(store: &PostgresStore) -> Result<Vec<MonitorId>, StoreError> {
+    let known = store.shared.unreadable.lock().clone();
+    if known.is_empty() {
+        return Ok(Vec::new());
+    }
+    let select = sql("SELECT id, generation, spec FROM parallax.monitors WHERE id = ANY($1)");
+    let mut repaired = known.clone();
+    for row in store
+        .read(select.bind_all(known.iter().map(MonitorId::as_str)))
+        .await?
+    {
+        if decode(store, Some(&row)).await?.is_none() {
+            repaired.remove(&parse_id(row.column(0)?)?);
+        }
+    }
+    let mut unreadable = store.shared.unreadable.lock();
+    unreadable.retain(|id| !repaired.contains(id));
+    Ok(unreadable.iter().cloned().collect())
 }
 
 pub(crate) async fn ids(
@@ -227,24 +249,33 @@ fn encode(keyring: &Keyring, monitor: &Monitor) -> Result<Vec<u8>, StoreError> {
         .map_err(StoreError::retryable)
 }
 
-/// Decodes a row of ID, generation and spec.
-fn decode(keyring: &Keyring, row: &Row) -> Result<Monitor, StoreError> {
-    let id: MonitorId = row
-        .column::<&str>(0)?
-        .parse()
-        .map_err(|_| corrupt("a monitor's name"))?;
-    let plain = keyring.open(&context(id.as_str()), row.column(2)?);
-    let plain =
-        plain.map_err(|error| StoreError::permanent(format_args!("monitor {id}: {error}")))?;
+fn parse_id(name: &str) -> Result<MonitorId, StoreError> {
+    name.parse().map_err(|_| corrupt("a monitor's name"))
+}
+
+/// Decodes a row of ID, generation and spec. Returns `None` if the row is absent, null or unreadable.
+async fn decode(store: &PostgresStore, row: Option<&Row>) -> Result<Option<Monitor>, StoreError> {
+    let Some(row) = row else {
+        return Ok(None);
+    };
+    let Some(name) = row.column::<Option<&str>>(0)? else {
+        return Ok(None);
+    };
+    let id = parse_id(name)?;
+    let plain = keys::decrypt(store, &context(name), row.column(2)?).await?;
     // Discard the parser's error, which could quote a secret from the spec.
-    let spec = serde_json::from_slice(&plain).map_err(|_| {
-        StoreError::permanent(format_args!(
-            "monitor {id}: the stored definition was written by an incompatible release"
-        ))
-    })?;
-    Ok(Monitor {
-        id,
-        generation: row.number(1)?,
-        spec,
-    })
+    if json_depth(&plain) <= MAX_STORED_DEPTH
+        && let Ok(spec) = serde_json::from_slice(&plain)
+    {
+        let generation = row.number(1)?;
+        return Ok(Some(Monitor {
+            id,
+            generation,
+            spec,
+        }));
+    }
+    if store.shared.unreadable.lock().insert(id) {
+        tracing::error!(monitor = name, "skipping an unreadable monitor");
+    }
+    Ok(None)
 }

@@ -1,11 +1,14 @@
 //! The store's handle, and how it is opened.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use model::MonitorId;
+use parking_lot::Mutex;
 use store::{DEFAULT_FEED_CAPACITY, FeedPosition, Position, StoreError};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -61,6 +64,8 @@ pub(crate) struct Shared {
     pub(crate) keys: Keys,
     pub(crate) queue: Queue,
     pub(crate) partitions: Partitions,
+    /// The monitors that could not be decoded when they were last read.
+    pub(crate) unreadable: Mutex<BTreeSet<MonitorId>>,
     /// The average number of batches in the chunks that were last read.
     pub(crate) batches_per_chunk: AtomicUsize,
     pub(crate) feed_head: watch::Sender<FeedPosition>,
@@ -125,6 +130,7 @@ impl PostgresStore {
             keys,
             queue: Queue::new(position),
             partitions: Partitions::default(),
+            unreadable: Mutex::default(),
             batches_per_chunk: AtomicUsize::new(1),
             feed_head: watch::Sender::new(start.number(1)?),
             watermark: watch::Sender::new(0),

@@ -47,6 +47,10 @@ impl Store for PostgresStore {
         monitors::ids(self, after, limit).await
     }
 
+    async fn unreadable_monitors(&self) -> Result<Vec<MonitorId>, StoreError> {
+        monitors::unreadable(self).await
+    }
+
     async fn delete_monitor(&self, id: &MonitorId) -> Result<bool, StoreError> {
         let written = monitors::commit(self, id, MonitorWrite::delete(), Transaction::new());
         written.await?.deleted()

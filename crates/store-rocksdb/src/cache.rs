@@ -1,6 +1,6 @@
 //! Compact in-memory copies of the monitors and their ordinals.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::{Arc, Weak};
 
@@ -14,6 +14,8 @@ const RECENT_TEMPLATES: usize = 32;
 #[derive(Default)]
 pub(crate) struct MonitorCache {
     monitors: BTreeMap<MonitorId, CachedMonitor>,
+    /// The stored monitors that could not be decoded.
+    pub(crate) unreadable: BTreeSet<MonitorId>,
     /// The most recently used template is first.
     recent: VecDeque<Weak<MonitorSpec>>,
     /// The URL in every template, which makes templates comparable.
@@ -52,10 +54,12 @@ impl MonitorCache {
             labels: std::mem::take(&mut spec.labels).into_iter().collect(),
             template: self.share(spec),
         };
+        self.unreadable.remove(&monitor.id);
         self.monitors.insert(monitor.id, cached);
     }
 
     pub(crate) fn remove(&mut self, id: &MonitorId) {
+        self.unreadable.remove(id);
         self.monitors.remove(id);
     }
 

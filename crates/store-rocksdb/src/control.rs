@@ -176,8 +176,16 @@ impl Control {
         };
         for row in db.iterator_cf(family(db, keys::MONITORS)?, IteratorMode::Start) {
             let (id, encrypted) = row.map_err(db_error)?;
-            let monitor = rows::decode_monitor(&id, &encrypted, keyring)?;
-            control.monitors.insert(monitor);
+            match rows::decode_monitor(&id, &encrypted, keyring) {
+                Ok(monitor) => control.monitors.insert(monitor),
+                Err(error) => {
+                    tracing::error!(%error, "skipping an unreadable monitor");
+                    control
+                        .monitors
+                        .unreadable
+                        .extend(String::from_utf8_lossy(&id).parse());
+                }
+            }
         }
         for row in db.iterator_cf(family(db, keys::ENTRIES)?, IteratorMode::Start) {
             let (key, encrypted) = row.map_err(db_error)?;

@@ -2,6 +2,7 @@
 //! may be added, but never removed or changed.
 
 use delivery::{Applied, Span};
+use model::internal::{MAX_STORED_DEPTH, json_depth};
 use model::{Monitor, MonitorId, MonitorSpec};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
@@ -146,6 +147,11 @@ pub(crate) fn parse_monitor(id: &[u8], plain: &[u8]) -> Result<Monitor, StoreErr
     let name = std::str::from_utf8(id).map_err(|_| corrupt("a monitor's name"))?;
     let monitor_error =
         |problem: String| StoreError::permanent(format!("monitor {name}: {problem}"));
+    // The row adds one level to the spec.
+    if json_depth(plain) > MAX_STORED_DEPTH + 1 {
+        let problem = "the stored definition is nested too deeply; replace or delete the monitor";
+        return Err(monitor_error(problem.to_owned()));
+    }
     let row: MonitorRow = serde_json::from_slice(plain)
         .map_err(|_| monitor_error("the stored definition is corrupt".to_owned()))?;
     // Discard the parser's error, which could quote a secret from the spec.

@@ -342,6 +342,10 @@ impl Store for RocksStore {
         Ok(self.control().monitors.page(after, limit))
     }
 
+    async fn unreadable_monitors(&self) -> Result<Vec<MonitorId>, StoreError> {
+        Ok(self.control().monitors.unreadable.iter().cloned().collect())
+    }
+
     async fn read_entry(
         &self,
         collection: Collection,

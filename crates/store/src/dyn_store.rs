@@ -141,6 +141,7 @@ erase! {
             after: Option<&'a MonitorId> => Option<&MonitorId>,
             limit: usize
         ) -> Vec<MonitorId>;
+        async fn unreadable_monitors() -> Vec<MonitorId>;
         async fn read_entry(collection: Collection, id: &'a str => &str) -> Option<Vec<u8>>;
         async fn entries_page(
             collection: Collection,

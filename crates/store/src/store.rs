@@ -200,6 +200,14 @@ pub trait Store: History {
         }
     }
 
+    /// Returns the stored monitors that reads have omitted because they cannot be decoded. Each stays
+    /// in the store until it is replaced or deleted.
+    fn unreadable_monitors(
+        &self,
+    ) -> impl Future<Output = Result<Vec<MonitorId>, StoreError>> + Send {
+        ready(Ok(Vec::new()))
+    }
+
     /// Returns the agents that have an ordinal for each of `monitors`, in the order of `monitors`.
     /// The agents of one monitor are ordered by name. Writes nothing.
     fn ordinals(
@@ -343,13 +351,6 @@ pub trait Store: History {
     /// position, no entry appears below it. An entry is removed in only two cases: every registered
     /// consumer has passed it, or the feed is at [capacity](crate::DEFAULT_FEED_CAPACITY). While no
     /// consumer is registered, only the capacity applies.
-    ///
-    /// In PostgreSQL, positions must not come from a sequence, because concurrent writers could
-    /// commit them out of order and a reader would skip one. Instead, end each transition's
-    /// transaction by updating a one-row counter to `GREATEST(position + 1, now in microseconds)`
-    /// and inserting the entry. The row lock is held until the commit, so positions follow commit
-    /// order, and the clock prevents reuse after a restore. Store the highest removed position in
-    /// that row too, and read it in the same statement as the page.
     fn feed(
         &self,
         _after: FeedPosition,
@@ -361,9 +362,6 @@ pub trait Store: History {
     /// Watches the position of the newest entry that was ever added to the feed, or 0 if there was
     /// none. A consumer waits with `wait_for(|head| *head > cursor)`. The channel closes when the
     /// store is dropped, and is closed from the start if the store has no feed.
-    ///
-    /// In PostgreSQL, update it from `LISTEN`/`NOTIFY` and from a slow poll, because notifications
-    /// are lost while the connection is down.
     fn feed_head(&self) -> watch::Receiver<FeedPosition> {
         watch::channel(0).1
     }

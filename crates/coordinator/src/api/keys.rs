@@ -242,7 +242,10 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
         if state.clients.access.is_disabled(&id) {
             continue;
         }
-        keys.push(key_body(&state, id, KeyRecord::decode(&bytes)?, None));
+        // An incident reports an unreadable key.
+        if let Ok(record) = KeyRecord::decode(&bytes) {
+            keys.push(key_body(&state, id, record, None));
+        }
     }
     let (keys, next_cursor) = listing.page(keys.into_iter(), |key| &key.id);
     let list = KeyList { keys, next_cursor };

@@ -9,7 +9,7 @@ use store::{DynStore, StoreError};
 use super::table::{OnCorrupt, Table};
 
 /// The stored options, by monitor ID. A monitor with the defaults has no row.
-pub(crate) const OPTIONS: Table<MonitorOptions> = Table::named("monitor-options", OnCorrupt::Fail);
+pub(crate) const OPTIONS: Table<MonitorOptions> = Table::named("monitor-options", OnCorrupt::Skip);
 
 /// Reads a monitor's options from the store.
 pub(crate) async fn read(store: &DynStore, id: &MonitorId) -> Result<MonitorOptions, StoreError> {

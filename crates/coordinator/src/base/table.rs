@@ -18,7 +18,7 @@ pub(crate) use scan::{Entries, Rows};
 /// What a read does with a row that cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnCorrupt {
-    /// Returns a permanent error that names the row.
+    /// Returns a permanent error that names the row. Never use it for a table that is read at start-up.
     Fail,
     /// Logs a warning that names the row, and treats the row as absent.
     Skip,
@@ -132,6 +132,11 @@ impl<T: DeserializeOwned> Table<T> {
             OnCorrupt::Ignore => {}
         }
         Ok(None)
+    }
+
+    /// Returns whether a stored row can be decoded, without logging.
+    pub(crate) fn is_readable(self, bytes: &[u8]) -> bool {
+        serde_json::from_slice::<T>(bytes).is_ok()
     }
 
     /// Returns [`Self::get`] for each of `ids`, in order, with one store call.

@@ -17,7 +17,7 @@ use super::failure_domains;
 use crate::base::table::{OnCorrupt, Table};
 
 /// The latest address of each agent, by name.
-const ADDRESSES: Table<Observed> = Table::named("agent-addresses", OnCorrupt::Fail);
+const ADDRESSES: Table<Observed> = Table::named("agent-addresses", OnCorrupt::Skip);
 /// The agent label that declares its networks.
 pub(crate) const LABEL: &str = "egress";
 
@@ -50,9 +50,10 @@ pub(crate) async fn record(
         let same = stored.filter(|stored| stored.address == address);
         same.or(Some(Observed { address, since_ms }))
     };
-    // A connection repairs the agent's row if it is corrupt.
-    let table = Table::new(ADDRESSES.collection(), OnCorrupt::Ignore);
-    table.update(store, agent, keep_or_replace).await.map(drop)
+    ADDRESSES
+        .update(store, agent, keep_or_replace)
+        .await
+        .map(drop)
 }
 
 /// Returns the stored addresses, by agent name.

@@ -233,10 +233,18 @@ pub(crate) async fn find(store: &DynStore, agent: &str) -> Result<Option<Member>
     stored.as_deref().map(decode).transpose()
 }
 
-/// Returns all members, sorted by name.
+/// Returns all members whose rows are readable, sorted by name.
 pub(crate) async fn members(store: &DynStore) -> Result<Vec<Member>, StoreError> {
     let entries = store.entries(Kind::Agent).await?;
-    entries.iter().map(|(_, bytes)| decode(bytes)).collect()
+    Ok(entries
+        .iter()
+        .filter_map(|(_, bytes)| decode(bytes).ok())
+        .collect())
+}
+
+/// Returns whether a member's stored row can be decoded.
+pub(crate) fn is_readable(bytes: &[u8]) -> bool {
+    decode::<Member>(bytes).is_ok()
 }
 
 /// Increments a member's generation after a renewal. The new certificate must be for the member's
@@ -271,10 +279,17 @@ pub(crate) async fn revoke(
 ) -> Result<bool, RosterError> {
     let mut found = false;
     for (id, stored) in store.entries(Kind::Token).await? {
-        let token: TokenRow = decode(&stored)?;
-        if token.location.agent == agent {
+        if decode::<TokenRow>(&stored).is_ok_and(|token| token.location.agent == agent) {
             found |= store.replace(Kind::Token, &id, Some(&stored), None).await?;
         }
+    }
+    // An unreadable row cannot be marked, and an agent without a row is rejected too.
+    if let Some(stored) = store.entry(Kind::Agent, agent).await?
+        && !is_readable(&stored)
+    {
+        found |= store
+            .replace(Kind::Agent, agent, Some(&stored), None)
+            .await?;
     }
     let revoked = update_member(store, agent, |member| {
         member.revoked_at_ms.get_or_insert(now_ms);
@@ -305,12 +320,12 @@ async fn update_member(
     Err(RosterError::Contended)
 }
 
-/// Deletes tokens that expired at least a day ago.
+/// Deletes tokens that expired at least a day ago, and unreadable ones.
 pub(crate) async fn delete_expired_tokens(store: &DynStore, now_ms: u64) -> Result<(), StoreError> {
     for (id, stored) in store.entries(Kind::Token).await? {
-        let token: TokenRow = decode(&stored)?;
+        let token = decode::<TokenRow>(&stored).ok();
         // The delay gives a late agent the error "expired" instead of "unknown".
-        if token.expires_at_ms + 86_400_000 <= now_ms {
+        if token.is_none_or(|token| token.expires_at_ms + 86_400_000 <= now_ms) {
             store.replace(Kind::Token, &id, Some(&stored), None).await?;
         }
     }

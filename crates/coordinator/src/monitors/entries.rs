@@ -120,6 +120,8 @@ impl Registry {
         for id in suspects {
             let _writing = self.writes.lock().await;
             let transaction = match self.store.monitor(&id).await? {
+                // Another release may be able to read the monitor, and then needs its entries.
+                None if self.store.unreadable_monitors().await?.contains(&id) => continue,
                 None => deletion(&self.store, &id).await?,
                 Some(monitor) if monitor.spec.authorization.is_none() => {
                     Transaction::new().delete(Kind::Credential, id.as_str())

@@ -12,7 +12,7 @@ use crate::base::monitor_options::OPTIONS;
 use crate::base::table::{Entries, OnCorrupt, Table};
 
 /// The stored records, by monitor ID. A monitor with the default values has no record.
-pub(super) const OWNERSHIP: Table<Ownership> = Table::named("monitor-ownership", OnCorrupt::Fail);
+pub(crate) const OWNERSHIP: Table<Ownership> = Table::named("monitor-ownership", OnCorrupt::Skip);
 
 /// Who may prune a monitor, and who controls its pause.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,12 +4,13 @@ use resource::internal::{OptionSet, Options};
 use resource::{Action, Effect, Kind, Resource, ResourceSet, Spec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use store::{DynStore, Store as _, StoreError, Transaction};
+use store::{Collection, DynStore, Store as _, StoreError, Transaction};
 
 use crate::base::table::{OnCorrupt, Table};
 
 /// All resources, with IDs in the form `kind/name`.
-const RESOURCES: Table<Record> = Table::named("resources", OnCorrupt::Fail).with_secrets();
+pub(crate) const COLLECTION: Collection = Collection::named("resources");
+const RESOURCES: Table<Record> = Table::new(COLLECTION, OnCorrupt::Skip).with_secrets();
 
 /// A stored resource. The spec contains secrets, so this type does not implement `Debug`.
 #[derive(Serialize, Deserialize)]
@@ -30,12 +31,23 @@ pub(super) async fn load(store: &DynStore) -> Result<(ResourceSet, OptionSet), S
         let mut records = RESOURCES.scan(store, &prefix);
         while let Some((id, record)) = records.next().await? {
             let name = id.strip_prefix(&prefix).unwrap_or(&id);
-            options.insert(kind, name, record.options.clone());
-            let resource = decode(kind, name, record);
-            set.insert(&resource.map_err(|error| StoreError::permanent(format!("{id}: {error}")))?);
+            let own = record.options.clone();
+            match decode(kind, name, record) {
+                Ok(resource) => {
+                    set.insert(&resource);
+                    options.insert(kind, name, own);
+                }
+                Err(error) => tracing::error!(id, error, "skipping an unreadable resource"),
+            }
         }
     }
     Ok((set, options))
+}
+
+/// Returns whether [`load`] can use a stored row.
+pub(crate) fn is_readable(kind: Kind, bytes: &[u8]) -> bool {
+    serde_json::from_slice(bytes)
+        .is_ok_and(|record: Record| Spec::decode(kind, record.spec).is_ok())
 }
 
 /// Decodes a record without validating it, so that a stricter rule cannot prevent startup.

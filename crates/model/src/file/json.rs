@@ -84,6 +84,24 @@ fn scan(bytes: &mut [u8], dialect: Dialect) -> VecDeque<Box<str>> {
     numbers
 }
 
+/// Returns the number of nested maps and lists in JSON text, without parsing it.
+#[must_use]
+pub fn json_depth(mut json: &[u8]) -> usize {
+    let (mut depth, mut deepest) = (0_usize, 0);
+    while let Some(first) = json.first() {
+        let mut length = 1;
+        match first {
+            b'"' => length = string_length(json),
+            b'[' | b'{' => depth += 1,
+            b']' | b'}' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        deepest = deepest.max(depth);
+        json = &json[length..];
+    }
+    deepest
+}
+
 /// Returns the length of the comment that `rest` starts with. An unclosed comment extends to the
 /// end, and only its `/` is left for the parser to report.
 fn comment_length(rest: &mut [u8]) -> Option<usize> {

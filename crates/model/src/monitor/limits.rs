@@ -9,6 +9,9 @@ use crate::file::{MAX_DEPTH, MAX_MONITOR_BYTES, pointer_to};
 
 /// Maximum depth of a monitor, including its own map. A file has two more levels around it.
 const MAX_MONITOR_DEPTH: usize = MAX_DEPTH - 2;
+/// Maximum depth of a stored monitor that can be used. Releases up to 0.5.0 stored deeper ones. The
+/// JSON parser reads 127 levels, and lists and the messages between replicas add three.
+pub const MAX_STORED_DEPTH: usize = 124;
 /// An upper bound for the text that stands for a secret during `apply`, without the secret's name.
 const PLACEHOLDER_BYTES: usize = 100;
 

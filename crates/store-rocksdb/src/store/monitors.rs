@@ -24,7 +24,7 @@ impl RocksStore {
             let control = self.control();
             (control.monitors.get(id), control.last_generation + 1)
         };
-        let existed = stored.is_some();
+        let existed = stored.is_some() || self.control().monitors.unreadable.contains(id);
         let put = write.into_put(id, stored, generation);
         let changed = put.as_ref().filter(|put| put.changed);
         let changed = changed.map(|put| put.monitor.clone());

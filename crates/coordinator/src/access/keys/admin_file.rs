@@ -54,7 +54,9 @@ async fn activate(store: &DynStore, path: &Path) -> anyhow::Result<()> {
         "the file contains a placeholder instead of a key; delete it and restart to generate one";
     anyhow::ensure!(!is_placeholder, "{}: {problem}", error_prefix(path));
     let stored = store.entry(Kind::ApiKey, FILE_ID).await?;
-    let row = stored.as_deref().map(KeyRecord::decode).transpose()?;
+    let row = stored
+        .as_deref()
+        .and_then(|row| KeyRecord::decode(row).ok());
     if !row.is_some_and(|row| token_hash::verify(secret, &row.secret_sha256)) {
         let row = KeyRecord::new("admin-key-file", [Scope::Admin], secret);
         // This can conflict with a concurrent update of the key's last-use time.

@@ -44,6 +44,8 @@ pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
     tasks.spawn_fallible("incidents", state.features.incidents.clone().run());
     let failures = state.features.incidents.clone().run_failures();
     tasks.spawn_fallible("incident failures", failures);
+    let unreadable = state.features.incidents.clone().watch_unreadable();
+    tasks.spawn("unreadable rows", unreadable);
 }
 
 pub(super) fn add_consumer(state: &AppState, consumers: FeedConsumers) -> FeedConsumers {

@@ -128,8 +128,10 @@ pub(crate) async fn agents_without_root(
     let members = members.filter(|member| member.revoked_at_ms.is_none() && member.root != root);
     let mut lacking: Vec<String> = members.map(|member| member.location.agent).collect();
     for (_, stored) in store.entries(Kind::Token).await? {
-        let token: TokenRow = decode(&stored)?;
-        if token.used_by.is_none() && token.expires_at_ms > now_ms {
+        if let Ok(token) = decode::<TokenRow>(&stored)
+            && token.used_by.is_none()
+            && token.expires_at_ms > now_ms
+        {
             lacking.push(token.location.agent);
         }
     }

@@ -16,6 +16,8 @@ pub(super) struct Stored {
     pub(super) options: MonitorOptions,
     pub(super) ownership: Ownership,
     pub(super) is_from_file: bool,
+    /// Whether the options or the ownership are defaults because their row cannot be decoded.
+    pub(super) needs_repair: bool,
 }
 
 impl Stored {
@@ -24,18 +26,27 @@ impl Stored {
         let names = Vec::from_iter(ids.iter().map(MonitorId::to_string));
         let (monitors, options, owners, marks) = tokio::try_join!(
             store.read_monitors(ids),
-            OPTIONS.get_all(store, &names),
-            OWNERSHIP.get_all(store, &names),
+            store.read_entries(OPTIONS.collection(), &names),
+            store.read_entries(OWNERSHIP.collection(), &names),
             store.read_entries(Kind::Managed.into(), &names),
         )?;
         let rows = monitors.into_iter().zip(options).zip(owners).zip(marks);
-        let stored = rows.map(|(((monitor, options), ownership), mark)| Self {
-            monitor,
-            options: options.unwrap_or_default(),
-            ownership: ownership.unwrap_or_default(),
-            is_from_file: mark.is_some(),
-        });
-        Ok(stored.collect())
+        let stored = rows
+            .zip(&names)
+            .map(|((((monitor, options), ownership), mark), name)| {
+                let options = options.map(|row| OPTIONS.decode(name, &row)).transpose()?;
+                let ownership = ownership
+                    .map(|row| OWNERSHIP.decode(name, &row))
+                    .transpose()?;
+                Ok(Self {
+                    monitor,
+                    needs_repair: options == Some(None) || ownership == Some(None),
+                    options: options.flatten().unwrap_or_default(),
+                    ownership: ownership.flatten().unwrap_or_default(),
+                    is_from_file: mark.is_some(),
+                })
+            });
+        stored.collect()
     }
 
     pub(super) fn definition(&self) -> Option<MonitorDefinition> {
@@ -58,10 +69,10 @@ impl Write {
     /// Adds the entries that change to `entries`.
     fn stage(&self, mut entries: Transaction) -> Result<Transaction, StoreError> {
         let (id, options) = (self.id.as_str(), &self.definition.options);
-        if *options != self.before.options {
+        if *options != self.before.options || self.before.needs_repair {
             entries = OPTIONS.write(entries, id, (!options.is_default()).then_some(options))?;
         }
-        if self.ownership != self.before.ownership {
+        if self.ownership != self.before.ownership || self.before.needs_repair {
             let row = (self.ownership != Ownership::default()).then_some(&self.ownership);
             entries = OWNERSHIP.write(entries, id, row)?;
         }

@@ -155,7 +155,11 @@ impl Registry {
             definition: MonitorDefinition::from_parts(monitor.spec.clone(), before.options.clone()),
             ownership,
             is_from_file: before.is_from_file,
-            before,
+            // Only a whole definition may replace unreadable options.
+            before: Stored {
+                needs_repair: false,
+                ..before
+            },
         };
         monitor.generation = self.save(vec![write]).await?.pop().unwrap_or_default();
         Ok((monitor, is_changed))
