@@ -1,5 +1,6 @@
 //! What survives a restart, a restore or a fault of Parallax's own hosts.
 
+mod audit;
 mod restore;
 mod round_trip;
 mod unreadable;

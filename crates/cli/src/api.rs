@@ -132,6 +132,12 @@ pub(crate) enum Error {
 }
 
 impl Error {
+    /// Returns whether the coordinator may have carried out the request.
+    pub(crate) fn is_outcome_unknown(&self) -> bool {
+        matches!(self, Self::Unreachable { .. })
+            || matches!(self, Self::Refused { status, .. } if status.is_server_error())
+    }
+
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Key { .. } | Self::Login(_) | Self::IdToken(_) | Self::Setup(_) => exit::CONFIG,

@@ -3,6 +3,7 @@
 //! Readers share an immutable snapshot. A change is planned on a copy, committed in one
 //! transaction and then published, so a rejected change leaves the previous configuration in force.
 
+pub(crate) mod audit;
 pub(crate) mod storage;
 pub(crate) mod warnings;
 

@@ -82,7 +82,7 @@ pub(crate) enum Error {
     #[error("{0}")]
     Usage(String),
     /// The request for one monitor failed. The monitors before it were applied.
-    #[error("monitor {monitor}: {error}{hint}; stopped after {done} of {total} monitors")]
+    #[error("monitor {monitor}: {error}{hint}; stopped after {done} of {total} monitors{doubt}")]
     Monitor {
         monitor: MonitorId,
         error: Box<api::Error>,
@@ -92,12 +92,14 @@ pub(crate) enum Error {
         done: usize,
         /// Total number of monitors in the files.
         total: usize,
+        /// The result of [`Run::doubt`].
+        doubt: &'static str,
     },
     /// The channels, routes, SLOs and status pages could not be checked.
     #[error("nothing was applied: {0}")]
     Check(api::Error),
     /// The channels, routes, SLOs and status pages failed after the monitors were applied.
-    #[error("the monitors were applied, but no channel, route, SLO or status page: {0}")]
+    #[error("the monitors were applied, {}: {}", resources_outcome(.0), .0)]
     Resources(api::Error),
     /// The monitors to prune could not be listed or deleted.
     #[error("--prune: {0}")]
@@ -108,6 +110,14 @@ pub(crate) enum Error {
     /// Writing to stdout failed.
     #[error("stdout: {0}")]
     Stdout(#[from] std::io::Error),
+}
+
+fn resources_outcome(error: &api::Error) -> &'static str {
+    if error.is_outcome_unknown() {
+        "and the other definitions may have been applied, so run the command again"
+    } else {
+        "but no channel, route, SLO or status page"
+    }
 }
 
 impl Error {
@@ -271,6 +281,15 @@ impl Run<'_> {
         }
     }
 
+    /// Returns a note to append if the coordinator may have applied a request despite its error.
+    fn doubt(&self, error: &api::Error) -> &'static str {
+        if error.is_outcome_unknown() && !self.args.dry_run {
+            ". The last batch may have been applied too; run the command again to finish"
+        } else {
+            ""
+        }
+    }
+
     fn failure(&self, monitor: MonitorId, error: api::Error) -> Error {
         let is_about_spec =
             error.exit_code() == exit::USAGE || matches!(error, api::Error::Unsupported(_));
@@ -280,6 +299,7 @@ impl Run<'_> {
             unset.map(|names| format!(" (variables that are not set: {})", names.join(", ")));
         Error::Monitor {
             monitor,
+            doubt: self.doubt(&error),
             error: Box::new(error),
             hint: hint.unwrap_or_default(),
             done: self.report.applied.len(),

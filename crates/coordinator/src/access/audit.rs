@@ -10,6 +10,7 @@
 //! - Entries contain only names, addresses and values from fixed lists, never the content of a
 //!   request body or header.
 
+pub(crate) mod journal;
 mod output;
 mod rejections;
 mod storage;
@@ -17,6 +18,7 @@ mod storage;
 use std::net::IpAddr;
 
 use anyhow::Context as _;
+use http::StatusCode;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -97,6 +99,16 @@ pub(crate) struct Call {
     pub(crate) status: u16,
 }
 
+impl Call {
+    pub(crate) fn new(action: &'static str, target: &str, status: StatusCode) -> Self {
+        Self {
+            action,
+            target: target.to_owned(),
+            status: status.as_u16(),
+        }
+    }
+}
+
 /// Serialises timestamps as RFC 3339 strings.
 mod rfc3339 {
     use jiff::Timestamp;
@@ -145,8 +157,15 @@ pub(crate) struct AuditLog {
 struct BatchedLog {
     /// Locked for the duration of a write.
     log: tokio::sync::Mutex<Log>,
-    /// Entries that have not been written yet.
-    pending: Mutex<Vec<Entry>>,
+    pending: Mutex<Pending>,
+}
+
+/// Entries that have not been written yet.
+#[derive(Debug, Clone, Default)]
+struct Pending {
+    entries: Vec<Entry>,
+    /// The IDs of the [`journal`] rows that the entries replace.
+    journal_rows: Vec<String>,
 }
 
 impl BatchedLog {
@@ -164,31 +183,49 @@ impl AuditLog {
         output.check().context("audit-file")?;
         let read = storage::read(store, [MAX_CHANGES, MAX_EXCHANGES, MAX_REJECTIONS]).await;
         let [changes, exchanges, rejections] = read.context("cannot read the audit log")?;
-        Ok(Self {
+        let log = Self {
             changes: BatchedLog::new(changes),
             exchanges: BatchedLog::new(exchanges),
             rejections: tokio::sync::Mutex::new(rejections),
             rejection_counts: Mutex::default(),
             output,
-        })
+        };
+        let mut interrupted = journal::JOURNAL.scan(store, "");
+        while let Some((id, entries)) = interrupted
+            .next()
+            .await
+            .context("cannot read the audit log")?
+        {
+            log.record_all(store, entries, vec![id]).await;
+        }
+        Ok(log)
     }
 
     /// Records a call and waits until the entry is stored.
     pub(crate) async fn record(&self, store: &DynStore, entry: Entry) {
-        let exchanges = [EXCHANGE_ACTION, LOGIN_LINK_ACTION, SESSION_ACTION];
-        let batched = if exchanges.contains(&entry.action.as_str()) {
-            &self.exchanges
-        } else {
-            &self.changes
-        };
-        batched.pending.lock().push(entry);
-        self.write_pending(store, batched).await;
+        self.record_all(store, vec![entry], Vec::new()).await;
     }
 
-    /// Records the changes of one request with a single write, and waits until they are stored.
-    pub(crate) async fn record_changes(&self, store: &DynStore, entries: Vec<Entry>) {
-        self.changes.pending.lock().extend(entries);
-        self.write_pending(store, &self.changes).await;
+    /// Records the calls of one request and deletes its [`journal`] rows, with a single write. Waits
+    /// until that is stored.
+    pub(crate) async fn record_all(
+        &self,
+        store: &DynStore,
+        entries: Vec<Entry>,
+        journal_rows: Vec<String>,
+    ) {
+        let exchanges = [EXCHANGE_ACTION, LOGIN_LINK_ACTION, SESSION_ACTION];
+        let batched = match entries.first() {
+            None => return,
+            Some(entry) if exchanges.contains(&entry.action.as_str()) => &self.exchanges,
+            Some(_) => &self.changes,
+        };
+        {
+            let mut pending = batched.pending.lock();
+            pending.entries.extend(entries);
+            pending.journal_rows.extend(journal_rows);
+        }
+        self.write_pending(store, batched).await;
     }
 
     /// Writes the pending entries. The request that started the write may be cancelled partway, so
@@ -196,12 +233,14 @@ impl AuditLog {
     /// is never lost.
     async fn write_pending(&self, store: &DynStore, batched: &BatchedLog) {
         let mut log = batched.log.lock().await;
-        let entries = batched.pending.lock().clone();
+        let batch = batched.pending.lock().clone();
         // The previous holder of the lock may already have written them.
-        if !entries.is_empty() {
-            let count = entries.len();
-            self.write(store, &mut log, entries).await;
-            batched.pending.lock().drain(..count);
+        if !batch.entries.is_empty() {
+            let (entries, rows) = (batch.entries.len(), batch.journal_rows.len());
+            self.write(store, &mut log, batch).await;
+            let mut pending = batched.pending.lock();
+            pending.entries.drain(..entries);
+            pending.journal_rows.drain(..rows);
         }
     }
 
@@ -226,7 +265,11 @@ impl AuditLog {
         let mut log = self.rejections.lock().await;
         let entries = std::mem::take(&mut *self.rejection_counts.lock()).entries();
         if !entries.is_empty() {
-            self.write(store, &mut log, entries).await;
+            let batch = Pending {
+                entries,
+                ..Pending::default()
+            };
+            self.write(store, &mut log, batch).await;
         }
         drop(log);
         // Retry the rows that the store rejected while it was full.
@@ -239,11 +282,12 @@ impl AuditLog {
 
     /// Writes entries to the output and the store. A failure must not undo the audited change, so
     /// it is only reported in the coordinator's own log.
-    async fn write(&self, store: &DynStore, log: &mut Log, entries: Vec<Entry>) {
-        if let Err(error) = self.output.write(&entries).await {
+    async fn write(&self, store: &DynStore, log: &mut Log, batch: Pending) {
+        if let Err(error) = self.output.write(&batch.entries).await {
             tracing::error!(%error, "audit-output: cannot write audit log entries");
         }
-        if let Err(error) = log.append(store, entries).await {
+        log.journal_rows.extend(batch.journal_rows);
+        if let Err(error) = log.append(store, batch.entries).await {
             tracing::error!(%error, "cannot store audit log entries; will retry");
         }
     }

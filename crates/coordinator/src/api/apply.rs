@@ -16,15 +16,11 @@ use super::problem::{Json, Problem, parse_spec};
 use super::warnings::loads_and_warnings;
 use super::{Shared, convert};
 use crate::access::audit::{Call, Calls};
-use crate::monitors::registry::{Applied, PutItem, PutOptions};
+use crate::monitors::registry::{Applied, DELETE_ACTION, PUT_ACTION, PutItem, PutOptions};
 use crate::state::AppState;
 
 /// Maximum size of the body: a monitor of the maximum size, and the fields around it.
 pub(super) const MAX_BODY_BYTES: usize = super::MAX_BODY_BYTES + 1024;
-
-/// The audit log records each change under the name of the operation for a single monitor.
-const PUT: &str = "putMonitor";
-const DELETE: &str = "deleteMonitor";
 
 pub(super) async fn apply(
     State(state): Shared,
@@ -101,18 +97,18 @@ impl Batch<'_> {
         if let Err(problem) = self.put(monitors).await
             && let Some(id) = names.into_iter().nth(self.outcome.monitors.len())
         {
-            return Err(self.fail(PUT, id, &problem));
+            return Err(self.fail(PUT_ACTION, id, &problem));
         }
         let (registry, options) = (&self.state.monitors.registry, self.options);
         let source = options.source.unwrap_or_default();
         for id in prune {
             match registry.prune(&id, source, options.dry_run).await {
                 Ok(true) => {
-                    self.record(DELETE, &id, StatusCode::NO_CONTENT.as_u16());
+                    self.record(DELETE_ACTION, &id, StatusCode::NO_CONTENT.as_u16());
                     self.outcome.pruned.push(id);
                 }
                 Ok(false) => {}
-                Err(error) => return Err(self.fail(DELETE, id, &error.into())),
+                Err(error) => return Err(self.fail(DELETE_ACTION, id, &error.into())),
             }
         }
         Ok(())
@@ -140,12 +136,8 @@ impl Batch<'_> {
         .await?;
         for (applied, (load, mut warnings)) in applied.into_iter().zip(findings) {
             warnings.extend(ownership_warnings(&applied, options.source));
+            self.calls.extend(applied.call());
             let id = applied.monitor.id;
-            match applied.change {
-                PutChange::Created => self.record(PUT, &id, StatusCode::CREATED.as_u16()),
-                PutChange::Changed => self.record(PUT, &id, StatusCode::OK.as_u16()),
-                PutChange::Unchanged => {}
-            }
             self.outcome.monitors.push(AppliedMonitor {
                 id,
                 result: applied.change.into(),

@@ -1,5 +1,6 @@
 //! Handlers that create, list, rotate and delete API keys.
 
+mod audited;
 mod body_token;
 mod guard;
 

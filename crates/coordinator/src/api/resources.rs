@@ -24,18 +24,9 @@ use super::problem::{Id, Json, Problem};
 use super::query::Query;
 use super::{Shared, convert};
 use crate::access::audit::Unchanged;
+use crate::resources::audit::status_of;
 use crate::resources::{ApplyError, ApplyOptions};
 use crate::state::AppState;
-
-/// Returns the operation IDs that create or replace, and that delete, a resource.
-pub(super) const fn actions(kind: Kind) -> [&'static str; 2] {
-    match kind {
-        Kind::Channel => ["putChannel", "deleteChannel"],
-        Kind::Route => ["putRoute", "deleteRoute"],
-        Kind::Slo => ["putSlo", "deleteSlo"],
-        Kind::StatusPage => ["putStatusPage", "deleteStatusPage"],
-    }
-}
 
 /// Returns whether the caller may read a resource. A key that is restricted to monitors may read
 /// only the SLOs that list none but its own.
@@ -204,14 +195,6 @@ const fn put_change(action: Action) -> Option<PutChange> {
         Action::Changed => Some(PutChange::Changed),
         Action::Unchanged => Some(PutChange::Unchanged),
         Action::Deleted => None,
-    }
-}
-
-const fn status_of(action: Action) -> StatusCode {
-    match action {
-        Action::Created => StatusCode::CREATED,
-        Action::Changed | Action::Unchanged => StatusCode::OK,
-        Action::Deleted => StatusCode::NO_CONTENT,
     }
 }
 

@@ -8,10 +8,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api_types::monitors::ManagedBy;
+use http::StatusCode;
 use model::monitor::FieldError;
 use model::{Monitor, MonitorDefinition, MonitorId};
 use store::{DynStore, Kind, MonitorWrite, Store as _, StoreError};
 
+use crate::access::audit::{Call, journal};
 use crate::base::limits::MAX_CLUSTER_MONITORS;
 use crate::base::sync::WriteLock;
 use crate::credentials::{self, Credentials};
@@ -22,6 +24,10 @@ use crate::scheduling::assignment::{Assigner, BATCH_SIZE, PAGE_SIZE};
 use batch::{Stored, Write};
 
 pub(crate) use changes::{Applied, PutItem, PutOptions};
+
+/// The audit log records each change of a batch under the name of the operation for a single monitor.
+pub(crate) const PUT_ACTION: &str = "putMonitor";
+pub(crate) const DELETE_ACTION: &str = "deleteMonitor";
 
 /// The stored value that marks a monitor as managed by a file.
 const FILE_MARKER: &[u8] = b"file";
@@ -182,6 +188,7 @@ impl Registry {
                 definition: normalised(spec),
                 ownership: Ownership::default(),
                 is_from_file: true,
+                call: None,
             });
         }
         self.save(writes).await.map(drop)
@@ -204,7 +211,11 @@ impl Registry {
 
     /// Deletes a monitor and all its state. Returns whether it existed.
     async fn delete(&self, id: &MonitorId) -> Result<bool, StoreError> {
-        let entries = entries::deletion(&self.store, id).await?;
+        let mut entries = entries::deletion(&self.store, id).await?;
+        if self.assigner.assignments.contains(id) {
+            let call = Call::new(DELETE_ACTION, id.as_str(), StatusCode::NO_CONTENT);
+            entries = journal::add(entries, vec![call])?;
+        }
         let deleted = self
             .store
             .commit_monitor(id, MonitorWrite::delete(), entries);

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};
 
+use crate::access::audit::journal;
 use crate::base::table::{OnCorrupt, Table};
 
 /// All resources, with IDs in the form `kind/name`.
@@ -69,7 +70,8 @@ pub(super) async fn save(
     effects: &[Effect],
     options: &OptionSet,
 ) -> Result<(), StoreError> {
-    let mut transaction = Transaction::new();
+    let calls = effects.iter().filter_map(super::audit::call);
+    let mut transaction = journal::add(Transaction::new(), calls.collect())?;
     for Effect {
         resource, action, ..
     } in effects

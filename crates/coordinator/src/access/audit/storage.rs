@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use super::Entry;
+use super::journal::JOURNAL;
 
 /// Entries that are stored under one ID.
 #[derive(Debug)]
@@ -25,6 +26,8 @@ pub(super) struct Log {
     unwritten_rows: usize,
     /// The IDs of the evicted rows that are still in the store.
     evicted: Vec<String>,
+    /// The IDs of the journal rows that the unwritten rows replace.
+    pub(super) journal_rows: Vec<String>,
     len: usize,
     next_number: u64,
 }
@@ -63,6 +66,7 @@ impl Log {
             rows: VecDeque::new(),
             unwritten_rows: 0,
             evicted: Vec::new(),
+            journal_rows: Vec::new(),
             len: 0,
             next_number: 0,
         }
@@ -114,12 +118,16 @@ impl Log {
         for id in &self.evicted {
             transaction = transaction.delete(Kind::Audit, id);
         }
+        for id in &self.journal_rows {
+            transaction = JOURNAL.delete(transaction, id);
+        }
         if !transaction.is_empty() {
             // A transaction without preconditions cannot conflict.
             let _ = store.commit(transaction).await?;
         }
         self.unwritten_rows = 0;
         self.evicted.clear();
+        self.journal_rows.clear();
         Ok(())
     }
 

@@ -10,8 +10,8 @@ use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, StatusCode, header};
 use store::{Kind, Store as _, StoreError};
 
-use crate::access::audit::{Call, Calls, Entry, Outcome, Target, Unchanged};
-use crate::access::callers::{ClientAddress, RequestPermit};
+use super::audited::{AuditedChange, run_audited};
+use crate::access::callers::ClientAddress;
 use crate::access::keys::{KeyProof, KeyRecord, KeyRejection, Scope, grants};
 use crate::api::connection::Peer;
 use crate::api::load_shedding::{rate_limited, reserve_buffer};
@@ -202,103 +202,6 @@ pub(in crate::api) async fn guard(
     let mut response = reserve_buffer(access, &access.response_buffer, response, close).await;
     headers::add_rate_limit(&mut response, limit);
     response
-}
-
-/// An authorized request that may change something.
-struct AuditedChange {
-    /// ID of the API key.
-    id: String,
-    /// Display name of the API key.
-    name: String,
-    address: IpAddr,
-    action: &'static str,
-    target: Option<String>,
-}
-
-impl AuditedChange {
-    /// Returns the audit log entry, or `None` if the request changed nothing.
-    fn entry(self, response: &Response) -> Option<Entry> {
-        let status = response.status();
-        if response.extensions().get::<Unchanged>().is_some() {
-            return None;
-        }
-        let name = response.extensions().get::<Target>();
-        let name = name.map(|Target(target)| target.clone());
-        Some(Entry {
-            key: Some(self.id),
-            actor: Some(self.name),
-            target: name.or(self.target),
-            outcome: if status.is_success() {
-                Outcome::Ok
-            } else {
-                Outcome::Failed
-            },
-            ..Entry::new(self.address, self.action, status.as_u16())
-        })
-    }
-
-    /// Records each call of a batch as if it had been a request of its own.
-    async fn record_batch(&self, state: &AppState, calls: &[Call]) {
-        let audit = &state.clients.audit;
-        let mut entries = Vec::new();
-        for call in calls {
-            let outcome = match call.status {
-                400..=499 => {
-                    audit.record_rejection(self.address, Some(&self.id), call.action, call.status);
-                    continue;
-                }
-                500.. => Outcome::Failed,
-                _ => Outcome::Ok,
-            };
-            entries.push(Entry {
-                key: Some(self.id.clone()),
-                actor: Some(self.name.clone()),
-                target: Some(call.target.clone()),
-                outcome,
-                ..Entry::new(self.address, call.action, call.status)
-            });
-        }
-        audit.record_changes(&state.store, entries).await;
-    }
-}
-
-/// Runs a change and records it in the audit log before responding.
-///
-/// The change runs in its own task, so a client that disconnects cannot leave it incomplete or
-/// unrecorded.
-async fn run_audited(
-    state: Arc<AppState>,
-    change: AuditedChange,
-    request: Request,
-    next: Next,
-) -> Response {
-    let permit = request.extensions().get::<RequestPermit>().cloned();
-    let task = tokio::spawn(async move {
-        let response = next.run(request).await;
-        let status = response.status();
-        // A hook that is polled answers "not yet" with a client error.
-        let is_unchanged = response.extensions().get::<Unchanged>().is_some();
-        if status.is_client_error() && !is_unchanged {
-            let (address, action) = (change.address, change.action);
-            state.clients.audit.record_rejection(
-                address,
-                Some(&change.id),
-                action,
-                status.as_u16(),
-            );
-        } else if let Some(Calls(calls)) = response.extensions().get().cloned() {
-            change.record_batch(&state, &calls).await;
-        } else if let Some(entry) = change.entry(&response) {
-            state.clients.audit.record(&state.store, entry).await;
-        }
-        drop(permit);
-        response
-    });
-    task.await.unwrap_or_else(|error| {
-        tracing::error!(%error, "an API request failed while making a change");
-        let detail = "the change failed and may be incomplete; see the coordinator's log";
-        Problem::internal(detail).into_response()
-    })
 }
 
 /// Builds the response to a failed authentication and counts the failure against the address.

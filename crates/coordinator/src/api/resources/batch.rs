@@ -7,13 +7,14 @@ use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use model::monitor::{FieldError, is_id};
 use resource::internal::{OptionSet, Options};
-use resource::{Action, Batch, Effect, Kind, Owner, Put, Reason, Rejection};
+use resource::{Batch, Effect, Kind, Owner, Put, Reason, Rejection};
 
-use super::{actions, may_change, problem, put_change, status_of, warnings};
+use super::{may_change, problem, put_change, warnings};
 use crate::access::audit::{Call, Calls};
 use crate::api::keys::Caller;
 use crate::api::problem::{Json, Problem};
 use crate::api::{Shared, convert};
+use crate::resources::audit::{actions, call};
 use crate::resources::{ApplyError, ApplyOptions};
 
 /// Maximum size of the body, which is that of a file.
@@ -128,21 +129,6 @@ fn read(items: Vec<ResourceItem>) -> Result<(Vec<Put>, OptionSet), Vec<Rejection
     } else {
         Err(rejections)
     }
-}
-
-/// Returns the audit record of a change, under the name of the operation for a single resource.
-fn call(effect: &Effect) -> Option<Call> {
-    let [put, delete] = actions(effect.resource.spec.kind());
-    let action = match effect.action {
-        Action::Created | Action::Changed => put,
-        Action::Deleted => delete,
-        Action::Unchanged => return None,
-    };
-    Some(Call {
-        action,
-        target: effect.resource.name.clone(),
-        status: status_of(effect.action).as_u16(),
-    })
 }
 
 fn report(effect: Effect, outcome: &mut ResourceOutcome) {

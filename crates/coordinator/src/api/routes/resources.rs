@@ -83,7 +83,7 @@ fn of_kind<S: JsonSchema, L: JsonSchema>(
     [list_id, get_id]: [&'static str; 2],
     [list, get, put, delete]: [&'static str; 4],
 ) -> [Operation; 4] {
-    let [put_id, delete_id] = resources::actions(kind);
+    let [put_id, delete_id] = crate::resources::audit::actions(kind);
     let (read, change) = match kind {
         Kind::Slo => (Key(Read, CheckedByHandler), Key(Write, CheckedByHandler)),
         Kind::Channel | Kind::Route | Kind::StatusPage => {

@@ -4,6 +4,7 @@ use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions};
 use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use super::{FILE_MARKER, Registry};
+use crate::access::audit::{Call, journal};
 use crate::base::monitor_options::OPTIONS;
 use crate::monitors::entries;
 use crate::monitors::ownership::{OWNERSHIP, Ownership};
@@ -63,6 +64,8 @@ pub(super) struct Write {
     pub(super) definition: MonitorDefinition,
     pub(super) ownership: Ownership,
     pub(super) is_from_file: bool,
+    /// The change as the audit log describes it.
+    pub(super) call: Option<Call>,
 }
 
 impl Write {
@@ -132,6 +135,8 @@ impl Registry {
         let new = writes.iter().filter(|it| it.before.monitor.is_none());
         let new = Vec::from_iter(new.map(|it| it.id.to_string()));
         let mut entries = entries::clear_contracts(&self.store, &new).await?;
+        let calls = writes.iter().filter_map(|write| write.call.clone());
+        entries = journal::add(entries, calls.collect())?;
         let (mut specs, mut all) = (Vec::new(), Vec::new());
         for write in writes {
             entries = write.stage(entries)?;

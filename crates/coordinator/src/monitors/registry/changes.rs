@@ -1,12 +1,14 @@
 //! Creates, replaces, pauses and prunes monitors for the API.
 
 use api_types::monitors::PutChange;
+use http::StatusCode;
 use model::monitor::FieldChange;
 use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions};
 use store::Store as _;
 
 use super::batch::{Stored, Write};
-use super::{Registry, RegistryError, validate};
+use super::{PUT_ACTION, Registry, RegistryError, validate};
+use crate::access::audit::Call;
 use crate::monitors::ownership::Ownership;
 
 /// How a spec is applied.
@@ -47,6 +49,16 @@ pub(crate) struct Applied {
 }
 
 impl Applied {
+    /// Returns the change as the audit log describes it, if there is one.
+    pub(crate) fn call(&self) -> Option<Call> {
+        let status = match self.change {
+            PutChange::Created => StatusCode::CREATED,
+            PutChange::Changed => StatusCode::OK,
+            PutChange::Unchanged => return None,
+        };
+        Some(Call::new(PUT_ACTION, self.monitor.id.as_str(), status))
+    }
+
     fn to_write(&self, before: Stored) -> Write {
         Write {
             id: self.monitor.id.clone(),
@@ -58,6 +70,7 @@ impl Applied {
             ownership: self.ownership.clone(),
             // The API takes over a monitor from a directory that is no longer configured.
             is_from_file: false,
+            call: self.call(),
         }
     }
 }
@@ -150,7 +163,13 @@ impl Registry {
             monitor.spec.is_paused() != is_paused || ownership.is_paused_by_command != is_paused;
         monitor.spec.paused = is_paused.then_some(true);
         ownership.is_paused_by_command = is_paused;
+        let action = if is_paused {
+            "pauseMonitor"
+        } else {
+            "resumeMonitor"
+        };
         let write = Write {
+            call: is_changed.then(|| Call::new(action, id.as_str(), StatusCode::OK)),
             id: id.clone(),
             definition: MonitorDefinition::from_parts(monitor.spec.clone(), before.options.clone()),
             ownership,
