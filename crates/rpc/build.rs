@@ -10,7 +10,8 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 13] = [
+const ADDED: [(&str, &str); 14] = [
+    ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("ProbeOutcome", "breaks_modern_era"),
     ("ProbeOutcome", "certificate_lifetime_seconds"),

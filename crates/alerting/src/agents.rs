@@ -1,4 +1,4 @@
-//! Warns about the faults of agents: silence, packet loss and failing DNS.
+//! Warns about the faults of agents: silence, packet loss, failing DNS and a failed disk.
 //!
 //! Each fault of each agent is a subject, so agents recover separately. Agents that get the same
 //! fault together form a *cohort*, which has one incident and one description.
@@ -31,6 +31,7 @@ enum Trouble {
     Silence,
     Loss,
     Dns,
+    Disk,
 }
 
 impl Trouble {
@@ -39,6 +40,7 @@ impl Trouble {
             Self::Silence => "agent",
             Self::Loss => "network",
             Self::Dns => "resolver",
+            Self::Disk => "disk",
         };
         Subject::new(IncidentKind::Mesh, format!("{part} {}", agent.name))
     }
@@ -50,6 +52,8 @@ impl Trouble {
             // A burst stays in the agents' statistics for 5 minutes.
             Self::Loss => 6 * MINUTE,
             Self::Dns => 3 * MINUTE,
+            // The fault lasts until a restart, so the delay only lets agents share a warning.
+            Self::Disk => MINUTE / 2,
         }
     }
 
@@ -99,11 +103,12 @@ impl AgentFaults {
     pub(crate) fn find(&mut self, engine: &Engine, findings: &mut Findings, now: Ms) {
         let agents = std::mem::take(&mut findings.agents);
         let paths = std::mem::take(&mut findings.paths);
-        let survey = Survey::new(&agents, &paths, |it| {
+        let mut survey = Survey::new(&agents, &paths, |it| {
             incident_of(engine, &Trouble::Loss.subject(it)).is_some()
         });
+        survey.has_disk_failed = std::mem::take(&mut findings.has_disk_failed);
         let mut known = std::mem::take(&mut self.0);
-        for trouble in [Trouble::Silence, Trouble::Loss, Trouble::Dns] {
+        for trouble in [Trouble::Silence, Trouble::Loss, Trouble::Dns, Trouble::Disk] {
             let mut affected = Vec::new();
             for agent in &agents {
                 let state = survey.has(trouble, agent);

@@ -27,6 +27,8 @@ pub struct Findings {
     pub troubled: Vec<String>,
     /// The monitors that may lack evidence. The others can be left out.
     pub sights: Vec<Sight>,
+    /// Whether each agent buffers in memory because its disk has failed, if it has reported that.
+    pub has_disk_failed: BTreeMap<String, bool>,
     /// Whether agents are enrolled and none can vote.
     pub(crate) is_mesh_down: bool,
     /// Whether the silence of the agents points to the coordinator's own network.

@@ -8,6 +8,11 @@ use crate::findings::{Findings, warning};
 /// Maximum number of unreadable rows that a message names. The log names all of them.
 const MAX_NAMED: usize = 20;
 
+/// The embedded store needs about this much free space to start, and to resume writing.
+const MIN_RESERVE_BYTES: u64 = 128 << 20;
+/// A large disk may stay almost full for good, so its reserve does not grow beyond this.
+const MAX_RESERVE_BYTES: u64 = 1 << 30;
+
 /// A stored definition that cannot be decoded, and is therefore not in effect.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UnreadableRow {
@@ -18,6 +23,27 @@ pub struct UnreadableRow {
 }
 
 impl Findings {
+    /// Adds the free and total bytes of the file system that holds the data directory `folder`.
+    pub fn add_disk_space(&mut self, folder: &str, free: u64, total: u64, now: Ms) {
+        let reserve = (total / 10).clamp(MIN_RESERVE_BYTES, MAX_RESERVE_BYTES);
+        let signal = if free < reserve {
+            let title = "The coordinator has little free disk space".to_owned();
+            let summary = format!(
+                "Less than {} MiB is free on the disk of {folder}. When it is full, Parallax cannot \
+                 store incidents, and may fail to start. Free some space before you restart the \
+                 coordinator, and consider a lower `retention-hours`",
+                reserve >> 20
+            );
+            Signal::Failing(warning("disk_space_low", title, summary, now))
+        } else if free < reserve + reserve / 2 {
+            // The store's own files come and go, which must not end and repeat the warning.
+            Signal::Unknown
+        } else {
+            return;
+        };
+        self.add(IncidentKind::Mesh, "the coordinator's disk", signal);
+    }
+
     /// Adds the rows that cannot be decoded. `None` means that the store has not been checked yet.
     pub fn add_unreadable(&mut self, rows: Option<&[UnreadableRow]>, now: Ms) {
         const SUBJECT: &str = "the stored definitions";
@@ -44,5 +70,32 @@ impl Findings {
             condition.details.summary += ". Until then, an outage can go unreported";
         }
         self.add(IncidentKind::Mesh, SUBJECT, Signal::Failing(condition));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn little_free_space_warns_until_there_is_a_margin() {
+        for (free_mib, total_mib, expected) in [
+            (0, 300, "warns"),
+            (127, 300, "warns"),
+            (150, 300, "stays"),
+            (230, 300, "ends"),
+            (499, 5000, "warns"),
+            (1023, 500_000, "warns"),
+            (2000, 500_000, "ends"),
+        ] {
+            let mut findings = Findings::default();
+            findings.add_disk_space("/data", free_mib << 20, total_mib << 20, 0);
+            let found = match findings.signals.values().next() {
+                Some(Signal::Failing(_)) => "warns",
+                Some(_) => "stays",
+                None => "ends",
+            };
+            assert_eq!(found, expected, "{free_mib} of {total_mib} MiB");
+        }
     }
 }

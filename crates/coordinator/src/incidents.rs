@@ -21,6 +21,7 @@ mod unwatched;
 mod verdicts;
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use alerting::internal::{Tracker, UnreadableRow};
@@ -73,6 +74,7 @@ pub(crate) struct Sources {
     pub(crate) deploys: Arc<Deploys>,
     pub(crate) slos: Arc<Slos>,
     pub(crate) acme: Option<AcmeHealth>,
+    pub(crate) data_dir: Option<PathBuf>,
 }
 
 /// Opens, updates and resolves incidents.

@@ -28,6 +28,9 @@ impl Stateful for Agent {
             Some(Some(Fault::Lag)) => Tone::Warn.named("Overloaded"),
             Some(Some(Fault::Minority)) => Tone::Degraded.named("Disagrees"),
             Some(None) => Tone::Warn.named("Fault"),
+            None if self.activity.as_ref().is_some_and(|it| it.spool_in_memory) => {
+                Tone::Degraded.named("Spool in memory")
+            }
             None => Tone::Up.named("Healthy"),
         }
     }

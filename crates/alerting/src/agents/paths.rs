@@ -72,6 +72,7 @@ struct AreaPaths<'a> {
 
 /// The agents of one scan, and what their peers measure.
 pub(super) struct Survey<'a> {
+    pub(super) has_disk_failed: BTreeMap<String, bool>,
     pub(super) agents: &'a [AgentState],
     reach: BTreeMap<&'a str, Reach>,
     /// The paths that are evidence about loss.
@@ -109,6 +110,7 @@ impl<'a> Survey<'a> {
         }
         let mut survey = Self {
             agents,
+            has_disk_failed: BTreeMap::new(),
             reach,
             measured,
             is_lossy: BTreeMap::new(),
@@ -161,6 +163,7 @@ impl<'a> Survey<'a> {
                 (agent.is_silent() || agent.is_connected).then_some(agent.is_silent())
             }
             Trouble::Loss => self.is_lossy.get(&*agent.name).copied(),
+            Trouble::Disk => self.has_disk_failed.get(&agent.name).copied(),
             Trouble::Dns => agent.is_dns_failing.filter(|_| !agent.is_silent()),
         }
     }

@@ -15,6 +15,7 @@ struct World {
     tracker: Tracker,
     agents: Vec<AgentState>,
     paths: Vec<PeerPath>,
+    has_disk_failed: BTreeMap<String, bool>,
     now: Ms,
 }
 
@@ -43,6 +44,7 @@ impl World {
             tracker: Tracker::default(),
             agents: agents.into(),
             paths: paths.collect(),
+            has_disk_failed: BTreeMap::new(),
             now: START,
         }
     }
@@ -75,6 +77,7 @@ impl World {
             self.now += MINUTE / 6;
             let mut findings = Findings::default();
             findings.add_agents(self.agents.clone(), self.paths.clone());
+            findings.has_disk_failed.clone_from(&self.has_disk_failed);
             findings.sights.push(Sight {
                 name: "docs".into(),
                 has_live_agent: !findings.is_mesh_down,
@@ -242,4 +245,17 @@ fn restarts_do_not_postpone_a_warning_about_silence() {
         world.run(3),
         ["Agent eu-aws is silent, and no peer reaches it"]
     );
+}
+
+#[test]
+fn a_failed_disk_warns_until_the_agent_reports_that_it_works() {
+    let mut world = World::new();
+    let title = "Agent eu-aws buffers results only in memory: the disk failed";
+    world.has_disk_failed.insert("eu-aws".into(), true);
+    assert_eq!(world.run(1), [title]);
+    // A restarted coordinator has no report yet.
+    world.has_disk_failed.clear();
+    assert_eq!(world.run(5), [title]);
+    world.has_disk_failed.insert("eu-aws".into(), false);
+    assert!(world.run(3).is_empty());
 }

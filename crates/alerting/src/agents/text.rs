@@ -75,6 +75,7 @@ pub(super) fn describe(trouble: Trouble, cohort: &Cohort, survey: &Survey) -> Co
         Trouble::Silence => ("silent", silence(&who, cohort, survey)),
         Trouble::Loss => ("peer_loss", loss(&who, survey)),
         Trouble::Dns => ("agent_dns", dns(&who)),
+        Trouble::Disk => ("spool_in_memory", disk(&who)),
     };
     warning(reason, title, summary, cohort.since)
 }
@@ -166,4 +167,19 @@ fn dns(who: &Who) -> (String, String) {
         format!("{} cannot resolve names: DNS fails", who.title),
         summary,
     )
+}
+
+fn disk(who: &Who) -> (String, String) {
+    let summary = format!(
+        "The state directory of {} was full, read-only or too slow. Probing continues, but results \
+         that are not uploaded yet would be lost in a crash. Repair the disk, and then restart the \
+         agent while it is connected",
+        who.list
+    );
+    let title = format!(
+        "{} {} results only in memory: the disk failed",
+        who.title,
+        who.pick("buffers", "buffer")
+    );
+    (title, summary)
 }

@@ -197,12 +197,17 @@ fn render_list(detail: &AgentListDetail) -> String {
             ""
         };
         let activity = agent.activity.as_ref();
+        let spool = if activity.is_some_and(|activity| activity.spool_in_memory) {
+            " (spool in memory)"
+        } else {
+            ""
+        };
         rows.push([
             text(&agent.id),
             text(&agent.region),
             text(&agent.provider),
             text(agent.connected),
-            state(agent) + cause,
+            state(agent) + cause + spool,
             optional(activity.map(|activity| activity.spool_records)),
             optional(activity.map(|activity| &activity.version)),
         ]);

@@ -21,6 +21,7 @@ use crate::status::access_histories::AccessHistories;
 /// The components on which the services are built.
 pub(super) struct Parts<'a> {
     pub(super) config: &'a Settings,
+    pub(super) is_replica: bool,
     pub(super) store: &'a DynStore,
     pub(super) resources: &'a Arc<Resources>,
     pub(super) agents: &'a Agents,

@@ -84,6 +84,7 @@ pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
     let parts = Parts {
         access: Arc::default(),
         config,
+        is_replica: wiring.owners.is_some(),
         store: &wiring.store,
         resources: &resources,
         agents: &agents,

@@ -26,6 +26,8 @@ pub(crate) struct AgentSettings {
 #[derive(Debug, Default)]
 struct Report {
     settings: AgentSettings,
+    /// Whether the agent buffers in memory although it has a state directory.
+    has_disk_failed: Option<bool>,
     /// The generation and the problem of each monitor that the agent rejected on its current stream.
     rejected: BTreeMap<String, (u64, String)>,
 }
@@ -58,10 +60,11 @@ impl AgentReports {
         });
     }
 
-    /// Records the self-test in a heartbeat, if the agent has run one.
+    /// Records the state of the disk in a heartbeat, and the self-test if the agent has run one.
     pub(crate) fn record_heartbeat(&self, agent: &str, heartbeat: &rpc::internal::v1::Heartbeat) {
         let reachable = usize::try_from(heartbeat.canaries_ok.count_ones()).ok();
         self.update(agent, |report| {
+            report.has_disk_failed = Some(heartbeat.spool_in_memory && !heartbeat.diskless);
             report.settings.reachable_canaries = reachable.filter(|_| heartbeat.tested_at_us > 0);
             report.settings.is_dns_failing =
                 (heartbeat.tested_at_us > 0).then_some(heartbeat.dns_failing);
@@ -82,6 +85,15 @@ impl AgentReports {
         let reports = self.0.lock();
         let settings = reports.get(agent).map(|report| report.settings.clone());
         settings.unwrap_or_default()
+    }
+
+    /// Returns whether the disk has failed, for each agent that has sent a heartbeat.
+    pub(crate) fn disk_failures(&self) -> BTreeMap<String, bool> {
+        let reports = self.0.lock();
+        reports
+            .iter()
+            .filter_map(|(agent, report)| Some((agent.clone(), report.has_disk_failed?)))
+            .collect()
     }
 
     /// Returns why an agent rejected the current generation of a monitor, if it did.

@@ -70,6 +70,21 @@ impl Scan {
             .add(IncidentKind::Mesh, "the HTTPS certificate", signal);
     }
 
+    /// Examines the disks of the agents and of the embedded store. This can block.
+    pub(super) fn scan_disks(&mut self, sources: &Sources, now: Ms) {
+        self.findings.has_disk_failed = sources.fleet.reports.disk_failures();
+        // The store's own alarm reports a disk that cannot be examined.
+        if let Some(folder) = &sources.data_dir
+            && let Ok(disk) = rustix::fs::statvfs(folder)
+            && disk.f_blocks > 0
+        {
+            let [free, total] =
+                [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize));
+            self.findings
+                .add_disk_space(&folder.to_string_lossy(), free, total, now);
+        }
+    }
+
     /// Finds monitors whose tools differ from their pinned contract. `known` are the subjects that
     /// already have a problem.
     pub(super) fn scan_contracts(

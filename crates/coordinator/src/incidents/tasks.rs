@@ -127,6 +127,7 @@ impl Incidents {
         let (sources, now) = (&self.sources, self.now());
         let mut scan = Scan::default();
         scan.scan_mesh(sources, now);
+        scan.scan_disks(sources, now);
         scan.findings
             .add_unreadable(self.unreadable.lock().as_deref(), now);
         self.unwatched.lock().add_to(&mut scan.findings, sources);

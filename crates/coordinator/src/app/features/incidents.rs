@@ -5,6 +5,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 
 use super::Parts;
+use crate::app::config::Storage;
 use crate::base::tasks::TaskGroup;
 use crate::control::feed::FeedConsumers;
 use crate::deploys::Deploys;
@@ -33,6 +34,10 @@ pub(super) async fn build(
         deploys: deploys.clone(),
         slos: slos.clone(),
         acme: parts.config.acme.as_ref().map(|it| it.health.clone()),
+        data_dir: match &parts.config.storage {
+            Storage::Embedded { folder, .. } if !parts.is_replica => Some(folder.clone()),
+            Storage::Embedded { .. } | Storage::Memory(_) => None,
+        },
     });
     let incidents = Arc::new(incidents.await.context("loading incidents")?);
     let source = Arc::downgrade(&incidents);
