@@ -2,6 +2,7 @@
 
 mod audit;
 mod disks;
+mod password;
 mod restore;
 mod round_trip;
 mod unreadable;

@@ -67,7 +67,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
     (
         "store-postgres",
         &[
-            "delivery", "model", "ports", "store", "vault", "window", "x509",
+            "delivery", "input", "model", "ports", "store", "vault", "window", "x509",
         ],
     ),
     (

@@ -59,8 +59,15 @@ impl Manager for Connector {
     type Error = SqlError;
 
     async fn create(&self) -> Result<Session, SqlError> {
+        let tried = self.url.current_config();
         // The future is large, and would otherwise be a part of every call of the store.
-        Box::pin(self.connect()).await
+        let connected = Box::pin(self.connect()).await;
+        // Poolers and proxies each report a wrong password in their own way, so any failure counts.
+        if connected.is_err() && self.url.reload_credentials(&tried).await {
+            tracing::info!("database-url-file: connecting with its new credentials");
+            return Box::pin(self.connect()).await;
+        }
+        connected
     }
 
     async fn recycle(&self, session: &mut Session, _: &Metrics) -> RecycleResult<SqlError> {
@@ -180,7 +187,7 @@ impl Connector {
         socket: Box<dyn Socket>,
         binding: Option<ChannelBinding>,
     ) -> Result<Session, SqlError> {
-        let mut config = self.url.config.clone();
+        let mut config = self.url.current_config();
         config.ssl_negotiation(SslNegotiation::Direct);
         config.ssl_mode(match binding {
             Some(_) => SslMode::Require,

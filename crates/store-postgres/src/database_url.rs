@@ -1,10 +1,12 @@
 //! Parses libpq's connection URLs. No error repeats a part of the URL that could be a password.
 
+mod file;
 mod parameters;
 
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
@@ -39,6 +41,7 @@ pub struct DatabaseUrl {
     pub(crate) tcp_user_timeout: Option<Duration>,
     /// The authentication methods that `require_auth` does not allow.
     pub(crate) forbidden_methods: Vec<&'static str>,
+    file: Option<Arc<file::UrlFile>>,
 }
 
 /// One server of a URL.
@@ -183,6 +186,7 @@ impl FromStr for DatabaseUrl {
             keepalive: TcpKeepalive::new().with_time(DEFAULT_KEEPALIVE),
             tcp_user_timeout: None,
             forbidden_methods: Vec::new(),
+            file: None,
         };
         url.config.application_name("parallax");
         let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));

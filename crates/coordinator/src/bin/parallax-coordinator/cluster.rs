@@ -58,10 +58,13 @@ impl DatabaseArgs {
                 );
             }
         };
-        let url = text
+        let url: DatabaseUrl = text
             .parse()
             .map_err(|error| format!("{setting}: {error}"))?;
-        Ok(Some(url))
+        Ok(Some(match file {
+            Some(path) => url.with_file(path),
+            None => url,
+        }))
     }
 
     /// Parses the URL, for a command that needs one.
