@@ -87,6 +87,8 @@ pub(crate) struct Incidents {
     unwatched: parking_lot::Mutex<unwatched::Unwatched>,
     /// `None` until the store has been checked.
     unreadable: parking_lot::Mutex<Option<Vec<UnreadableRow>>>,
+    /// The unreadable monitors at the latest scan. Their incidents stay as they are.
+    unreadable_monitors: parking_lot::Mutex<BTreeSet<String>>,
 }
 
 /// The engine and its position in the store.
@@ -174,6 +176,7 @@ impl Incidents {
             sources,
             loaded: Mutex::default(),
             unreadable: parking_lot::Mutex::default(),
+            unreadable_monitors: parking_lot::Mutex::default(),
             unwatched: parking_lot::Mutex::default(),
             counter: parking_lot::Mutex::default(),
         };

@@ -98,8 +98,10 @@ impl Notifier {
         let wall = telemetry::clock::wall();
         let clock = MonotonicClock::new(Instant::now().into_std(), wall);
         let ack_links = Arc::new(AckLinks::new(store, resources, link_base));
+        let unreadable = resources.unreadable(resource::Kind::Channel);
         let mut resources = resources.subscribe();
         let mut pager = Pager::new(Arc::clone(&resources.borrow_and_update()), link_base);
+        notify::internal::set_unreadable_channels(&mut pager.outbox, unreadable);
         storage::restore(store, &mut pager.outbox, unix_ms(wall)).await?;
         Ok(Self {
             ack_links,

@@ -25,6 +25,7 @@ use crate::base::sync::WriteLock;
 pub(crate) struct Resources {
     current: watch::Sender<Arc<ResourceSet>>,
     options: RwLock<OptionSet>,
+    unreadable: RwLock<Vec<(Kind, String)>>,
     writes: WriteLock,
     /// Whether a monitors directory is configured.
     has_directory: bool,
@@ -56,10 +57,11 @@ pub(crate) enum ApplyError {
 impl Resources {
     /// Loads the stored resources.
     pub(crate) async fn open(store: &DynStore, has_directory: bool) -> Result<Self, StoreError> {
-        let (set, options) = storage::load(store).await?;
+        let (set, options, unreadable) = storage::load(store).await?;
         Ok(Self {
             current: watch::Sender::new(Arc::new(set)),
             options: RwLock::new(options),
+            unreadable: RwLock::new(unreadable),
             writes: WriteLock::default(),
             has_directory,
         })
@@ -73,6 +75,16 @@ impl Resources {
     /// Returns the options of a resource. They are at least as recent as an earlier snapshot.
     pub(crate) fn options(&self, kind: Kind, name: &str) -> Arc<Options> {
         self.options.read().get(kind, name)
+    }
+
+    /// Returns the stored resources that cannot be decoded. They are not deleted, so their state must be
+    /// kept. Call this before [`Self::snapshot`], so that a repaired resource is in at least one of them.
+    pub(crate) fn unreadable(&self, kind: Kind) -> BTreeSet<String> {
+        let all = self.unreadable.read();
+        all.iter()
+            .filter(|(own, _)| *own == kind)
+            .map(|(_, name)| name.clone())
+            .collect()
     }
 
     /// Returns a receiver that is notified after each stored change.
@@ -118,6 +130,9 @@ impl Resources {
             storage::save(store, &effects, &planned).await?;
             *self.options.write() = planned;
             self.current.send_replace(Arc::clone(&after));
+            self.unreadable
+                .write()
+                .retain(|(kind, name)| after.get(*kind, name).is_none());
         }
         Ok((after, effects))
     }

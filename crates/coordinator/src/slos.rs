@@ -202,8 +202,10 @@ impl Slos {
         let by_counts = staleness(&slo.series, true, now);
         drop(state);
         let monitors = monitors.unwrap_or_else(|| {
-            let index =
-                MonitorIndex::new(self.sources.status.summaries(), [definition].into_iter());
+            let index = MonitorIndex::new(
+                self.sources.status.summaries(),
+                [&definition.rules].into_iter(),
+            );
             index.select(rules).into()
         });
         status.monitor_count = monitors.len();

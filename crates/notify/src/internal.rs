@@ -17,3 +17,12 @@ pub use crate::report::report;
 
 /// The number of the incident that reports that no incident can be stored.
 pub const UNSTORED_INCIDENT: u64 = 0;
+
+/// Names the channels whose definitions cannot be read, so that the outbox does not take them for
+/// deleted. Call it before the outbox is restored.
+pub fn set_unreadable_channels(
+    outbox: &mut crate::outbox::Outbox,
+    names: std::collections::BTreeSet<String>,
+) {
+    outbox.unreadable = names;
+}

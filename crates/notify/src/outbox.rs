@@ -90,6 +90,8 @@ pub struct Outbox {
     is_restoring: bool,
     /// The restored messages whose queue has not been restored.
     unqueued: Vec<u64>,
+    /// The channels that `resources` may lack only because their definitions cannot be read.
+    pub(crate) unreadable: BTreeSet<String>,
 }
 
 impl Outbox {

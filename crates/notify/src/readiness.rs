@@ -58,6 +58,11 @@ pub enum Unready {
          `parallax channel list`, and run `parallax channel test NAME` after the repair"
     )]
     NoChannel,
+    /// A stored channel or route cannot be decoded, so the alert about that may reach nobody.
+    #[error(
+        "an outage might not be delivered, because a stored channel or route cannot be read; see `parallax incident list`"
+    )]
+    Unreadable,
 }
 
 /// Returns whether a channel is expected to accept the next message. An untested one is.

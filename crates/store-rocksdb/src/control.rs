@@ -83,14 +83,11 @@ pub(crate) const fn cached_kind(collection: Collection) -> Option<Kind> {
     }
 }
 
-/// Decrypts the value that is stored under the database key `key`.
-pub(crate) fn decrypt_entry(
-    keyring: &Keyring,
-    key: &[u8],
-    encrypted: &[u8],
-) -> Result<Vec<u8>, StoreError> {
-    let value = keyring.open(key, encrypted);
-    value.map_err(|error| StoreError::permanent(format_args!("cannot read an entry: {error}")))
+/// Decrypts the value that is stored under the database key `key`. A corrupt one reads as empty, so
+/// that its reader treats it like any other value that it cannot decode. Opening the store has
+/// verified the keyring.
+pub(crate) fn decrypt_entry(keyring: &Keyring, key: &[u8], encrypted: &[u8]) -> Vec<u8> {
+    keyring.open(key, encrypted).unwrap_or_default()
 }
 
 /// Returns the error for an entry key that is corrupt or has a kind from a newer release.
@@ -194,7 +191,7 @@ impl Control {
             }
             let (kind, id) = keys::parse_entry(&key).ok_or_else(|| invalid_entry_key(&key))?;
             if cached_kind(kind.into()).is_some() {
-                let value = decrypt_entry(keyring, &key, &encrypted)?;
+                let value = decrypt_entry(keyring, &key, &encrypted);
                 control.entries.insert((kind, id), value);
             }
         }

@@ -4,18 +4,26 @@ use serde_json::{Value, json};
 use store::{Collection, Kind, Store, Transaction};
 use store_postgres::testing::Server as Database;
 use store_rocksdb::{Durability, Options, RocksStore};
+use support::wait;
+use testbed::receivers::{Receiver, Service};
 
 use super::{incident, start_replica, until_resolved};
-use crate::rig::Rig;
+use crate::rig::{ALLOW, Canaries, Rig};
+
+async fn put_nested(store: &impl Store, name: &str, depth: usize) {
+    let argument = (0..depth).fold(json!(1), |inner, _| json!([inner]));
+    let calls = json!([{ "name": "t", "arguments": { "a": argument } }]);
+    let spec = serde_json::from_value(json!({ "url": "http://127.0.0.1:9/", "calls": calls }));
+    store
+        .put_monitor(&name.parse().unwrap(), spec.unwrap())
+        .await
+        .unwrap();
+}
 
 /// Stores monitors as deep as release 0.5.0 accepted them, and other rows that this build cannot decode.
 async fn damage(store: &impl Store) {
     for depth in [1, 120, 121, 123] {
-        let argument = (0..depth).fold(json!(1), |inner, _| json!([inner]));
-        let calls = json!([{ "name": "t", "arguments": { "a": argument } }]);
-        let spec = serde_json::from_value(json!({ "url": "http://127.0.0.1:9/", "calls": calls }));
-        let id = format!("depth-{depth}").parse().unwrap();
-        store.put_monitor(&id, spec.unwrap()).await.unwrap();
+        put_nested(store, &format!("depth-{depth}"), depth).await;
     }
     let mut rows = Transaction::new();
     for (collection, id) in [
@@ -70,15 +78,84 @@ async fn assert_reported_until_repaired(rig: &Rig) {
     until_resolved(rig, &incident).await;
 }
 
-#[tokio::test]
-async fn the_embedded_store_starts_and_reports_its_unreadable_rows() {
-    let mut rig = Rig::with_server().await;
+fn open_store(rig: &Rig) -> RocksStore {
     let options = Options {
         durability: Durability::Process,
         seed: 1,
         secrets_key: None,
     };
-    damage(&RocksStore::open(rig.path("data").as_ref(), &options).unwrap()).await;
+    RocksStore::open(rig.path("data").as_ref(), &options).unwrap()
+}
+
+#[tokio::test]
+async fn unreadable_definitions_keep_their_alerts_and_history() {
+    let mut rig = Rig::start(&ALLOW).await;
+    let (canaries, pager) = (
+        Canaries::start(&rig).await,
+        Receiver::start(Service::Webhook).await.unwrap(),
+    );
+    let _agent = rig.agent("eu-1", "eu/a", &canaries.args()).await;
+    rig.server.kill();
+    rig.put(json!({ "interval": "10s" })).await;
+    for (route, spec) in [
+        (
+            "channels/a",
+            json!({ "type": "webhook", "url": pager.url() }),
+        ),
+        ("slos/a", json!({ "monitors": ["docs"], "objective": 50 })),
+        (
+            "status-pages/a",
+            json!({ "title": "A", "components": [{ "name": "A", "monitors": ["docs"] }] }),
+        ),
+    ] {
+        assert_eq!(rig.call("PUT", route, &spec).await.status, 201);
+    }
+    let has_message = |pointer: &str, text: &str| {
+        pager
+            .messages()
+            .iter()
+            .any(|it| it.json.pointer(pointer) == Some(&json!(text)))
+    };
+    wait::until(120, "the outage pages", async || {
+        has_message("/data/kind", "availability")
+    })
+    .await;
+    rig.coordinator.take().unwrap().terminate().await;
+
+    let store = open_store(&rig);
+    put_nested(&store, "docs", 123).await;
+    for id in ["channel/a", "slo/a", "status_page/a"] {
+        let damage = Transaction::new().put(Collection::named("resources"), id, b"{".to_vec());
+        assert!(store.commit(damage).await.unwrap().is_committed());
+    }
+    drop(store);
+    rig.start_coordinator(&ALLOW).await;
+    wait::until(60, "the unreadable rows page", async || {
+        has_message("/data/reason", "unreadable_rows")
+    })
+    .await;
+    let outages = rig.get("incidents?kind=availability").await;
+    assert_eq!(outages["incidents"][0]["state"], "open", "{outages}");
+    assert!(!has_message("/type", "incident.resolved"));
+
+    rig.coordinator.take().unwrap().terminate().await;
+    let store = open_store(&rig);
+    for (name, id) in [("slo-heads", "a"), ("status-page-logs", "docs")] {
+        assert!(
+            store
+                .read_entry(Collection::named(name), id)
+                .await
+                .unwrap()
+                .is_some(),
+            "{name}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_embedded_store_starts_and_reports_its_unreadable_rows() {
+    let mut rig = Rig::with_server().await;
+    damage(&open_store(&rig)).await;
     rig.start_coordinator(&[]).await;
     assert_reported_until_repaired(&rig).await;
 }

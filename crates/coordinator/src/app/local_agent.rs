@@ -110,6 +110,9 @@ impl LocalAgent {
         state: &AppState,
         grpc: SocketAddr,
     ) -> anyhow::Result<Option<agent::Token>> {
+        if roster::delete_if_unreadable(&state.store, Location::LOCAL_AGENT).await? {
+            tracing::warn!("the stored local agent cannot be read; enrolling it again");
+        }
         let member = roster::find(&state.store, Location::LOCAL_AGENT).await?;
         let member = member.filter(|member| member.revoked_at_ms.is_none());
         anyhow::ensure!(

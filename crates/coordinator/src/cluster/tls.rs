@@ -47,7 +47,8 @@ impl ReplicaTls {
             let _ = store.commit(create).await?;
         }
         let row = store.read_entry(COLLECTION, ENTRY_ID).await?;
-        let ca: StoredCa = serde_json::from_slice(&row.context("the CA is missing")?)?;
+        let ca: StoredCa = serde_json::from_slice(&row.context("the CA is missing")?)
+            .context("the replicas' stored certificate authority is corrupt; restore a backup")?;
         let issuer =
             Issuer::from_ca_cert_pem(&ca.certificate_pem, KeyPair::from_pem(&ca.key_pem)?)?;
         let key = KeyPair::generate()?;

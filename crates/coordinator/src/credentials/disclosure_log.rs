@@ -11,11 +11,11 @@ use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use crate::base::clock::unix_ms;
 use crate::base::limits::MAX_CLUSTER_MONITORS;
-use crate::base::table::{OnCorrupt, Table};
+use crate::base::table::{Entries, OnCorrupt, Table};
 use crate::scheduling::planner::WithheldMonitors;
 
 /// The stored disclosures, by `AGENT/MONITOR`.
-const DISCLOSURES: Table<DisclosureTimes> = Table::named("secrets-sent", OnCorrupt::Fail);
+const DISCLOSURES: Table<DisclosureTimes> = Table::named("secrets-sent", OnCorrupt::Skip);
 /// All disclosures of an agent in one row, as earlier releases stored them. It is only read.
 const BY_AGENT: Table<Monitors> = Table::builtin(Kind::SecretsSent, OnCorrupt::Fail);
 /// Number of entries that are evicted at a time.
@@ -29,7 +29,7 @@ const MAX_MONITORS: usize = 2 * MAX_CLUSTER_MONITORS;
 const MAX_WRITE_ATTEMPTS: usize = 8;
 
 /// When a monitor's secrets were sent to an agent, in milliseconds since the Unix epoch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DisclosureTimes {
     pub(crate) first_ms: u64,
     /// Accurate to within an hour. It is always updated when the monitor's generation changes.
@@ -77,8 +77,10 @@ impl DisclosureLog {
     async fn read(&mut self, store: &DynStore) -> Result<(), StoreError> {
         let mut monitors = BY_AGENT.get(store, &self.agent).await?.unwrap_or_default();
         let prefix = self.entry_id("");
-        let mut rows = DISCLOSURES.scan(store, &prefix);
-        while let Some((id, times)) = rows.next().await? {
+        let mut rows = Entries::new(store, DISCLOSURES.collection(), &prefix);
+        while let Some((id, row)) = rows.next().await? {
+            // An unreadable row still shows that the secrets were sent, although not when.
+            let times = DISCLOSURES.decode(&id, &row)?.unwrap_or_default();
             monitors.insert(id.strip_prefix(&prefix).unwrap_or(&id).to_owned(), times);
         }
         (self.monitors, self.is_read) = (monitors, true);

@@ -284,17 +284,24 @@ pub(crate) async fn revoke(
         }
     }
     // An unreadable row cannot be marked, and an agent without a row is rejected too.
-    if let Some(stored) = store.entry(Kind::Agent, agent).await?
-        && !is_readable(&stored)
-    {
-        found |= store
-            .replace(Kind::Agent, agent, Some(&stored), None)
-            .await?;
-    }
+    found |= delete_if_unreadable(store, agent).await?;
     let revoked = update_member(store, agent, |member| {
         member.revoked_at_ms.get_or_insert(now_ms);
     });
     Ok(revoked.await? || found)
+}
+
+/// Deletes a member's row if it cannot be decoded. Returns whether it did.
+pub(crate) async fn delete_if_unreadable(
+    store: &DynStore,
+    agent: &str,
+) -> Result<bool, StoreError> {
+    match store.entry(Kind::Agent, agent).await? {
+        Some(stored) if !is_readable(&stored) => {
+            store.replace(Kind::Agent, agent, Some(&stored), None).await
+        }
+        Some(_) | None => Ok(false),
+    }
 }
 
 /// Applies `change` to a stored member, retrying on conflicts. Returns whether the member exists.

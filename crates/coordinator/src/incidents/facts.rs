@@ -56,7 +56,14 @@ impl Facts<StoreError> for Lookup<'_> {
     }
 
     fn state(&self, name: &str) -> Option<MonitorState> {
-        let row = self.service.sources.status.summaries().get(name)?;
+        let Some(row) = self.service.sources.status.summaries().get(name) else {
+            let exists = self.service.unreadable_monitors.lock().contains(name);
+            return exists.then_some(MonitorState {
+                generation: 0,
+                is_paused: false,
+                verdict: Verdict::Unknown,
+            });
+        };
         Some(MonitorState {
             generation: row.monitor.generation,
             is_paused: row.monitor.is_paused,

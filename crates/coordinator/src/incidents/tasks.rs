@@ -92,6 +92,7 @@ impl Incidents {
             let scan = tokio::task::spawn_blocking(move || service.scan(known.as_ref()));
             let mut scan = scan.await.map_err(StoreError::permanent)?;
             self.describe_contracts(&mut scan, contracts).await;
+            self.skip_unreadable_monitors(&mut scan.findings).await?;
             if is_due {
                 *examine_at = tick + (scan.examined / EXAMINED_PER_SCAN + 1) as u64 * SCAN_TICKS;
             }

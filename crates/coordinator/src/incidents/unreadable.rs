@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerting::internal::UnreadableRow;
+use alerting::internal::{Findings, UnreadableRow};
+use incident::Subject;
 use store::{Collection, DynStore, Kind, Store as _, StoreError};
 use tokio::time::Instant;
 
@@ -133,6 +134,23 @@ impl Search {
 }
 
 impl Incidents {
+    /// Keeps a scan from taking an unreadable monitor for deleted or recovered.
+    pub(super) async fn skip_unreadable_monitors(
+        &self,
+        findings: &mut Findings,
+    ) -> Result<(), StoreError> {
+        let monitors = self.sources.store.unreadable_monitors().await?;
+        for id in &monitors {
+            let subjects = findings
+                .kinds
+                .iter()
+                .map(|kind| Subject::new(*kind, id.as_str()));
+            findings.skipped.extend(subjects);
+        }
+        *self.unreadable_monitors.lock() = monitors.iter().map(ToString::to_string).collect();
+        Ok(())
+    }
+
     /// Keeps the list of unreadable rows current for the scans. Runs until it is aborted.
     pub(crate) async fn watch_unreadable(self: Arc<Self>) {
         let mut search = Search::default();

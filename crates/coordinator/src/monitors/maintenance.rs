@@ -302,7 +302,8 @@ impl Maintenance {
     /// Loads manually declared maintenance at startup, and applies it before any verdict is
     /// evaluated.
     pub(crate) async fn restore(&self) -> Result<(), StoreError> {
-        let exists = |id: &MonitorId| self.assignments.contains(id);
+        let unreadable = self.store.unreadable_monitors().await?;
+        let exists = |id: &MonitorId| self.assignments.contains(id) || unreadable.contains(id);
         self.schedule.load(&self.store, exists).await?;
         self.apply_due();
         Ok(())

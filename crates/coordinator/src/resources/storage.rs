@@ -7,7 +7,7 @@ use serde_json::Value;
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};
 
 use crate::access::audit::journal;
-use crate::base::table::{OnCorrupt, Table};
+use crate::base::table::{Entries, OnCorrupt, Table};
 
 /// All resources, with IDs in the form `kind/name`.
 pub(crate) const COLLECTION: Collection = Collection::named("resources");
@@ -25,24 +25,31 @@ struct Record {
     options: Options,
 }
 
-pub(super) async fn load(store: &DynStore) -> Result<(ResourceSet, OptionSet), StoreError> {
+/// Returns the resources, their options and the names of those that cannot be decoded.
+pub(super) async fn load(
+    store: &DynStore,
+) -> Result<(ResourceSet, OptionSet, Vec<(Kind, String)>), StoreError> {
+    let mut unreadable = Vec::new();
     let (mut set, mut options) = (ResourceSet::default(), OptionSet::default());
     for &kind in Kind::ALL {
         let prefix = format!("{kind}/");
-        let mut records = RESOURCES.scan(store, &prefix);
-        while let Some((id, record)) = records.next().await? {
+        let mut rows = Entries::new(store, COLLECTION, &prefix);
+        while let Some((id, row)) = rows.next().await? {
             let name = id.strip_prefix(&prefix).unwrap_or(&id);
-            let own = record.options.clone();
-            match decode(kind, name, record) {
-                Ok(resource) => {
-                    set.insert(&resource);
-                    options.insert(kind, name, own);
+            if let Some(record) = RESOURCES.decode(&id, &row)? {
+                options.insert(kind, name, record.options.clone());
+                match decode(kind, name, record) {
+                    Ok(resource) => {
+                        set.insert(&resource);
+                        continue;
+                    }
+                    Err(error) => tracing::error!(id, error, "skipping an unreadable resource"),
                 }
-                Err(error) => tracing::error!(id, error, "skipping an unreadable resource"),
             }
+            unreadable.push((kind, name.to_owned()));
         }
     }
-    Ok((set, options))
+    Ok((set, options, unreadable))
 }
 
 /// Returns whether [`load`] can use a stored row.

@@ -13,7 +13,7 @@ use store::{EntryValue, EvidenceKey, History as _, Store as _, StoreError, Trans
 use tokio::time::Instant;
 use verdict::Ms;
 
-use super::definition::{self, Definition, MonitorIndex};
+use super::definition::{self, Definition, MonitorIndex, Rules};
 use super::scan::{DatedProbe, EvidenceRange, scan};
 use super::storage::{self, Backfill, Head, Watermark};
 use super::tally::{Selection, Tally};
@@ -46,6 +46,12 @@ pub(crate) struct Counter {
     labels_version: Option<u64>,
     /// The monitors of all SLOs. `None` if they have changed.
     selection: Option<Arc<Selection>>,
+}
+
+/// The part of a [`Definition`] that counting needs.
+struct Counted {
+    incarnation: u64,
+    rules: Rules,
 }
 
 impl Counter {
@@ -104,7 +110,25 @@ impl Counter {
     /// Selects the monitors of the SLOs again if a definition or the monitors' labels have changed.
     async fn refresh_definitions(&mut self) -> Result<(), StoreError> {
         let sources = &self.slos.sources;
-        let definitions = definition::all(&sources.resources);
+        let unreadable = sources.resources.unreadable(resource::Kind::Slo);
+        let all = definition::all(&sources.resources).into_iter();
+        let mut definitions = BTreeMap::from_iter(all.map(
+            |(
+                name,
+                Definition {
+                    incarnation, rules, ..
+                },
+            )| (name, Counted { incarnation, rules }),
+        ));
+        // An SLO whose definition cannot be read is still counted, by its last rules.
+        for name in unreadable {
+            if let Some(Tracked { head, .. }) = self.slos.state.lock().slos.get(&name) {
+                definitions.entry(name).or_insert_with(|| Counted {
+                    incarnation: head.incarnation,
+                    rules: head.rules.clone(),
+                });
+            }
+        }
         let version = Some(sources.status.summaries().labels_version());
         let is_selected = definitions.is_empty() || self.labels_version == version;
         if is_selected && self.is_tracking(&definitions) {
@@ -112,7 +136,10 @@ impl Counter {
         }
         let status = sources.status.clone();
         let select = tokio::task::spawn_blocking(move || {
-            let index = MonitorIndex::new(status.summaries(), definitions.values());
+            let index = MonitorIndex::new(
+                status.summaries(),
+                definitions.values().map(|slo| &slo.rules),
+            );
             let all = definitions.values();
             let monitors = all.map(|it| index.select(&it.rules).into()).collect();
             (definitions, monitors)
@@ -124,7 +151,7 @@ impl Counter {
     }
 
     /// Returns whether the tracked SLOs are exactly those of `definitions`.
-    fn is_tracking(&self, definitions: &BTreeMap<String, Definition>) -> bool {
+    fn is_tracking(&self, definitions: &BTreeMap<String, Counted>) -> bool {
         let state = self.slos.state.lock();
         let tracked = state.slos.iter();
         let tracked = tracked.map(|(name, it)| (name, it.head.incarnation, &it.head.rules));
@@ -136,7 +163,7 @@ impl Counter {
     /// monitors that each definition selects.
     fn apply_definitions(
         &mut self,
-        definitions: BTreeMap<String, Definition>,
+        definitions: BTreeMap<String, Counted>,
         monitors: Vec<Arc<[String]>>,
     ) {
         let mut state = self.slos.state.lock();

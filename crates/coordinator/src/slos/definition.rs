@@ -68,10 +68,10 @@ pub(super) struct MonitorIndex<'a> {
 impl<'a> MonitorIndex<'a> {
     pub(super) fn new<'d>(
         summaries: &'a Summaries,
-        definitions: impl Iterator<Item = &'d Definition>,
+        rules: impl Iterator<Item = &'d Rules>,
     ) -> Self {
         let mut by_label: BTreeMap<String, BTreeMap<String, Vec<_>>> = BTreeMap::new();
-        for (name, value) in definitions.flat_map(|definition| definition.rules.labels.clone()) {
+        for (name, value) in rules.flat_map(|rules| rules.labels.clone()) {
             by_label.entry(name).or_default().insert(value, Vec::new());
         }
         if !by_label.is_empty() {

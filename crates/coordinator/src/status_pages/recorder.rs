@@ -18,6 +18,7 @@ use super::{Sources, Spec};
 use crate::base::clock::unix_ms;
 use crate::base::table::{OnCorrupt, Table};
 use crate::control::transitions;
+use crate::resources::Resources;
 
 const TICK: Duration = Duration::from_secs(1);
 /// The gaps are stored every this many ticks, so a killed coordinator's gap starts up to 5 s early.
@@ -148,7 +149,7 @@ impl Recorder {
     pub(super) async fn update(&self, sources: &Sources) -> Result<(), StoreError> {
         let mut updated_at = self.updated_at.lock().await;
         let mut state = self.state.lock().await;
-        let is_edited = state.apply_specs(sources.resources.snapshot());
+        let is_edited = state.apply_specs(&sources.resources);
         if !is_edited && updated_at.is_some_and(|at| at.elapsed() < TICK / 2) {
             return Ok(());
         }
@@ -204,14 +205,16 @@ impl Recorder {
 
 impl State {
     /// Updates the members, and keeps a log for each. Returns `false` if no resource has changed.
-    fn apply_specs(&mut self, resources: Arc<ResourceSet>) -> bool {
+    fn apply_specs(&mut self, resources: &Resources) -> bool {
+        let unreadable = resources.unreadable(resource::Kind::StatusPage);
+        let resources = resources.snapshot();
         if (self.resources.as_ref()).is_some_and(|known| Arc::ptr_eq(known, &resources)) {
             return false;
         }
         let specs = &resources.status_pages;
-        let deleted = self
-            .pages
-            .extract_if(.., |name, _| !specs.contains_key(name));
+        let deleted = self.pages.extract_if(.., |name, _| {
+            !specs.contains_key(name) && !unreadable.contains(name)
+        });
         self.unstored_pages.extend(deleted.map(|(name, _)| name));
         for (name, page) in specs {
             let members = self.pages.entry(name.clone()).or_default();

@@ -28,6 +28,7 @@ pub(super) fn channel_name(key: &str) -> &str {
 impl Outbox {
     /// Brings the queues into line with the channels in `resources`.
     pub(super) fn apply_channels(&mut self, now: Ms) {
+        self.add_unreadable_channels();
         let resources = Arc::clone(&self.resources);
         let present = self
             .queues
@@ -71,6 +72,18 @@ impl Outbox {
             let reached = self.queues.iter().filter(is_reached);
             for former in reached.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
                 self.adopt(&former, channel, now);
+            }
+        }
+    }
+
+    /// Lets each unreadable channel continue with its queue's copy of the settings, until it is repaired.
+    fn add_unreadable_channels(&mut self) {
+        self.unreadable
+            .retain(|name| !self.resources.channels.contains_key(name));
+        for name in &self.unreadable {
+            if let Some(queue) = self.queues.get(name) {
+                let channels = &mut Arc::make_mut(&mut self.resources).channels;
+                channels.insert(name.clone(), Arc::clone(&queue.channel));
             }
         }
     }

@@ -48,8 +48,7 @@ impl RocksStore {
         let key = keys::entry(collection, id);
         let encrypted = self.db.get_cf(family(&self.db, keys::ENTRIES)?, &key);
         let encrypted = encrypted.map_err(db_error)?;
-        let value = encrypted.map(|encrypted| decrypt_entry(&self.keyring, &key, &encrypted));
-        value.transpose()
+        Ok(encrypted.map(|encrypted| decrypt_entry(&self.keyring, &key, &encrypted)))
     }
 
     /// Implements [`store::Store::entries_page`].
@@ -89,7 +88,7 @@ impl RocksStore {
             }
             let id = String::from_utf8(key[id_offset..].to_vec());
             let id = id.map_err(|_| corrupt("the key of an entry"))?;
-            page.push((id, decrypt_entry(&self.keyring, &key, &encrypted)?));
+            page.push((id, decrypt_entry(&self.keyring, &key, &encrypted)));
         }
         Ok(page)
     }

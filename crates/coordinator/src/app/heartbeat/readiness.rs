@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use notify::internal::{Unready, Watched};
+use resource::Kind;
 
 use crate::control::voters::live_voters;
 use crate::fleet::connections::Fleet;
 use crate::incidents::Incidents;
 use crate::notifications::Notifier;
+use crate::resources::Resources;
 use crate::scheduling::assignment::Assignments;
 use crate::state::AppState;
 use crate::status::reader::StatusReader;
@@ -21,6 +23,7 @@ pub(in crate::app) struct Readiness {
     assignments: Arc<Assignments>,
     notifier: Arc<Notifier>,
     incidents: Arc<Incidents>,
+    resources: Arc<Resources>,
 }
 
 impl Readiness {
@@ -31,6 +34,7 @@ impl Readiness {
             assignments: Arc::clone(&state.scheduling.assignments),
             notifier: Arc::clone(&state.features.notifier),
             incidents: Arc::clone(&state.features.incidents),
+            resources: Arc::clone(&state.resources),
         }
     }
 
@@ -48,6 +52,12 @@ impl Readiness {
     }
 
     fn examine(&self) -> Option<Unready> {
+        if [Kind::Channel, Kind::Route]
+            .into_iter()
+            .any(|kind| !self.resources.unreadable(kind).is_empty())
+        {
+            return Some(Unready::Unreadable);
+        }
         let voters = live_voters(&self.fleet, &self.status);
         let blind = self.incidents.blind_monitors();
         let watched = |Row {
