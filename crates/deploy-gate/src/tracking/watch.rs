@@ -193,6 +193,7 @@ impl Watch {
             self.observe_monitor(seen, now);
             self.observe_schedule(seen, now);
             self.core.advance(now);
+            self.enforce_deadline(now);
         }
         self.update_gate();
 
@@ -318,12 +319,14 @@ impl Watch {
 
     /// Copies the core's decision and evidence to the gate.
     fn update_gate(&mut self) {
+        let timeout_at = self.deadline().unwrap_or(self.core.timeout_at());
         let advice = self.awaits_deploy.then(|| self.deploy_advice());
         let (gate, core) = (&mut self.gate, &self.core);
         gate.decision = core.decision().into();
         gate.why = core.why();
         gate.decided_at = core.decided_at().map(Time::from_unix_ms);
         gate.evidence = core.evidence();
+        gate.evidence.timeout_at = Time::from_unix_ms(timeout_at);
         gate.armed_until = gate.evidence.armed_until;
         if let Some(advice) = advice
             && gate.decision == Decision::Pending

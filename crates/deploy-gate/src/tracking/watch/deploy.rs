@@ -12,6 +12,9 @@ use crate::tracking::history::controller;
 use crate::tracking::{History, Observation, unix_ms};
 use crate::{Ms, ms};
 
+/// The time within which a caller that blocks on its new gate first asks for the decision.
+const FIRST_WAIT_DELAY: Ms = 5000;
+
 /// The caller that started a gate, if its API key also recorded the gate's deploy as running.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Deployer {
@@ -39,7 +42,7 @@ impl Watch {
         }
     }
 
-    /// Delays the warm-up until the deploy has a result. Ends the gate if the deploy fails or takes too long.
+    /// Delays the warm-up until the deploy has a result. Ends the gate if the deploy fails.
     pub(super) fn observe_deploy(&mut self, seen: &Observation, history: &History, now: Ms) {
         let follows_deploy = self.awaits_deploy || self.deployer.is_some();
         if !follows_deploy || self.core.decision() != Decision::Pending {
@@ -58,18 +61,36 @@ impl Watch {
         if !self.awaits_deploy {
             return;
         }
-        self.core.restart_warmup(now);
-        self.awaits_deploy = marker.is_some_and(|it| {
+        let is_running = marker.is_some_and(|it| {
             it.result == DeployResult::Running && now < unix_ms(it.at) + MAX_DEPLOY_DURATION
-        }) && !self.blocks_deployer(seen);
+        });
+        let is_released = is_running && self.blocks_deployer(seen);
+        self.awaits_deploy = is_running && !is_released;
+        // The first request of a blocked caller follows the start, and must not cost it any time.
+        let has_waited = !is_released || now > started + FIRST_WAIT_DELAY;
+        self.core
+            .restart_warmup(if has_waited { now } else { started });
+    }
 
+    /// Returns when the `timeout` in the rules passes, if the deploy has delayed the core's own.
+    pub(super) fn deadline(&self) -> Option<Ms> {
         let rules = self.core.spec();
-        let limit = rules
-            .timeout
-            .map(|timeout| rules.effective_warmup() + timeout.duration());
-        if self.awaits_deploy && limit.is_some_and(|limit| now >= started + ms(limit)) {
-            let reason = format!("The gate timed out. {}", self.deploy_advice());
-            self.core.interrupt(&reason, now);
+        let limit = rules.effective_warmup() + rules.timeout?.duration();
+        let deadline = unix_ms(self.gate.started_at) + ms(limit);
+        (deadline < self.core.timeout_at()).then_some(deadline)
+    }
+
+    /// Ends a pending gate at its [deadline](Self::deadline).
+    pub(super) fn enforce_deadline(&mut self, now: Ms) {
+        if self.core.decision() == Decision::Pending && self.deadline().is_some_and(|at| now >= at)
+        {
+            let cause = if self.awaits_deploy {
+                self.deploy_advice()
+            } else {
+                "It spent a part of its `timeout` waiting for the deploy, so raise that.".to_owned()
+            };
+            self.core
+                .interrupt(&format!("The gate timed out. {cause}"), now);
         }
     }
 
