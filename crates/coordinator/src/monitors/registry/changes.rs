@@ -220,7 +220,10 @@ impl Registry {
                 .map_err(RegistryError::Fields)?;
         }
         validate(&id, &spec)?;
-        if let Some(problem) = model::internal::export_problem(&spec) {
+        // A script may keep applying a monitor that an earlier release accepted.
+        if before != Some(&spec)
+            && let Some(problem) = model::internal::export_problem(&spec)
+        {
             return Err(RegistryError::Fields(vec![problem]));
         }
         if known.is_from_file && self.has_directory {
