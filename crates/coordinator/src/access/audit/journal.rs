@@ -14,18 +14,25 @@ use crate::base::table::{OnCorrupt, Table};
 /// The entries of one transaction, by an ID that sorts by time.
 pub(super) const JOURNAL: Table<Vec<Entry>> = Table::named("audit-journal", OnCorrupt::Skip);
 
+/// A row that a request has added to one of its transactions.
+pub(crate) struct Row {
+    pub(crate) id: String,
+    /// The target of the row's last entry.
+    pub(crate) target: String,
+}
+
 struct Request {
     /// An entry with the key, the actor and the address of the request.
     author: Entry,
-    rows: RefCell<Vec<String>>,
+    rows: RefCell<Vec<Row>>,
 }
 
 tokio::task_local! {
     static REQUEST: Request;
 }
 
-/// Runs an audited request. Returns its output and the IDs of the journal rows that it added.
-pub(crate) async fn scope<T>(author: Entry, request: impl Future<Output = T>) -> (T, Vec<String>) {
+/// Runs an audited request. Returns its output and the journal rows that it added.
+pub(crate) async fn scope<T>(author: Entry, request: impl Future<Output = T>) -> (T, Vec<Row>) {
     let rows = RefCell::default();
     let run = async { (request.await, REQUEST.with(|request| request.rows.take())) };
     REQUEST.scope(Request { author, rows }, run).await
@@ -37,9 +44,9 @@ pub(crate) fn add(transaction: Transaction, calls: Vec<Call>) -> Result<Transact
     let Ok(author) = REQUEST.try_with(|request| request.author.clone()) else {
         return Ok(transaction);
     };
-    if calls.is_empty() {
+    let Some(target) = calls.last().map(|call| call.target.clone()) else {
         return Ok(transaction);
-    }
+    };
     let at = super::now();
     let entries = calls.into_iter().map(|call| Entry {
         at,
@@ -49,6 +56,11 @@ pub(crate) fn add(transaction: Transaction, calls: Vec<Call>) -> Result<Transact
         ..author.clone()
     });
     let id = format!("{:016} {:016x}", at.as_millisecond(), fastrand::u64(..));
-    REQUEST.with(|request| request.rows.borrow_mut().push(id.clone()));
+    REQUEST.with(|request| {
+        request.rows.borrow_mut().push(Row {
+            id: id.clone(),
+            target,
+        })
+    });
     JOURNAL.put(transaction, id, &entries.collect())
 }

@@ -83,10 +83,15 @@ pub(super) async fn run_audited(
         let (response, mut journal_rows) = journal::scope(author, next.run(request)).await;
         let audit = &state.clients.audit;
         let entries = change.entries(audit, &response);
-        if entries.iter().any(|entry| entry.outcome == Outcome::Failed) {
-            // Only the journal shows which changes were stored, so it stays for the next start.
-            journal_rows.clear();
-        }
+        // After a failure, only the journal shows whether a change was stored, so its row stays for the next start.
+        let is_complete = entries.iter().all(|entry| entry.outcome == Outcome::Ok);
+        journal_rows.retain(|row| {
+            is_complete
+                || entries.iter().any(|entry| {
+                    entry.outcome == Outcome::Ok && entry.target.as_ref() == Some(&row.target)
+                })
+        });
+        let journal_rows = journal_rows.into_iter().map(|row| row.id).collect();
         audit.record_all(&state.store, entries, journal_rows).await;
         drop(permit);
         response
