@@ -40,6 +40,7 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::base::clock::unix_ms;
 use crate::base::sync::copy_in_batches;
+use crate::base::table::read_or_empty;
 
 pub(crate) use entry::CredentialUpdate;
 
@@ -343,7 +344,7 @@ pub(crate) async fn with_stored_tokens(store: &DynStore) -> Result<Vec<MonitorId
 
 /// Deletes a monitor's store entry of the given kind, if it exists.
 async fn delete_entry(store: &DynStore, kind: Kind, id: &MonitorId) -> Result<(), StoreError> {
-    let known = store.entry(kind, id.as_str()).await?;
+    let known = read_or_empty(store, kind.into(), id.as_str()).await?;
     if known.is_some() {
         let gone = store.replace(kind, id.as_str(), known.as_deref(), None);
         gone.await?;

@@ -71,7 +71,11 @@ pub(crate) async fn read(
         .read(select.bind(name(collection)).bind(id.as_bytes()))
         .await?;
     let sealed = rows.first().map(|row| row.column(0)).transpose()?;
-    decrypt(store, collection, id, sealed).await
+    let context = context(name(collection), id.as_bytes());
+    let value = sealed.map(|sealed| store.shared.keys.ring().open(&context, sealed));
+    value.transpose().map_err(|error| {
+        StoreError::permanent(format_args!("entry {id} of {}: {error}", name(collection)))
+    })
 }
 
 /// Implements [`store::Store::read_entries`].

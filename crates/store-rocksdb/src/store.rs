@@ -4,13 +4,14 @@ mod consumers;
 mod entries;
 mod evidence;
 mod history;
+mod lifecycle;
 mod monitors;
 mod ordinals;
 mod spools;
 mod transitions;
 mod write;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -20,17 +21,17 @@ use model::{Monitor, MonitorId, MonitorSpec};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use rocksdb::{DB, WriteBatch};
 use store::{
-    Batch, Collection, CommitOutcome, DEFAULT_FEED_CAPACITY, EntryValue, EvidenceKey, FeedPage,
-    FeedPosition, Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, Snapshot,
-    Store, StoreError, Transaction,
+    Batch, Collection, CommitOutcome, EntryValue, EvidenceKey, FeedPage, FeedPosition, Kept, Kind,
+    MonitorCommit, MonitorWrite, NewTransition, Position, Put, Snapshot, Store, StoreError,
+    Transaction,
 };
 use tokio::sync::{mpsc, watch};
 use vault::Keyring;
 
 use crate::control::{self, Control, family};
 use crate::journal::{self, Journal};
-use crate::open::{self, Durability, OpenError, Options};
-use crate::writer::{QUEUE_CAPACITY, Work, Writer};
+use crate::open::Durability;
+use crate::writer::Work;
 use crate::{backup, feed, keys};
 
 /// The low bits of an evidence position count the appends since the store was opened. The high bits
@@ -38,8 +39,6 @@ use crate::{backup, feed, keys};
 pub(crate) const APPEND_COUNTER_BITS: u32 = 40;
 /// How long to wait for the writer thread when the data that is already written is sufficient.
 const OPTIONAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a closing store checks whether the writes in progress have finished.
-const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The embedded store of a single coordinator, in a data directory.
 pub struct RocksStore {
@@ -70,53 +69,8 @@ impl std::fmt::Debug for RocksStore {
 }
 
 impl RocksStore {
-    /// Opens the store in `folder`, or creates it if there is none.
-    ///
-    /// # Errors
-    /// Fails if the directory is in use, inaccessible or from a newer release, or if the master key
-    /// is missing or wrong.
-    pub fn open(folder: &Path, options: &Options) -> Result<Self, OpenError> {
-        let (db, keyring) = open::open(folder, options)?;
-        let failed = |error: StoreError| OpenError::io(folder, &error);
-        let mut control = Control::load(&db, &keyring).map_err(failed)?;
-        let start = control.record_start(&db).map_err(failed)? << APPEND_COUNTER_BITS;
-        open::skip_evidence_rewrites(&db).map_err(failed)?;
-        let journal = Arc::new(RwLock::new(Journal::load(&db, start).map_err(failed)?));
-        let db = Arc::new(db);
-        let (work, queue) = mpsc::channel(QUEUE_CAPACITY);
-        let (durable, durable_receiver) = watch::channel(start);
-        let writer = Writer {
-            db: Arc::clone(&db),
-            durability: options.durability,
-            work: queue,
-            durable,
-            journal: Arc::clone(&journal),
-        };
-        let writer = std::thread::Builder::new()
-            .name("store-writer".to_owned())
-            .spawn(move || writer.run())
-            .map_err(|error| OpenError::io(folder, &error))?;
-        backup::delete_stale_snapshots(folder).map_err(|error| OpenError::io(folder, &error))?;
-        Ok(Self {
-            folder: folder.to_owned(),
-            db,
-            keyring: Arc::new(keyring),
-            feed_capacity: DEFAULT_FEED_CAPACITY as u64,
-            durability: options.durability,
-            control: Arc::new(Mutex::new(control)),
-            write_lock: Arc::default(),
-            spool_lock: Arc::default(),
-            rollup_writes: Arc::new(tokio::sync::Mutex::new(start)),
-            position: Mutex::new(start),
-            journal,
-            work: Some(work),
-            durable: durable_receiver,
-            writer: Some(writer),
-        })
-    }
-
     /// Limits the transition feed to `capacity` entries (at least 1) instead of
-    /// [`DEFAULT_FEED_CAPACITY`].
+    /// [`store::DEFAULT_FEED_CAPACITY`].
     #[must_use]
     pub fn with_feed_capacity(mut self, capacity: usize) -> Self {
         self.feed_capacity = capacity.max(1) as u64;
@@ -125,23 +79,6 @@ impl RocksStore {
 
     fn control(&self) -> MutexGuard<'_, Control> {
         self.control.lock()
-    }
-}
-
-impl Drop for RocksStore {
-    /// Writes all appended evidence before closing the database.
-    fn drop(&mut self) {
-        self.work = None;
-        if let Some(writer) = self.writer.take()
-            && writer.join().is_err()
-        {
-            tracing::error!("the store's writer thread panicked");
-        }
-        // A write whose caller was cancelled finishes on its blocking thread, and holds the
-        // database lock until then.
-        while Arc::strong_count(&self.db) > 1 {
-            std::thread::sleep(CLOSE_POLL_INTERVAL);
-        }
     }
 }
 
@@ -182,7 +119,7 @@ impl Store for RocksStore {
     }
 
     async fn entry(&self, kind: Kind, id: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        self.get_entry(kind.into(), id)
+        self.get_intact_entry(kind.into(), id)
     }
 
     async fn entries(&self, kind: Kind) -> Result<Vec<(String, Vec<u8>)>, StoreError> {
@@ -351,7 +288,17 @@ impl Store for RocksStore {
         collection: Collection,
         id: &str,
     ) -> Result<Option<Vec<u8>>, StoreError> {
-        self.get_entry(collection, id)
+        self.get_intact_entry(collection, id)
+    }
+
+    async fn read_entries(
+        &self,
+        collection: Collection,
+        ids: &[String],
+    ) -> Result<Vec<Option<Vec<u8>>>, StoreError> {
+        ids.iter()
+            .map(|id| self.get_entry(collection, id))
+            .collect()
     }
 
     async fn entries_page(

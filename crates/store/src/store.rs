@@ -336,7 +336,8 @@ pub trait Store: History {
         in_turn(ids, |id| self.monitor(id))
     }
 
-    /// Returns [`Self::read_entry`] for each of `ids`, in order.
+    /// Returns [`Self::read_entry`] for each of `ids`, in order. Here, in lists and in preconditions,
+    /// a corrupt value counts as empty, so that it hides no other and can be replaced.
     fn read_entries(
         &self,
         collection: Collection,

@@ -120,9 +120,12 @@ async fn unreadable_definitions_keep_their_alerts_and_history() {
         has_message("/data/kind", "availability")
     })
     .await;
+    // A status page's history is stored once a second.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     rig.coordinator.take().unwrap().terminate().await;
 
     let store = open_store(&rig);
+    assert_has_history(&store, "before the damage").await;
     put_nested(&store, "docs", 123).await;
     for id in ["channel/a", "slo/a", "status_page/a"] {
         let damage = Transaction::new().put(Collection::named("resources"), id, b"{".to_vec());
@@ -139,7 +142,10 @@ async fn unreadable_definitions_keep_their_alerts_and_history() {
     assert!(!has_message("/type", "incident.resolved"));
 
     rig.coordinator.take().unwrap().terminate().await;
-    let store = open_store(&rig);
+    assert_has_history(&open_store(&rig), "after the damage").await;
+}
+
+async fn assert_has_history(store: &RocksStore, when: &str) {
     for (name, id) in [("slo-heads", "a"), ("status-page-logs", "docs")] {
         assert!(
             store
@@ -147,7 +153,7 @@ async fn unreadable_definitions_keep_their_alerts_and_history() {
                 .await
                 .unwrap()
                 .is_some(),
-            "{name}"
+            "{name}, {when}"
         );
     }
 }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use store::{DynStore, Kind, Store as _, StoreError};
 
 use super::callers::Access;
+use crate::base::table::read_or_empty;
 
 pub(crate) use admin_file::{FILE_ID, load_admin_key, watch_admin_key};
 pub(crate) use pipeline_keys::{PipelineKey, PipelineKeys};
@@ -63,7 +64,7 @@ impl ApiKeys {
 
 async fn write_use(store: &DynStore, id: &str, at_ms: u64) -> Result<(), StoreError> {
     // Pipeline keys are not stored.
-    let Some(stored) = store.entry(Kind::ApiKey, id).await? else {
+    let Some(stored) = read_or_empty(store, Kind::ApiKey.into(), id).await? else {
         return Ok(());
     };
     let mut row = KeyRecord::decode(&stored)?;

@@ -25,6 +25,7 @@ use crate::access::keys::{
     FILE_ID, INVITED, KeyProof, KeyRecord, PREFIX, PreviousSecret, write_record,
 };
 use crate::base::clock::{duration_ms, unix_ms};
+use crate::base::table::read_or_empty;
 use crate::base::token_hash;
 use crate::state::AppState;
 
@@ -204,7 +205,7 @@ pub(super) async fn rotate(
     Id(id): Id,
     Json(request): Json<KeyRotationRequest>,
 ) -> Result<Response, Problem> {
-    let stored = state.store.entry(Kind::ApiKey, &id).await?;
+    let stored = read_or_empty(&state.store, Kind::ApiKey.into(), &id).await?;
     let stored = stored.filter(|_| !state.clients.access.is_disabled(&id));
     let stored = stored.ok_or_else(no_such_key)?;
     reject_file_key(&id)?;

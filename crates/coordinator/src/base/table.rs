@@ -86,6 +86,21 @@ impl<T> Table<T> {
     }
 }
 
+/// Reads an entry. A corrupt value is empty, so the caller treats it like one that it cannot decode.
+pub(crate) async fn read_or_empty(
+    store: &impl store::Store,
+    collection: Collection,
+    id: &str,
+) -> Result<Option<Vec<u8>>, StoreError> {
+    match store.read_entry(collection, id).await {
+        Err(error) if !error.is_retryable() => {
+            let mut values = store.read_entries(collection, &[id.to_owned()]).await?;
+            Ok(values.pop().flatten())
+        }
+        result => result,
+    }
+}
+
 impl<T: Serialize> Table<T> {
     /// Returns the stored form of a row.
     pub(crate) fn encode(self, row: &T) -> Result<Vec<u8>, StoreError> {
@@ -153,7 +168,7 @@ impl<T: DeserializeOwned> Table<T> {
 
     /// Returns a row, or `None` if it does not exist.
     pub(crate) async fn get(self, store: &DynStore, id: &str) -> Result<Option<T>, StoreError> {
-        let stored = store.read_entry(self.collection, id).await?;
+        let stored = read_or_empty(store, self.collection, id).await?;
         stored.map_or(Ok(None), |bytes| self.decode(id, &bytes))
     }
 
@@ -176,7 +191,7 @@ impl<T: Serialize + DeserializeOwned> Table<T> {
         mut change: impl FnMut(Option<T>) -> Option<T>,
     ) -> Result<Option<T>, StoreError> {
         loop {
-            let stored = store.read_entry(self.collection, id).await?;
+            let stored = read_or_empty(store, self.collection, id).await?;
             let old = stored.as_ref().map(|bytes| self.decode(id, bytes));
             let row = change(old.transpose()?.flatten());
             let new = row.as_ref().map(|row| self.encode(row)).transpose()?;

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use verdict::Ms;
 
 use crate::base::clock::unix_ms;
+use crate::base::table::read_or_empty;
 use crate::ingest::ledger::Ledger;
 use crate::status::monitor_states::{MonitorCheckpoint, MonitorStates};
 
@@ -52,7 +53,7 @@ impl Checkpoint {
         shard: u16,
         now: Ms,
     ) -> Result<Option<Self>, StoreError> {
-        let stored = store.read_entry(CHECKPOINTS, &shard.to_string()).await?;
+        let stored = read_or_empty(store, CHECKPOINTS, &shard.to_string()).await?;
         let checkpoint = stored.and_then(|bytes| Self::decode(&bytes));
         Ok(checkpoint.filter(|it| it.version == VERSION && now.abs_diff(it.at) < MAX_AGE))
     }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError};
 
 use crate::base::clock::unix_ms;
+use crate::base::table::read_or_empty;
 use crate::credentials::Credentials;
 use crate::fleet::connections::Identity;
 use crate::scheduling::assignment::Assignments;
@@ -164,7 +165,7 @@ async fn store_result(
     wall: &AuthCheckResult,
 ) -> Result<(), StoreError> {
     let new = serde_json::to_vec(wall).map_err(|error| StoreError::Io(error.to_string()))?;
-    let known = store.entry(Kind::Wall, id.as_str()).await?;
+    let known = read_or_empty(store, Kind::Wall.into(), id.as_str()).await?;
     // A monitor's checks come from one agent, an hour apart, so writes do not conflict.
     let write = store.replace(Kind::Wall, id.as_str(), known.as_deref(), Some(new));
     write.await.map(drop)

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError};
 
+use crate::base::table::read_or_empty;
 use crate::base::token_hash;
 use crate::identity::ca::IssuedCertificate;
 
@@ -197,7 +198,7 @@ pub(crate) async fn token_location(
     now_ms: u64,
 ) -> Result<Location, RosterError> {
     let id = token_hash::hash(secret);
-    let stored = store.entry(Kind::Token, &id).await?;
+    let stored = read_or_empty(store, Kind::Token.into(), &id).await?;
     let token: TokenRow = decode(&stored.ok_or(RosterError::UnknownToken)?)?;
     if token.expires_at_ms <= now_ms {
         return Err(RosterError::TokenExpired);
@@ -212,7 +213,7 @@ pub(crate) async fn active_member(
     agent: &str,
     key_sha256: &[u8; 32],
 ) -> Result<(Member, Vec<u8>), RosterError> {
-    let stored = store.entry(Kind::Agent, agent).await?;
+    let stored = read_or_empty(store, Kind::Agent.into(), agent).await?;
     let stored = stored.ok_or_else(|| RosterError::NotEnrolled(agent.to_owned()))?;
     let member: Member = decode(&stored)?;
     if member.key_sha256 != hex::encode(key_sha256) {
@@ -229,7 +230,7 @@ pub(crate) async fn active_member(
 
 /// Returns the member with this name, even if it is revoked or locked.
 pub(crate) async fn find(store: &DynStore, agent: &str) -> Result<Option<Member>, StoreError> {
-    let stored = store.entry(Kind::Agent, agent).await?;
+    let stored = read_or_empty(store, Kind::Agent.into(), agent).await?;
     stored.as_deref().map(decode).transpose()
 }
 
@@ -296,7 +297,7 @@ pub(crate) async fn delete_if_unreadable(
     store: &DynStore,
     agent: &str,
 ) -> Result<bool, StoreError> {
-    match store.entry(Kind::Agent, agent).await? {
+    match read_or_empty(store, Kind::Agent.into(), agent).await? {
         Some(stored) if !is_readable(&stored) => {
             store.replace(Kind::Agent, agent, Some(&stored), None).await
         }
@@ -311,7 +312,7 @@ async fn update_member(
     change: impl Fn(&mut Member) + Send,
 ) -> Result<bool, RosterError> {
     for _ in 0..MAX_ATTEMPTS {
-        let Some(stored) = store.entry(Kind::Agent, agent).await? else {
+        let Some(stored) = read_or_empty(store, Kind::Agent.into(), agent).await? else {
             return Ok(false);
         };
         let mut member: Member = decode(&stored)?;

@@ -5,8 +5,8 @@ use incident::{Engine, Entry, Header, Member, Ms, Record, Subject, Track, Write}
 use serde::{Deserialize, Serialize};
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};
 
-use crate::base::table::OnCorrupt::Skip;
 use crate::base::table::{Entries, Table};
+use crate::base::table::{OnCorrupt::Skip, read_or_empty};
 
 /// Holds the next three tables, so that one scan reads a whole incident.
 const ROWS: Collection = Collection::named("incidents");
@@ -44,7 +44,7 @@ pub(super) struct Head {
 impl Head {
     /// Returns whether this is still the stored head.
     pub(super) async fn is_current(&self, store: &DynStore) -> Result<bool, StoreError> {
-        Ok(store.read_entry(HEAD.collection(), HEAD_ID).await? == self.stored)
+        Ok(read_or_empty(store, HEAD.collection(), HEAD_ID).await? == self.stored)
     }
 
     /// Makes `transaction` replace the stored head.
@@ -157,7 +157,7 @@ pub(super) async fn read_record(store: &DynStore, id: u64) -> Result<Option<Reco
 
 /// Restores the engine from the store.
 pub(super) async fn read_engine(store: &DynStore) -> Result<(Engine, Head), StoreError> {
-    let stored = store.read_entry(HEAD.collection(), HEAD_ID).await?;
+    let stored = read_or_empty(store, HEAD.collection(), HEAD_ID).await?;
     let head = stored
         .as_ref()
         .map_or(Ok(None), |row| HEAD.decode(HEAD_ID, row))?;

@@ -16,6 +16,7 @@ use store::{DynStore, Kind, MonitorWrite, Store as _, StoreError};
 use crate::access::audit::{Call, journal};
 use crate::base::limits::MAX_CLUSTER_MONITORS;
 use crate::base::sync::WriteLock;
+use crate::base::table::read_or_empty;
 use crate::credentials::{self, Credentials};
 use crate::monitors::maintenance::Maintenance;
 use crate::monitors::ownership::Ownership;
@@ -63,7 +64,7 @@ pub(crate) enum RegistryError {
 
 /// Returns whether the API or a file manages a monitor.
 pub(crate) async fn managed_by(store: &DynStore, id: &MonitorId) -> Result<ManagedBy, StoreError> {
-    let mark = store.entry(Kind::Managed, id.as_str()).await?;
+    let mark = read_or_empty(store, Kind::Managed.into(), id.as_str()).await?;
     Ok(match mark {
         Some(_) => ManagedBy::File,
         None => ManagedBy::Api,

@@ -29,6 +29,25 @@ const fn is_always_synced(collection: Collection) -> bool {
 
 impl RocksStore {
     /// Implements [`store::Store::read_entry`].
+    pub(super) fn get_intact_entry(
+        &self,
+        collection: Collection,
+        id: &str,
+    ) -> Result<Option<Vec<u8>>, StoreError> {
+        let value = self.get_entry(collection, id)?;
+        if value.as_ref().is_some_and(Vec::is_empty) {
+            let key = keys::entry(collection, id);
+            let encrypted = self.db.get_cf(family(&self.db, keys::ENTRIES)?, &key);
+            if let Some(encrypted) = encrypted.map_err(db_error)? {
+                self.keyring
+                    .open(&key, &encrypted)
+                    .map_err(|_| corrupt("an entry"))?;
+            }
+        }
+        Ok(value)
+    }
+
+    /// Returns the value of an entry, which is empty if it is corrupt.
     pub(super) fn get_entry(
         &self,
         collection: Collection,

@@ -1,6 +1,7 @@
 //! Tests that readers get exactly what was appended, wherever segments end.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use ::store::transfer::Page;
 use ::store::{History as _, PIECE_MS, Provenance};

@@ -1,5 +1,7 @@
 use super::*;
 use crate::control::scan_prefix;
+use crate::open::{OpenError, Options};
+use crate::writer::QUEUE_CAPACITY;
 use delivery::Span;
 use store::{History as _, PIECE_MS, Provenance, RollupKey};
 use window::{Level, Rollup};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context as _;
-use store::{DynStore, Kind, Store as _};
+use store::{DynStore, Kind};
 use telemetry::reread::{self, OfFiles};
 use telemetry::signal::Hangup;
 use tokio::runtime::Handle;
@@ -19,6 +19,7 @@ use super::ApiKeys;
 use super::record::KeyRecord;
 use super::scope::Scope;
 use super::{PREFIX, split_key, write_record};
+use crate::base::table::read_or_empty;
 use crate::base::token_hash;
 
 /// The ID of the key in the file. It is fixed, so a new key in the file replaces the previous one.
@@ -53,7 +54,7 @@ async fn activate(store: &DynStore, path: &Path) -> anyhow::Result<()> {
     let problem =
         "the file contains a placeholder instead of a key; delete it and restart to generate one";
     anyhow::ensure!(!is_placeholder, "{}: {problem}", error_prefix(path));
-    let stored = store.entry(Kind::ApiKey, FILE_ID).await?;
+    let stored = read_or_empty(store, Kind::ApiKey.into(), FILE_ID).await?;
     let row = stored
         .as_deref()
         .and_then(|row| KeyRecord::decode(row).ok());
@@ -155,6 +156,7 @@ pub(crate) async fn watch_admin_key(
 mod tests {
     use std::fs::Permissions;
     use std::os::unix::fs::PermissionsExt as _;
+    use store::Store as _;
 
     use store::MemoryStore;
 

@@ -5,6 +5,7 @@ use store::{Kind, Store as _, StoreError};
 
 use super::{ApiKeys, KeyRecord};
 use crate::base::clock::unix_ms;
+use crate::base::table::read_or_empty;
 
 impl ApiKeys {
     /// Removes a key. Returns whether it existed. If the store rejects the deletion, the key is
@@ -15,7 +16,7 @@ impl ApiKeys {
             return Ok(true);
         }
         // Retry if a concurrent rotation or last-use update changes the record.
-        while let Some(stored) = self.store.entry(Kind::ApiKey, id).await? {
+        while let Some(stored) = read_or_empty(&self.store, Kind::ApiKey.into(), id).await? {
             let removed = self.store.replace(Kind::ApiKey, id, Some(&stored), None);
             let removed = removed
                 .await

@@ -8,7 +8,7 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, StatusCode, header};
-use store::{Kind, Store as _, StoreError};
+use store::{Kind, StoreError};
 
 use super::audited::{AuditedChange, run_audited};
 use crate::access::callers::ClientAddress;
@@ -19,6 +19,7 @@ use crate::api::policy::{Auth, Matched, Restriction, TokenSource};
 use crate::api::problem::Problem;
 use crate::api::{headers, unknown_monitor};
 use crate::base::clock::unix_ms;
+use crate::base::table::read_or_empty;
 use crate::state::AppState;
 
 /// The API key that authenticated a request.
@@ -118,7 +119,7 @@ pub(crate) async fn authenticate(state: &AppState, key: &KeyProof) -> Result<Key
     let record = match access.pipeline_keys.find(id) {
         Some(record) => record,
         None => {
-            let stored = state.store.entry(Kind::ApiKey, id).await?;
+            let stored = read_or_empty(&state.store, Kind::ApiKey.into(), id).await?;
             KeyRecord::decode(&stored.ok_or(AuthError::Unknown(None))?)?
         }
     };

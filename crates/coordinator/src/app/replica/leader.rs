@@ -6,7 +6,7 @@ use std::time::Duration;
 use alerting::internal::StoreHealth;
 use anyhow::Context as _;
 use futures_util::future::OptionFuture;
-use store::{DynStore, Kind, Store as _, StoreError};
+use store::{DynStore, Kind, StoreError};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -21,6 +21,7 @@ use crate::app::data_plane::DataPlane;
 use crate::app::listeners::{self, Incoming, Public};
 use crate::app::store_alarm::{CHECK_INTERVAL, StoreWatch};
 use crate::app::{features, loading, wiring};
+use crate::base::table::read_or_empty;
 use crate::base::tasks::{Supervisor, TaskGroup};
 use crate::cluster::messages;
 use crate::cluster::peers::{Client, Inbound, Port};
@@ -180,7 +181,11 @@ impl ControlPlane {
             .admin_key_file
             .as_ref()
             .is_some_and(|path| !path.exists());
-        if is_missing && store.entry(Kind::ApiKey, FILE_ID).await?.is_some() {
+        if is_missing
+            && read_or_empty(&store, Kind::ApiKey.into(), FILE_ID)
+                .await?
+                .is_some()
+        {
             tracing::warn!(
                 "admin-key-file: the file is missing, so the cluster keeps its current admin key; give every replica the same file"
             );

@@ -3,6 +3,7 @@
 use store::{DynStore, Kind, Store as _};
 
 use super::{Member, RosterError, TokenRow, decode, encode, update_member};
+use crate::base::table::read_or_empty;
 use crate::base::token_hash;
 use crate::identity::ca::IssuedCertificate;
 
@@ -38,14 +39,14 @@ async fn redeem(
     key: &str,
     now_ms: u64,
 ) -> Result<Redemption, RosterError> {
-    let stored = store.entry(Kind::Token, id).await?;
+    let stored = read_or_empty(store, Kind::Token.into(), id).await?;
     let stored = stored.ok_or(RosterError::UnknownToken)?;
     let mut token: TokenRow = decode(&stored)?;
     if token.expires_at_ms <= now_ms {
         return Err(RosterError::TokenExpired);
     }
     let agent = token.location.agent.clone();
-    let previous = store.entry(Kind::Agent, &agent).await?;
+    let previous = read_or_empty(store, Kind::Agent.into(), &agent).await?;
     let member: Option<Member> = previous.as_deref().map(decode).transpose()?;
     if let Some(member) = &member
         && member.key_sha256 == key
@@ -106,7 +107,10 @@ async fn store_member(
         return Err(RosterError::Contended);
     }
     // A concurrent revocation deletes the tokens first, and may have missed the new member.
-    if store.entry(Kind::Token, token).await?.is_none() {
+    if read_or_empty(store, Kind::Token.into(), token)
+        .await?
+        .is_none()
+    {
         let revoked = update_member(store, &agent, |stored| {
             if stored.key_sha256 == member.key_sha256 {
                 stored.revoked_at_ms.get_or_insert(now_ms);

@@ -8,7 +8,7 @@ use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use super::Contracts;
 use crate::base::sync::yield_after_slice;
-use crate::base::table::{OnCorrupt, Table};
+use crate::base::table::{OnCorrupt, Table, read_or_empty};
 use crate::status::monitor_states::MonitorStates;
 
 /// The contracts, by monitor ID. Agents report their tool lists again, so a corrupt row loses only
@@ -165,7 +165,7 @@ async fn set(
     id: &str,
     new: Option<Vec<u8>>,
 ) -> Result<(), StoreError> {
-    let known = store.entry(kind, id).await?;
+    let known = read_or_empty(store, kind.into(), id).await?;
     if known == new || store.replace(kind, id, known.as_deref(), new).await? {
         return Ok(());
     }
@@ -195,7 +195,7 @@ pub(crate) async fn load_tool_list(
     fingerprint: &str,
 ) -> Result<Option<Surface>, StoreError> {
     let key = tool_list_key(monitor, fingerprint);
-    let Some(compressed) = store.entry(Kind::Surface, &key).await? else {
+    let Some(compressed) = read_or_empty(store, Kind::Surface.into(), &key).await? else {
         return Ok(None);
     };
     let read = tokio::task::spawn_blocking(move || Surface::unpack(&compressed)).await;
@@ -211,7 +211,7 @@ pub(crate) async fn load_tool_list(
 
 /// Deletes a monitor's contract and tool lists. The caller must hold the write lock.
 pub(crate) async fn delete(store: &DynStore, id: &MonitorId) -> Result<(), StoreError> {
-    let Some(bytes) = store.entry(Kind::Contract, id.as_str()).await? else {
+    let Some(bytes) = read_or_empty(store, Kind::Contract.into(), id.as_str()).await? else {
         return Ok(());
     };
     if let Ok(row) = serde_json::from_slice::<Row>(&bytes) {

@@ -1,0 +1,83 @@
+//! Opens and closes the store.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Mutex, RwLock};
+use store::{DEFAULT_FEED_CAPACITY, StoreError};
+use tokio::sync::{mpsc, watch};
+
+use super::{APPEND_COUNTER_BITS, RocksStore};
+use crate::backup;
+use crate::control::Control;
+use crate::journal::Journal;
+use crate::open::{self, OpenError, Options};
+use crate::writer::{QUEUE_CAPACITY, Writer};
+
+/// How often a closing store checks whether the writes in progress have finished.
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+impl RocksStore {
+    /// Opens the store in `folder`, or creates it if there is none.
+    ///
+    /// # Errors
+    /// Fails if the directory is in use, inaccessible or from a newer release, or if the master key
+    /// is missing or wrong.
+    pub fn open(folder: &Path, options: &Options) -> Result<Self, OpenError> {
+        let (db, keyring) = open::open(folder, options)?;
+        let failed = |error: StoreError| OpenError::io(folder, &error);
+        let mut control = Control::load(&db, &keyring).map_err(failed)?;
+        let start = control.record_start(&db).map_err(failed)? << APPEND_COUNTER_BITS;
+        open::skip_evidence_rewrites(&db).map_err(failed)?;
+        let journal = Arc::new(RwLock::new(Journal::load(&db, start).map_err(failed)?));
+        let db = Arc::new(db);
+        let (work, queue) = mpsc::channel(QUEUE_CAPACITY);
+        let (durable, durable_receiver) = watch::channel(start);
+        let writer = Writer {
+            db: Arc::clone(&db),
+            durability: options.durability,
+            work: queue,
+            durable,
+            journal: Arc::clone(&journal),
+        };
+        let writer = std::thread::Builder::new()
+            .name("store-writer".to_owned())
+            .spawn(move || writer.run())
+            .map_err(|error| OpenError::io(folder, &error))?;
+        backup::delete_stale_snapshots(folder).map_err(|error| OpenError::io(folder, &error))?;
+        Ok(Self {
+            folder: folder.to_owned(),
+            db,
+            keyring: Arc::new(keyring),
+            feed_capacity: DEFAULT_FEED_CAPACITY as u64,
+            durability: options.durability,
+            control: Arc::new(Mutex::new(control)),
+            write_lock: Arc::default(),
+            spool_lock: Arc::default(),
+            rollup_writes: Arc::new(tokio::sync::Mutex::new(start)),
+            position: Mutex::new(start),
+            journal,
+            work: Some(work),
+            durable: durable_receiver,
+            writer: Some(writer),
+        })
+    }
+}
+
+impl Drop for RocksStore {
+    /// Writes all appended evidence before closing the database.
+    fn drop(&mut self) {
+        self.work = None;
+        if let Some(writer) = self.writer.take()
+            && writer.join().is_err()
+        {
+            tracing::error!("the store's writer thread panicked");
+        }
+        // A write whose caller was cancelled finishes on its blocking thread, and holds the
+        // database lock until then.
+        while Arc::strong_count(&self.db) > 1 {
+            std::thread::sleep(CLOSE_POLL_INTERVAL);
+        }
+    }
+}
