@@ -6,11 +6,14 @@
 groups:
   - name: parallax-servers
     rules:
+      # ACME clients renew when a half or a third of the lifetime is left, so these wait for a quarter.
       - alert: ParallaxCertificateExpires
         expr: |
           (min by (job, monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds) - time())
           * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
           < 21 * 86400 >= 7 * 86400
+          unless on (job, monitor) min by (job, monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds) - time()
+          >= max by (job, monitor) (parallax_probe_tls_cert_lifetime_seconds) / 4
         for: 15m
         labels: { severity: info }
         annotations: &certificate
@@ -23,6 +26,8 @@ groups:
           (min by (job, monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds) - time())
           * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
           < 7 * 86400
+          unless on (job, monitor) min by (job, monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds) - time()
+          >= max by (job, monitor) (parallax_probe_tls_cert_lifetime_seconds) / 4
         for: 15m
         labels: { severity: warning }
         annotations: *certificate

@@ -450,6 +450,31 @@ tests:
           - { labels: '{alertname="ParallaxCredentialExpires",severity="info",monitor="later"}', value: 1 }
           - { labels: '{alertname="ParallaxContractDrift",severity="warning",monitor="changed",label_team="web"}', value: 1 }
 
+  - name: short certificates alert only when their renewal is late
+    interval: 5m
+    input_series:
+      - { series: 'parallax_monitor_info{job="p",monitor="45-days"}', values: "1x6" }
+      - { series: 'parallax_probe_tls_cert_lifetime_seconds{job="p",monitor="45-days"}', values: "3888000x6" }
+      - { series: 'parallax_probe_tls_cert_expiry_timestamp_seconds{job="p",monitor="45-days",region="eu"}', values: "1296000x6" }
+      - { series: 'parallax_monitor_info{job="p",monitor="45-days-late"}', values: "1x6" }
+      - { series: 'parallax_probe_tls_cert_lifetime_seconds{job="p",monitor="45-days-late"}', values: "3888000x6" }
+      - { series: 'parallax_probe_tls_cert_expiry_timestamp_seconds{job="p",monitor="45-days-late",region="eu"}', values: "950400x6" }
+      - { series: 'parallax_monitor_info{job="p",monitor="6-days"}', values: "1x6" }
+      - { series: 'parallax_probe_tls_cert_lifetime_seconds{job="p",monitor="6-days"}', values: "518400x6" }
+      - { series: 'parallax_probe_tls_cert_expiry_timestamp_seconds{job="p",monitor="6-days",region="eu"}', values: "172800x6" }
+      - { series: 'parallax_monitor_info{job="p",monitor="6-days-late"}', values: "1x6" }
+      - { series: 'parallax_probe_tls_cert_lifetime_seconds{job="p",monitor="6-days-late"}', values: "518400x6" }
+      - { series: 'parallax_probe_tls_cert_expiry_timestamp_seconds{job="p",monitor="6-days-late",region="eu"}', values: "86400x6" }
+      - { series: 'parallax_monitor_info{job="p",monitor="1-year"}', values: "1x6" }
+      - { series: 'parallax_probe_tls_cert_lifetime_seconds{job="p",monitor="1-year"}', values: "31536000x6" }
+      - { series: 'parallax_probe_tls_cert_expiry_timestamp_seconds{job="p",monitor="1-year",region="eu"}', values: "2592000x6" }
+    promql_expr_test:
+      - expr: count by (severity, monitor) (ALERTS{alertname="ParallaxCertificateExpires",alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{severity="info",monitor="45-days-late"}', value: 1 }
+          - { labels: '{severity="warning",monitor="6-days-late"}', value: 1 }
+
   # The job `own` scrapes an agent directly, so its series have no `agent` label.
   - name: agents
     interval: 1m

@@ -1,21 +1,23 @@
-//! Carries the lifetime of a short-lived certificate.
+//! Carries the lifetime of a certificate.
 
 use crate::internal::v1;
 
 /// Releases up to 0.4.0 write and read the lifetime only in the field `credential`, after this text.
 const KEY: &str = "certificate_lifetime=";
-/// Longer lifetimes, in seconds, all get the same notice of their expiry.
+/// Those releases treat all longer lifetimes, in seconds, alike.
 const MAX_LIFETIME: i64 = 28 * 86_400;
 
 /// Adds the lifetime of the certificate whose expiry the record's responder states.
 pub fn attach_lifetime(record: &mut v1::ProbeOutcome, report: &model::Report) {
     let tls = report.connection.as_ref().and_then(|it| it.tls.as_ref());
     if let Some((tls, responder)) = tls.zip(record.answerer.as_ref())
-        && let Some(lifetime @ 0..MAX_LIFETIME) =
+        && let Some(lifetime @ 0..) =
             model::internal::certificate_lifetime(&tls.chain, responder.certificate_ends_at)
     {
         record.certificate_lifetime_seconds = lifetime.try_into().ok();
-        record.credential = format!("{KEY}{lifetime}");
+        if lifetime < MAX_LIFETIME {
+            record.credential = format!("{KEY}{lifetime}");
+        }
     }
 }
 

@@ -40,6 +40,8 @@ async fn new_monitor_exposes_latency_and_certificate_expiry_early() {
     let series = format!("parallax_probe_tls_cert_expiry_timestamp_seconds{labels}");
     let exposed = coordinator.metric(&series).await;
     assert_eq!(exposed, Some(expires_at.as_second() as f64));
+    let lifetime = "parallax_probe_tls_cert_lifetime_seconds{monitor=\"docs\"}";
+    assert_eq!(coordinator.metric(lifetime).await, Some(90.0 * 86_400.0));
     let server_info = "parallax_server_info{monitor=\"docs\",era=\"legacy\",\
                   protocol_version=\"2025-11-25\",transport=\"streamable_http\"}";
     assert_eq!(coordinator.metric(server_info).await, Some(1.0));

@@ -202,6 +202,7 @@ fn row() -> anyhow::Result<Row> {
     Ok(Row {
         protocols: eras.into_iter().map(protocols).collect(),
         certificate_expires_at: Some(jiff::Timestamp::UNIX_EPOCH),
+        certificate_lifetime: Some(90 * 86_400),
         ..Row::of("eu", RegionState::Ok, &region, &parts)
     })
 }

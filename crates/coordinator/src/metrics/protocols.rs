@@ -16,6 +16,12 @@ const CERTIFICATE: Family = Family {
     name: "parallax_probe_tls_cert_expiry_timestamp_seconds",
     help: "Earliest expiry time among the TLS certificates that a client of the target depends on.",
 };
+const LIFETIME: Family = Family {
+    level: Standard,
+    kind: Kind::Gauge,
+    name: "parallax_probe_tls_cert_lifetime_seconds",
+    help: "Length of the validity period of the TLS certificate that expires first in any region.",
+};
 const SERVER: Family = Family {
     level: Standard,
     kind: Kind::Info,
@@ -28,6 +34,15 @@ impl Page<'_> {
         self.each_region(out, &CERTIFICATE, Part::States, |out, labels, row| {
             let end = row.certificate_expires_at;
             end.map_or(Ok(()), |end| out.integer(&labels, end.as_second()))
+        })?;
+        self.each_monitor(out, &LIFETIME, Part::States, |out, monitor| {
+            let regions = || monitor.regions.iter();
+            let earliest = regions().filter_map(|row| row.certificate_expires_at).min();
+            let lifetime = regions()
+                .filter(|row| row.certificate_expires_at == earliest)
+                .find_map(|row| row.certificate_lifetime);
+            let labels = [("monitor", monitor.name.as_str())];
+            lifetime.map_or(Ok(()), |seconds| out.integer(&labels, seconds.into()))
         })?;
         self.each_monitor(out, &SERVER, Part::Protocols, |out, monitor| {
             let regions = monitor.regions.iter();

@@ -121,6 +121,8 @@ pub(crate) struct Row {
     pub(crate) phase_medians: ByPhase<u64>,
     pub(crate) protocols: BTreeSet<ServerProtocol>,
     pub(crate) certificate_expires_at: Option<jiff::Timestamp>,
+    /// In seconds.
+    pub(crate) certificate_lifetime: Option<u32>,
 }
 
 impl Row {
@@ -139,6 +141,7 @@ impl Row {
             phase_medians: ByPhase::default(),
             protocols: BTreeSet::new(),
             certificate_expires_at: None,
+            certificate_lifetime: None,
         };
         for part in parts {
             match part {
@@ -148,6 +151,7 @@ impl Row {
                 // Without a current result, the certificate may have been renewed unseen.
                 Part::States if state != RegionState::Unknown => {
                     row.certificate_expires_at = region.certificate_expires_at();
+                    row.certificate_lifetime = region.certificate_lifetime();
                 }
                 Part::Protocols => row.protocols = region.protocols(),
                 Part::Duration => {

@@ -194,6 +194,8 @@ spec:
           (min by (job, monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds) - time())
           * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
           < 21 * 86400 >= 7 * 86400
+          unless on (job, monitor) min by (job, monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds) - time()
+          >= max by (job, monitor) (parallax_probe_tls_cert_lifetime_seconds) / 4
         for: 15m
         labels:
           severity: info
@@ -210,6 +212,8 @@ spec:
           (min by (job, monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds) - time())
           * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
           < 7 * 86400
+          unless on (job, monitor) min by (job, monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds) - time()
+          >= max by (job, monitor) (parallax_probe_tls_cert_lifetime_seconds) / 4
         for: 15m
         labels:
           severity: warning

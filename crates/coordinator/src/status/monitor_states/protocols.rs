@@ -39,6 +39,15 @@ impl Region {
             .min()
     }
 
+    /// Returns the lifetime in seconds of the certificate that expires first.
+    pub(crate) fn certificate_lifetime(&self) -> Option<u32> {
+        let expiry = self.certificate_expires_at()?;
+        self.active_probes()
+            .filter_map(|probe| probe.responder.as_ref())
+            .filter(|responder| responder.certificate_expires_at == Some(expiry))
+            .find_map(|responder| responder.certificate_lifetime)
+    }
+
     /// Returns the protocols that the server uses for this region. There can be several if its
     /// instances run different versions.
     pub(crate) fn protocols(&self) -> BTreeSet<ServerProtocol> {

@@ -42,10 +42,7 @@ impl State {
             let known = summary.certificate_expires_at;
             summary.certificate_expires_at = expiry.into_iter().chain(known).min();
             if summary.certificate_expires_at != known {
-                let mut responders = region.probes.iter().filter_map(|it| it.responder.as_ref());
-                let expiring = responders
-                    .find(|it| it.certificate_expires_at.map(|at| at.as_second()) == expiry);
-                summary.certificate_lifetime = expiring.and_then(|it| it.certificate_lifetime);
+                summary.certificate_lifetime = region.certificate_lifetime();
             }
         }
         if entry.published.replace(summary) != Some(summary) {
