@@ -40,6 +40,8 @@ services:
     ports: ["127.0.0.1:3000:3000"]
     environment:
       GF_SECURITY_ADMIN_PASSWORD__FILE: /run/secrets/grafana
+      # On a read-only root, a failed update unloads the Prometheus plugin.
+      GF_PLUGINS_PREINSTALL_AUTO_UPDATE: "false"
     secrets: [grafana]
     tmpfs: [/tmp]
     volumes:

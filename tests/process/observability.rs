@@ -1,29 +1,20 @@
 //! Checks the Prometheus rules, alerts and Grafana dashboards, including that every query returns
 //! data from a real Prometheus that scrapes a real mesh.
-//!
-//! The dashboards are generated from `deploy/grafana/source`, and `docs/reference/dashboards.md` lists
-//! the result of each query. After a change, run these tests with `PARALLAX_ACCEPT_DASHBOARDS=1`
-//! and commit the updated files.
 
 #![allow(
     clippy::unwrap_used,
-    clippy::print_stdout,
     clippy::print_stderr,
     reason = "a test fails if its setup fails, and a skipped test prints its reason"
 )]
 
-mod dashboard;
 mod dashboards;
-mod expression;
 mod failures;
+mod grafana;
+mod history;
 mod mesh;
-mod panel;
 mod prometheus;
 mod queries;
-mod results;
 mod rules;
-mod source;
-mod states;
 
 use std::path::{Path, PathBuf};
 
@@ -31,11 +22,6 @@ use std::path::{Path, PathBuf};
 fn file(path: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     root.join(path)
-}
-
-/// Returns `true` if the checked-in files should be regenerated.
-fn should_regenerate() -> bool {
-    std::env::var_os("PARALLAX_ACCEPT_DASHBOARDS").is_some()
 }
 
 /// Returns the name without `suffix` and the contents of each matching file in a directory, sorted

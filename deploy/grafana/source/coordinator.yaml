@@ -42,7 +42,11 @@ panels:
     at: [20, 0, 4, 4]
     unit: count
     named: true
-    queries: [{ expr: max by (version) (parallax_build_info), legend: "{{version}}" }]
+    words: [[0, No data, grey]]
+    queries:
+      - expr: max by (version) (parallax_build_info)
+        but: 'or on () label_replace(vector(0), "version", "No data", "", "")'
+        legend: "{{version}}"
 
   - title: Probe rate
     description: Scheduled probe results received per second, and confirmation probes requested per second after failures.

@@ -44,20 +44,20 @@ panels:
     colours: [[0, green], [1, orange]]
     queries: [{ expr: 'sum(max by (job, agent) (parallax_agent_fault{fault!="minority"}))' }]
 
-  - title: Firing alerts
-    description: All Parallax alerts that are firing. Requires the rules in deploy/prometheus.
+  - title: Monitor alerts
+    description: Alerts about monitors that are firing. Requires the rules in deploy/prometheus.
     kind: table
     at: [16, 8, 8, 6]
     unit: count
     opens: monitor
     queries:
-      - expr: 'max by (monitor, alertname, agent, severity) (ALERTS{alertname=~"Parallax.+",alertstate="firing"})'
+      - expr: 'max by (monitor, alertname, severity) (ALERTS{alertname=~"Parallax.+",alertstate="firing",monitor!=""})'
         hidden: true
 
   - title: Verdict history
-    description: Verdicts of the monitors that were not up for the whole time range. Click a name to open the monitor.
+    description: Verdicts of the monitors that had a verdict other than up during the time range. Each point shows the most severe verdict since the previous point. Click a bar to open the monitor.
     kind: timeline
-    at: [0, 14, 24, 9]
+    at: [0, 14, 16, 9]
     unit: state
     opens: monitor
     queries:
@@ -65,20 +65,28 @@ panels:
         where: 'monitor=~"$monitor"'
         by: [monitor]
         legend: "{{monitor}}"
-        but: 'and on (monitor) (min_over_time(parallax_monitor_state{monitor=~"$monitor",state="up"}[$__range] @ end()) == 0)'
+        but: 'and on (monitor) (max_over_time(parallax_monitor_state{monitor=~"$monitor",state!="up"}[$__range] @ end()) == 1)'
 
   - title: Certificate and credential expiry
-    description: Time until each server's TLS certificate expires, and until the credential used to probe it expires.
+    description: Time until each server's TLS certificate expires, and until the credential used to probe it expires. A renewal is overdue with less than a quarter of the certificate's lifetime and less than 21 days left, and urgent if that is less than 7 days.
     kind: table
     at: [0, 23, 12, 8]
     unit: seconds
-    colours: [[0, red], [604800, yellow], [1814400, green]]
     opens: monitor
     queries:
       - expr: 'min by (monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds{monitor=~"$monitor"}) - time()'
         legend: certificate
+      - expr: >-
+          0 * (min by (monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds{monitor=~"$monitor"}) - time()
+          >= max by (monitor) (parallax_probe_tls_cert_lifetime_seconds{monitor=~"$monitor"}) / 4)
+          or (min by (monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds{monitor=~"$monitor"}) - time() < bool 21 * 86400)
+          + (min by (monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds{monitor=~"$monitor"}) - time() < bool 7 * 86400)
+        legend: renewal
+        unit: count
+        words: [[0, on time, green], [1, overdue, yellow], [2, urgent, red]]
       - expr: 'min by (monitor) (parallax_credential_expiry_timestamp_seconds{monitor=~"$monitor"}) - time()'
         legend: credential
+        colours: [[0, red], [259200, yellow], [1209600, green]]
   - title: Slowest monitors (p95)
     description: The 10 monitors with the highest 95th percentile probe duration, over a 15-minute window.
     kind: lines
@@ -87,3 +95,15 @@ panels:
     opens: monitor
     queries:
       - { quantile: 0.95, of: parallax_probe_duration_seconds, where: 'monitor=~"$monitor"', by: [monitor], top: 10, legend: "{{monitor}}" }
+
+  - title: Mesh alerts
+    description: Alerts about agents and coordinators that are firing. Requires the rules in deploy/prometheus.
+    kind: table
+    at: [16, 14, 8, 9]
+    unit: count
+    queries:
+      # A coordinator that is down may be missing from `$job`, so its alert is selected without it.
+      - expr: >-
+          max by (alertname, agent, job, severity) (ALERTS{alertname=~"Parallax.+",alertstate="firing",monitor=""}
+          or {__name__="ALERTS",alertname="ParallaxCoordinatorDown",alertstate="firing"})
+        hidden: true

@@ -22,9 +22,11 @@ panels:
     at: [7, 0, 4, 4]
     unit: count
     named: true
+    words: [[0, No data, grey]]
     queries:
-      - expr: 'max by (protocol_version, transport) (parallax_server_info{monitor=~"$monitor"})'
-        legend: "{{protocol_version}} {{transport}}"
+      - expr: 'max by (protocol) (label_join(parallax_server_info{monitor=~"$monitor"}, "protocol", " ", "protocol_version", "transport"))'
+        but: 'or on () label_replace(vector(0), "protocol", "No data", "", "")'
+        legend: "{{protocol}}"
   - title: Tools
     description: Number of tools in the server's most recent tool list.
     kind: stat
@@ -32,19 +34,34 @@ panels:
     unit: count
     queries: [{ expr: 'max(parallax_tools{monitor=~"$monitor"})' }]
   - title: Contract
-    description: Whether the server's tools match the pinned contract. Only breaking and security-relevant changes count.
+    description: Whether the server's tools match the pinned contract. Only breaking and security-relevant changes count. "Unclassified" is a change whose severity is not known.
     kind: stat
     at: [14, 0, 3, 4]
     unit: count
-    words: [[0, matches, green], [1, changed, red], [2, changed, red]]
-    queries: [{ expr: 'sum(max by (class) (parallax_schema_drift_active{monitor=~"$monitor",class=~"breaking|security_relevant"}))' }]
+    words: [[0, matches, green], [1, unclassified, grey], [2, changed, red]]
+    queries:
+      - expr: >-
+          max(2 * parallax_schema_drift_active{monitor=~"$monitor",class=~"breaking|security_relevant"}
+          or parallax_schema_drift_active{monitor=~"$monitor",class="unknown"}) > 0
+          or 0 * max(parallax_tools{monitor=~"$monitor"})
   - title: Certificate expires in
-    description: Time until the first certificate in the server's chain expires.
+    description: Time until the first certificate in the server's chain expires. It is green while a quarter of its lifetime or 21 days are left.
     kind: stat
     at: [17, 0, 4, 4]
     unit: seconds
     colours: [[0, red], [604800, yellow], [1814400, green]]
-    queries: [{ expr: 'min(parallax_probe_tls_cert_expiry_timestamp_seconds{monitor=~"$monitor"}) - time()' }]
+    # Only one of the two has a result.
+    queries:
+      - expr: >-
+          min by (monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds{monitor=~"$monitor"}) - time()
+          >= max by (monitor) (parallax_probe_tls_cert_lifetime_seconds{monitor=~"$monitor"}) / 4
+        legend: not due
+        colours: [[0, green]]
+      - expr: >-
+          min by (monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds{monitor=~"$monitor"}) - time()
+          unless min by (monitor) (parallax_probe_tls_cert_expiry_timestamp_seconds{monitor=~"$monitor"}) - time()
+          >= max by (monitor) (parallax_probe_tls_cert_lifetime_seconds{monitor=~"$monitor"}) / 4
+        legend: due
   - title: Credential expires in
     description: Time until the credential used to probe the server expires, if its expiry is known.
     kind: stat

@@ -1,13 +1,11 @@
-//! Checks that the dashboard files match their sources and Grafana's types, and follow the rules of
+//! Checks that the dashboard files have Grafana's types, and follow the rules of
 //! its dashboard-linter, which cannot run here: <https://github.com/grafana/dashboard-linter>.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::dashboard::{SCHEMA, dashboard};
-use super::source::Source;
-use super::{file, files, should_regenerate};
+use super::{file, files};
 
 /// Returns all checked-in dashboards.
 pub(crate) fn all() -> Vec<Value> {
@@ -18,29 +16,39 @@ pub(crate) fn all() -> Vec<Value> {
     parsed.collect()
 }
 
+/// The panel plugins are not published as libraries. These requirements come from their source:
+/// <https://github.com/grafana/grafana/tree/main/public/app/plugins/panel>.
 #[test]
-fn dashboards_match_their_sources() {
-    let mut names = BTreeSet::new();
-    for (name, text) in files("deploy/grafana/source", ".yaml") {
-        let source: Source =
-            serde_saphyr::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
-        let generated = dashboard(&source);
-        let path = file(&format!("deploy/grafana/dashboards/{name}.json"));
-        if should_regenerate() {
-            let text = serde_json::to_string_pretty(&generated).unwrap();
-            std::fs::write(&path, text + "\n").unwrap();
+fn panels_have_the_settings_that_their_plugins_need() {
+    let all = all();
+    for panel in all.iter().flat_map(|it| it["panels"].as_array().unwrap()) {
+        let (title, options) = (&panel["title"], &panel["options"]);
+        let defaults = &panel["fieldConfig"]["defaults"];
+        let kind = panel["type"].as_str().unwrap();
+        match kind {
+            // `prepareTimelineFields` discards the value mappings in the mode `thresholds`.
+            "state-timeline" => assert_eq!(defaults["color"]["mode"], "fixed", "{title}"),
+            // A sample without neighbours has no line.
+            "timeseries" => assert_ne!(defaults["custom"]["showPoints"], "never", "{title}"),
+            // With `value`, a tile that shows only a name has no colour.
+            "stat" => assert_eq!(options["colorMode"], "background", "{title}"),
+            // `prepSeries` takes the bars' names from this field.
+            "barchart" => assert!(options["xField"].is_string(), "{title}"),
+            // Frames that are not joined are hidden behind a menu.
+            "table" => {
+                let join = &panel["transformations"][0]["id"];
+                assert!(join == "merge" || join == "groupingToMatrix", "{title}");
+            }
+            other => panic!("read the source of {other}, and add its requirements"),
         }
-        let checked_in = std::fs::read_to_string(&path).unwrap_or_default();
-        let checked_in: Value = serde_json::from_str(&checked_in).unwrap_or_default();
-        assert!(
-            checked_in == generated,
-            "{name}: run this with PARALLAX_ACCEPT_DASHBOARDS=1 and commit the file"
-        );
-        names.insert(name);
+        // Connecting points across a gap would show a state that nobody observed.
+        assert_ne!(defaults["custom"]["spanNulls"], true, "{title}");
+        // With a range query, a tile would keep its last value after the data has stopped.
+        let has_time_axis = matches!(kind, "state-timeline" | "timeseries");
+        for target in panel["targets"].as_array().unwrap() {
+            assert_eq!(target["range"], has_time_axis, "{title}");
+        }
     }
-    let checked_in = files("deploy/grafana/dashboards", ".json");
-    let checked_in: BTreeSet<String> = checked_in.into_iter().map(|(name, _)| name).collect();
-    assert_eq!(checked_in, names);
 }
 
 /// Checks the dashboards together with copies that have one mistake each, so that the check is seen
@@ -102,7 +110,6 @@ fn dashboards_follow_the_linter_rules() {
     assert_eq!(known.len(), all.len(), "dashboard UIDs must be unique");
     for dashboard in &all {
         let uid = dashboard["uid"].as_str().unwrap();
-        assert_eq!(dashboard["schemaVersion"], SCHEMA, "{uid}");
         assert_eq!(dashboard["editable"], false, "{uid}");
         let variables = dashboard["templating"]["list"].as_array().unwrap();
         let names: Vec<&str> = variables

@@ -1,5 +1,5 @@
-//! Runs every query against a real mesh with Prometheus. Faults are injected so that the failure
-//! panels have data too.
+//! Views the dashboards of a real mesh before and during faults, and checks that every query has
+//! data.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,9 +11,9 @@ use support::http_client::{Response, client, send};
 use support::process::binary;
 use tokio::time::Instant;
 
+use super::grafana::{DASHBOARDS, Grafana};
 use super::prometheus::Prometheus;
 use super::queries::{self, DashboardQuery, MONITOR, QueryKind};
-use super::results::{self, QueryResult};
 use super::{is_installed, rules};
 
 /// Metrics that are exposed only with `--monitors-dir` or a database, which this mesh does not use.
@@ -22,6 +22,12 @@ const ABSENT: &[&str] = &[
     "parallax_cluster_has_lease",
     "parallax_cluster_is_leader",
     "parallax_cluster_shards",
+];
+
+/// Queries that this mesh leaves empty, and which [`super::history`] covers.
+const EMPTY: [&str; 2] = [
+    "fleet: Mesh alerts",
+    "monitor: Certificate expires in (due)",
 ];
 
 /// Maximum time for an injected fault to show up in every panel.
@@ -115,9 +121,8 @@ impl Drop for Mesh {
     }
 }
 
-/// Registers a monitor with labels and a credential expiry, then injects enough faults for every
-/// panel to have data.
-async fn inject_faults(mesh: &Mesh) {
+/// Registers a monitor with labels, a credential expiry and a deploy.
+async fn add_monitor(mesh: &Mesh) {
     let expires_at = telemetry::clock::wall() + Duration::from_secs(40 * 86400);
     let spec = json!({
         "url": "https://docs.parallax.test:28443/mcp", "interval": "10s", "max_agents": 8,
@@ -136,7 +141,10 @@ async fn inject_faults(mesh: &Mesh) {
         )
     };
     mesh.until("two probes from each agent", &results(3)).await;
+}
 
+/// Injects enough faults for every panel to have data.
+async fn inject_faults(mesh: &Mesh) {
     // Agents upload latencies every five minutes or when they stop, and a rate needs two uploads.
     let count =
         format!("parallax_probe_duration_seconds_count{{monitor=\"{MONITOR}\",region=\"us\"}}");
@@ -176,12 +184,10 @@ fn is_plausible(number: f64, unit: &str) -> bool {
     }
 }
 
-/// Runs a query and summarises its result.
-async fn run_query(prometheus: Prometheus, query: &DashboardQuery) -> QueryResult {
-    let (series, value) = match &query.what {
+async fn has_data(prometheus: Prometheus, query: &DashboardQuery) -> bool {
+    match &query.what {
         QueryKind::Values { label, selector } => {
-            let values = prometheus.values(label, selector).await;
-            (values.len(), values.first().cloned().unwrap_or_default())
+            !prometheus.values(label, selector).await.is_empty()
         }
         QueryKind::Expr { expr, unit } => {
             let numbers = prometheus.numbers(expr).await;
@@ -191,45 +197,118 @@ async fn run_query(prometheus: Prometheus, query: &DashboardQuery) -> QueryResul
                     "{number} is implausible for the unit {unit}: {expr}"
                 );
             }
-            let largest = numbers.iter().copied().reduce(f64::max);
-            let formatted = largest.map(|number| results::format_value(number, unit));
-            (numbers.len(), formatted.unwrap_or_default())
+            !numbers.is_empty()
         }
-    };
-    QueryResult {
-        location: query.location.clone(),
-        series,
-        value,
+    }
+}
+
+/// Waits until each (panel, label, text) is shown. In a timeline, the text is the latest segment.
+async fn until_shown(
+    grafana: &mut Grafana,
+    dashboard: &str,
+    query: &str,
+    cells: &[(&str, &str, &str)],
+) {
+    let (started, query) = (Instant::now(), format!("from=now-10m&{query}"));
+    let mut view = grafana.open(dashboard, &query);
+    for (panel, label, text) in cells {
+        while view.read(panel, label).rsplit(", ").next() != Some(text) {
+            let shown = view.read(panel, label);
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "{panel}, {label}: {shown} is not {text}"
+            );
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            view = grafana.open(dashboard, &query);
+        }
+    }
+}
+
+async fn view_healthy_mesh(grafana: &mut Grafana) {
+    let fleet = [
+        ("Outages", "", "0 (green)"),
+        ("Impaired", "", "0 (green)"),
+        ("Monitor status by region", "docs/eu", "up (green)"),
+    ];
+    until_shown(grafana, "fleet", "", &fleet).await;
+    let docs = [
+        ("Verdict", "", "up (green)"),
+        ("Contract", "", "matches (green)"),
+        ("Protocol", "", "2025-11-25 streamable_http (blue)"),
+        ("Verdict and region history", "verdict", "up (green)"),
+        ("Credential expires in", "", "No data (grey)"),
+    ];
+    until_shown(grafana, "monitor", "var-monitor=docs", &docs).await;
+    let peers = [
+        ("Packet loss between regions", "eu/us", "0% (green)"),
+        ("Agents unreachable by peers", "us-beta", "0%"),
+    ];
+    until_shown(grafana, "regions", "", &peers).await;
+    let regions = grafana.open("regions", "");
+    let round_trip = regions.read("Round-trip time between regions", "eu/us");
+    assert!(round_trip.ends_with("s (green)"), "{round_trip}");
+    let coordinator = [
+        ("Store", "", "accepting writes (green)"),
+        ("Connected agents", "", "100% (green)"),
+        ("Version", "", concat!(env!("CARGO_PKG_VERSION"), " (blue)")),
+    ];
+    until_shown(grafana, "coordinator", "", &coordinator).await;
+}
+
+async fn view_faults(grafana: &mut Grafana) {
+    let fleet = [
+        ("Outages", "", "1 (red)"),
+        ("Monitor status by region", "tickets/ap", "failing (red)"),
+        ("Monitor status by region", "docs/eu", "failing (red)"),
+        ("Monitor status by region", "docs/ap", "up (green)"),
+        ("Monitor status by region", "docs/us", "unknown (grey)"),
+        ("Verdict history", "tickets", "failing (red)"),
+        ("Verdict history", "docs", "regional (orange)"),
+        ("Monitor alerts", "ParallaxOutage/monitor", "tickets"),
+        ("Agents that cannot vote", "", "2 (orange)"),
+    ];
+    until_shown(grafana, "fleet", "", &fleet).await;
+    let tickets = [("Verdict", "", "failing (red)")];
+    until_shown(grafana, "monitor", "var-monitor=tickets", &tickets).await;
+    let docs = [
+        ("Verdict", "", "regional (orange)"),
+        ("Verdict and region history", "eu", "failing (red)"),
+        ("Verdict and region history", "ap", "up (green)"),
+    ];
+    until_shown(grafana, "monitor", "var-monitor=docs", &docs).await;
+    let agents = [("Voting status", "us-beta", "silent (red)")];
+    until_shown(grafana, "agents", "", &agents).await;
+    for name in DASHBOARDS {
+        for link in grafana.open(name, "from=now-10m").links() {
+            assert!(grafana.follow(&link).has_data(), "{name}: {link}");
+        }
     }
 }
 
 #[tokio::test]
-async fn every_query_has_data_in_a_real_mesh() {
+async fn dashboards_show_the_state_of_a_real_mesh() {
     if !is_installed("prometheus") || !is_installed("prometheus-alertmanager") {
         return;
     }
     let outer = tempfile::tempdir().unwrap();
     let mesh = Mesh::up(outer.path().join("mesh"));
+    let Some(mut grafana) = Grafana::start(mesh.prometheus.0) else {
+        return;
+    };
+    mesh.until("another job", "up{job=\"prometheus\"}").await;
+    add_monitor(&mesh).await;
+    view_healthy_mesh(&mut grafana).await;
     inject_faults(&mesh).await;
+    view_faults(&mut grafana).await;
 
-    let queries = queries::all();
     let started = Instant::now();
-    let mut query_results = Vec::new();
-    for query in &queries {
-        query_results.push(run_query(mesh.prometheus, query).await);
-    }
-    while query_results.iter().any(|result| result.series == 0) && started.elapsed() < TIMEOUT {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        let both = queries.iter().zip(&mut query_results);
-        for (query, result) in both.filter(|(_, result)| result.series == 0) {
-            *result = run_query(mesh.prometheus, query).await;
+    for query in queries::all() {
+        let location = query.location.as_str();
+        while !has_data(mesh.prometheus, &query).await && !EMPTY.contains(&location) {
+            assert!(started.elapsed() < TIMEOUT, "no data: {location}");
+            tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
-    println!("{}", results::table(&query_results));
-    let empty = query_results.iter().filter(|result| result.series == 0);
-    let empty: Vec<&str> = empty.map(|result| result.location.as_str()).collect();
-    assert!(empty.is_empty(), "no data: {empty:#?}");
-    results::write_to_page(&query_results);
 
     // `promtool` does not support native histograms, so rules that use them are tested only here.
     for record in rules::records() {

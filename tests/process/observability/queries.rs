@@ -42,7 +42,6 @@ fn dashboard_queries(dashboard: &Value) -> Vec<DashboardQuery> {
     let substitute = |expr: &str, interval: &str| {
         let mut expr = expr
             .replace("$__rate_interval", interval)
-            // Only panels with a minimum interval of five minutes use these two.
             .replace("$__interval_ms", "300000")
             .replace("$__interval", "5m")
             .replace("$__range", "10m");

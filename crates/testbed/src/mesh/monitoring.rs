@@ -133,6 +133,11 @@ fn prometheus_config(plan: &Plan<'_>) -> anyhow::Result<String> {
     let alertmanager = plan.addresses.alertmanager;
     let coordinators = plan.coordinators().into_iter();
     let targets: Vec<String> = coordinators.map(|it| format!("\"{}\"", it.http)).collect();
+    // Most installations scrape other jobs too, which the rules and dashboards must ignore.
+    let own_job = format!(
+        "scrape_configs:\n  - job_name: prometheus\n    static_configs: [{{ targets: [\"{}\"] }}]",
+        plan.addresses.prometheus
+    );
     replace_all(
         PROMETHEUS_CONFIG,
         &[
@@ -149,6 +154,7 @@ fn prometheus_config(plan: &Plan<'_>) -> anyhow::Result<String> {
             ),
             ("\"127.0.0.1:7080\"", targets.join(", ")),
             ("127.0.0.1:9093", alertmanager.to_string()),
+            ("scrape_configs:", own_job),
         ],
     )
 }

@@ -1,6 +1,6 @@
 //! The format of the dashboard sources in `deploy/grafana/source`.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -11,6 +11,12 @@ pub(crate) struct Source {
     #[serde(default)]
     pub(crate) variables: Vec<Variable>,
     pub(crate) panels: Vec<Panel>,
+}
+
+impl Source {
+    pub(crate) fn has_variable(&self, name: &str) -> bool {
+        self.variables.iter().any(|it| it.name == name)
+    }
 }
 
 /// A dashboard variable.
@@ -32,12 +38,12 @@ pub(crate) struct Panel {
     /// Left, top, width and height. The grid is 24 columns wide.
     pub(crate) at: [u16; 4],
     pub(crate) unit: Unit,
-    /// Thresholds, each with the colour that applies from that value on.
+    /// Thresholds, each with the colour that applies from that value on. A table sets them
+    /// in its queries.
     #[serde(default)]
-    pub(crate) colours: Vec<(f64, String)>,
-    /// Value mappings as (value, text, colour).
+    pub(crate) colours: Vec<(f64, Colour)>,
     #[serde(default)]
-    pub(crate) words: Vec<(u8, String, String)>,
+    pub(crate) words: Vec<Word>,
     /// The labels that form the rows and columns of a matrix, or the bars and their segments.
     pub(crate) rows: Option<String>,
     pub(crate) columns: Option<String>,
@@ -45,7 +51,8 @@ pub(crate) struct Panel {
     pub(crate) opens: Option<String>,
     /// The minimum interval between two points.
     pub(crate) every: Option<String>,
-    /// Shows the legend instead of the value.
+    /// Shows the legend instead of the value. Such a tile is blank without a series, so its query
+    /// must fall back to one with the name "No data".
     #[serde(default)]
     pub(crate) named: bool,
     pub(crate) queries: Vec<Query>,
@@ -61,6 +68,30 @@ pub(crate) enum Kind {
     Lines,
     Columns,
     Bars,
+}
+
+impl Kind {
+    /// Returns `true` if the panel receives labels as columns.
+    pub(crate) const fn is_tabular(self) -> bool {
+        matches!(self, Self::Matrix | Self::Table | Self::Bars)
+    }
+}
+
+/// A value mapping as (value, text, colour).
+pub(crate) type Word = (u8, String, Colour);
+
+#[derive(Debug, Clone, Copy, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Colour {
+    Green,
+    Yellow,
+    Orange,
+    Red,
+    Blue,
+    Purple,
+    /// Grafana's palette has no grey.
+    #[serde(rename(serialize = "#8e8e8e"))]
+    Grey,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -106,6 +137,12 @@ pub(crate) struct Query {
     pub(crate) legend: Option<String>,
     /// The unit of a table column, if it differs from the panel's.
     pub(crate) unit: Option<Unit>,
+    /// Replaces the panel's thresholds for the column or tile that `legend` names.
+    #[serde(default)]
+    pub(crate) colours: Vec<(f64, Colour)>,
+    /// Replaces the panel's value mappings in the same way.
+    #[serde(default)]
+    pub(crate) words: Vec<Word>,
     /// In a table, shows the query's labels but not its value.
     #[serde(default)]
     pub(crate) hidden: bool,

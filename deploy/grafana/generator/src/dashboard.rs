@@ -1,18 +1,21 @@
 //! Builds the Grafana JSON of a dashboard.
 
+use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
-use super::expression::with_job;
-use super::panel::{datasource, panel};
-use super::source::{Source, Variable};
+use crate::expression::with_job;
+use crate::links::dashboard_link;
+use crate::panel::{datasource, panel};
+use crate::source::{Source, Variable};
 
 /// The schema version of Grafana 10.4, which later versions can read.
-pub(crate) const SCHEMA: u32 = 39;
+const SCHEMA: u32 = 39;
 
-pub(crate) fn dashboard(source: &Source) -> Value {
-    let panels = source.panels.iter().enumerate();
-    let names = std::iter::once("job").chain(source.variables.iter().map(|one| one.name.as_str()));
-    let names: Vec<&str> = names.collect();
+/// Builds the dashboard of `source`, with links to the others in `sources`.
+pub(crate) fn dashboard(source: &Source, sources: &[Source]) -> Result<Value> {
+    let panels = source.panels.iter().zip(1..);
+    let panels = panels.map(|(it, id)| panel(id, it).with_context(|| it.title.clone()));
+    let others = sources.iter().filter(|other| other.uid != source.uid);
     let mut variables = vec![json!({
         "name": "datasource", "label": "Data source", "type": "datasource", "query": "prometheus",
         "current": {}, "hide": 0, "refresh": 1,
@@ -21,9 +24,10 @@ pub(crate) fn dashboard(source: &Source) -> Value {
         name: "job".to_owned(),
         many: true,
     };
-    let all = std::iter::once(&job).chain(&source.variables);
-    variables.extend(all.map(variable));
-    json!({
+    for each in std::iter::once(&job).chain(&source.variables) {
+        variables.push(variable(each)?);
+    }
+    Ok(json!({
         "uid": source.uid,
         "title": source.title,
         "description": source.description,
@@ -34,24 +38,25 @@ pub(crate) fn dashboard(source: &Source) -> Value {
         "graphTooltip": 1,
         "refresh": "30s",
         "time": { "from": "now-6h", "to": "now" },
-        "links": [{
-            "title": "Parallax", "type": "dashboards", "tags": ["parallax"], "asDropdown": false,
-            "includeVars": true, "keepTime": true, "targetBlank": false, "icon": "external link",
-        }],
+        "links": others.map(|to| dashboard_link(source, to)).collect::<Value>(),
         "templating": { "list": variables },
-        "annotations": { "list": [annotation(&names), deploys(&names)] },
-        "panels": panels.map(|(n, source)| panel(n + 1, source)).collect::<Vec<_>>(),
-    })
+        "annotations": { "list": [annotation(source), deploys(source)] },
+        "panels": panels.collect::<Result<Vec<_>>>()?,
+    }))
 }
 
-fn variable(variable: &Variable) -> Value {
+fn variable(variable: &Variable) -> Result<Value> {
     let values = match variable.name.as_str() {
         // Use a coordinator metric, to exclude the job that scrapes the agents.
         "job" => "label_values(parallax_coordinator_store_ok, job)",
+        // The first value is the default, and a paused monitor would show nothing.
+        "monitor" if !variable.many => {
+            "label_values(parallax_monitor_state{job=~\"$job\"}, monitor)"
+        }
         "monitor" => "label_values(parallax_monitor_info{job=~\"$job\"}, monitor)",
         "region" => "label_values(parallax_agent_info{job=~\"$job\"}, region)",
         "agent" => "label_values(parallax_agent_info{job=~\"$job\"}, agent)",
-        other => panic!("unknown dashboard variable {other}"),
+        other => bail!("unknown dashboard variable {other}"),
     };
     let mut definition = json!({
         "name": variable.name, "label": variable.name, "type": "query", "datasource": datasource(),
@@ -60,16 +65,19 @@ fn variable(variable: &Variable) -> Value {
         "current": {},
     });
     if variable.many {
-        definition["allValue"] = json!(".*");
+        // Other jobs export the `process_` metrics too, so "All" must list the coordinators' jobs.
+        if variable.name != "job" {
+            definition["allValue"] = json!(".*");
+        }
         definition["current"] = json!({ "selected": true, "text": ["All"], "value": ["$__all"] });
     }
-    definition
+    Ok(definition)
 }
 
 /// Marks the periods in which a verdict was not `up` on the time series panels. A dashboard without
 /// a `monitor` variable marks only outages.
-fn annotation(variables: &[&str]) -> Value {
-    let selector = if variables.contains(&"monitor") {
+fn annotation(source: &Source) -> Value {
+    let selector = if source.has_variable("monitor") {
         "monitor=~\"$monitor\",state!=\"up\""
     } else {
         "state=\"outage\""
@@ -83,8 +91,8 @@ fn annotation(variables: &[&str]) -> Value {
 }
 
 /// Marks each deploy at its recorded time, which is the value of the series in milliseconds.
-fn deploys(variables: &[&str]) -> Value {
-    let monitors = if variables.contains(&"monitor") {
+fn deploys(source: &Source) -> Value {
+    let monitors = if source.has_variable("monitor") {
         "$monitor"
     } else {
         ".+"

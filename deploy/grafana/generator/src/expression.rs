@@ -1,14 +1,16 @@
 //! Generates PromQL for the shorthand queries in the dashboard sources.
 
-use super::source::Query;
-use super::states::{FAULTS, STATES};
+use anyhow::{Result, bail};
+
+use crate::source::{Kind, Query};
+use crate::states::{FAULTS, STATES};
 
 /// The rate window for latencies. Agents upload them every five minutes, so a shorter window would
 /// usually be empty.
 pub(crate) const WINDOW: &str = "15m";
 
 /// Returns the PromQL expression of a query.
-pub(crate) fn of(query: &Query) -> String {
+pub(crate) fn of(query: &Query, kind: Kind) -> Result<String> {
     let plain = match query {
         Query {
             expr: Some(expr), ..
@@ -16,7 +18,7 @@ pub(crate) fn of(query: &Query) -> String {
         Query {
             state: Some(metric),
             ..
-        } => state(metric, query),
+        } => state(metric, query, kind),
         Query {
             quantile: Some(share),
             of: Some(metric),
@@ -29,7 +31,7 @@ pub(crate) fn of(query: &Query) -> String {
             events: Some(metric),
             ..
         } => events(metric, query),
-        _ => panic!(
+        _ => bail!(
             "a query needs one of `expr`, `state`, `events`, `quantile` with `of`, or `mean`: {query:?}"
         ),
     };
@@ -41,7 +43,7 @@ pub(crate) fn of(query: &Query) -> String {
         Some(but) => format!("{top} {but}"),
         None => top,
     };
-    with_job(&all)
+    Ok(with_job(&all))
 }
 
 /// Returns a `sum` operator that groups by the query's labels and `more`.
@@ -60,7 +62,7 @@ fn aggregate(operator: &str, query: &Query, more: &[&str]) -> String {
 }
 
 /// Maps a metric with one series per state to the code of the current state.
-fn state(metric: &str, query: &Query) -> String {
+fn state(metric: &str, query: &Query, kind: Kind) -> String {
     let (styles, label) = if metric == "parallax_agent_fault" {
         (FAULTS.as_slice(), "fault")
     } else {
@@ -73,10 +75,13 @@ fn state(metric: &str, query: &Query) -> String {
     let comma = if query.selector.is_empty() { "" } else { "," };
     // Monitors and regions have different states, so some terms match no series.
     let terms = states.map(|(code, state)| {
-        format!(
-            "{code} * {metric}{{{}{comma}{label}=\"{state}\"}}",
-            query.selector
-        )
+        let series = format!("{metric}{{{}{comma}{label}=\"{state}\"}}", query.selector);
+        if kind == Kind::Timeline {
+            // An outage can fall between two points, and a short interval between two scrapes.
+            format!("{code} * (max_over_time({series}[$__interval]) or {series})")
+        } else {
+            format!("{code} * {series}")
+        }
     });
     let terms: Vec<String> = terms.collect();
     // Two replicas can briefly export the same state, and the sum of two codes is another state.
@@ -136,7 +141,7 @@ pub(crate) fn with_job(expr: &str) -> String {
     let (mut out, mut rest) = (String::new(), expr);
     while let Some(first) = rest.chars().next() {
         let length = if first == '"' {
-            rest[1..].find('"').unwrap() + 2
+            rest[1..].find('"').map_or(rest.len(), |end| end + 2)
         } else {
             let length = rest.find(|c| !is_name(c)).unwrap_or(rest.len());
             length.max(first.len_utf8())
