@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::deploys::Deploy;
 use api_types::failures::{IncidentDetail, IncidentFailure};
 use api_types::incidents::Incident;
 use model::internal::response::fingerprint;
@@ -22,6 +23,9 @@ pub(crate) struct Context {
     /// The summary of the traceroutes of the monitor in the incident's evidence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<String>,
+    /// The deploys whose unsent messages this one has replaced, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) earlier_deploys: Vec<Deploy>,
     /// The link that acknowledges the incident. It is added to each attempt, and never stored.
     #[serde(skip)]
     pub(crate) ack_link: Option<String>,
@@ -122,6 +126,7 @@ mod tests {
             ("api", Reason::Server5xx, 505),
         ];
         let context = Context {
+            earlier_deploys: Vec::new(),
             trace: None,
             ack_link: None,
             display_names: BTreeMap::new(),

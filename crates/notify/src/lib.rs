@@ -9,6 +9,7 @@
 //! - Text from targets and users cannot add markup, links, mentions or mail headers.
 //! - An error contains no secret and no channel URL, even if the receiver echoes one.
 
+mod backlog;
 mod capabilities;
 mod channels;
 mod context;

@@ -67,6 +67,9 @@ impl Message {
                 incident::message(instead.unwrap_or(*change), incident, context, now)
             }
             Event::Digest { incidents, total } => other::digest(incidents, *total),
+            Event::Deploy { deploy } if !context.earlier_deploys.is_empty() => {
+                other::deploy_digest(&context.earlier_deploys, deploy, now)
+            }
             Event::Deploy { deploy } => other::deploy(deploy, now),
             Event::Gate { gate } => other::gate(gate),
             Event::Test { channel } => other::test(channel, now),

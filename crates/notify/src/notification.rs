@@ -191,6 +191,11 @@ impl DigestEntry {
         }
     }
 
+    /// Returns whether the incident is open and critical.
+    pub(crate) fn is_critical(&self) -> bool {
+        !self.is_resolved && self.severity == "critical"
+    }
+
     /// Returns whether the incident is resolved because its problem ended.
     pub(crate) fn has_recovered(&self) -> bool {
         self.is_resolved && !self.title.ends_with(CLOSED)

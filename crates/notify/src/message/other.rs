@@ -14,8 +14,7 @@ const MAX_DIGEST_LINES: usize = 20;
 
 pub(super) fn digest(incidents: &[DigestEntry], total: usize) -> Message {
     let total = total.max(incidents.len());
-    let is_critical = |entry: &DigestEntry| !entry.is_resolved && entry.severity == "critical";
-    let critical = incidents.iter().filter(|entry| is_critical(entry)).count();
+    let critical = incidents.iter().filter(|entry| entry.is_critical()).count();
     let resolved = incidents.iter().filter(|it| it.has_recovered()).count();
     let (tone, continuation) = match critical {
         0 if resolved == total => (Tone::Good, "(all resolved)".to_owned()),
@@ -27,7 +26,7 @@ pub(super) fn digest(incidents: &[DigestEntry], total: usize) -> Message {
     let title = format!("DIGEST: {total} more {noun}");
     let mut message = Message::new(tone, &title, &continuation);
     let mut entries: Vec<_> = incidents.iter().collect();
-    entries.sort_by_key(|entry| (entry.is_resolved, !is_critical(entry), entry.id));
+    entries.sort_by_key(|entry| (entry.is_resolved, !entry.is_critical(), entry.id));
     entries.truncate(MAX_DIGEST_LINES);
     for entry in &entries {
         let state = if entry.has_recovered() {
@@ -62,6 +61,15 @@ pub(super) fn deploy(deploy: &Deploy, now: Time) -> Message {
     message.fact("Health", deploy.health.as_deref());
     message.fact("Deploy", &*deploy.id.to_string());
     message.link("Pipeline", deploy.url.as_deref());
+    message
+}
+
+pub(super) fn deploy_digest(earlier: &[Deploy], latest: &Deploy, now: Time) -> Message {
+    let title = format!("DIGEST: {} deploys", earlier.len() + 1);
+    let mut message = Message::new(Tone::Neutral, &title, "");
+    for each in earlier.iter().chain([latest]) {
+        message.fact(&format!("Deploy {}", each.id), &*deploy(each, now).headline);
+    }
     message
 }
 

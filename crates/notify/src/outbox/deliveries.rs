@@ -7,9 +7,9 @@ use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::incidents::{Incident, IncidentState};
 use serde::{Deserialize, Serialize};
 
-use super::queue::AT_ONCE;
 use super::storage::Key;
 use super::{Ms, Outbox, unix_ms};
+use crate::backlog::AT_ONCE;
 use crate::context::Context;
 use crate::state::Page;
 use crate::{Change, ChannelState, Event, Notification};
@@ -80,7 +80,7 @@ pub(super) struct Message {
 #[derive(Debug)]
 pub(super) struct Draft {
     pub(super) notification: Notification,
-    context: Context,
+    pub(super) context: Context,
     stream: String,
     pub(super) once: Option<String>,
     pub(super) covers: Vec<u64>,
@@ -278,18 +278,9 @@ impl Outbox {
     /// Gives a message its ID and appends it to its stream.
     pub(super) fn enqueue(&mut self, channel: &str, mut draft: Draft, now: Ms) {
         let sequence = self.next_sequence(now);
-        let Some(queue) = self.queues.get_mut(channel) else {
+        let Some(queue) = self.queues.get(channel) else {
             return;
         };
-        queue.push(&draft.stream, sequence, AT_ONCE);
-        let mut idle = queue
-            .pending
-            .iter()
-            .filter(|it| !queue.in_flight.contains(it));
-        let evicted = idle
-            .next()
-            .copied()
-            .filter(|_| queue.pending.len() > MAX_PENDING);
         draft.notification.id = format_id(sequence);
         let delivery = Delivery {
             id: format_id(sequence),
@@ -328,8 +319,20 @@ impl Outbox {
             state: ChannelState::default(),
         };
         self.messages.insert(sequence, message);
+        let priority = self.priority(sequence);
+        if let Some(queue) = self.queues.get_mut(channel) {
+            queue.push(&stream, sequence, priority, AT_ONCE);
+        }
         self.unblock(channel, &stream, now);
-        if let Some(evicted) = evicted {
+        self.limit_pending(channel, now);
+    }
+
+    fn limit_pending(&mut self, channel: &str, now: Ms) {
+        let full = self
+            .queues
+            .get(channel)
+            .filter(|it| it.pending.len() > MAX_PENDING);
+        if let Some(&evicted) = full.and_then(|it| it.pending.difference(&it.in_flight).next()) {
             self.give_up(
                 evicted,
                 "too many deliveries were waiting for this channel",

@@ -74,6 +74,7 @@ impl Outbox {
             draft.notification.owner.clone_from(&subject.owner);
             draft.notification.runbook.clone_from(&subject.runbook);
             draft.once.clone_from(&once);
+            self.absorb_waiting_deploys(&channel, &mut draft, now);
             self.enqueue(&channel, draft, now);
         }
     }

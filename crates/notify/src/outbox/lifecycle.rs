@@ -126,6 +126,7 @@ impl Outbox {
 
     /// Makes a pending delivery or a dead letter due now.
     fn make_due(&mut self, sequence: u64, now: Ms) {
+        let priority = self.priority(sequence);
         let Some(record) = self.records.get_mut(&sequence) else {
             return;
         };
@@ -133,7 +134,7 @@ impl Outbox {
             return;
         };
         if queue.dead.remove(&sequence) {
-            queue.push(&record.stream, sequence, now);
+            queue.push(&record.stream, sequence, priority, now);
         }
         queue.schedule(&record.stream, sequence, now);
         record.delivery.state = DeliveryState::Pending.into();

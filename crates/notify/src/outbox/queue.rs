@@ -1,6 +1,6 @@
 //! One destination's pending deliveries, rate limit, digest and health.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use api_types::deliveries::ChannelState;
@@ -10,13 +10,11 @@ use serde::{Deserialize, Serialize};
 use super::reports::ChannelStats;
 use super::rewind::clamp;
 use super::{MINUTE, Ms, duration_ms};
+use crate::backlog::{Backlog, Priority};
 use crate::capabilities::{Capabilities, Pacing};
 use crate::ending::Ending;
 use crate::outcome::MAX_RETRY_AFTER;
 
-/// The due time of a first attempt. It sorts before all retries, so that a backlog of those cannot
-/// keep a new page waiting for the rate limit.
-pub(super) const AT_ONCE: Ms = 0;
 /// How long a digest collects incidents before it is sent.
 const DIGEST_DELAY: Ms = 10_000;
 
@@ -106,14 +104,6 @@ impl Digest {
     }
 }
 
-/// The deliveries of one stream, by sequence number. Only the first can be attempted.
-#[derive(Debug, Default)]
-struct Stream {
-    waiting: VecDeque<u64>,
-    /// When the first delivery may be attempted. `None` while it is in flight.
-    due_at: Option<Ms>,
-}
-
 /// The state of one channel, or of one of its former destinations.
 #[derive(Debug)]
 pub(super) struct Queue {
@@ -131,9 +121,7 @@ pub(super) struct Queue {
     pub(super) paused_until: Ms,
     /// When the dead letters are offered again. A disabled channel sends nothing before.
     pub(super) offer_at: Option<Ms>,
-    streams: BTreeMap<String, Stream>,
-    /// The streams that are not in flight, by due time and then by age.
-    due: BTreeMap<(Ms, u64), String>,
+    backlog: Backlog,
     /// When the rate limit's bucket is full again (the generic cell rate algorithm).
     full_at: Ms,
 }
@@ -155,8 +143,7 @@ impl Queue {
             in_flight: BTreeSet::new(),
             paused_until: 0,
             offer_at: None,
-            streams: BTreeMap::new(),
-            due: BTreeMap::new(),
+            backlog: Backlog::default(),
             full_at: 0,
         }
     }
@@ -178,70 +165,32 @@ impl Queue {
         has_changed
     }
 
-    /// Returns the pending deliveries of a stream, oldest first.
     pub(super) fn waiting(&self, stream: &str) -> Vec<u64> {
-        let stream = self.streams.get(stream).into_iter();
-        stream.flat_map(|it| it.waiting.iter().copied()).collect()
+        self.backlog.waiting(stream)
     }
 
-    /// Returns the first delivery of a stream if it waits for a retry while others wait behind it.
     pub(super) fn blocking(&self, stream: &str) -> Option<u64> {
-        let stream = self.streams.get(stream)?;
-        let is_blocked = stream.due_at.is_some() && stream.waiting.len() > 1;
-        stream.waiting.front().copied().filter(|_| is_blocked)
+        self.backlog.blocking(stream)
     }
 
-    /// Adds a delivery to a stream, in the order of sequence numbers but behind one that is in
-    /// flight. `due_at` applies if it is then the first.
-    pub(super) fn push(&mut self, name: &str, sequence: u64, due_at: Ms) {
+    pub(super) fn push(&mut self, stream: &str, sequence: u64, priority: Priority, due_at: Ms) {
         self.pending.insert(sequence);
-        let stream = self.streams.entry(name.to_owned()).or_default();
-        let is_ahead = |other: &u64| *other < sequence || self.in_flight.contains(other);
-        let index = stream
-            .waiting
-            .iter()
-            .rposition(is_ahead)
-            .map_or(0, |at| at + 1);
-        if let (0, Some(first)) = (index, stream.waiting.front())
-            && let Some(previous) = stream.due_at.take()
-        {
-            self.due.remove(&(previous, *first));
-        }
-        stream.waiting.insert(index, sequence);
-        self.schedule(name, sequence, due_at);
+        self.backlog.push(stream, sequence, priority, due_at);
     }
 
     /// Sets when a delivery is attempted, if it is first in its stream and not in flight.
-    pub(super) fn schedule(&mut self, name: &str, sequence: u64, due_at: Ms) {
-        let stream = self.streams.get_mut(name);
-        let first = stream.filter(|stream| stream.waiting.front() == Some(&sequence));
-        if let Some(stream) = first.filter(|_| !self.in_flight.contains(&sequence)) {
-            if let Some(previous) = stream.due_at.replace(due_at) {
-                self.due.remove(&(previous, sequence));
-            }
-            self.due.insert((due_at, sequence), name.to_owned());
+    pub(super) fn schedule(&mut self, stream: &str, sequence: u64, due_at: Ms) {
+        if !self.in_flight.contains(&sequence) {
+            self.backlog.schedule(stream, sequence, due_at);
         }
     }
 
-    /// Removes a pending delivery or a dead letter. The next delivery of the stream becomes due.
-    pub(super) fn remove(&mut self, name: &str, sequence: u64) {
+    /// Removes a pending delivery or a dead letter.
+    pub(super) fn remove(&mut self, stream: &str, sequence: u64) {
         self.dead.remove(&sequence);
         self.pending.remove(&sequence);
         self.in_flight.remove(&sequence);
-        let Some(stream) = self.streams.get_mut(name) else {
-            return;
-        };
-        if stream.waiting.front() != Some(&sequence) {
-            return stream.waiting.retain(|other| *other != sequence);
-        }
-        stream.waiting.pop_front();
-        if let Some(due_at) = stream.due_at.take() {
-            self.due.remove(&(due_at, sequence));
-        }
-        match stream.waiting.front().copied() {
-            Some(next) => self.schedule(name, next, AT_ONCE),
-            None => drop(self.streams.remove(name)),
-        }
+        self.backlog.remove(stream, sequence);
     }
 
     /// Returns when the next attempt may start, if there is one to make.
@@ -252,20 +201,18 @@ impl Queue {
         {
             return None;
         }
-        let ((due_at, _), _) = self.due.first_key_value()?;
+        let due_at = self.backlog.next_due_at()?;
         let rate = &self.capabilities.rate;
         let burst = duration_ms(rate.interval) * Ms::from(rate.burst.saturating_sub(1));
         let allowed_at = self.full_at.saturating_sub(burst).max(self.paused_until);
-        Some(allowed_at.max(*due_at))
+        Some(allowed_at.max(due_at))
     }
 
     /// Returns the delivery to attempt now, and marks it as in flight. Deliveries above `stored` are
     /// not on disk yet and must wait.
     pub(super) fn start(&mut self, stored: u64, now: Ms) -> Option<u64> {
         self.next_send_at().filter(|at| *at <= now)?;
-        self.due.keys().next().filter(|(_, next)| *next <= stored)?;
-        let ((_, sequence), name) = self.due.pop_first()?;
-        self.streams.get_mut(&name)?.due_at = None;
+        let sequence = self.backlog.start(stored, now)?;
         self.in_flight.insert(sequence);
         self.count_request(now);
         Some(sequence)
@@ -287,10 +234,7 @@ impl Queue {
             self.offer_at.iter_mut().chain(&mut digest.due_at),
             now + MINUTE,
         );
-        let beyond = (now + duration_ms(MAX_RETRY_AFTER) + 1, 0);
-        for ((_, sequence), stream) in self.due.split_off(&beyond) {
-            self.schedule(&stream, sequence, now);
-        }
+        self.backlog.rewind(now + duration_ms(MAX_RETRY_AFTER), now);
     }
 
     /// Takes a token from the rate limit's bucket.

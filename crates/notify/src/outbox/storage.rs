@@ -199,6 +199,7 @@ impl Outbox {
 
     /// Adds a restored message to its queue. Returns `false` if the queue does not exist.
     fn requeue(&mut self, sequence: u64, now: Ms) -> bool {
+        let priority = self.priority(sequence);
         let record = self.records.get(&sequence);
         let Some((record, queue)) =
             record.and_then(|it| Some((it, self.queues.get_mut(it.queue())?)))
@@ -209,7 +210,7 @@ impl Outbox {
             let due_at = record.delivery.next_attempt_at.map_or(now, unix_ms);
             // An earlier release honoured a longer `Retry-After`.
             let latest = now + duration_ms(MAX_RETRY_AFTER);
-            queue.push(&record.stream, sequence, due_at.min(latest));
+            queue.push(&record.stream, sequence, priority, due_at.min(latest));
         } else {
             queue.dead.insert(sequence);
             // Restarts in quick succession must not postpone the next offer.

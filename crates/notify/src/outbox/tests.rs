@@ -5,6 +5,7 @@ mod delivery;
 mod limits;
 mod moves;
 mod pages;
+mod priorities;
 mod readiness;
 mod recipients;
 mod routes;
@@ -35,6 +36,7 @@ struct Request {
     channel: String,
     at: Ms,
     notification: Arc<Notification>,
+    context: Arc<crate::context::Context>,
     is_accepted: bool,
 }
 
@@ -69,6 +71,7 @@ fn resources(channels: &[&str], routes: &[Value]) -> ResourceSet {
         let url = "https://127.0.0.1:9/hook";
         let spec = match *name {
             "slack" => json!({ "type": "slack", "url": url }),
+            "teams" => json!({ "type": "teams", "url": url }),
             "pagerduty" => json!({ "type": "pagerduty", "routing_key": "k", "base_url": url }),
             "alertmanager" => json!({ "type": "alertmanager", "urls": [url] }),
             _ => json!({ "type": "webhook", "url": url }),
@@ -267,6 +270,7 @@ impl World {
                 channel,
                 at: self.now,
                 notification: Arc::clone(&dispatch.notification),
+                context: Arc::clone(&dispatch.context),
                 is_accepted: attempt.outcome.is_success(),
             });
             self.outbox.handle_attempt(dispatch, attempt, 0.0, self.now);

@@ -1,0 +1,53 @@
+//! Derives a delivery's priority from its message, so that the priority needs no storage.
+
+use api_types::gate_evidence::Decision;
+use api_types::incidents::IncidentSeverity;
+
+use super::Outbox;
+use super::deliveries::Record;
+use crate::backlog::Priority;
+use crate::{Change, DigestEntry, Event};
+
+impl Outbox {
+    pub(super) fn priority(&self, sequence: u64) -> Priority {
+        let (Some(record), Some(message)) =
+            (self.records.get(&sequence), self.messages.get(&sequence))
+        else {
+            return Priority::Routine;
+        };
+        match &message.notification.event {
+            Event::Incident {
+                change: Change::Resolved,
+                ..
+            } => Priority::Routine,
+            Event::Incident { change, .. }
+                if *change == Change::Acknowledged || record.is_resend =>
+            {
+                Priority::Control
+            }
+            Event::Incident { incident, .. }
+                if incident.severity == IncidentSeverity::Critical
+                    && !self.has_accepted_page(incident.id, record) =>
+            {
+                Priority::Page
+            }
+            Event::Digest { incidents, .. } if incidents.iter().any(DigestEntry::is_critical) => {
+                Priority::Page
+            }
+            Event::Gate { gate } if gate.decision == Decision::Rollback => Priority::Control,
+            Event::Incident { .. }
+            | Event::Digest { .. }
+            | Event::Deploy { .. }
+            | Event::Gate { .. }
+            | Event::Test { .. } => Priority::Routine,
+        }
+    }
+
+    fn has_accepted_page(&self, incident: u64, record: &Record) -> bool {
+        let thread = self
+            .tracked
+            .get(&incident)
+            .and_then(|it| it.threads.get(record.queue()));
+        thread.is_some_and(|it| it.state.is_open && it.state.pages.accepted == record.page)
+    }
+}
