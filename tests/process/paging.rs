@@ -4,6 +4,7 @@ mod clock;
 mod long;
 mod pager;
 mod shares;
+mod storm;
 mod unobserved;
 
 use std::sync::Arc;

@@ -75,6 +75,7 @@ pub(crate) struct Sources {
     pub(crate) slos: Arc<Slos>,
     pub(crate) acme: Option<AcmeHealth>,
     pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) groups_storms: bool,
 }
 
 /// Opens, updates and resolves incidents.
@@ -311,6 +312,10 @@ impl Incidents {
                 self.counter.lock().reset(&engine);
                 let mut tracker = Tracker::default();
                 tracker.engine = engine;
+                incident::internal::set_storm_grouping(
+                    &mut tracker.engine,
+                    self.sources.groups_storms,
+                );
                 tracker.histories = ACCESS_HISTORIES
                     .scan(&self.sources.store, "")
                     .collect()

@@ -9,6 +9,7 @@ pub(crate) mod notes;
 mod observe;
 pub(crate) mod past;
 pub(crate) mod rewind;
+pub(crate) mod storms;
 pub(crate) mod teams;
 mod timers;
 
@@ -113,6 +114,7 @@ pub struct Engine {
     /// The incidents that each group key of each team leads to.
     groups: BTreeSet<(IncidentKind, String, u64)>,
     teams: Teams,
+    groups_storms: bool,
     /// A timer is not removed when its deadline changes. It is checked when it fires.
     timers: BTreeSet<(Ms, Timer)>,
     dirty: Dirty,
@@ -165,6 +167,7 @@ impl Engine {
         current.record.members = record.members;
         current.record.timeline = record.timeline;
         self.incidents.insert(id, current);
+        self.schedule_storm_alert(id);
         self.schedule_end(id);
     }
 

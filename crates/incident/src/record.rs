@@ -9,6 +9,7 @@ use api_types::incidents::{
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
+use crate::engine::storms::Storm;
 use crate::engine::teams::Team;
 use crate::{DEPLOY_WINDOW, Member, Ms};
 
@@ -44,6 +45,9 @@ pub struct Header {
     pub(crate) common_hosting: Option<String>,
     /// Whether the incident is an outage of `common_hosting`, which only its monitors may join.
     pub(crate) is_hosting_outage: bool,
+    /// Set if the members share only their team and the time of their outages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) storm: Option<Storm>,
     /// The channels that the members reach. `None` for a manual incident, and for one that
     /// release 0.2.0 opened.
     pub(crate) team: Option<Team>,
@@ -91,6 +95,7 @@ impl Header {
             join_until: 0,
             common_hosting: None,
             is_hosting_outage: false,
+            storm: None,
             team: None,
             failed_at: None,
             is_narrow: false,

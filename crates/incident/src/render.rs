@@ -63,7 +63,7 @@ impl Record {
             kind: header.kind.into(),
             severity: header.severity.into(),
             state: header.state().into(),
-            title: title(header, &leading, &all),
+            title: storm_title(header, &all).unwrap_or_else(|| title(header, &leading, &all)),
             monitors: members.iter().map(|m| m.monitor.clone()).collect(),
             drill: header.is_drill,
             manual: header.manual_title.is_some(),
@@ -134,6 +134,17 @@ fn blocks_logins(member: &Member, details: &Details) -> bool {
     };
     details.is_about_issuer()
         || verdict == Some(Verdict::Outage) && details.assess(Verdict::Outage).part == Part::Login
+}
+
+/// Names the latest failures of a storm first, because those are what it alerts for.
+fn storm_title(header: &Header, all: &[Described<'_>]) -> Option<String> {
+    header.storm.filter(|_| header.resolved_at.is_none())?;
+    let is_down =
+        |it: &Member| it.state == MemberState::Failing && it.severity == IncidentSeverity::Critical;
+    let mut failing = Vec::from_iter(all.iter().filter(|(_, it, _)| is_down(it)));
+    failing.sort_by_key(|(_, it, _)| std::cmp::Reverse(it.since));
+    let monitors = Vec::from_iter(failing.iter().map(|(name, ..)| *name));
+    (monitors.len() > 1).then(|| format!("{} are failing in a storm", names(&monitors, "monitors")))
 }
 
 fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> String {

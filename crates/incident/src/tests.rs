@@ -9,6 +9,7 @@ mod lifecycle;
 mod paths;
 mod places;
 mod properties;
+mod storms;
 mod teams;
 
 use std::collections::BTreeMap;
@@ -56,6 +57,7 @@ struct World {
     teams: BTreeMap<String, Team>,
     /// How often a critical incident has asked for attention.
     pages: usize,
+    groups_storms: bool,
 }
 
 impl World {
@@ -93,6 +95,7 @@ impl World {
 
     fn restart(&mut self) {
         self.engine = Engine::new(self.engine.last_id());
+        crate::internal::set_storm_grouping(&mut self.engine, self.groups_storms);
         for header in self.rows.headers.values().filter(|h| !h.is_final) {
             self.engine.restore(self.rows.record(header.id));
         }
@@ -198,7 +201,7 @@ impl World {
     }
 
     /// Runs steps that are separated by `;`: `MONITOR STATE`, a number of seconds, `ack`,
-    /// `resolve`, `snooze SECONDS`, `route MONITOR CHANNEL...`, `= OUTLINE`, or `pages COUNT`. The
+    /// `resolve`, `snooze SECONDS`, `route MONITOR CHANNEL...`, `= OUTLINE`, `pages COUNT` or `group-storms`. The
     /// engine is restarted after each step.
     fn run(script: &str) -> Self {
         let mut world = Self::default();
@@ -224,6 +227,8 @@ impl World {
                 world.teams.insert(words.next().unwrap(), words.collect());
             } else if let Some((monitor, state)) = step.split_once(' ') {
                 world.set(monitor, state);
+            } else if step == "group-storms" {
+                world.groups_storms = true;
             } else if step == "ack" {
                 world.engine.acknowledge(last, None, "ops", now).unwrap();
             } else {

@@ -19,6 +19,8 @@ use crate::text::{fit, inert};
 
 /// The maximum length of a fact, in characters.
 const MAX_FACT: usize = 400;
+/// The maximum number of monitors that a fact names.
+pub(crate) const MAX_NAMES: usize = 8;
 /// Longer links are left out, because a truncated URL is useless.
 const MAX_LINK_BYTES: usize = 600;
 

@@ -117,6 +117,7 @@ impl Coordinator {
         self.tracker = Tracker::default();
         self.tracker.histories = histories;
         self.tracker.engine = Engine::new(self.store.last_id);
+        incident::internal::set_storm_grouping(&mut self.tracker.engine, true);
         for (id, _) in self.store.headers.iter().filter(|(_, it)| !it.is_final) {
             self.store
                 .record(*id)

@@ -31,6 +31,7 @@ use crate::identity::certificates::ApiCertificate;
 pub(crate) struct Settings {
     pub(crate) base: Config,
     pub(crate) acme: Option<Acme>,
+    pub(crate) groups_storms: bool,
     pub(crate) notification_proxy: Option<NotificationProxy>,
     pub(crate) prometheus_access: PrometheusAccess,
     pub(crate) release_dir: Option<PathBuf>,
@@ -71,6 +72,7 @@ impl From<Config> for Settings {
         Self {
             base,
             acme: None,
+            groups_storms: true,
             notification_proxy: None,
             prometheus_access: PrometheusAccess::default(),
             release_dir: None,
@@ -165,6 +167,12 @@ impl Coordinator {
     /// Obtains and renews the certificate of the HTTP listeners. `acme` must have been created with this coordinator's [`Config`].
     pub fn with_acme(mut self, acme: Acme) -> Self {
         self.settings.acme = Some(acme);
+        self
+    }
+
+    /// Sets whether a team's outages share one incident when many begin together. The default is `true`.
+    pub const fn with_storm_grouping(mut self, is_on: bool) -> Self {
+        self.settings.groups_storms = is_on;
         self
     }
 

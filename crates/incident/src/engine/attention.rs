@@ -1,9 +1,10 @@
 //! Decides when an incident needs new attention. Channels alert again exactly when `raised_at`
 //! increases.
 
-use api_types::incidents::TimelineEvent;
+use api_types::incidents::{IncidentSeverity, TimelineEvent};
 
 use super::Engine;
+use super::storms::Storm;
 use crate::{BURST_WINDOW, Entry, Member, Ms};
 
 impl Engine {
@@ -16,6 +17,9 @@ impl Engine {
         let Some(header) = self.header(id).filter(|h| member.severity >= h.severity) else {
             return;
         };
+        if header.storm.is_some() && header.severity == IncidentSeverity::Critical && !is_first {
+            return self.announce_in_storm(id, now);
+        }
         let is_worse = is_first
             || (member.severity, !member.is_narrow()) > (header.severity, !header.is_narrow);
         // The alert may have been acknowledged at its destination, which Parallax does not see.
@@ -52,6 +56,7 @@ impl Engine {
         self.edit(id, now, |header| {
             header.raised_at = now.max(header.raised_at + 1);
             header.acknowledged = None;
+            header.storm = header.storm.map(|_| Storm::alerted(now));
             if was_resolved {
                 (header.resolved_at, header.resolved_by) = (None, None);
                 header.snoozed_until = None;

@@ -27,6 +27,9 @@ impl Engine {
         // After a recovery has settled, a further failure is a new problem.
         let own = self.member(&seen.subject).filter(|(_, m)| m.is_active());
         let own = own.and_then(|(id, _)| self.header(id));
+        if let Some(storm) = own.filter(|it| it.storm.is_some()) {
+            return (storm.id, TimelineEvent::Transition);
+        }
         let shares_hosting = |header: &&Header| header.common_hosting.as_deref() == Some(hosting);
         let other = self
             .find_change(seen, &team)
@@ -60,8 +63,14 @@ impl Engine {
                 .or(other),
             None => other,
         };
-        let (id, event) = match chosen.map(|header| header.id) {
-            Some(id) if own.is_some_and(|own| own.id == id) => (id, TimelineEvent::Transition),
+        let needs_page = severity == IncidentSeverity::Critical
+            && chosen.is_none_or(|it| it.severity < severity);
+        let [own, chosen] = [own, chosen].map(|header| header.map(|it| it.id));
+        if needs_page && let Some(storm) = self.place_in_storm(seen.subject.kind, &team, now) {
+            return storm;
+        }
+        let (id, event) = match chosen {
+            Some(id) if own == Some(id) => (id, TimelineEvent::Transition),
             Some(id) => (id, TimelineEvent::Joined),
             None => {
                 let id = self.create(seen.subject.kind, severity, now);

@@ -190,8 +190,12 @@ impl Engine {
         let (id, event) = self.place(observation, condition, member.severity, now);
         match previous.filter(|(old, _)| *old != id) {
             Some((_, true)) => {
+                let reason = match self.header(id).and_then(|it| it.storm) {
+                    Some(_) => "collects the outages of a storm",
+                    None => "has the same cause",
+                };
                 let moved = Observation {
-                    text: format!("Moved to incident {id}, which has the same cause"),
+                    text: format!("Moved to incident {id}, which {reason}"),
                     ..observation.clone()
                 };
                 self.leave(&moved, MemberState::Moved, now);

@@ -49,6 +49,7 @@ pub fn rewind(engine: &mut Engine, now: Ms) {
                 .into_iter()
                 .chain(optional.into_iter().flatten())
                 .for_each(shift);
+            it.storm.iter_mut().for_each(|it| shift(&mut it.alerted_at));
             it.acknowledged.iter_mut().for_each(|(at, _)| shift(at));
         });
         let current = engine.incidents.get_mut(&id).into_iter();
@@ -57,5 +58,6 @@ pub fn rewind(engine: &mut Engine, now: Ms) {
             engine.dirty.entries.insert((id, *number));
         }
         engine.schedule_end(id);
+        engine.schedule_storm_alert(id);
     }
 }

@@ -8,6 +8,7 @@ use api_types::incidents::{IncidentKind, MemberState, TimelineEvent};
 
 use super::Engine;
 use super::grouping::index_entries;
+use super::storms::Storm;
 use crate::{Entry, Header, Member, MonitorInfo, Ms, Observation, Signal, Subject};
 
 /// The names of the channels that a monitor's incidents of one kind can reach.
@@ -164,6 +165,7 @@ impl Engine {
             header.common_hosting.clone_from(&origin.common_hosting);
             header.is_hosting_outage = origin.is_hosting_outage;
             header.team = Some(team);
+            header.storm = origin.storm.map(|_| Storm::alerted(now));
         });
         for key in &origin.groups {
             self.add_group(id, key.clone(), now);

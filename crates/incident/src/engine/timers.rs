@@ -18,6 +18,8 @@ pub(super) enum Timer {
     Open(Subject),
     /// A drill resolves, a snooze ends, or a resolved incident becomes final.
     End(u64),
+    /// A storm alerts for the members that have failed since its last alert.
+    Storm(u64),
 }
 
 impl Engine {
@@ -49,6 +51,7 @@ impl Engine {
                 }
                 Timer::Member(subject) => self.settle(&subject, due, now),
                 Timer::End(id) => self.end(id, due, now),
+                Timer::Storm(id) => self.raise_storm_if_due(id, now),
             }
         }
         self.timers.extend(postponed);

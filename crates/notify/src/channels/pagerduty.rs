@@ -9,7 +9,7 @@ use resource::PagerDutySpec;
 use serde_json::{Map, Value, json};
 
 use super::{Job, Sent};
-use crate::message::Message;
+use crate::message::{MAX_NAMES, Message};
 use crate::notification::{Change, Event, Notification};
 use crate::state::{ChannelState, Page, Pages, alert_key};
 use crate::text::fit;
@@ -17,6 +17,8 @@ use crate::transport::Post;
 
 const MAX_SUMMARY: usize = 1_024;
 const MAX_FIELD: usize = 255;
+/// This many of the longest names fit into an event, which may have 512 KB.
+const MAX_MONITORS: usize = 3_000;
 const ALERTS: &str = "/v2/enqueue";
 const CHANGES: &str = "/v2/change/enqueue";
 
@@ -152,6 +154,10 @@ fn event(notification: &Notification, message: &Message) -> Value {
     let incident = notification.event.incident();
     if let Some(reason) = incident.and_then(|(_, incident)| incident.reason.as_ref()) {
         details.insert("Reason".to_owned(), json!(crate::text::inert(reason, 64)));
+    }
+    if let Some((_, incident)) = incident.filter(|(_, it)| it.monitors.len() > MAX_NAMES) {
+        let all = crate::text::list(&incident.monitors, MAX_MONITORS);
+        details.insert("All monitors".to_owned(), json!(all));
     }
     let links = message.links.iter();
     let links: Vec<_> = links

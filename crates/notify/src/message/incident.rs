@@ -12,7 +12,7 @@ use model::internal::{hosted, phrase_of_code};
 use model::verdict::Verdict;
 
 use super::problem::Problem;
-use super::{Message, Tone, clock, elapsed};
+use super::{MAX_NAMES, Message, Tone, clock, elapsed};
 use crate::context::{Context, is_about_path};
 use crate::display_names::display_title;
 use crate::ending::{Ending, closure_of, over_since};
@@ -263,6 +263,11 @@ fn affected(message: &mut Message, incident: &Incident) {
     };
     let is_closed =
         |it: &IncidentMember| it.state == MemberState::Recovered && closure_of(it).is_some();
+    let mut members = Vec::from_iter(&incident.members);
+    if members.len() > MAX_NAMES {
+        // No earlier message has named the latest ones.
+        members.sort_by_key(|it| std::cmp::Reverse(it.since));
+    }
     for (label, state) in [
         (ongoing, MemberState::Failing),
         ("Recovered", MemberState::Recovered),
@@ -271,8 +276,8 @@ fn affected(message: &mut Message, incident: &Incident) {
         ("Deleted", MemberState::Deleted),
         ("In another incident", MemberState::Moved),
     ] {
-        let members = incident.members.iter();
         let names: Vec<_> = members
+            .iter()
             .filter(|member| member.state == state && !is_closed(member))
             .map(|member| match &member.reason {
                 Some(own) if state == MemberState::Failing && member.reason != incident.reason => {
@@ -281,11 +286,11 @@ fn affected(message: &mut Message, incident: &Incident) {
                 Some(_) | None => member.monitor.clone(),
             })
             .collect();
-        message.fact(label, &*list(&names, 8));
+        message.fact(label, &*list(&names, MAX_NAMES));
     }
     let closed = incident.members.iter().filter(|it| is_closed(it));
     let closed = Vec::from_iter(closed.map(|it| &it.monitor));
-    message.fact("No longer reported", &*list(&closed, 8));
+    message.fact("No longer reported", &*list(&closed, MAX_NAMES));
     message.fact("Hosted", incident.hosting.as_deref().map(hosted).as_deref());
 }
 

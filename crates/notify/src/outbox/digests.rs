@@ -8,6 +8,7 @@ use super::thread::Thread;
 use super::view::View;
 use super::{Ms, Outbox};
 use crate::ending::Ending;
+use crate::message::MAX_NAMES;
 use crate::{DigestEntry, Event};
 
 /// Maximum number of incidents that one digest names.
@@ -30,7 +31,10 @@ impl Outbox {
         let is_eligible = queue.capabilities.gets_digests && !view.incident.drill;
         let is_critical =
             view.severity() == IncidentSeverity::Critical && !view.incident.is_resolved();
-        thread.is_digested = is_eligible && !queue.digest.admit(queue.pacing, is_critical, now);
+        // Such a page is already a summary, and a digest would delay it by up to another minute.
+        let is_storm = is_critical && thread.is_open && view.members.len() > MAX_NAMES;
+        thread.is_digested =
+            is_eligible && !is_storm && !queue.digest.admit(queue.pacing, is_critical, now);
     }
 
     pub(super) fn add_to_digest(&mut self, channel: &str, id: u64, thread: &mut Thread, now: Ms) {

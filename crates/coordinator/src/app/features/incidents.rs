@@ -33,6 +33,7 @@ pub(super) async fn build(
         notifier: notifier.clone(),
         deploys: deploys.clone(),
         slos: slos.clone(),
+        groups_storms: parts.config.groups_storms,
         acme: parts.config.acme.as_ref().map(|it| it.health.clone()),
         data_dir: match &parts.config.storage {
             Storage::Embedded { folder, .. } if !parts.is_replica => Some(folder.clone()),

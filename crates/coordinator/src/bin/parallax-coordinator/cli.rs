@@ -95,6 +95,10 @@ pub(super) struct Cli {
     /// no URLs
     #[arg(long, env = "PARALLAX_PUBLIC_SUMMARY", help_heading = "Access")]
     pub(super) public_summary: bool,
+    /// Give unrelated outages separate incidents even in a storm. By default, after 10 critical incidents
+    /// of a team in 2 minutes, its further outages share one
+    #[arg(long, env = "PARALLAX_NO_STORM_GROUPING")]
+    pub(super) no_storm_grouping: bool,
     /// Directory of monitor files (.toml, .json, .yaml) to watch. Monitors, channels, routes, SLOs
     /// and status pages are created, updated and deleted as the files change
     #[arg(

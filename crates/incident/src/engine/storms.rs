@@ -1,0 +1,136 @@
+//! Collects a team's outages in one incident when many begin together.
+//!
+//! The members need not share a cause, so none joins silently. The incident alerts again for them, at
+//! most once in [`ALERT_INTERVAL`].
+
+use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
+use serde::{Deserialize, Serialize};
+
+use super::Engine;
+use super::teams::Team;
+use super::timers::Timer;
+use crate::{Entry, Header, MINUTE, Ms};
+
+/// A storm begins after this many critical incidents of a team have alerted within [`WINDOW`].
+const THRESHOLD: usize = 10;
+/// A storm also stops accepting members when none has joined for this long.
+const WINDOW: Ms = 2 * MINUTE;
+const ALERT_INTERVAL: Ms = MINUTE;
+const GROUP: &str = "storm";
+const KIND: IncidentKind = IncidentKind::Availability;
+
+/// The pace of a storm incident's alerts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Storm {
+    /// Unlike the incident's `raised_at`, this follows a clock that is set back.
+    pub(super) alerted_at: Ms,
+    /// Whether a member has begun to fail since then.
+    pub(super) owes_alert: bool,
+}
+
+impl Storm {
+    pub(super) const fn alerted(now: Ms) -> Self {
+        Self {
+            alerted_at: now,
+            owes_alert: false,
+        }
+    }
+
+    fn due_at(self) -> Option<Ms> {
+        self.owes_alert.then_some(self.alerted_at + ALERT_INTERVAL)
+    }
+}
+
+/// Sets whether outages may be grouped into storm incidents. A new engine does not group them.
+pub const fn set_storm_grouping(engine: &mut Engine, is_on: bool) {
+    engine.groups_storms = is_on;
+}
+
+impl Engine {
+    /// Returns the storm incident for a critical problem that would otherwise alert by itself, if its
+    /// team is in a storm.
+    pub(super) fn place_in_storm(
+        &mut self,
+        kind: IncidentKind,
+        team: &Team,
+        now: Ms,
+    ) -> Option<(u64, TimelineEvent)> {
+        if !self.groups_storms || kind != KIND {
+            return None;
+        }
+        let latest = self
+            .with_key(KIND, GROUP, team)
+            .next()
+            .filter(|it| now < it.join_until);
+        let (id, event) = match latest {
+            Some(storm) if storm.resolved_at.is_none() => (storm.id, TimelineEvent::Joined),
+            // A snooze covers only the members that the incident has, and does not end the storm.
+            _ if latest.is_some_and(|it| it.snoozed_until.is_some())
+                || self.recent_alerts(team, now) >= THRESHOLD =>
+            {
+                (self.open_storm(team, now), TimelineEvent::Opened)
+            }
+            Some(_) | None => return None,
+        };
+        self.edit(id, now, |header| header.join_until = now + WINDOW);
+        Some((id, event))
+    }
+
+    fn recent_alerts(&self, team: &Team, now: Ms) -> usize {
+        let counts = |it: &&Header| {
+            it.raised_at.abs_diff(now) < WINDOW
+                && (it.kind, it.severity) == (KIND, IncidentSeverity::Critical)
+                && it.team.as_ref() == Some(team)
+        };
+        self.records().map(|it| &it.header).filter(counts).count()
+    }
+
+    fn open_storm(&mut self, team: &Team, now: Ms) -> u64 {
+        let id = self.create(KIND, IncidentSeverity::Critical, now);
+        self.edit(id, now, |header| {
+            header.team = Some(team.clone());
+            header.storm = Some(Storm::alerted(now));
+        });
+        self.add_group(id, GROUP.to_owned(), now);
+        let text = format!(
+            "Many servers of this team are failing. Further outages join this incident, which alerts \
+             again at most once a minute. To list them all: parallax incident show {id}"
+        );
+        self.log(id, Entry::new(TimelineEvent::Note, text, now));
+        id
+    }
+
+    /// Alerts for the new failure of a storm's member, now or when the interval has passed.
+    pub(super) fn announce_in_storm(&mut self, id: u64, now: Ms) {
+        self.edit(id, now, |header| {
+            header.failed_at = Some(now);
+            header.storm = header.storm.map(|it| Storm {
+                owes_alert: true,
+                ..it
+            });
+        });
+        self.raise_storm_if_due(id, now);
+        self.schedule_storm_alert(id);
+    }
+
+    pub(super) fn schedule_storm_alert(&mut self, id: u64) {
+        if let Some(due) = self.header(id).and_then(|it| it.storm?.due_at()) {
+            self.timers.insert((due, Timer::Storm(id)));
+        }
+    }
+
+    pub(super) fn raise_storm_if_due(&mut self, id: u64, now: Ms) {
+        let due = self.header(id).and_then(|it| it.storm?.due_at());
+        if due.is_none_or(|at| now < at) {
+            return;
+        }
+        if self.incidents[&id]
+            .active
+            .contains_key(&IncidentSeverity::Critical)
+        {
+            self.raise(id, "More monitors have failed since the last alert", now);
+        } else {
+            self.edit(id, now, |header| header.storm = Some(Storm::alerted(now)));
+        }
+    }
+}

@@ -1,0 +1,72 @@
+use super::World;
+
+/// Returns the steps that give `count` monitors, each at its own hosting provider, a state.
+fn all(count: usize, state: &str) -> String {
+    Vec::from_iter((0..count).map(|it| format!("m{it} {state}"))).join(";")
+}
+
+fn after_outages(count: usize, script: &str) -> World {
+    World::run(&format!(
+        "group-storms; {}; {script}",
+        all(count, "outage!")
+    ))
+}
+
+#[test]
+fn three_hundred_outages_page_twelve_times_and_all_resolve() {
+    let script = format!(
+        "pages 11; 60; pages 12; 900; {}; 60; pages 12",
+        all(300, "up")
+    );
+    let world = after_outages(300, &script);
+    assert_eq!(world.outline(), ["resolved"; 11].join(" "));
+    assert_eq!(world.incident(11).monitors.len(), 290);
+}
+
+#[test]
+fn each_outage_pages_without_a_storm() {
+    World::run(&format!("{}; pages 20", all(20, "outage!")));
+    after_outages(10, "120; a outage!; b outage!; pages 12");
+    after_outages(20, "120; pages 12; a outage!; b outage!; pages 14");
+    after_outages(
+        20,
+        "route a other; route b other; a outage!; b outage!; pages 13",
+    );
+}
+
+#[test]
+fn a_later_outage_is_named_within_a_minute_whatever_users_do() {
+    for script in [
+        "70; late outage!; 49; pages 12; 1",
+        "70; ack; late outage!; 50",
+        "70; late outage!; ack; 50",
+        "70; late outage!; snooze 3600; 50",
+        "70; snooze 3600; late outage!",
+        "50; a outage!; 80; late outage!",
+    ] {
+        let world = after_outages(20, &format!("{script}; pages 13"));
+        let title = world.incidents().pop().unwrap().title;
+        assert!(title.starts_with("late"), "{script}: {title}");
+        assert!(world.outline().ends_with("critical"), "{script}");
+    }
+}
+
+#[test]
+fn warnings_that_become_outages_join_the_storm_and_stay() {
+    let (partial, down) = (all(30, "partial"), all(30, "outage!"));
+    let again = all(30, "outage! tcp_refused");
+    let world = World::run(&format!(
+        "group-storms; {partial}; 600; {down}; 5; {again}; pages 11"
+    ));
+    assert_eq!(world.incident(31).monitors.len(), 20);
+    assert_eq!(world.outline().matches("critical").count(), 11);
+}
+
+#[test]
+fn a_clock_that_is_set_back_does_not_delay_the_alert() {
+    let mut world = World::run(&format!("group-storms; 3600; {}", all(20, "outage!")));
+    world.elapsed = 0;
+    crate::internal::rewind(&mut world.engine, super::START);
+    world.wait(60);
+    assert_eq!(world.pages, 12);
+}
