@@ -15,6 +15,7 @@ mod false_alarms;
 mod listing;
 mod paths;
 mod rows;
+mod source;
 mod tasks;
 mod unreadable;
 mod unwatched;
@@ -26,13 +27,9 @@ use std::sync::Arc;
 
 use alerting::internal::{Tracker, UnreadableRow};
 use api_types::deliveries::{Delivery, DeliveryState};
-use api_types::failures::IncidentDetail;
 use api_types::incidents::{Incident, IncidentDelivery, TimelineEntry, TimelineEvent};
-use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use incident::{Engine, Write};
 use model::{Monitor, MonitorId};
-use resource::ResourceSet;
 use store::{CommitOutcome, DynStore, Store as _, StoreError, Transaction};
 use tokio::sync::{Mutex, MutexGuard};
 use verdict::internal::AccessHistory;
@@ -48,7 +45,7 @@ use crate::fleet::connections::Fleet;
 use crate::fleet::peering::Peering;
 use crate::identity::acme::AcmeHealth;
 use crate::monitors::contracts::Contracts;
-use crate::notifications::{IncidentSource, Notifier};
+use crate::notifications::Notifier;
 use crate::resources::Resources;
 use crate::scheduling::assignment::Assignments;
 use crate::slos::Slos;
@@ -338,49 +335,10 @@ impl Incidents {
         Ok(read(&edit.slot.insert(edit.loaded).tracker.engine))
     }
 
-    /// Discards the engine if the store is ahead of it. A commit that was cancelled or reported as
-    /// failed can be applied after the engine was loaded again.
-    async fn discard_if_outdated(&self) -> Result<(), StoreError> {
-        let mut slot = self.loaded.lock().await;
-        if let Some(loaded) = &*slot
-            && !loaded.head.is_current(&self.sources.store).await?
-        {
-            *slot = None;
-        }
-        Ok(())
-    }
-
     async fn monitor(&self, name: &str) -> Result<Option<Monitor>, StoreError> {
         let Ok(id) = name.parse::<MonitorId>() else {
             return Ok(None);
         };
         self.sources.store.monitor(&id).await
-    }
-}
-
-impl IncidentSource for Incidents {
-    fn display_name(&self, monitor: &str) -> Option<String> {
-        self.sources.assignments.options.display_name(monitor)
-    }
-
-    fn incident(&self, id: u64) -> BoxFuture<'_, Result<Option<IncidentDetail>, StoreError>> {
-        let read = async move {
-            self.discard_if_outdated().await?;
-            match self.get(id).await? {
-                Some(incident) => self.for_message(incident).await.map(Some),
-                None => Ok(None),
-            }
-        };
-        read.boxed()
-    }
-
-    fn regroup(&self) -> BoxFuture<'_, Result<Option<Arc<ResourceSet>>, StoreError>> {
-        let regroup = async move {
-            // If the edit has newer routes, the pager has them too, and asks again.
-            let resources = self.sources.resources.snapshot();
-            let outcome = self.edit().await?.commit(Transaction::new()).await?;
-            Ok(outcome.is_committed().then_some(resources))
-        };
-        regroup.boxed()
     }
 }

@@ -35,11 +35,14 @@ use crate::resources::Resources;
 /// Maximum number of deliveries that are reported with an incident.
 const MAX_INCIDENT_DELIVERIES: usize = 200;
 
+/// Incidents by their ID. `None` stands for one that does not exist or can never be read.
+pub(crate) type IncidentStates = Vec<(u64, Option<IncidentDetail>)>;
+
 /// Supplies the incidents that are routed.
 pub(crate) trait IncidentSource: Send + Sync {
-    /// Returns an incident with all its members. The result must include every change whose commit
+    /// Returns incidents with all their members. The result must include every change whose commit
     /// has finished.
-    fn incident(&self, id: u64) -> BoxFuture<'_, Result<Option<IncidentDetail>, StoreError>>;
+    fn incidents(&self, ids: Vec<u64>) -> BoxFuture<'_, Result<IncidentStates, StoreError>>;
 
     /// Returns the display name of a monitor, if it has one.
     fn display_name(&self, monitor: &str) -> Option<String>;

@@ -6,9 +6,11 @@ use std::time::Duration;
 use notify::outbox::Dispatch;
 use notify::{Attempt, Outcome};
 use store::StoreError;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::inbox::PAGE_SIZE;
 use super::{Notifier, send};
 use crate::base::retry::with_retries;
 
@@ -25,34 +27,54 @@ type Attempts = JoinSet<(Dispatch, Attempt)>;
 impl Notifier {
     /// Routes and delivers notifications. Returns only on a store error that cannot be retried.
     pub(crate) async fn run(self: Arc<Self>) -> anyhow::Result<()> {
-        let mut resources = self.state.lock().resources.clone();
         let tracked = self.lock().pager.outbox.tracked_incidents();
-        for id in tracked {
-            let incident = with_retries(TASK, || self.incident(id)).await?;
+        for ids in tracked.chunks(PAGE_SIZE) {
+            let incidents = with_retries(TASK, || self.incidents(ids.to_vec())).await?;
             self.lock()
                 .pager
-                .handle_incidents([(id, incident)], None, self.now());
+                .handle_incidents(incidents, None, self.now());
         }
-        let (mut attempts, mut poll_interval) = (Attempts::new(), MIN_POLL_INTERVAL);
+        let routed = Notify::new();
+        tokio::try_join!(self.keep_routing(&routed), self.keep_sending(&routed))?;
+        Ok(())
+    }
+
+    async fn keep_routing(&self, routed: &Notify) -> Result<(), StoreError> {
+        let mut resources = self.state.lock().resources.clone();
+        let mut poll_interval = MIN_POLL_INTERVAL;
         loop {
-            while let Some(ended) = attempts.try_join_next() {
-                self.record(ended);
-            }
             let has_more = with_retries(TASK, || self.route_inbox()).await?;
-            self.lock().pager.outbox.handle_timeout(self.now());
-            let deadline = self.start_attempts(&mut attempts).await?;
+            with_retries(TASK, || self.save()).await?;
+            routed.notify_one();
             if has_more {
                 tokio::task::yield_now().await;
                 continue;
             }
-            let deadline = deadline.min(Instant::now() + poll_interval);
             tokio::select! {
                 () = self.wakeup.notified() => poll_interval = MIN_POLL_INTERVAL,
-                Some(ended) = attempts.join_next() => self.record(ended),
                 Ok(()) = resources.changed() => {}
-                () = tokio::time::sleep_until(deadline) => {
+                () = tokio::time::sleep(poll_interval) => {
                     poll_interval = (poll_interval * 2).min(MAX_POLL_INTERVAL);
                 }
+            }
+        }
+    }
+
+    /// Makes attempts, also while routing waits for incidents.
+    async fn keep_sending(&self, routed: &Notify) -> Result<(), StoreError> {
+        // The first routing replaces the stored messages that became outdated during a stop.
+        routed.notified().await;
+        let mut attempts = Attempts::new();
+        loop {
+            while let Some(ended) = attempts.try_join_next() {
+                self.record(ended);
+            }
+            self.lock().pager.outbox.handle_timeout(self.now());
+            let deadline = self.start_attempts(&mut attempts).await?;
+            tokio::select! {
+                () = routed.notified() => {}
+                Some(ended) = attempts.join_next() => self.record(ended),
+                () = tokio::time::sleep_until(deadline) => {}
             }
         }
     }

@@ -1,22 +1,21 @@
 //! The stored queue of changes that have not been routed yet.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
-use api_types::failures::IncidentDetail;
 use model::MonitorId;
 use notify::Event;
 use notify::outbox::Subject;
 use serde::{Deserialize, Serialize};
 use store::{Collection, Store as _, StoreError, Transaction};
 
-use super::{IncidentSource, Notifier};
+use super::{IncidentSource, IncidentStates, Notifier};
 use crate::base::clock::unix_ms;
 
 pub(super) const INBOX: Collection = Collection::named("notification-inbox");
 /// Maximum number of entries that are routed in one transaction.
-const PAGE_SIZE: usize = 256;
+pub(super) const PAGE_SIZE: usize = 256;
 
 /// A change to route.
 #[derive(Debug, Serialize, Deserialize)]
@@ -60,15 +59,15 @@ impl Notifier {
             grouped_by = self.source()?.regroup().await?;
         }
         let page = self.store.entries_page(INBOX, "", None, PAGE_SIZE).await?;
-        let (mut incidents, mut events) = (BTreeMap::new(), Vec::new());
+        let (mut ids, mut events) = (BTreeSet::new(), Vec::new());
         for (key, value) in &page {
             match serde_json::from_slice(value) {
-                Ok(Entry::Incident(id)) if incidents.contains_key(&id) => {}
-                Ok(Entry::Incident(id)) => drop(incidents.insert(id, self.incident(id).await?)),
+                Ok(Entry::Incident(id)) => drop(ids.insert(id)),
                 Ok(Entry::Event(event)) => events.push((self.subjects(&event).await?, event)),
                 Err(error) => tracing::error!(%key, %error, "skipping an unreadable notification"),
             }
         }
+        let incidents = self.incidents(Vec::from_iter(ids)).await?;
         let (is_full, now) = (page.len() == PAGE_SIZE, self.now());
         let mut state = self.lock();
         let grouped_by = grouped_by.as_ref().filter(|_| !is_full);
@@ -85,15 +84,11 @@ impl Notifier {
         source.ok_or_else(|| StoreError::retryable("incidents are not available"))
     }
 
-    /// Returns an incident, or `None` if it does not exist or can never be read.
-    pub(super) async fn incident(&self, id: u64) -> Result<Option<IncidentDetail>, StoreError> {
-        match self.source()?.incident(id).await {
-            Err(error @ StoreError::Io(_)) if !error.is_retryable() => {
-                tracing::error!(incident = id, %error, "cannot notify about an unreadable incident");
-                Ok(None)
-            }
-            result => result,
+    pub(super) async fn incidents(&self, ids: Vec<u64>) -> Result<IncidentStates, StoreError> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
         }
+        self.source()?.incidents(ids).await
     }
 
     /// Returns the monitors of an event. A monitor that was deleted is routed by its name alone.
