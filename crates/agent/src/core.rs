@@ -36,11 +36,12 @@ use tokio_util::sync::CancellationToken;
 use window::Recorder;
 
 use crate::builder::Settings;
+use crate::confirmation_limit::ConfirmationLimit;
 use crate::disk::{Disk, DiskEvent, OpenError};
 use crate::frames::Frames;
 use crate::identity::Identity;
 use crate::item::Items;
-use crate::lag::Lag;
+use crate::lag::{LATE_THRESHOLD, Lag};
 use crate::link::{Link, LinkEvent, Route, SpoolClaim};
 use crate::metrics::Metrics;
 use crate::origins::Origins;
@@ -68,9 +69,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The disk is treated as failed if a write is still not durable after this long, even if earlier
 /// writes are completing.
 const DISK_STALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// A probe counts as late if it starts this long after its slot. The same lag makes an agent
-/// ineligible to vote.
-const LATE_THRESHOLD: Duration = Duration::from_secs(1);
 /// The first self-test round starts at a random time within this period after startup.
 const FIRST_ROUND_JITTER: Duration = Duration::from_secs(1);
 
@@ -150,6 +148,7 @@ struct Core {
     auth_checks: AuthChecks,
     tool_lists: ToolLists,
     lag: Lag,
+    confirmation_limit: ConfirmationLimit,
     /// The values served at `/metrics`.
     metrics: Arc<Metrics>,
     /// When the coordinator last acknowledged records, in seconds since the Unix epoch.
@@ -307,6 +306,7 @@ impl Core {
             auth_checks: AuthChecks::default(),
             tool_lists: ToolLists::default(),
             lag: Lag::new(boot),
+            confirmation_limit: ConfirmationLimit::default(),
             metrics: outputs.metrics,
             acknowledged: None,
             was_ready: false,

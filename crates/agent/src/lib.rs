@@ -40,6 +40,7 @@
 mod builder;
 mod canary;
 mod config;
+mod confirmation_limit;
 mod core;
 mod credentials;
 mod disk;

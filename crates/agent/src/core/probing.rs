@@ -82,11 +82,7 @@ impl Core {
             self.timetable.finished(monitor);
             return;
         }
-        // Confirmations use their reserve first.
-        let confirming = self.running.values().filter(|run| run.is_confirmation);
-        let reserved = confirming.take(CONFIRMATION_RESERVE).count();
-        let in_use = self.probes.len() - reserved;
-        let free = self.config.max_probes.saturating_sub(in_use);
+        let (free, _) = self.free_permits();
         if free == 0 || self.exceeds_fair_share(&item.origin, free) {
             self.timetable.finished(monitor);
             self.record_missed(monitor, slot, v1::MissedReason::Busy);
@@ -94,6 +90,15 @@ impl Core {
         }
         let plan = item.plan();
         self.probe(item, plan, Cause::Slot(slot));
+    }
+
+    /// Returns the free shared permits, and those in the reserve, which confirmations use first.
+    fn free_permits(&self) -> (usize, usize) {
+        let confirming = self.running.values().filter(|run| run.is_confirmation);
+        let reserved = confirming.take(CONFIRMATION_RESERVE).count();
+        let in_use = self.probes.len() - reserved;
+        let shared = self.config.max_probes.saturating_sub(in_use);
+        (shared, CONFIRMATION_RESERVE - reserved)
     }
 
     /// Returns `true` if the origin already uses at least as many permits as remain free, and the
@@ -118,6 +123,10 @@ impl Core {
                 return;
             }
         };
+        if !self.confirmation_limit.admit(self.lag.worst(now()), now()) {
+            tracing::debug!(monitor = %item.monitor, "confirmation request ignored: probes are late");
+            return;
+        }
         let plan = item.confirmation(request.with_calls);
         let cause = Cause::Confirmation {
             id: request.confirmation_id,
@@ -155,7 +164,9 @@ impl Core {
         if latest.is_some_and(|began| is_fresh(began) || is_busy || count >= MAX_OVERLAPPING) {
             return Err("a probe of the monitor is running and its result will be used");
         }
-        if self.probes.len() >= self.config.max_probes + CONFIRMATION_RESERVE {
+        // The last quarter of the shared permits is for scheduled probes.
+        let (shared, reserve) = self.free_permits();
+        if reserve == 0 && shared <= self.config.max_probes / 4 {
             return Err("the limit on concurrent probes has been reached");
         }
         Ok(item)

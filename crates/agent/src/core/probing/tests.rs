@@ -247,3 +247,18 @@ async fn confirmations_are_bounded() {
     finish(&mut core).await;
     assert!(core.may_confirm(&request("m29")).is_ok());
 }
+
+#[tokio::test]
+async fn a_storm_of_confirmations_leaves_room_for_scheduled_probes() {
+    let names: Vec<String> = (0..300).map(|n| format!("m{n}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    for (lag_ms, expected) in [(0, 208..=208), (500, 16..=60)] {
+        let mut core = core_with_limit(256);
+        schedule(&mut core, &closed(), &names);
+        core.lag.handle_slot(Duration::from_millis(lag_ms), now());
+        names.iter().for_each(|name| core.confirm(request(name)));
+        assert!(expected.contains(&core.probes.len()), "{lag_ms} ms");
+        names[..64].iter().for_each(|name| core.start(name, 1));
+        assert_eq!(busy(&core), [""; 0]);
+    }
+}
