@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::IncidentKind;
-use incident::internal::{TeamRule, set_teams};
+use incident::internal::{TeamRule, set_storm_channels, set_teams};
 use incident::{Engine, MINUTE, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
-use resource::ResourceSet;
+use resource::{ChannelType, ResourceSet};
 use verdict::internal::AccessHistory;
 
 use crate::agents::AgentFaults;
@@ -60,6 +60,15 @@ impl Tracker {
     pub fn handle_resources(&mut self, resources: Arc<ResourceSet>, now: Ms) {
         if !Arc::ptr_eq(&self.resources, &resources) {
             self.resources = Arc::clone(&resources);
+            let [routers, pagers] =
+                [ChannelType::Alertmanager, ChannelType::PagerDuty].map(|kind| {
+                    let channels = resources
+                        .channels
+                        .values()
+                        .filter(|it| it.spec.channel_type() == kind);
+                    channels.map(|it| it.name.clone()).collect()
+                });
+            set_storm_channels(&mut self.engine, routers, pagers);
             let rule: TeamRule = Arc::new(move |kind, monitor, labels| {
                 notify::internal::team(&resources, kind, monitor, labels)
             });

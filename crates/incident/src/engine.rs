@@ -114,7 +114,7 @@ pub struct Engine {
     /// The incidents that each group key of each team leads to.
     groups: BTreeSet<(IncidentKind, String, u64)>,
     teams: Teams,
-    groups_storms: bool,
+    storms: storms::StormPolicy,
     /// A timer is not removed when its deadline changes. It is checked when it fires.
     timers: BTreeSet<(Ms, Timer)>,
     dirty: Dirty,

@@ -16,7 +16,7 @@ pub use crate::engine::actions::{DEFAULT_SNOOZE, MAX_SNOOZE};
 pub use crate::engine::notes::revise_note;
 pub use crate::engine::past::record_past_outage;
 pub use crate::engine::rewind::rewind;
-pub use crate::engine::storms::set_storm_grouping;
+pub use crate::engine::storms::{set_storm_channels, set_storm_grouping};
 pub use crate::engine::teams::{Team, TeamRule};
 pub use crate::verdicts::observations;
 use crate::{ActionError, Engine, Ms, Note, Subject};

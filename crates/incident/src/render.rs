@@ -142,7 +142,8 @@ fn storm_title(header: &Header, all: &[Described<'_>]) -> Option<String> {
     let is_down =
         |it: &Member| it.state == MemberState::Failing && it.severity == IncidentSeverity::Critical;
     let mut failing = Vec::from_iter(all.iter().filter(|(_, it, _)| is_down(it)));
-    failing.sort_by_key(|(_, it, _)| std::cmp::Reverse(it.since));
+    let shown = header.evidence.as_ref().map(|it| it.monitor.as_str());
+    failing.sort_by_key(|(name, it, _)| (Some(*name) != shown, std::cmp::Reverse(it.since)));
     let monitors = Vec::from_iter(failing.iter().map(|(name, ..)| *name));
     (monitors.len() > 1).then(|| format!("{} are failing in a storm", names(&monitors, "monitors")))
 }

@@ -101,6 +101,18 @@ impl Backlog {
         });
     }
 
+    pub(crate) fn set_priority(&mut self, name: &str, sequence: u64, priority: Priority) {
+        self.edit(name, |stream| {
+            if let Some((_, own)) = stream
+                .waiting
+                .iter_mut()
+                .find(|(other, _)| *other == sequence)
+            {
+                *own = priority;
+            }
+        });
+    }
+
     /// Removes a delivery. If it was the first of its stream, the next becomes due.
     pub(crate) fn remove(&mut self, name: &str, sequence: u64) {
         self.edit(name, |stream| {

@@ -40,7 +40,7 @@ fn has_announced(receiver: &Receiver, monitor: &str) -> bool {
     receiver
         .messages()
         .iter()
-        .any(|it| it.headline().contains(monitor))
+        .any(|it| it.headline().contains(monitor) && it.headline().contains("HTTP 500"))
 }
 
 #[tokio::test]
@@ -97,6 +97,14 @@ async fn a_storm_is_a_few_alerts_and_hides_no_other_outage() {
     .to_string();
     let words = BTreeSet::from_iter(events.split(|it: char| !it.is_alphanumeric()));
     assert!(names.iter().all(|it| words.contains(it.as_str())));
+
+    let list = mesh.rig.get("incidents?monitor=straggler").await;
+    let storm = &list["incidents"][0]["id"];
+    let shown = mesh.rig.parallax(&format!("incident show {storm}")).await;
+    assert_eq!(
+        names.iter().filter(|it| shown.contains(*it)).count(),
+        SERVERS - 10
+    );
 
     for server in servers.iter().chain([&late]) {
         server.script(|it| it.status = None);

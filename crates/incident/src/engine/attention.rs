@@ -18,7 +18,7 @@ impl Engine {
             return;
         };
         if header.storm.is_some() && header.severity == IncidentSeverity::Critical && !is_first {
-            return self.announce_in_storm(id, now);
+            return self.announce_in_storm(id, member.since, now);
         }
         let is_worse = is_first
             || (member.severity, !member.is_narrow()) > (header.severity, !header.is_narrow);

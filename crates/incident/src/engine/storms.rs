@@ -15,6 +15,8 @@ use crate::{Entry, Header, MINUTE, Ms};
 const THRESHOLD: usize = 10;
 /// A storm also stops accepting members when none has joined for this long.
 const WINDOW: Ms = 2 * MINUTE;
+/// It accepts none after this time, so that a trickle of outages cannot prolong it.
+const MAX_AGE: Ms = 10 * MINUTE;
 const ALERT_INTERVAL: Ms = MINUTE;
 const GROUP: &str = "storm";
 const KIND: IncidentKind = IncidentKind::Availability;
@@ -41,9 +43,29 @@ impl Storm {
     }
 }
 
+/// Which teams get storm incidents.
+#[derive(Debug, Default)]
+pub(super) struct StormPolicy {
+    is_on: bool,
+    routers: Team,
+    pagers: Team,
+}
+
+impl StormPolicy {
+    fn applies_to(&self, team: &Team) -> bool {
+        // A router would send the storm's one alert to the owner of only one monitor.
+        self.is_on && (team.is_disjoint(&self.routers) || !team.is_disjoint(&self.pagers))
+    }
+}
+
+/// Names the channels that route and group alerts by their labels, and those that page for each alert.
+pub fn set_storm_channels(engine: &mut Engine, routers: Team, pagers: Team) {
+    (engine.storms.routers, engine.storms.pagers) = (routers, pagers);
+}
+
 /// Sets whether outages may be grouped into storm incidents. A new engine does not group them.
 pub const fn set_storm_grouping(engine: &mut Engine, is_on: bool) {
-    engine.groups_storms = is_on;
+    engine.storms.is_on = is_on;
 }
 
 impl Engine {
@@ -55,7 +77,7 @@ impl Engine {
         team: &Team,
         now: Ms,
     ) -> Option<(u64, TimelineEvent)> {
-        if !self.groups_storms || kind != KIND {
+        if !self.storms.applies_to(team) || kind != KIND {
             return None;
         }
         let latest = self
@@ -72,7 +94,9 @@ impl Engine {
             }
             Some(_) | None => return None,
         };
-        self.edit(id, now, |header| header.join_until = now + WINDOW);
+        self.edit(id, now, |header| {
+            header.join_until = (now + WINDOW).min(header.opened_at + MAX_AGE)
+        });
         Some((id, event))
     }
 
@@ -101,9 +125,12 @@ impl Engine {
     }
 
     /// Alerts for the new failure of a storm's member, now or when the interval has passed.
-    pub(super) fn announce_in_storm(&mut self, id: u64, now: Ms) {
+    pub(super) fn announce_in_storm(&mut self, id: u64, since: Ms, now: Ms) {
         self.edit(id, now, |header| {
             header.failed_at = Some(now);
+            // The alert describes the latest failure, which may have another cause.
+            (header.evidence, header.later_evidence, header.deploy) = (None, None, None);
+            header.since = since;
             header.storm = header.storm.map(|it| Storm {
                 owes_alert: true,
                 ..it

@@ -45,7 +45,9 @@ fn a_later_outage_is_named_within_a_minute_whatever_users_do() {
         "50; a outage!; 80; late outage!",
     ] {
         let world = after_outages(20, &format!("{script}; pages 13"));
-        let title = world.incidents().pop().unwrap().title;
+        let incident = world.incidents().pop().unwrap();
+        assert_eq!(incident.evidence.unwrap().monitor, "late");
+        let title = incident.title;
         assert!(title.starts_with("late"), "{script}: {title}");
         assert!(world.outline().ends_with("critical"), "{script}");
     }
@@ -69,4 +71,24 @@ fn a_clock_that_is_set_back_does_not_delay_the_alert() {
     crate::internal::rewind(&mut world.engine, super::START);
     world.wait(60);
     assert_eq!(world.pages, 12);
+}
+
+#[test]
+fn a_trickle_of_outages_does_not_prolong_a_storm() {
+    let trickle = Vec::from_iter((0..8).map(|it| format!("100; t{it} outage!"))).join(";");
+    assert_eq!(after_outages(11, &trickle).incidents().len(), 14);
+}
+
+#[test]
+fn a_team_that_is_paged_only_through_a_router_has_no_storm() {
+    for (channels, incidents) in [("router chat", 20), ("router pager", 11)] {
+        let routes = Vec::from_iter((0..20).map(|it| format!("route m{it} {channels}"))).join(";");
+        let mut world = World::run(&format!("group-storms; {routes}"));
+        let [routers, pagers] = ["router", "pager"].map(|it| [it.to_owned()].into());
+        crate::internal::set_storm_channels(&mut world.engine, routers, pagers);
+        for number in 0..20 {
+            world.set(&format!("m{number}"), "outage!");
+        }
+        assert_eq!(world.incidents().len(), incidents);
+    }
 }

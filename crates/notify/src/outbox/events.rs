@@ -39,7 +39,7 @@ impl Outbox {
     /// Queues a deploy or gate event for the channels whose routes ask for it.
     ///
     /// A channel receives one rollback per deploy, because the receiver may revert a release each
-    /// time. The events of one monitor are delivered in order.
+    /// time. The events of one monitor are delivered in order, except for deploys in a digest.
     pub fn handle_event(&mut self, event: &Event, subjects: &[Subject], now: Ms) {
         self.finish_restore(now);
         let (kind, at, gate, once) = match event {

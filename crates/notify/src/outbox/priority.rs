@@ -43,6 +43,18 @@ impl Outbox {
         }
     }
 
+    /// Corrects the priorities of an incident's messages, which are restored before its threads.
+    pub(super) fn restore_priorities(&mut self, incident: u64) {
+        for &(_, sequence) in self.by_incident.range((incident, 0)..=(incident, u64::MAX)) {
+            let priority = self.priority(sequence);
+            if let Some(record) = self.records.get(&sequence)
+                && let Some(queue) = self.queues.get_mut(record.queue())
+            {
+                queue.set_priority(&record.stream, sequence, priority);
+            }
+        }
+    }
+
     fn has_accepted_page(&self, incident: u64, record: &Record) -> bool {
         let thread = self
             .tracked

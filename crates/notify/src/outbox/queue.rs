@@ -185,6 +185,10 @@ impl Queue {
         }
     }
 
+    pub(super) fn set_priority(&mut self, stream: &str, sequence: u64, priority: Priority) {
+        self.backlog.set_priority(stream, sequence, priority);
+    }
+
     /// Removes a pending delivery or a dead letter.
     pub(super) fn remove(&mut self, stream: &str, sequence: u64) {
         self.dead.remove(&sequence);

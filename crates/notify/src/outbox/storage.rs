@@ -244,6 +244,7 @@ impl Outbox {
             }
         }
         self.tracked.insert(id, tracked);
+        self.restore_priorities(id);
     }
 
     fn restore_queue(&mut self, key: &str, stored: StoredQueue, now: Ms) -> serde_json::Result<()> {

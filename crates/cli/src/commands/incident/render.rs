@@ -9,7 +9,7 @@ use api_types::incidents::{Incident, IncidentList, IncidentMember, TimelineEntry
 
 use crate::table::{join, prose, seconds, table, text};
 
-/// Maximum number of members that are shown.
+/// Maximum number of members that are shown in detail.
 const MAX_MEMBERS: usize = 20;
 
 pub(super) fn list(list: &IncidentList) -> String {
@@ -166,10 +166,19 @@ fn members(members: &[IncidentMember]) -> String {
             text(&member.summary),
         ]
     }));
-    match members.len().saturating_sub(MAX_MEMBERS) {
-        0 => table(&rows),
-        more => format!("{}and {more} more, which -o json lists\n", table(&rows)),
+    let mut others: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for member in members.iter().skip(MAX_MEMBERS) {
+        others
+            .entry(text(&member.state))
+            .or_default()
+            .push(&member.monitor);
     }
+    let mut out = table(&rows);
+    for (state, names) in others {
+        let names = Vec::from_iter(names.into_iter().map(text)).join(", ");
+        out += &format!("Also {state}: {names}\n");
+    }
+    out
 }
 
 fn entry(entry: &TimelineEntry) -> [String; 3] {

@@ -63,6 +63,9 @@ fn updates_of_announced_incidents_do_not_delay_a_page() {
     ids.into_iter().for_each(|id| world.note(id));
     let id = world.open(CRITICAL, &["shop"]);
     assert_eq!(next_message(&mut world), (id, "incident.opened"));
+    let id = world.open(CRITICAL, &["wiki"]);
+    world.restart();
+    assert_eq!(next_message(&mut world), (id, "incident.opened"));
 }
 
 #[test]
