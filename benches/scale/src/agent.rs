@@ -129,7 +129,7 @@ async fn idle_memory(
     let mut meshes = Vec::new();
     for (name, program) in programs {
         let dir = dir.join(format!("idle-{}", meshes.len()));
-        let deployment = Deployment::start(bin, &dir, None).await?;
+        let deployment = Deployment::start(bin, &dir, None, false).await?;
         let agent = mesh::join(&program, &dir, &deployment).await?;
         pids.push((name, agent.pid()));
         meshes.push((deployment, agent));

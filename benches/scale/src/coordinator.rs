@@ -37,6 +37,7 @@ const OUTAGE_DISK: Row = (
     "Outage of 10%: stored for each monitor, without results",
     "20 KB",
 );
+const STORM_PAGES: Row = ("Outage of 10%: incident to webhook", "p99 5 s");
 const RESTART: Row = ("Restart", "30 s at 100,000");
 const FAILOVER: Row = ("Crash of the leader", "15 s at 10,000");
 const FAILOVER_PAGES: Row = (
@@ -64,6 +65,7 @@ pub(crate) const ROWS: &[Row] = &[
     DISK,
     PAGES,
     OUTAGE_DISK,
+    STORM_PAGES,
     RESTART,
     FAILOVER,
     FAILOVER_PAGES,
@@ -109,6 +111,10 @@ pub(crate) struct Options {
     /// days of rollups. Only 100 monitors get those of hours and minutes
     #[arg(long, conflicts_with_all = ["replicas", "interval_seconds"])]
     aged: bool,
+    /// Group outages into a storm incident, as a coordinator does by default. The phases `outage` and
+    /// `restart` time a page for each monitor, so only `large-outage` suits it
+    #[arg(long)]
+    storm_grouping: bool,
     /// Phases to run after registration and warm-up, separated by commas
     #[arg(
         long,
@@ -157,10 +163,6 @@ impl Options {
             "--monitors: --aged needs at least {least}"
         );
         ensure!(
-            self.replicas.is_none() || !self.phases.contains(&Phase::LargeOutage),
-            "--phases: large-outage reads the embedded store; omit --replicas"
-        );
-        ensure!(
             !self.phases.contains(&Phase::Outage) || !self.phases.contains(&Phase::LargeOutage),
             "--phases: large-outage needs healthy monitors; omit outage"
         );
@@ -174,7 +176,9 @@ impl Options {
              least {least}"
         );
         let interval = Duration::from_secs(self.interval_seconds);
-        Ok(Workload::new(self.monitors, self.agents, origins, interval))
+        let mut workload = Workload::new(self.monitors, self.agents, origins, interval);
+        workload.groups_storms = self.storm_grouping;
+        Ok(workload)
     }
 }
 
@@ -193,7 +197,7 @@ impl Mesh {
         replicas: Option<u8>,
         workload: &Arc<Workload>,
     ) -> anyhow::Result<Self> {
-        let deployment = Deployment::start(bin, dir, replicas).await?;
+        let deployment = Deployment::start(bin, dir, replicas, workload.groups_storms).await?;
         let webhook = Webhook::start(&mut deployment.client()).await?;
         let generator = Generator::start(&deployment, workload).await?;
         let agents = u64::from(workload.agents);
@@ -280,7 +284,8 @@ pub(crate) async fn run(
         });
     }
     if has(Phase::LargeOutage) {
-        result = result.and(outage::measure_growth(&mesh, dir, table).await);
+        let embedded = options.replicas.is_none().then_some(dir);
+        result = result.and(outage::measure_large(&mesh, embedded, table).await);
     }
     drop(mesh);
     if let Some((loaded, idle)) = loaded.zip(idle) {

@@ -42,6 +42,7 @@ impl Deployment {
         bin: &Path,
         dir: &Path,
         replicas: Option<u8>,
+        groups_storms: bool,
     ) -> anyhow::Result<Self> {
         std::fs::create_dir_all(dir)?;
         let (key_file, secrets_file) = (dir.join("admin.key"), dir.join("secrets.key"));
@@ -62,6 +63,7 @@ impl Deployment {
         for number in 0..replicas.unwrap_or(1) {
             let [grpc, http, public, cluster] = free_addresses();
             let mut command = Command::new(bin.join("parallax-coordinator"));
+            command.env("PARALLAX_NO_STORM_GROUPING", (!groups_storms).to_string());
             command.args([
                 format!("--grpc-listen={grpc}"),
                 format!("--http-listen={http}"),

@@ -33,6 +33,7 @@ pub(crate) struct Workload {
     pub(crate) monitors: u32,
     pub(crate) agents: u32,
     pub(crate) interval: Duration,
+    pub(crate) groups_storms: bool,
     /// The tool list of each origin, which is built when it is first needed.
     tool_lists: Vec<OnceLock<ToolList>>,
 }
@@ -50,6 +51,7 @@ impl Workload {
             monitors,
             agents,
             interval,
+            groups_storms: false,
             tool_lists: (0..origins).map(|_| OnceLock::new()).collect(),
         }
     }

@@ -51,7 +51,7 @@ pub(super) async fn measure_scheduled(
     let dir = &dir.join(format!("scheduled-{name}"));
     std::fs::create_dir_all(dir)?;
     let nginx = &Nginx::start(dir).await?;
-    let deployment = Deployment::start(bin, dir, None).await?;
+    let deployment = Deployment::start(bin, dir, None, false).await?;
     phase("scheduled: register", deployment.pid());
     let registering = tokio::time::timeout(REGISTER_TIMEOUT, register(&deployment, nginx, options));
     let stopped = || format!("registering stopped after {}", time(REGISTER_TIMEOUT));

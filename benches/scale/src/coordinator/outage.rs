@@ -10,7 +10,9 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::load::warm_up;
-use super::{DECIDING_TO_VERDICT, DECIDING_TO_WEBHOOK, FIRST_TO_VERDICT, Mesh, OUTAGE_DISK};
+use super::{
+    DECIDING_TO_VERDICT, DECIDING_TO_WEBHOOK, FIRST_TO_VERDICT, Mesh, OUTAGE_DISK, STORM_PAGES,
+};
 use crate::deployment::agent_name;
 use crate::disk::alert_bytes;
 use crate::process::wait_until;
@@ -20,8 +22,9 @@ use crate::workload::{Outage, Workload, monitor_path};
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(120);
 /// A webhook channel sends at most 100 notifications per second.
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a large outage continues after its verdicts, so that its responses are stored.
-const SETTLE_TIME: Duration = Duration::from_secs(45);
+/// How long a large outage continues after its verdicts, so that its responses are stored and a
+/// storm incident has alerted for all of them.
+const SETTLE_TIME: Duration = Duration::from_secs(65);
 /// Transitions are timed in milliseconds, so shorter delays are rounded up to this.
 const RESOLUTION: SignedDuration = SignedDuration::from_millis(1);
 const ROWS: [Row; 3] = [FIRST_TO_VERDICT, DECIDING_TO_VERDICT, DECIDING_TO_WEBHOOK];
@@ -122,14 +125,14 @@ pub(super) async fn measure(mesh: &Mesh, name: &str) -> anyhow::Result<Figures> 
     Ok(Figures(figures))
 }
 
-/// Starts a large outage, and measures what it adds to the embedded store in `dir`.
-pub(super) async fn measure_growth(
+/// Starts a large outage, and measures its pages and what it adds to the embedded store in `dir`.
+pub(super) async fn measure_large(
     mesh: &Mesh,
-    dir: &Path,
+    dir: Option<&Path>,
     table: &mut Table,
 ) -> anyhow::Result<()> {
     phase("large outage", mesh.deployment.pid());
-    let before = alert_bytes(dir)?;
+    let before = dir.map(alert_bytes).transpose()?;
     let failing = (0..mesh.workload.monitors)
         .filter(|it| Outage::Large.affects(*it))
         .count();
@@ -143,6 +146,15 @@ pub(super) async fn measure_growth(
         "not every failing monitor has an outage"
     );
     tokio::time::sleep(SETTLE_TIME).await;
+    let delays = mesh.webhook.page_delays();
+    let pages = delays.len();
+    table.set(
+        STORM_PAGES,
+        format!("{} for {pages} pages", percentiles(delays)),
+    );
+    let Some((dir, before)) = dir.zip(before) else {
+        return Ok(());
+    };
     let added = alert_bytes(dir)?.saturating_sub(before);
     table.set(
         OUTAGE_DISK,

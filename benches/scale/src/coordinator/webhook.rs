@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -16,7 +17,14 @@ use tokio::task::JoinSet;
 use crate::client::Client;
 use crate::workload::monitor_name;
 
-type Arrivals = Arc<Mutex<HashMap<String, Timestamp>>>;
+type Arrivals = Arc<Mutex<Received>>;
+
+#[derive(Default)]
+struct Received {
+    monitors: HashMap<String, Timestamp>,
+    /// For each alert key, the time from when its incident was raised to its first message.
+    page_delays: HashMap<String, Duration>,
+}
 
 pub(super) struct Webhook {
     arrivals: Arrivals,
@@ -38,9 +46,17 @@ impl Webhook {
         })
     }
 
+    pub(super) fn page_delays(&self) -> Vec<Duration> {
+        self.arrivals.lock().page_delays.values().copied().collect()
+    }
+
     /// Returns when the first critical incident with this monitor arrived.
     pub(super) fn arrival(&self, monitor: u32) -> Option<Timestamp> {
-        self.arrivals.lock().get(&monitor_name(monitor)).copied()
+        self.arrivals
+            .lock()
+            .monitors
+            .get(&monitor_name(monitor))
+            .copied()
     }
 }
 
@@ -61,9 +77,23 @@ async fn receive(
     let message: Value = serde_json::from_slice(&request.collect().await?.to_bytes())?;
     let incident = &message["data"];
     if incident["severity"] == "critical" {
+        let raised_at: Timestamp = incident["raised_at"].as_str().unwrap_or_default().parse()?;
+        let (key, delay) = (
+            incident["alert_key"].to_string(),
+            now.duration_since(raised_at),
+        );
+        arrivals
+            .lock()
+            .page_delays
+            .entry(key)
+            .or_insert(delay.unsigned_abs());
         let monitors = incident["monitors"].as_array().into_iter().flatten();
         for monitor in monitors.filter_map(Value::as_str) {
-            arrivals.lock().entry(monitor.to_owned()).or_insert(now);
+            arrivals
+                .lock()
+                .monitors
+                .entry(monitor.to_owned())
+                .or_insert(now);
         }
     }
     Ok(http::Response::default())
