@@ -17,8 +17,8 @@ use crate::transport::Post;
 
 const MAX_SUMMARY: usize = 1_024;
 const MAX_FIELD: usize = 255;
-/// This many of the longest names fit into an event, which may have 512 KB.
-const MAX_MONITORS: usize = 3_000;
+/// Holds several hundred names, and keeps an event below 20 KB.
+const MAX_MONITOR_LIST: usize = 10_000;
 const ALERTS: &str = "/v2/enqueue";
 const CHANGES: &str = "/v2/change/enqueue";
 
@@ -156,8 +156,8 @@ fn event(notification: &Notification, message: &Message) -> Value {
         details.insert("Reason".to_owned(), json!(crate::text::inert(reason, 64)));
     }
     if let Some((_, incident)) = incident.filter(|(_, it)| it.monitors.len() > MAX_NAMES) {
-        let all = crate::text::list(&incident.monitors, MAX_MONITORS);
-        details.insert("All monitors".to_owned(), json!(all));
+        let all = fit(&incident.monitors.join(", "), MAX_MONITOR_LIST);
+        details.insert("Monitors".to_owned(), json!(all));
     }
     let links = message.links.iter();
     let links: Vec<_> = links
