@@ -51,8 +51,10 @@ async fn start_coordinator(folder: &Path, grpc: SocketAddr, http: SocketAddr) ->
         ["--max-requests-per-minute", "1000000"],
         ["--key-requests-per-minute", "1000000"],
     ];
+    // These tests follow one incident for each monitor.
+    let args = [args.as_flattened(), &["--no-storm-grouping"]].concat();
     let log = folder.join("coordinator.log");
-    let daemon = Daemon::start("parallax-coordinator", args.as_flattened(), &log);
+    let daemon = Daemon::start("parallax-coordinator", &args, &log);
     for _ in 0..3000 {
         if tokio::net::TcpStream::connect(http).await.is_ok() {
             // The port opens before start-up has finished.
