@@ -25,6 +25,8 @@ pub enum Credential {
     Expired,
     /// Parallax can obtain another token, which may still be accepted.
     Renewable,
+    /// The token endpoint has answered the latest request for another token with 429.
+    RenewalLimited,
     /// The target has also rejected the token that replaced a rejected one.
     NewTokenRejected,
     /// The authorization server does not issue tokens.
@@ -118,12 +120,13 @@ impl Access {
             Credential::Absent => Some(Lockout::NewDemand),
             Credential::NewTokenRejected if is_about_token => Some(Lockout::NewTokenRejected),
             // A restart can invalidate the tokens of a server that accepts new ones.
-            Credential::Renewable if is_about_token => None,
+            Credential::Renewable | Credential::RenewalLimited if is_about_token => None,
             Credential::Expired | Credential::IssuerDown { .. } => None,
             Credential::Stored if self.is_near_rotation => Some(Lockout::AfterRotation),
-            Credential::Stored | Credential::Renewable | Credential::NewTokenRejected => {
-                self.is_near_deploy.then_some(Lockout::AfterDeploy)
-            }
+            Credential::Stored
+            | Credential::Renewable
+            | Credential::RenewalLimited
+            | Credential::NewTokenRejected => self.is_near_deploy.then_some(Lockout::AfterDeploy),
         }
     }
 }
@@ -153,6 +156,11 @@ impl Assessment {
                 Answer::Usual => (Impact::Unseen, Cause::Unaccepted, true),
                 Answer::Other | Answer::Unreachable if access.has_worked => {
                     self.is_urgent |= access.pages_on_refusal;
+                    if access.credential == Credential::RenewalLimited
+                        && self.error == Some(Reason::AuthTokenRejected)
+                    {
+                        self.cause = Cause::RenewalLimited;
+                    }
                     return self;
                 }
                 Answer::Other | Answer::Unreachable => (Impact::Unseen, Cause::Unaccepted, false),

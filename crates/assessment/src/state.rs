@@ -76,6 +76,8 @@ pub enum Cause {
     Refusal,
     /// It rejects a credential that worked.
     CredentialRejected,
+    /// It rejects a token that cannot be renewed, because the token endpoint rate-limits Parallax.
+    RenewalLimited,
     /// It rate-limits the monitor.
     RateLimit,
     /// It has never accepted the monitor.

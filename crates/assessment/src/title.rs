@@ -52,6 +52,9 @@ impl Assessment {
             },
             Cause::MixedRollout => "has a rollout that is stuck between versions".into(),
             Cause::Refusal | Cause::CredentialRejected => format!("is denying access, {BLIND}"),
+            Cause::RenewalLimited => {
+                format!("has a token endpoint that rate-limits renewals (HTTP 429), {BLIND}")
+            }
             Cause::RateLimit => format!("is rate-limiting probes, {BLIND}"),
             Cause::Unaccepted => UNACCEPTED.into(),
             Cause::Lockout(Lockout::RefusesAll) if self.place.agents == 1 => {
@@ -76,6 +79,9 @@ impl Assessment {
                 | Cause::Lockout(Lockout::AfterDeploy | Lockout::NewTokenRejected),
                 ..,
             ) => "The server no longer accepts the credential that the monitor has been using",
+            (Cause::RenewalLimited, ..) => {
+                "Parallax cannot renew the monitor's token. Raise the token endpoint's rate limit for the coordinator, or issue tokens that last longer"
+            }
             (Cause::Lockout(Lockout::AfterRotation), ..) => {
                 "Give the monitor the new secret. Until then, an outage may go unnoticed"
             }

@@ -265,6 +265,10 @@ impl Credentials {
             if state.log.is_new_token_rejected(id, since) {
                 return Credential::NewTokenRejected;
             }
+            let trouble = status.and_then(|status| status.trouble.as_ref());
+            if trouble.is_some_and(|trouble| trouble.reason == Reason::RateLimited) {
+                return Credential::RenewalLimited;
+            }
             return Credential::Renewable;
         }
         if is(CredentialState::Expired) {
@@ -277,9 +281,13 @@ impl Credentials {
 
 #[cfg(test)]
 mod tests {
+    use assessment::internal::{Access, Alert, Answer, Assessment};
+    use auth::renewal::{Record, Trouble};
+    use model::verdict::Verdict;
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::credentials::view::RenewalStatus;
 
     fn monitor(mut fields: Value) -> Monitor {
         let url = fields.as_object_mut().unwrap().entry("url");
@@ -320,6 +328,63 @@ mod tests {
             let (credentials, monitor) = (Credentials::default(), monitor(fields));
             credentials.set(&monitor);
             assert_eq!(credentials.diagnose(&monitor, 0, None), expected);
+        }
+    }
+
+    /// 429 concerns one client's request rate (RFC 6585 §4), and not its credential.
+    #[test]
+    fn alert_names_the_rate_limit_that_prevents_a_renewal() {
+        let authorization =
+            json!({ "grant": "client_credentials", "client_id": "a", "client_secret": "b" });
+        let monitor = monitor(json!({ "authorization": authorization }));
+        let credentials = Credentials::default();
+        credentials.set(&monitor);
+        let assess = |failure: Option<Reason>, verdict, reason| {
+            let status = RenewalStatus {
+                grant: Grant::ClientCredentials,
+                issuer: None,
+                invalid: None,
+                record: Record::default(),
+                trouble: failure.map(|reason| Trouble {
+                    reason,
+                    detail: String::new(),
+                    since: 0,
+                }),
+                secret_ends_at: None,
+            };
+            let id = monitor.id.clone();
+            credentials.lock().known.entry(id).or_default().status = Some(status);
+            Assessment::of_verdict(verdict, reason, None, false).with_access(&Access {
+                has_worked: true,
+                credential: credentials.diagnose(&monitor, 0, None),
+                is_near_deploy: true,
+                is_near_rotation: false,
+                is_disallowed: false,
+                is_total_limit: false,
+                pages_on_refusal: false,
+                answer: Answer::Other,
+            })
+        };
+        let limit = Some(Reason::RateLimited);
+        let rejected = Some("auth_token_rejected");
+        let limited = assess(limit, Verdict::AuthWalled, rejected);
+        let headline = limited.headline("");
+        assert!(headline.contains("429"), "{headline}");
+        assert!(limited.remark().unwrap().contains("rate limit"));
+        assert_eq!(limited.response().alert, Alert::Warning);
+
+        let other = assess(Some(Reason::AuthServerDown), Verdict::AuthWalled, rejected);
+        assert!(!other.headline("").contains("429"));
+        for (verdict, reason) in [
+            (Verdict::Up, None),
+            (Verdict::Outage, Some("server_5xx")),
+            (Verdict::AuthWalled, Some("forbidden")),
+            (Verdict::AuthWalled, Some("waf_challenge")),
+        ] {
+            assert_eq!(
+                assess(limit, verdict, reason),
+                assess(None, verdict, reason)
+            );
         }
     }
 
