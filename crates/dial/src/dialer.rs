@@ -1,6 +1,6 @@
 //! Opens a connection to an endpoint: name resolution, address policy, TCP, proxy tunnel and TLS.
 
-mod handshake;
+pub(crate) mod handshake;
 mod policy;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -53,7 +53,7 @@ const RENEGOTIATION_INFO: u16 = 0x00ff;
 /// The groups that rustls and OpenSSL share: X25519, P-256 and P-384.
 const GROUPS: [u16; 3] = [29, 23, 24];
 /// The groups that only OpenSSL's clients offer: P-521, X448 and the finite fields of RFC 7919.
-const UNSUPPORTED_GROUPS: [u16; 7] = [25, 30, 256, 257, 258, 259, 260];
+pub(crate) const UNSUPPORTED_GROUPS: [u16; 7] = [25, 30, 256, 257, 258, 259, 260];
 /// The signature schemes of the key types that only OpenSSL's clients accept: Ed448 and RSA-PSS.
 pub(crate) const UNSUPPORTED_KEY_SCHEMES: [u16; 4] = [0x0808, 0x0809, 0x080a, 0x080b];
 /// ECDSA, Ed25519, RSA-PSS and RSA PKCS #1 with SHA-2, and then ECDSA and RSA with SHA-1.
@@ -101,7 +101,13 @@ pub(crate) enum Offer {
 #[derive(Clone, Copy)]
 pub(crate) enum Response {
     Alert,
-    Hello { version: u16, suite: u16 },
+    Hello {
+        version: u16,
+        suite: u16,
+    },
+    /// A `ServerHello` over QUIC. quinn does not expose its contents.
+    #[cfg(feature = "http3")]
+    QuicHello,
 }
 
 impl Response {

@@ -5,6 +5,7 @@
 //! is a full one, without session tickets or early data.
 
 mod explain;
+pub(crate) mod offer;
 mod socket;
 
 use std::io;
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use model::report::Tls;
 use model::{Phase, Reason};
-use quinn::crypto::rustls::{HandshakeData, QuicClientConfig};
+use quinn::crypto::rustls::{HandshakeData, NoInitialCipherSuite, QuicClientConfig};
 use quinn::{ClientConfig, Connecting, EndpointConfig, TokioRuntime};
 use quinn::{TransportConfig, VarInt};
 
@@ -23,11 +24,13 @@ use socket::Socket;
 
 use crate::address::Origin;
 use crate::connect;
+use crate::dialer::handshake::Transport;
 use crate::dialer::{Dialer, Progress, Watch};
 use crate::endpoint::Endpoint;
 use crate::error::DialError;
 use crate::rebinding::RebindingGuard;
 use crate::resolve::{Resolution, Wait};
+use crate::resume::Session;
 use crate::tls::{self, Alpn};
 use crate::verify::Recorder;
 
@@ -111,10 +114,7 @@ impl Dialer {
         let recorder = self.tls.recorder();
         let session = self.tls.session(Arc::clone(&recorder), Alpn::Http3);
         let session = session.map_err(|error| internal(error.to_string()))?;
-        let crypto = QuicClientConfig::try_from(Arc::clone(&session.config));
-        let crypto = crypto.map_err(|error| internal(error.to_string()))?;
-        let mut config = ClientConfig::new(Arc::new(crypto));
-        config.transport_config(Arc::new(transport()));
+        let config = client_config(&session).map_err(|error| internal(error.to_string()))?;
         let name = endpoint.server_name()?;
         let name = name.to_str();
         let (_, port) = endpoint.hop();
@@ -145,13 +145,10 @@ impl Dialer {
                 let seen = recorder.seen();
                 let may_be_mismatch = explain::may_be_mismatch(&error);
                 let mut error = explain::handshake(&error, &seen);
-                error.tls = tls::presented(&seen);
-                // quinn cannot offer what rustls lacks, but a server normally has the same TLS
-                // settings on TCP.
+                let transport = Transport::Quic(Arc::clone(intake));
                 if may_be_mismatch
                     && error.tls.is_none()
-                    && let Some(cause) = self.rejection_cause(address, endpoint).await
-                    && cause.reason == Reason::TlsUnsupported
+                    && let Some(cause) = self.rejection_cause(address, endpoint, &transport).await
                 {
                     error = cause;
                 }
@@ -186,6 +183,13 @@ async fn attempt(
         socket,
         address,
     })
+}
+
+fn client_config(session: &Session) -> Result<ClientConfig, NoInitialCipherSuite> {
+    let crypto = QuicClientConfig::try_from(Arc::clone(&session.config))?;
+    let mut config = ClientConfig::new(Arc::new(crypto));
+    config.transport_config(Arc::new(transport()));
+    Ok(config)
 }
 
 fn transport() -> TransportConfig {

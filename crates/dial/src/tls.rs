@@ -62,7 +62,7 @@ pub(crate) struct FailedHandshake {
 /// Opens TLS connections.
 #[derive(Clone)]
 pub(crate) struct TlsClient {
-    provider: Arc<CryptoProvider>,
+    pub(crate) provider: Arc<CryptoProvider>,
     trust: Arc<Trust>,
     identity: Option<Identity>,
     pub(crate) deviation: Option<Deviation>,
@@ -147,7 +147,7 @@ impl TlsClient {
         mode: HandshakeMode<'_>,
     ) -> Result<Established, FailedHandshake> {
         let recorder = match mode {
-            HandshakeMode::AnyKeyType => Arc::new(Recorder::of_any_key(Arc::clone(&self.trust))),
+            HandshakeMode::AnyKeyType => self.any_key_recorder(),
             HandshakeMode::New(_) | HandshakeMode::Resume(_) => self.recorder(),
         };
         let new_session = |alpn| {
@@ -202,6 +202,11 @@ impl TlsClient {
             Arc::clone(&self.trust),
             self.deviation.clone(),
         ))
+    }
+
+    /// Returns a verifier for [`HandshakeMode::AnyKeyType`].
+    pub(crate) fn any_key_recorder(&self) -> Arc<Recorder> {
+        Arc::new(Recorder::of_any_key(Arc::clone(&self.trust)))
     }
 
     pub(crate) fn session(

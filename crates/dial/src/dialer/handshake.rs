@@ -12,11 +12,21 @@ use super::Dialer;
 use crate::endpoint::Endpoint;
 use crate::error::DialError;
 use crate::legacy_tls::{self, Mismatch, Offer, Response, SUPPORTED};
+#[cfg(feature = "http3")]
+use crate::quic::offer;
 use crate::tls::{Established, HandshakeMode};
 use crate::{connect, tunnel};
 
 /// The total timeout for the further connections, which offer what rustls lacks.
 const LEGACY_HELLO_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The transport of a rejected handshake. The further connections use it too, because a server can
+/// have different TLS settings for each.
+pub(crate) enum Transport {
+    Tcp,
+    #[cfg(feature = "http3")]
+    Quic(crate::Intake),
+}
 
 impl Dialer {
     /// Performs the handshake over `stream`, which is connected to `address`.
@@ -34,7 +44,7 @@ impl Dialer {
             Err(failed) => return Err(failed.error),
         };
         Err(self
-            .rejection_cause(address, endpoint)
+            .rejection_cause(address, endpoint, &Transport::Tcp)
             .await
             .unwrap_or(error))
     }
@@ -44,9 +54,10 @@ impl Dialer {
         &self,
         address: SocketAddr,
         endpoint: &Endpoint,
+        transport: &Transport,
     ) -> Option<DialError> {
         let name = endpoint.server_name().ok()?;
-        let cause = Box::pin(self.cause(address, endpoint, &name));
+        let cause = Box::pin(self.cause(address, endpoint, &name, transport));
         let cause = tokio::time::timeout(LEGACY_HELLO_TIMEOUT, cause).await;
         cause.ok().flatten()
     }
@@ -56,8 +67,9 @@ impl Dialer {
         address: SocketAddr,
         endpoint: &Endpoint,
         name: &ServerName<'static>,
+        transport: &Transport,
     ) -> Option<DialError> {
-        let (reason, detail) = match self.mismatch(address, endpoint, name).await? {
+        let (reason, detail) = match self.mismatch(address, endpoint, name, transport).await? {
             // Node.js and Python reject these versions too, so the server is at fault.
             Mismatch::Version(minor) => (
                 Reason::TlsHandshake,
@@ -81,10 +93,20 @@ impl Dialer {
             ),
             // The certificate shows the key type, and may have a fault that all clients reject.
             Mismatch::KeyType => {
-                let stream = self.reconnect(address, endpoint).await?;
-                let mode = HandshakeMode::AnyKeyType;
-                let failed = self.tls.handshake(stream, name.clone(), mode).await.err()?;
-                return failed.error.tls.is_some().then_some(failed.error);
+                let error = match transport {
+                    Transport::Tcp => {
+                        let stream = self.reconnect(address, endpoint).await?;
+                        let mode = HandshakeMode::AnyKeyType;
+                        let handshake = self.tls.handshake(stream, name.clone(), mode);
+                        handshake.await.err()?.error
+                    }
+                    #[cfg(feature = "http3")]
+                    Transport::Quic(intake) => {
+                        let sent = offer::send(&self.tls, address, name, Offer::KeyTypes, intake);
+                        sent.await.map(|(_, error)| error)?
+                    }
+                };
+                return error.tls.is_some().then_some(error);
             }
         };
         Some(DialError::new(reason, detail))
@@ -96,22 +118,35 @@ impl Dialer {
         address: SocketAddr,
         endpoint: &Endpoint,
         name: &ServerName<'_>,
+        transport: &Transport,
     ) -> Option<Mismatch> {
         let send = |offer| async move {
-            let stream = self.reconnect(address, endpoint).await?;
-            legacy_tls::offer(stream, name, offer, self.tls.random()).await
+            match transport {
+                Transport::Tcp => {
+                    let stream = self.reconnect(address, endpoint).await?;
+                    legacy_tls::offer(stream, name, offer, self.tls.random()).await
+                }
+                #[cfg(feature = "http3")]
+                Transport::Quic(intake) => {
+                    let sent = offer::send(&self.tls, address, name, offer, intake);
+                    sent.await.map(|(response, _)| response)
+                }
+            }
         };
-        if let hello @ Response::Hello { .. } = send(Offer::Suites).await? {
+        // QUIC does not allow TLS 1.2 (RFC 9001 §4.2).
+        if matches!(transport, Transport::Tcp)
+            && let hello @ Response::Hello { .. } = send(Offer::Suites).await?
+        {
             return hello.mismatch();
         }
         if let Response::Alert = send(Offer::Groups).await? {
             return None;
         }
         // This offer differs from the accepted one only in its groups.
-        Some(match send(Offer::KeyTypes).await? {
-            Response::Alert => Mismatch::Group,
-            Response::Hello { .. } => Mismatch::KeyType,
-        })
+        if let Response::Alert = send(Offer::KeyTypes).await? {
+            return Some(Mismatch::Group);
+        }
+        Some(Mismatch::KeyType)
     }
 
     /// Connects to `address` again, which the address policy has already allowed.

@@ -25,6 +25,13 @@ pub(super) fn may_be_mismatch(error: &ConnectionError) -> bool {
 
 /// Classifies and describes a failed handshake.
 pub(super) fn handshake(error: &ConnectionError, seen: &Verification) -> DialError {
+    DialError {
+        tls: tls::presented(seen),
+        ..classify(error, seen)
+    }
+}
+
+fn classify(error: &ConnectionError, seen: &Verification) -> DialError {
     if let (Some(TlsError::InvalidCertificate(problem)), Some(description)) =
         (&seen.refused, &seen.problem)
     {
