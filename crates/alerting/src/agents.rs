@@ -64,7 +64,7 @@ impl Trouble {
 }
 
 impl AgentState {
-    fn is_silent(&self) -> bool {
+    pub(crate) fn is_silent(&self) -> bool {
         self.fault.0 == Some(Fault::Silent)
     }
 

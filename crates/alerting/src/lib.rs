@@ -6,6 +6,7 @@ mod agents;
 mod burns;
 mod facts;
 mod findings;
+mod graces;
 mod pager;
 mod periods;
 mod storage;
@@ -25,6 +26,7 @@ pub mod internal {
     pub use crate::burns::SloAlerts;
     pub use crate::facts::{Diagnosis, Facts, MonitorState};
     pub use crate::findings::{AgentState, Findings, warning};
+    pub use crate::graces::Graces;
     pub use crate::pager::Pager;
     pub use crate::periods::{
         MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, lead_in, period,
@@ -33,5 +35,5 @@ pub mod internal {
     pub use crate::store_alarm::{StoreAlarm, StoreHealth};
     pub use crate::tools::ToolChange;
     pub use crate::tracker::Tracker;
-    pub use crate::unseen::{Sight, awaited_evidence};
+    pub use crate::unseen::Sight;
 }

@@ -78,8 +78,7 @@ fn scan(tracker: &mut Tracker, monitors: &[&str], votes: &[bool], from: Ms) {
         findings.sights.extend(monitors.iter().map(|name| Sight {
             name: (*name).into(),
             has_live_agent: false,
-            awaited: None,
-            since: START,
+            overdue: None,
         }));
         let facts = Monitors(monitors, now);
         let polled = std::pin::pin!(tracker.handle_scan(&facts, findings))

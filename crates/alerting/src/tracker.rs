@@ -13,11 +13,11 @@ use verdict::internal::AccessHistory;
 use crate::agents::AgentFaults;
 use crate::facts::Facts;
 use crate::findings::Findings;
-use crate::unseen::{Gap, is_gap};
+use crate::graces::Graces;
+use crate::unseen::is_gap;
 
-/// How long after a start no delayed problem opens an incident. Its delay may have ended while the
-/// coordinator was stopped, and agents need this time to reconnect and probe.
-const STARTUP_GRACE: Ms = 2 * MINUTE;
+/// The most running time that one scan adds. The process was paused if scans are further apart.
+const MAX_SCAN_INTERVAL: Ms = MINUTE;
 /// Maximum number of incidents, and of members of each, for which a scan looks for a late deploy.
 const MAX_DEPLOY_LOOKUPS: usize = 20;
 /// Maximum number of monitors without evidence that one scan reports. Each needs a read of the store,
@@ -42,12 +42,26 @@ pub struct Tracker {
     pub(crate) latest: Ms,
     pub(crate) scans: usize,
     pub(crate) resources: Arc<ResourceSet>,
-    /// The monitors that have no usable evidence.
-    pub(crate) gaps: BTreeMap<Arc<str>, Gap>,
+    scanned_at: Option<Ms>,
+    pub(crate) graces: Graces,
+    /// The latest result of [`Self::take_graces`].
+    stored_graces: Graces,
     pub(crate) agent_faults: AgentFaults,
 }
 
 impl Tracker {
+    /// Continues the stored grace periods.
+    pub fn restore_graces(&mut self, graces: Graces) {
+        self.stored_graces.clone_from(&graces);
+        self.graces = graces;
+    }
+
+    /// Returns the grace periods to store after a scan, if they have changed.
+    pub fn take_graces(&mut self) -> Option<&Graces> {
+        let previous = std::mem::replace(&mut self.stored_graces, self.graces.stored(&self.engine));
+        (previous != self.stored_graces).then_some(&self.stored_graces)
+    }
+
     /// Notices a clock that was set back. Call this before any other input.
     pub fn handle_clock(&mut self, now: Ms) {
         incident::internal::rewind(&mut self.engine, now);
@@ -84,6 +98,10 @@ impl Tracker {
     ) -> Result<(), E> {
         let troubled = std::mem::take(&mut findings.troubled);
         self.scans += 1;
+        let now = facts.now();
+        let previous_scan = self.scanned_at.replace(now).unwrap_or(now);
+        let elapsed = now.saturating_sub(previous_scan).min(MAX_SCAN_INTERVAL);
+        self.graces.advance(&findings.agents, &self.engine, elapsed);
         let deleted = self
             .histories
             .extract_if(.., |name, _| facts.state(name).is_none());
@@ -91,7 +109,7 @@ impl Tracker {
         self.refresh_monitors(facts).await?;
         self.agent_faults
             .find(&self.engine, &mut findings, facts.now());
-        self.find_gaps(facts, &mut findings);
+        self.find_gaps(facts, &mut findings, elapsed);
         self.apply_findings(facts, findings).await?;
         self.find_late_deploys(facts).await?;
         self.review_access(facts, troubled).await
@@ -116,9 +134,8 @@ impl Tracker {
         now: Ms,
         is_unseen: impl Fn(&str) -> bool,
     ) {
-        if now < started_at + STARTUP_GRACE {
-            self.engine.defer_openings(started_at + STARTUP_GRACE);
-        }
+        self.graces
+            .defer_openings(&mut self.engine, started_at, now);
         if self.poll_timeout().is_some() {
             self.engine.handle_timeout_except(now, is_unseen);
         }
@@ -170,7 +187,7 @@ impl Tracker {
             };
             // An unseen certificate leaves no doubt about a credential.
             let is_known = is_scanned && self.engine.reason(&subject) == Some("credential_expiry");
-            // A gap that is not due keeps an alert open, but must not open one that is pending.
+            // A gap that is not due keeps an alert open, but must not open one that release 0.5.0 left pending.
             let is_known = is_known
                 || is_scanned && is_gap(&subject) && self.engine.reason(&subject).is_none();
             let signal = findings.signals.entry(subject).or_insert(absent);

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use assessment::internal::WHOLE_MESH;
+use incident::internal::incident_of;
 use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Verdict;
 use notify::internal::mesh_owners;
-use verdict::Evaluator;
-use verdict::internal::Cause;
+use serde::{Deserialize, Serialize};
 
 use crate::agents::COORDINATOR_CUT;
 use crate::facts::Facts;
@@ -18,9 +18,7 @@ use crate::tracker::Tracker;
 
 /// How long a gap must last to page. Noticing the gap takes about another minute.
 const DELAY: Ms = 4 * MINUTE + 45_000;
-/// How long agents must be absent before a new alert names that as the cause.
-const MIN_ABSENCE: Ms = 15_000;
-/// How long another cause must last to replace that of an open alert. Agents reconnect within it.
+/// How long an obstacle must last to count as the cause of a gap. Agents reconnect within it.
 const CAUSE_DELAY: Ms = 2 * MINUTE;
 /// The subject under which releases up to 0.4.0 stored a mesh without agents. It is also a valid
 /// name for a monitor.
@@ -33,31 +31,12 @@ pub struct Sight {
     pub name: Arc<str>,
     /// Whether one of its agents is reporting and is eligible to vote.
     pub has_live_agent: bool,
-    /// The result of [`awaited_evidence`].
-    pub awaited: Option<Ms>,
-    /// The start of its verdict.
-    pub since: Ms,
-}
-
-/// Returns how long a live agent needs to supply a result, if the monitor has no verdict for lack of
-/// results. A strict monitor with a single witness has results, and its settings get a warning instead.
-#[must_use]
-pub fn awaited_evidence(evaluator: &Evaluator) -> Option<Ms> {
-    let current = evaluator.standing();
-    let cause = Cause::of(current.reason.as_deref());
-    let is_by_design = cause == Some(Cause::TooFewWitnesses) && evaluator.panel().usual() > 0;
-    // A first verdict can need several results. If none arrives, the cause changes.
-    let results = if cause == Some(Cause::NoEvidence) {
-        3
-    } else {
-        1
-    };
-    (current.verdict == Verdict::Unknown && !is_by_design)
-        .then(|| results * evaluator.policy().ttl())
+    /// The result of [`overdue_evidence`](verdict::internal::overdue_evidence).
+    pub overdue: Option<Ms>,
 }
 
 /// Why a monitor has no evidence.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Obstacle {
     MeshDown,
     NoAgent,
@@ -88,8 +67,6 @@ impl Obstacle {
         let headline = format!("has {lack}, so Parallax cannot see the server");
         let mut condition = Condition {
             severity: IncidentSeverity::Critical,
-            // Any delay makes the engine wait for the agents after a start of the coordinator.
-            delay: 1,
             group: Group::Lasting("unwatched".to_owned()),
             ..warning(
                 reason,
@@ -103,16 +80,29 @@ impl Obstacle {
     }
 }
 
-/// A time without evidence. It continues when its obstacle changes.
-#[derive(Debug, Clone, Copy)]
+/// A time without evidence. Only a usable result, maintenance or a pause ends it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gap {
     since: Ms,
+    /// The running time since then, up to the time at which the gap pages.
+    pub(crate) lasted: Ms,
+    /// How long a live agent needs to supply a result.
+    probe_time: Ms,
     obstacle: Obstacle,
-    obstacle_since: Ms,
-    /// Whether the obstacle has outlasted the wait for a first result or a reconnection.
-    is_confirmed: bool,
-    /// Whether the monitor has had no live agent at some time in the gap.
-    has_lost_agents: bool,
+    /// The running time for which that has been the obstacle, up to [`CAUSE_DELAY`].
+    obstacle_lasted: Ms,
+}
+
+impl Gap {
+    const fn has_known_cause(&self) -> bool {
+        self.obstacle_lasted >= CAUSE_DELAY
+    }
+
+    /// Returns whether the gap pages. An agent that is live or reconnecting gets the time for a probe too.
+    fn is_due(&self) -> bool {
+        let has_no_agent = self.has_known_cause() && self.obstacle != Obstacle::UnusableResults;
+        self.lasted >= DELAY + if has_no_agent { 0 } else { self.probe_time }
+    }
 }
 
 /// Returns whether a subject is the lack of evidence about a monitor.
@@ -121,14 +111,15 @@ pub(crate) fn is_gap(subject: &Subject) -> bool {
 }
 
 impl Tracker {
-    /// Returns the monitors whose live agents supply no usable results. They cannot sustain the heartbeat.
+    /// Returns the monitors that have missed a further probe in their gap. They cannot sustain the heartbeat.
     #[must_use]
     pub fn blind_monitors(&self) -> BTreeSet<Arc<str>> {
         let blind = self
+            .graces
             .gaps
             .iter()
-            .filter(|(_, it)| it.is_confirmed && it.obstacle == Obstacle::UnusableResults);
-        blind.map(|(name, _)| Arc::clone(name)).collect()
+            .filter(|(_, gap)| gap.lasted > gap.probe_time);
+        blind.map(|(name, _)| name.as_str().into()).collect()
     }
 
     /// Returns whether a subject is that of an earlier release's incident about all agents.
@@ -143,7 +134,12 @@ impl Tracker {
     }
 
     /// Turns the sights of a scan into signals.
-    pub(crate) fn find_gaps<E>(&mut self, facts: &impl Facts<E>, findings: &mut Findings) {
+    pub(crate) fn find_gaps<E>(
+        &mut self,
+        facts: &impl Facts<E>,
+        findings: &mut Findings,
+        elapsed: Ms,
+    ) {
         let (now, mut gaps) = (facts.now(), BTreeMap::new());
         let mut mesh = Signal::Unknown;
         for sight in std::mem::take(&mut findings.sights) {
@@ -151,37 +147,42 @@ impl Tracker {
                 .state(&sight.name)
                 .is_some_and(|it| !it.is_paused && it.verdict != Verdict::Maintenance);
             let Some(gap) = self
-                .gap(&sight, findings.is_mesh_down, now)
+                .gap(&sight, findings.is_mesh_down, elapsed, now)
                 .filter(|_| is_judged)
             else {
                 continue;
             };
             let subject = Subject::new(IncidentKind::Mesh, &*sight.name);
-            let is_steady =
-                self.engine.reason(&subject).is_none() || now >= gap.obstacle_since + CAUSE_DELAY;
-            let is_due = gap.is_confirmed && is_steady && now >= gap.since + DELAY;
-            if is_due && gap.obstacle == Obstacle::MeshDown && mesh == Signal::Unknown {
-                let mut condition = gap
-                    .obstacle
-                    .condition(gap.obstacle_since, findings.is_coordinator_cut);
+            let is_due = gap.is_due()
+                && (gap.has_known_cause() || incident_of(&self.engine, &subject).is_none());
+            // Just after a start, the mesh has no agent either.
+            let obstacle = if gap.obstacle == Obstacle::MeshDown && !gap.has_known_cause() {
+                Obstacle::NoAgent
+            } else {
+                gap.obstacle
+            };
+            let condition = || obstacle.condition(gap.since, findings.is_coordinator_cut);
+            if is_due && obstacle == Obstacle::MeshDown && mesh == Signal::Unknown {
+                let mut condition = condition();
                 "No agent is working, so outages are not detected"
                     .clone_into(&mut condition.details.headline);
                 condition.group = Group::Alone;
                 mesh = Signal::Failing(condition);
             }
             let signal = if is_due {
-                Signal::Failing(
-                    gap.obstacle
-                        .condition(gap.since, findings.is_coordinator_cut),
-                )
+                Signal::Failing(condition())
             } else {
                 Signal::Unknown
             };
             findings.signals.insert(subject, signal);
-            gaps.insert(sight.name, gap);
+            gaps.insert(sight.name.to_string(), gap);
         }
-        self.gaps = gaps;
-        if !findings.is_mesh_down || self.gaps.is_empty() {
+        // A monitor that moves between replicas has no state for a while, which is no evidence either.
+        for subject in findings.skipped.iter().filter(|it| is_gap(it)) {
+            gaps.extend(self.graces.gaps.remove_entry(&subject.name));
+        }
+        self.graces.gaps = gaps;
+        if !findings.is_mesh_down || self.graces.gaps.is_empty() {
             return;
         }
         // The mesh's owners get this incident in place of one for each team.
@@ -194,43 +195,31 @@ impl Tracker {
         }
     }
 
-    fn gap(&self, sight: &Sight, is_mesh_down: bool, now: Ms) -> Option<Gap> {
+    fn gap(&self, sight: &Sight, is_mesh_down: bool, elapsed: Ms, now: Ms) -> Option<Gap> {
         let history = self.histories.get(&*sight.name);
-        let (obstacle, wait) = match sight.has_live_agent {
+        let obstacle = match sight.has_live_agent {
+            true if sight.overdue.is_none() => return None,
             // The results are evidence of a lockout, which pages the same team until it ends.
             true if history.is_some_and(|it| it.is_locked_out(now)) => return None,
-            true => (Obstacle::UnusableResults, sight.awaited?),
-            false if is_mesh_down => (Obstacle::MeshDown, MIN_ABSENCE),
-            false => (Obstacle::NoAgent, MIN_ABSENCE),
+            true => Obstacle::UnusableResults,
+            false if is_mesh_down => Obstacle::MeshDown,
+            false => Obstacle::NoAgent,
         };
-        // If results were still on their way to a verdict, the loss of the agents starts a new gap.
-        // That happens only once, or agents that keep crashing would prevent the page.
-        let has_evidence_ended = |it: &Gap| {
-            !sight.has_live_agent && !it.has_lost_agents && now < it.since + DELAY && {
-                let subject = Subject::new(IncidentKind::Availability, &*sight.name);
-                !it.is_confirmed
-                    || Cause::of(self.engine.reason(&subject)) == Some(Cause::TooFewToTell)
-            }
-        };
-        let known = self
-            .gaps
-            .get(&sight.name)
-            .filter(|it| !has_evidence_ended(it));
-        // The verdict carries a gap over a restart. At other times its start can be that of a pause.
-        let start = if self.scans == 1 && sight.awaited.is_some() {
-            sight.since
-        } else {
-            now
-        };
-        let obstacle_since = known
-            .filter(|it| it.obstacle == obstacle)
-            .map_or(now, |it| it.obstacle_since.min(now));
-        Some(Gap {
-            since: known.map_or(start, |it| it.since).min(now),
+        let probe_time = sight.overdue.unwrap_or_default();
+        let mut gap = Gap {
+            since: now,
+            lasted: 0,
+            probe_time,
             obstacle,
-            obstacle_since,
-            is_confirmed: now >= obstacle_since + wait,
-            has_lost_agents: !sight.has_live_agent || known.is_some_and(|it| it.has_lost_agents),
-        })
+            obstacle_lasted: 0,
+        };
+        if let Some(known) = self.graces.gaps.get(&*sight.name) {
+            gap.since = known.since.min(now);
+            gap.lasted = (known.lasted + elapsed).min(DELAY + probe_time);
+            if known.obstacle == obstacle {
+                gap.obstacle_lasted = (known.obstacle_lasted + elapsed).min(CAUSE_DELAY);
+            }
+        }
+        Some(gap)
     }
 }

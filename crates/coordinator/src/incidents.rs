@@ -50,6 +50,7 @@ use crate::resources::Resources;
 use crate::scheduling::assignment::Assignments;
 use crate::slos::Slos;
 use crate::status::access_histories::{ACCESS_HISTORIES, AccessHistories};
+use crate::status::graces;
 use crate::status::reader::StatusReader;
 
 /// Decides which monitors a reader may see.
@@ -309,6 +310,7 @@ impl Incidents {
                 self.counter.lock().reset(&engine);
                 let mut tracker = Tracker::default();
                 tracker.engine = engine;
+                tracker.restore_graces(graces::read(&self.sources.store).await?);
                 incident::internal::set_storm_grouping(
                     &mut tracker.engine,
                     self.sources.groups_storms,

@@ -3,6 +3,7 @@
 pub(crate) mod access_histories;
 pub(crate) mod detail;
 pub(crate) mod failures;
+pub(crate) mod graces;
 pub(crate) mod monitor_rows;
 pub(crate) mod monitor_states;
 pub(crate) mod operations;

@@ -11,7 +11,7 @@ pub(crate) mod past;
 pub(crate) mod rewind;
 pub(crate) mod storms;
 pub(crate) mod teams;
-mod timers;
+pub(crate) mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 

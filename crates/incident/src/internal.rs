@@ -18,6 +18,7 @@ pub use crate::engine::past::record_past_outage;
 pub use crate::engine::rewind::rewind;
 pub use crate::engine::storms::{set_storm_channels, set_storm_grouping};
 pub use crate::engine::teams::{Team, TeamRule};
+pub use crate::engine::timers::{defer_opening, openings};
 pub use crate::verdicts::observations;
 use crate::{ActionError, Engine, Ms, Note, Subject};
 

@@ -10,7 +10,7 @@ use resource::ResourceSet;
 use crate::coverage::Coverage;
 
 /// How long a problem must last to stop the heartbeat, in milliseconds. Agents take up to a minute
-/// to reconnect after a restart. With the time to notice a dead agent, it stays below 2 minutes.
+/// to reconnect. With the time to notice a dead agent, it stays below 2 minutes.
 const TOLERANCE: u64 = 70_000;
 /// With at most this many independent witnesses, one live agent can page on weak evidence.
 const MAX_SMALL_FLEET: u32 = 3;
@@ -58,7 +58,7 @@ pub enum Unready {
          `parallax channel list`, and run `parallax channel test NAME` after the repair"
     )]
     NoChannel,
-    /// A stored channel or route cannot be decoded, so the alert about that may reach nobody.
+    /// A stored channel or route cannot be decoded, so alerts may not be delivered.
     #[error(
         "an outage might not be delivered, because a stored channel or route cannot be read; see `parallax incident list`"
     )]
@@ -104,9 +104,11 @@ pub fn unready(
     problem
 }
 
-/// Withholds the heartbeat once a problem has lasted longer than a restart or a few retries.
+/// Withholds the heartbeat once a problem has lasted longer than a reconnection or a few retries.
 #[derive(Debug, Default)]
 pub struct HeartbeatGate {
+    /// A problem that exists from the start gets no tolerance, because each restart would renew it.
+    has_been_ready: bool,
     unready_since: Option<u64>,
 }
 
@@ -114,8 +116,9 @@ impl HeartbeatGate {
     /// Records the current result of [`unready`]. Returns why the heartbeat is withheld, or `None`
     /// if it may be sent. Call it every few seconds, with the time in milliseconds.
     pub fn update(&mut self, problem: Option<Unready>, now: u64) -> Option<Unready> {
+        self.has_been_ready |= problem.is_none();
         self.unready_since = problem.map(|_| self.unready_since.unwrap_or(now).min(now));
         let since = self.unready_since?;
-        problem.filter(|_| now >= since + TOLERANCE)
+        problem.filter(|_| !self.has_been_ready || now >= since + TOLERANCE)
     }
 }

@@ -68,6 +68,7 @@ pub(crate) mod changes;
 mod decide;
 pub(crate) mod deploy;
 pub(crate) mod input;
+pub(crate) mod overdue;
 
 pub use crate::current::CurrentVerdict;
 pub use crate::stages::reports::region::RegionView;

@@ -25,7 +25,7 @@ mod hosting;
 mod minority;
 mod quarantine;
 mod self_test;
-mod silence;
+pub(crate) mod silence;
 mod strain;
 
 pub use digest::Digest;

@@ -109,13 +109,14 @@ impl Coordinator {
     pub(crate) fn start(&mut self, truth: &Truth, now: Ms) {
         self.note(now, || "the coordinator starts".to_owned());
         (self.started_at, self.has_work) = (now, true);
-        self.verdicts.start(truth, now);
+        self.verdicts.start(truth, &self.store.graces, now);
         self.slo.start(now);
         self.page.start(now);
         self.gates.iter_mut().for_each(|it| it.restart(now));
         let histories = reread(&self.tracker.histories);
         self.tracker = Tracker::default();
         self.tracker.histories = histories;
+        self.tracker.restore_graces(reread(&self.store.graces));
         self.tracker.engine = Engine::new(self.store.last_id);
         incident::internal::set_storm_grouping(&mut self.tracker.engine, true);
         for (id, _) in self.store.headers.iter().filter(|(_, it)| !it.is_final) {
@@ -139,6 +140,7 @@ impl Coordinator {
             }
         }
         self.route(self.pager.outbox.tracked_incidents(), false, now);
+        self.scan(truth, now);
     }
 
     pub(crate) fn handle_resources(&mut self, truth: &Truth, now: Ms) {

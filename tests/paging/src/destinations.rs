@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::history::{Channel, Destination, Receiver};
 use crate::truth::MONITOR_PREFIX;
-use crate::{Ms, SECOND};
+use crate::{MINUTE, Ms, SECOND};
 
 /// The `Retry-After` of a destination that answers 429.
 const RETRY_AFTER: Ms = 60 * SECOND;
@@ -138,6 +138,8 @@ pub(crate) struct Service {
     pub(crate) failed_at: Option<Ms>,
     /// Whether the latest request got no successful response.
     pub(crate) has_failed_last: bool,
+    /// The minute of the latest request, and the number of requests in it.
+    requests: (Ms, u32),
 }
 
 impl Service {
@@ -149,17 +151,27 @@ impl Service {
             notices: Vec::new(),
             failed_at: None,
             has_failed_last: false,
+            requests: (0, 0),
         }
     }
 
     /// Returns whether requests get no successful response.
     pub(crate) const fn is_broken(&self) -> bool {
-        !matches!(self.receiver, Receiver::Working | Receiver::Discarding)
+        !matches!(
+            self.receiver,
+            Receiver::Working | Receiver::Limited(_) | Receiver::Discarding
+        )
     }
 
     /// Handles a request. Returns the status and `Retry-After`, or `None` if there is no response.
     pub(crate) fn post(&mut self, body: &Value, now: Ms) -> Option<(u16, Option<Ms>)> {
-        self.has_failed_last = self.is_broken();
+        if self.requests.0 != now / MINUTE {
+            self.requests = (now / MINUTE, 0);
+        }
+        self.requests.1 += 1;
+        let is_over_limit =
+            matches!(self.receiver, Receiver::Limited(limit) if self.requests.1 > limit);
+        self.has_failed_last = self.is_broken() || is_over_limit;
         if self.has_failed_last {
             self.failed_at = Some(now);
         }
@@ -169,14 +181,17 @@ impl Service {
             }
             Receiver::Unreachable => return None,
             Receiver::Discarding => return Some((200, None)),
-            Receiver::Working | Receiver::Mute => {}
+            Receiver::Limited(_) if is_over_limit => {
+                return Some((429, Some(MINUTE - now % MINUTE)));
+            }
+            Receiver::Working | Receiver::Limited(_) | Receiver::Mute => {}
         }
         let status = match self.destination {
             Destination::PagerDuty(_) => self.pagerduty(body, now),
             Destination::Alertmanager(_) => self.alertmanager(body, now),
             Destination::Slack(_) => self.slack(body, now),
         };
-        (self.receiver == Receiver::Working).then_some((status, None))
+        (self.receiver != Receiver::Mute).then_some((status, None))
     }
 
     /// Ends the alerts that were not sent again in time.

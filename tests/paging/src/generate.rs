@@ -1,4 +1,7 @@
 //! Derives a history from a seed.
+//!
+//! The generator is frozen, so that counts of failures stay comparable. Test a new kind of step with
+//! a written history.
 
 use fastrand::Rng;
 
@@ -9,6 +12,8 @@ use crate::truth::SHORT_RESTART;
 
 /// Steps are added until they span this many seconds.
 const DURATION: u64 = 45 * 60;
+/// How long a coordinator keeps crashing, in seconds.
+const CRASH_LOOP: u64 = 15 * 60;
 
 /// A kind of step.
 type Family = fn(&mut Rng, &Setup) -> Step;
@@ -146,7 +151,42 @@ pub fn generate(seed: u64) -> History {
     if rng.u8(..5) == 0 {
         add_login_checks(rng, &mut history);
     }
+    if rng.u8(..8) == 0 {
+        add_crash_loop(rng, &mut history);
+    }
+    if rng.u8(..8) == 0 {
+        let destination = pick(
+            rng,
+            &[
+                Destination::PagerDuty(0),
+                Destination::PagerDuty(1),
+                Destination::Slack(0),
+            ],
+        );
+        let limit = Receiver::Limited(rng.u32(1..=3));
+        history
+            .steps
+            .insert(0, (0, Step::Answer(destination, limit)));
+    }
     history
+}
+
+/// Kills the coordinator every 40 to 200 s for a quarter of an hour. The other steps keep their times.
+fn add_crash_loop(rng: &mut Rng, history: &mut History) {
+    let period = pick(rng, &[40, 60, 75, 100, 200]);
+    let restart = Step::Restart(pick(rng, &[1, 1, 10]));
+    let mut until_crash = rng.u64(1..DURATION - CRASH_LOOP);
+    let mut crashes = CRASH_LOOP / period;
+    for (mut wait, step) in std::mem::take(&mut history.steps) {
+        while crashes > 0 && until_crash < wait {
+            history.steps.push((until_crash, restart));
+            wait -= until_crash;
+            until_crash = period;
+            crashes -= 1;
+        }
+        until_crash = until_crash.saturating_sub(wait);
+        history.steps.push((wait, step));
+    }
 }
 
 /// Gives all servers one issuer, and replaces some steps with its faults and with faults of some clients.

@@ -243,6 +243,8 @@ pub enum Receiver {
     Working,
     /// It rejects every request with this status.
     Status(u16),
+    /// It accepts this many requests in each minute, and answers the others with 429.
+    Limited(u32),
     /// Requests do not arrive.
     Unreachable,
     /// Requests take effect, but their responses are lost.

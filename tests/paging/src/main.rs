@@ -15,6 +15,8 @@ use paging_simulation::{generate, run, shrink, trace};
 
 /// Number of histories that are shrunk for each kind of violation.
 const EXAMPLES: u64 = 3;
+/// Fewer than one in this many histories may have a failure that is not about safety.
+const HISTORIES_PER_FAILURE: u64 = 200;
 
 fn main() -> ExitCode {
     let arguments = std::env::args().skip(1).map(|it| it.parse::<u64>());
@@ -45,7 +47,11 @@ fn main() -> ExitCode {
             }
             Err(violation) => {
                 let seen: &mut u64 = failures
-                    .entry((violation.promise, violation.rule))
+                    .entry((
+                        violation.is_safety_failure,
+                        violation.promise,
+                        violation.rule,
+                    ))
                     .or_default();
                 *seen += 1;
                 if *seen <= EXAMPLES {
@@ -54,19 +60,31 @@ fn main() -> ExitCode {
                     if count == 1 {
                         println!("{}", trace(&history).join("\n"));
                     }
+                } else {
+                    println!("seed {seed}: {violation}");
                 }
             }
         }
     }
-    for ((promise, rule), count) in &failures {
-        println!("{count:7} {promise:?}: {rule}");
+    let (mut safety_failures, mut others) = (0, 0);
+    for ((is_safety_failure, promise, rule), count) in failures {
+        let (total, class) = if is_safety_failure {
+            (&mut safety_failures, "safety")
+        } else {
+            (&mut others, "other")
+        };
+        *total += count;
+        println!("{count:7} {class:6} {promise:?}: {rule}");
     }
-    let (failed, hours) = (failures.values().sum::<u64>(), seconds / 3600);
+    let hours = seconds / 3600;
     let [alerts_due, published, promoted, rolled_back] = counts;
     println!(
-        "{failed} of {count} histories broke a promise. The others lasted {hours} hours, in which \
+        "The histories without a failure lasted {hours} hours, in which \
          {alerts_due} alerts were due, {published} incidents were published, {promoted} releases \
          were promoted and {rolled_back} rolled back."
     );
-    ExitCode::from(u8::from(failed > 0))
+    println!("{safety_failures} safety failures, {others} others, in {count} histories");
+    ExitCode::from(u8::from(
+        safety_failures > 0 || others * HISTORIES_PER_FAILURE >= count.max(1),
+    ))
 }

@@ -12,15 +12,16 @@ mod messages;
 mod noise;
 mod public;
 mod releases;
+mod safety;
 mod tools;
 mod unseen;
+mod violation;
 mod watch;
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use crate::destinations::{Monitors, Service};
-use crate::history::{Channel, Destination, Route, Step, Target};
+use crate::history::{Channel, Destination, Receiver, Route, Step, Target};
 use crate::truth::Truth;
 use crate::world::Report;
 use crate::{MINUTE, Ms, SECOND, START};
@@ -28,6 +29,7 @@ use figures::Ledger;
 pub(crate) use figures::SloFigures;
 use public::Visitor;
 use releases::Releases;
+pub use violation::{Promise, Violation};
 use watch::Watch;
 
 /// How long after its repair a destination may still wait for a retry.
@@ -35,59 +37,6 @@ const RETRY_ALLOWANCE: Ms = 2 * MINUTE;
 
 /// How long a failing incident that a person resolved stays silent by default.
 const DEFAULT_SNOOZE: Ms = 5 * MINUTE;
-
-/// What Parallax promises about alerts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Promise {
-    /// While a monitor is down, every working destination that is routed for it holds an alert.
-    DownMeansPaged,
-    /// Only successful probes end an alert as a recovery.
-    ResolvedMeansRecovered,
-    /// An acknowledgement covers only what its author could see, and a snooze ends.
-    SilenceHasOwnerAndEnd,
-    /// A worse or new failure gets new attention, with its own start time and deploy.
-    WorseIsAnnounced,
-    /// Every alert is closed where it was opened.
-    ClosedWhereOpened,
-    /// When Parallax cannot page, it reports that.
-    CannotPageIsReported,
-    /// Only those concerned are paged, and on enough evidence.
-    OnlyThoseConcerned,
-    /// Time without evidence is not success, and no failure is left out.
-    UnobservedIsNotHealthy,
-    /// A gate decides about the release that it probed.
-    GateJudgesItsRelease,
-    /// The public page shows what users experienced.
-    PageShowsExperience,
-    /// Every page has a cause of its own.
-    NoNoise,
-}
-
-/// A broken promise.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Violation {
-    /// The promise.
-    pub promise: Promise,
-    /// The check that failed, in the same words for every history.
-    pub rule: &'static str,
-    /// The monitor, destination or message.
-    pub subject: String,
-    /// Seconds since the start of the history.
-    pub second: u64,
-    /// Number of steps that had been applied.
-    pub steps: usize,
-}
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (promise, second) = (self.promise, self.second);
-        write!(
-            f,
-            "{promise:?} at {second} s: {} ({})",
-            self.rule, self.subject
-        )
-    }
-}
 
 /// What a person does to an incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -120,6 +69,10 @@ struct Outlet {
 pub(crate) struct Oracle {
     pub(crate) steps: usize,
     pub(crate) report: Report,
+    /// The first violation that was not a safety failure.
+    pub(crate) first_violation: Option<Violation>,
+    /// By monitor and channel, the running time for which an outage has had no critical alert.
+    unpaged: [[Ms; 4]; 8],
     watches: Vec<Watch>,
     releases: Vec<Releases>,
     visitor: Visitor,
@@ -174,6 +127,8 @@ impl Oracle {
         let mut oracle = Self {
             steps: 0,
             report: Report::default(),
+            first_violation: None,
+            unpaged: Default::default(),
             watches: truth.watched().iter().map(|_| Watch::default()).collect(),
             releases: truth.monitors.iter().map(|_| Releases::default()).collect(),
             visitor: Visitor::default(),
@@ -208,6 +163,7 @@ impl Oracle {
             subject,
             second: (now - START) / SECOND,
             steps: self.steps,
+            is_safety_failure: false,
         }
     }
 
@@ -307,11 +263,22 @@ impl Oracle {
         for service in &mut *services {
             self.update_outlet(truth, service, now);
             for notice in std::mem::take(&mut service.notices) {
-                self.check_notice(truth, service.destination, &notice, now)?;
-                self.check_change_notice(service.destination, &notice, now)?;
-                self.check_episode(truth, service.destination, &notice, now)?;
+                self.run(|it| {
+                    it.check_notice(truth, service.destination, &notice, now)?;
+                    it.check_change_notice(service.destination, &notice, now)?;
+                    it.check_episode(truth, service.destination, &notice, now)
+                })?;
             }
         }
+        self.run(|it| it.check_destinations(truth, services, now))
+    }
+
+    fn check_destinations(
+        &mut self,
+        truth: &Truth,
+        services: &[Service],
+        now: Ms,
+    ) -> Result<(), Violation> {
         if self.watches.is_empty() {
             return Ok(());
         }
@@ -323,7 +290,7 @@ impl Oracle {
                 self.check_alert(truth, monitor, channel, &services[destination.index()], now)?;
             }
         }
-        for service in &*services {
+        for service in services {
             self.check_leftovers(truth, service, now)?;
         }
         self.check_changes(truth, now)?;
@@ -347,7 +314,11 @@ impl Oracle {
             }
         }
         if std::mem::replace(&mut outlet.failed_at, service.failed_at) != service.failed_at {
-            outlet.failing_since.get_or_insert(now);
+            if matches!(service.receiver, Receiver::Limited(_)) {
+                outlet.ready_at = now + RETRY_ALLOWANCE;
+            } else {
+                outlet.failing_since.get_or_insert(now);
+            }
         }
         if service.is_broken() {
             outlet.ready_at = Ms::MAX;

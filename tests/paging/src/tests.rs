@@ -10,6 +10,7 @@ mod lockouts;
 mod logins;
 mod outputs;
 mod regressions;
+mod restarts;
 mod tools;
 mod unseen;
 
@@ -157,5 +158,25 @@ fn a_hosting_fault_under_500_monitors_gives_one_page_for_each_team() {
     let report = play(setup, &[(120, SetAll(Stopped)), (300, SetAll(Healthy))]);
     for pager in [PagerDuty(0), PagerDuty(1)] {
         assert_eq!((report.pages(pager), report.resolutions(pager)), (1, 1));
+    }
+}
+
+#[test]
+fn a_storm_gives_a_few_pages_at_a_pager_with_a_rate_limit() {
+    let setup = Setup {
+        monitors: 100,
+        interval: 60,
+        shares_domain: false,
+        ..Setup::PLAIN
+    };
+    let steps = [
+        (0, Answer(PagerDuty(0), Receiver::Limited(5))),
+        (120, SetAll(Stopped)),
+        (600, SetAll(Healthy)),
+    ];
+    let report = play(setup, &steps);
+    for pager in [PagerDuty(0), PagerDuty(1)] {
+        assert!((11..=13).contains(&report.pages(pager)), "{report:?}");
+        assert_eq!(report.resolutions(pager), report.pages(pager));
     }
 }

@@ -195,8 +195,11 @@ impl Truth {
 
     pub(crate) fn count_absences(&mut self, elapsed: Ms) {
         for (link, absence) in self.agents.iter().zip(&mut self.absences) {
-            let is_absent = self.is_running && *link != Link::Connected;
-            *absence = if is_absent { *absence + elapsed } else { 0 };
+            if *link == Link::Connected {
+                *absence = 0;
+            } else if self.is_running {
+                *absence += elapsed;
+            }
         }
     }
 

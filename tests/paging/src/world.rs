@@ -109,7 +109,7 @@ struct World {
 /// Plays a history. After its steps, nothing changes for a while, and then everything is repaired.
 ///
 /// # Errors
-/// Returns the first violation of a promise.
+/// Returns the first safety failure, or else the first violation of a promise.
 pub fn run(history: &History) -> Result<Report, Violation> {
     World::new(history, None).play(history)
 }
@@ -193,10 +193,13 @@ impl World {
         if self.now < self.horizon {
             let (uptimes, slo) = self.coordinator.figures(self.now);
             self.oracle
-                .check_figures(&self.truth, &uptimes, slo, self.now)?;
+                .run(|it| it.check_figures(&self.truth, &uptimes, slo, self.now))?;
         }
         self.oracle.report.seconds = (self.now - START) / SECOND;
-        Ok(self.oracle.report.clone())
+        self.oracle
+            .first_violation
+            .take()
+            .map_or_else(|| Ok(self.oracle.report.clone()), Err)
     }
 
     fn schedule(&mut self, delay: Ms, event: Event) {
@@ -238,10 +241,13 @@ impl World {
                 if self.truth.is_running && self.now.is_multiple_of(HEARTBEAT_CHECK) {
                     let is_sent = self.coordinator.sends_heartbeat(&self.truth, self.now);
                     self.oracle
-                        .handle_heartbeat(&self.truth, is_sent, self.now)?;
+                        .run(|it| it.handle_heartbeat(&self.truth, is_sent, self.now))?;
                 }
                 self.oracle
                     .check(&self.truth, &mut self.services, self.now)?;
+                let elapsed = TICK * Ms::from(self.truth.is_running);
+                self.oracle
+                    .check_safety(&self.truth, &self.services, elapsed, self.now)?;
                 self.read_outputs()?;
             }
             Event::Slot(monitor, agent) => self.use_slot(monitor, agent),
@@ -275,13 +281,14 @@ impl World {
         self.run_gates()?;
         let (truth, now) = (&self.truth, self.now);
         if let Some(page) = self.coordinator.poll_page(now) {
-            self.oracle.handle_page(truth, page, now)?;
+            self.oracle.run(|it| it.handle_page(truth, page, now))?;
         }
         if now.is_multiple_of(MINUTE) {
             let passes = self.coordinator.passes_slo_check(truth, now);
-            self.oracle.handle_slo_check(truth, passes, now)?;
+            self.oracle
+                .run(|it| it.handle_slo_check(truth, passes, now))?;
         }
-        self.oracle.check_outputs(truth, now)
+        self.oracle.run(|it| it.check_outputs(truth, now))
     }
 
     /// Carries out what the coordinator has asked for.

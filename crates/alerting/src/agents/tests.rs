@@ -81,8 +81,7 @@ impl World {
             findings.sights.push(Sight {
                 name: "docs".into(),
                 has_live_agent: !findings.is_mesh_down,
-                awaited: None,
-                since: START,
+                overdue: None,
             });
             let facts = Monitors(&["docs"], self.now);
             let polled = std::pin::pin!(self.tracker.handle_scan(&facts, findings))

@@ -14,6 +14,7 @@ use super::conditions::Scan;
 use super::contracts::Descriptions;
 use super::facts::Lookup;
 use super::rows::{self, Summary};
+use crate::status::graces;
 
 /// How often timers are checked.
 const TICK: Duration = Duration::from_secs(1);
@@ -105,18 +106,22 @@ impl Incidents {
             self.synchronise(&mut edit).await?;
         }
         let tracker = &mut edit.loaded.tracker;
+        let mut transaction = Transaction::new();
         if let Some(scan) = scan {
             tracker
                 .handle_scan(&Lookup::new(self), scan.findings)
                 .await?;
             self.unwatched.lock().blind = Arc::new(tracker.blind_monitors());
+            if let Some(changed) = tracker.take_graces() {
+                transaction = graces::put(transaction, changed)?;
+            }
         }
         let started_at = self.sources.status.clock().wall_at(started_at);
         let status = &self.sources.status;
         let is_unseen = |name: &str| name.parse().is_ok_and(|id| !status.is_current(&id));
         tracker.handle_timeout_except(started_at, self.now(), is_unseen);
         // After a conflict, the next tick repeats the work.
-        let _ = edit.commit(Transaction::new()).await?;
+        let _ = edit.commit(transaction).await?;
         if tick % RETENTION_TICKS == 60 {
             self.delete_expired(self.now()).await?;
         }

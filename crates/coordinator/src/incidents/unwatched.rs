@@ -52,7 +52,10 @@ impl Unwatched {
         let are_all_live = voters.len() == fleet.views(Instant::now().into_std()).len();
         (self.made_at, self.sights, self.stale) = (Some(Instant::now()), Vec::new(), Vec::new());
         for row in status.summaries().rows() {
-            let is_judged = row.summary.independent > 0 && row.verdict() != Verdict::Unknown;
+            let overdue = row.summary.overdue;
+            let is_judged = overdue.is_none()
+                && row.summary.independent > 0
+                && row.verdict() != Verdict::Unknown;
             if row.monitor.is_paused || are_all_live && is_judged {
                 continue;
             }
@@ -62,15 +65,13 @@ impl Unwatched {
                 .ok()
                 .and_then(|id| sources.assignments.watchers(&id));
             let has_live_agent = agents.iter().flatten().any(|it| voters.contains(it));
-            let (awaited, since) = (row.summary.awaited, row.summary.since);
             if has_live_agent && row.is_stale {
                 self.stale.push(Subject::new(IncidentKind::Mesh, &*name));
-            } else if !has_live_agent || awaited.is_some() {
+            } else if !has_live_agent || overdue.is_some() {
                 self.sights.push(Sight {
                     name,
                     has_live_agent,
-                    awaited,
-                    since,
+                    overdue,
                 });
             }
         }

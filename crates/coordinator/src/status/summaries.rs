@@ -34,9 +34,9 @@ pub(crate) struct Summary {
     pub(crate) since: Ms,
     /// How long before the verdict the failures that led to it may have started.
     pub(crate) lead_in: Ms,
-    /// See [`alerting::internal::awaited_evidence`]. Replicas up to release 0.4.0 do not send it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) awaited: Option<Ms>,
+    /// See [`verdict::internal::overdue_evidence`]. Replicas up to release 0.4.0 do not send it.
+    #[serde(rename = "awaited", default, skip_serializing_if = "Option::is_none")]
+    pub(crate) overdue: Option<Ms>,
     /// Number of independent witnesses among the monitor's agents.
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
@@ -60,7 +60,7 @@ impl Summary {
             verdict: Verdict::Unknown,
             since,
             lead_in: 0,
-            awaited: None,
+            overdue: None,
             independent: 0,
             quorum: 0,
             is_drifting: false,

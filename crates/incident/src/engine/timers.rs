@@ -59,14 +59,8 @@ impl Engine {
 
     /// Prevents the problems that are waiting out their delay from opening an incident before `at`.
     pub fn defer_openings(&mut self, at: Ms) {
-        for (subject, track) in &mut self.tracks {
-            if let Track::Pending { due, .. } = track
-                && *due < at
-            {
-                *due = at;
-                self.timers.insert((at, Timer::Open(subject.clone())));
-                self.dirty.tracks.insert(subject.clone());
-            }
+        for subject in Vec::from_iter(self.tracks.keys().cloned()) {
+            defer_opening(self, &subject, at);
         }
     }
 
@@ -150,6 +144,28 @@ impl Engine {
         } else {
             self.finalise(id);
         }
+    }
+}
+
+/// Returns the problems that are waiting out their delay, each with the time at which it opens an incident.
+pub fn openings(engine: &Engine) -> impl Iterator<Item = (&Subject, Ms)> {
+    engine
+        .tracks
+        .iter()
+        .filter_map(|(subject, track)| match track {
+            Track::Pending { due, .. } => Some((subject, *due)),
+            Track::Dismissed { .. } => None,
+        })
+}
+
+/// Prevents a problem that is waiting out its delay from opening an incident before `at`.
+pub fn defer_opening(engine: &mut Engine, subject: &Subject, at: Ms) {
+    if let Some(Track::Pending { due, .. }) = engine.tracks.get_mut(subject)
+        && *due < at
+    {
+        *due = at;
+        engine.timers.insert((at, Timer::Open(subject.clone())));
+        engine.dirty.tracks.insert(subject.clone());
     }
 }
 

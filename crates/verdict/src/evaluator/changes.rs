@@ -55,7 +55,6 @@ impl Evaluator {
         self.transitions.paging.restore(past, now);
         self.late.restore(past, now);
         self.witnesses.singled_out.restore(past);
-        self.witnesses.has_had_votes = false;
         self.witnesses
             .expect_backlog(now + RECONNECT_GRACE + self.policy.ttl());
         if let Some(resumed) = past.iter().find(|it| discards_samples(it)) {
@@ -109,6 +108,7 @@ impl Evaluator {
         }
         self.memory.block.reindex(&old_indices);
         let before = self.witnesses.replace(panel);
+        self.witnesses.expect_backlog(now + self.policy.ttl());
         self.mesh_report
             .set_agreements(Agreements::default(), &before, now);
         self.regions.regroup(&before, &self.witnesses.panel);
@@ -140,6 +140,7 @@ impl Evaluator {
             self.results.paths = Vec::new();
         }
         self.witnesses.restart_wait();
+        self.witnesses.expect_backlog(now + self.policy.ttl());
         (self.memory.fails_since, self.transitions.shrinking_since) = (None, None);
         self.late.clear();
         self.confirmations.reset();
@@ -178,7 +179,7 @@ impl Evaluator {
     /// Discards all votes, because the failures so far were expected, and asks every agent to probe.
     fn reset_and_probe(&mut self, at: Ms) {
         self.results.ballots.all_mut().fill(Vote::default());
-        self.witnesses.has_had_votes = false;
+        self.witnesses.evidence_at = Some(at);
         if self.witnesses.is_single() {
             self.witnesses.restart_wait();
         }

@@ -57,6 +57,7 @@ impl Evaluator {
             self.witnesses.expect_backlog(now + CATCH_UP_TIME);
         }
         self.weigh_evidence(mesh, now);
+        self.witnesses.record_evidence(&self.results.ballots);
         if self.is_replaying {
             // A replay restores only the region states and the flap history. For the flaps, the
             // stored self-tests decide which votes counted, not the agents' current health.

@@ -6,7 +6,26 @@ use crate::Ms;
 /// After this much mesh-wide silence, agents are marked as silent after all.
 const MAX_MESH_QUIET: Ms = 120_000;
 
+/// Adds an agent after a start of the coordinator, which had already run for `absence` without it.
+pub fn restore_agent(mesh: &mut Mesh, agent: &str, absence: Ms, now: Ms) {
+    let is_new = !mesh.members.contains_key(agent);
+    mesh.handle_heard(agent, now);
+    if is_new {
+        mesh.update_member(agent, now, |member| {
+            member.received = now.saturating_sub(absence);
+            member.is_silent = absence > SILENCE_TIMEOUT;
+        });
+    }
+}
+
 impl Mesh {
+    /// Returns whether an agent has been silent for longer than a reconnection takes.
+    pub(crate) fn is_long_silent(&self, agent: &str, now: Ms) -> bool {
+        self.members
+            .get(agent)
+            .is_some_and(|it| it.is_silent && now > it.received + MAX_MESH_QUIET)
+    }
+
     /// Marks agents as silent if their heartbeats are overdue. During mesh-wide silence no agent is
     /// marked, and existing votes expire normally.
     pub fn handle_timeout(&mut self, now: Ms) {

@@ -4,7 +4,7 @@ pub(crate) mod singled_out;
 
 use std::cell::Cell;
 
-use super::evidence::Ballots;
+use super::evidence::{Ballots, Observation, Vote};
 use crate::witness::Set;
 use crate::{Mesh, Ms, Panel, Policy, Witness};
 
@@ -39,9 +39,9 @@ pub(crate) struct Witnesses {
     pub(crate) singled_out: singled_out::SingledOut,
     /// The agents that do not count as witnesses at present, because they are singled out.
     pub(crate) blocked: Set,
-    /// Whether any agent has had a vote since the last restart, edit or assignment.
-    pub(crate) has_had_votes: bool,
-    /// Until this time, missing results may be queued behind a restart or a stall of the coordinator.
+    /// The evidence clock: the last usable result, or the end of maintenance.
+    pub(crate) evidence_at: Option<Ms>,
+    /// Until this time, missing results may be delayed by a restart, a stall or a new schedule.
     pub(crate) backlog_until: Ms,
     /// In a small fleet, since when some agent has failed or been denied on a level on which none succeeds.
     pub(crate) unopposed_since: Option<Ms>,
@@ -51,7 +51,7 @@ impl Witnesses {
     /// Sets the panel, and returns the previous one.
     pub(crate) fn replace(&mut self, panel: Panel) -> Panel {
         self.faulty.take();
-        (self.blocked, self.has_had_votes) = (0, false);
+        self.blocked = 0;
         std::mem::replace(&mut self.panel, panel)
     }
 
@@ -147,13 +147,24 @@ impl Witnesses {
         live != 0 && missing <= MAX_MISSING_AGENTS.max(live.count_ones())
     }
 
+    /// Advances the evidence clock to the latest vote of an agent that is not singled out.
+    pub(crate) fn record_evidence(&mut self, ballots: &Ballots) {
+        let agents = self.panel.members(self.panel.all() & !self.blocked);
+        let votes = agents.flat_map(|(index, _)| ballots.votes(index));
+        let cast = votes.filter(|it| it.observation != Observation::Nothing);
+        self.evidence_at = self.evidence_at.max(cast.map(Vote::refreshed_at).max());
+    }
+
+    pub(crate) fn has_evidence_expired(&self, ttl: Ms, now: Ms) -> bool {
+        self.evidence_at.is_none_or(|at| now > at + ttl)
+    }
+
     pub(crate) fn expect_backlog(&mut self, until: Ms) {
         self.backlog_until = self.backlog_until.max(until);
     }
 
     /// Records which agents have a vote.
     pub(crate) fn count(&mut self, eligible: Set, now: Ms) {
-        self.has_had_votes |= eligible != 0;
         self.turnout = match self.panel.independent(eligible) {
             2.. => Turnout::TwoOrMore,
             _ => Turnout::TooFew(self.too_few_since().unwrap_or(now)),
@@ -179,7 +190,6 @@ impl Witnesses {
 
     /// Gives missing witnesses their full time to report again.
     pub(crate) const fn restart_wait(&mut self) {
-        self.has_had_votes = false;
         self.turnout = match self.turnout {
             Turnout::Single(_) => Turnout::Single(None),
             Turnout::TwoOrMore | Turnout::TooFew(_) => Turnout::TwoOrMore,

@@ -50,6 +50,9 @@ impl Coordinator {
             .collect();
         let facts = Moment(truth, &self.verdicts, now);
         run(self.tracker.handle_scan(&facts, findings));
+        if let Some(graces) = self.tracker.take_graces() {
+            self.store.graces.clone_from(graces);
+        }
         self.has_work = true;
     }
 

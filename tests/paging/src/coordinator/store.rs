@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use alerting::internal::Graces;
 use incident::{Header, Record, Subject, Track};
 use notify::outbox::Table;
 
@@ -9,6 +10,7 @@ use notify::outbox::Table;
 #[derive(Debug, Default)]
 pub(super) struct Store {
     pub(super) last_id: u64,
+    pub(super) graces: Graces,
     pub(super) headers: BTreeMap<u64, Header>,
     pub(super) members: BTreeMap<(u64, String), incident::Member>,
     pub(super) entries: BTreeMap<(u64, u64), incident::Entry>,

@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
-use alerting::internal::{AgentState, Sight, awaited_evidence};
+use alerting::internal::{AgentState, Graces, Sight};
 use model::verdict::Verdict;
+use verdict::internal::{overdue_evidence, restore_agent};
 use verdict::{Ask, Attested, Call, Evaluator, Mesh, Policy, Seen, SelfTest, Transition, Witness};
 
 use crate::agents::{TOOL, has_failed, status};
@@ -108,10 +109,10 @@ impl Verdicts {
     }
 
     /// Creates the evaluators, and replays the stored evidence and transitions.
-    pub(super) fn start(&mut self, truth: &Truth, now: Ms) {
+    pub(super) fn start(&mut self, truth: &Truth, graces: &Graces, now: Ms) {
         (self.mesh, self.heard_at) = (Mesh::default(), [None; 4]);
         for (agent, ..) in &AGENTS[..truth.agents.len()] {
-            self.mesh.handle_heard(agent, now);
+            restore_agent(&mut self.mesh, agent, graces.absence(agent), now);
         }
         for (index, monitor) in truth.monitors.iter().enumerate().filter(|it| it.1.exists) {
             let entry = &mut self.entries[index];
@@ -269,8 +270,7 @@ impl Verdicts {
         Some(Sight {
             name: self.names[index].as_str().into(),
             has_live_agent,
-            awaited: awaited_evidence(evaluator),
-            since: evaluator.standing().since,
+            overdue: overdue_evidence(evaluator),
         })
     }
 

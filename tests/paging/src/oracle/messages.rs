@@ -46,8 +46,10 @@ impl Oracle {
                 (result, headline)
             }
         };
-        result.map_err(|(promise, rule)| {
-            self.violation(promise, rule, format!("{destination:?}: {headline}"), now)
+        let is_page = matches!(notice, Notice::Notified(it) if it.is_critical);
+        result.map_err(|(promise, rule)| Violation {
+            is_safety_failure: is_page && promise == Promise::OnlyThoseConcerned,
+            ..self.violation(promise, rule, format!("{destination:?}: {headline}"), now)
         })
     }
 

@@ -166,7 +166,10 @@ impl Oracle {
             _ => None,
         };
         if let Some(rule) = fault {
-            return Err(self.wrong_gate(truth, index, rule, &answer.why, now));
+            return Err(Violation {
+                is_safety_failure: answer.decision == "promote",
+                ..self.wrong_gate(truth, index, rule, &answer.why, now)
+            });
         }
         let known = &mut self.releases[index];
         if let Some(attempt) = known.attempts.get_mut(&answer.id) {

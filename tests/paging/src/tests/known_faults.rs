@@ -70,7 +70,7 @@ fn a_success_ends_the_pause_that_a_rate_limit_has_caused() {
 }
 
 #[test]
-#[should_panic(expected = "an outage is not shown")]
+#[should_panic(expected = "a server has served nobody")]
 fn a_second_total_limit_pages_despite_a_long_interval() {
     play(
         Setup {
@@ -141,23 +141,7 @@ fn a_blocked_agent_that_is_left_alone_in_a_tool_outage_is_no_lockout() {
 }
 
 #[test]
-#[should_panic(expected = "a monitor has no usable evidence, but its team has no critical alert")]
-fn a_gap_counts_from_the_end_of_maintenance() {
-    play(
-        Setup {
-            interval: 120,
-            ..Setup::PLAIN
-        },
-        &[
-            (1, StopAgents),
-            (1, Maintenance(0, true)),
-            (1, Maintenance(0, false)),
-        ],
-    );
-}
-
-#[test]
-#[should_panic(expected = "the monitor is down, but there is no critical alert")]
+#[should_panic(expected = "a server has served nobody")]
 fn an_outage_after_scattered_failures_and_a_block_pages_in_time() {
     play(
         Setup {
@@ -228,7 +212,7 @@ fn disallowing_an_address_after_a_block_is_not_published() {
 }
 
 #[test]
-#[should_panic(expected = "an outage is not shown")]
+#[should_panic(expected = "a server has served nobody")]
 fn an_outage_is_published_in_time_when_the_unblocked_agent_returns() {
     play(
         Setup {

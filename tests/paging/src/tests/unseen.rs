@@ -192,3 +192,18 @@ fn a_new_error_of_an_agent_that_was_cut_off_is_evidence() {
         ],
     );
 }
+
+#[test]
+fn a_gap_counts_from_the_end_of_maintenance() {
+    play(
+        Setup {
+            interval: 120,
+            ..Setup::PLAIN
+        },
+        &[
+            (1, StopAgents),
+            (1, Maintenance(0, true)),
+            (1, Maintenance(0, false)),
+        ],
+    );
+}

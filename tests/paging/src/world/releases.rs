@@ -44,13 +44,15 @@ impl World {
         if answer.is_none() && pipeline == Pipeline::Backdated {
             return Ok(());
         }
-        self.oracle.handle_gate(
-            &self.truth,
-            index,
-            answer,
-            self.now - Ms::from(pipeline == Pipeline::Backdated) * 10 * MINUTE,
-            self.now,
-        )
+        self.oracle.run(|it| {
+            it.handle_gate(
+                &self.truth,
+                index,
+                answer,
+                self.now - Ms::from(pipeline == Pipeline::Backdated) * 10 * MINUTE,
+                self.now,
+            )
+        })
     }
 
     /// Restores the previous version, which then behaves as the present one does.
@@ -106,7 +108,7 @@ impl World {
                 let running = probers.filter(|(it, link)| it.is_gated && **link != Link::Stopped);
                 let unsent: Vec<Ms> = running.flat_map(|(it, _)| it.unsent_failures()).collect();
                 self.oracle
-                    .handle_decision(&self.truth, index, &answer, &unsent, self.now)?;
+                    .run(|it| it.handle_decision(&self.truth, index, &answer, &unsent, self.now))?;
             }
             self.send_schedules(index);
         }

@@ -18,7 +18,7 @@ impl World {
         if self.truth.is_running {
             let uncovered = self.coordinator.uncovered_monitors(&self.truth);
             self.oracle
-                .check_coverage(&self.truth, uncovered, self.now)?;
+                .run(|it| it.check_coverage(&self.truth, uncovered, self.now))?;
         }
         self.oracle
             .check(&self.truth, &mut self.services, self.now)?;

@@ -12,6 +12,7 @@ use crate::identity::roster;
 use crate::ingest::admission::PreviousInterval;
 use crate::scheduling::placement::Update;
 use crate::scheduling::request_budget::Budgeting;
+use crate::status::graces;
 
 /// Number of monitors that are read from the store at a time.
 pub(crate) const PAGE_SIZE: usize = 1000;
@@ -37,12 +38,17 @@ pub(super) async fn histories(
 }
 
 impl Assigner {
-    /// Loads the agents and the monitors' options at startup. Every assignable agent is treated as
-    /// just seen, so that none is marked silent before it has had a chance to reconnect.
+    /// Loads the agents and the monitors' options at startup. An agent's silence continues where
+    /// the coordinator stopped, so one that was connected has its full time to reconnect.
     pub(crate) async fn restore_agents(&self) -> Result<(), StoreError> {
         self.assignments.options.load(&self.store).await?;
+        let graces = graces::read(&self.store).await?;
         for location in self.members().await?.locations.values().cloned() {
-            self.states.record_activity(&location.agent, self.started);
+            self.states.restore_agent(
+                &location.agent,
+                graces.absence(&location.agent),
+                self.started,
+            );
             let identity = Identity {
                 agent: location.agent,
                 region: location.region,

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use alerting::internal::{awaited_evidence, lead_in};
+use alerting::internal::lead_in;
 use model::RegionState;
+use verdict::internal::overdue_evidence;
 
 use super::{MonitorStates, State};
 use crate::status::summaries::{Summaries, Summary};
@@ -23,7 +24,7 @@ impl State {
             verdict: standing.verdict,
             since: standing.since,
             lead_in: lead_in(&standing.evidence),
-            awaited: awaited_evidence(evaluator),
+            overdue: overdue_evidence(evaluator),
             independent: evaluator.panel().usual(),
             quorum: evaluator.quorum(),
             is_drifting: drift.is_some(),

@@ -77,7 +77,9 @@ fn some_monitor_needs_a_working_channel_for_its_outages() {
 fn the_heartbeat_outlasts_a_reconnection_and_resumes_at_once() {
     let (mut gate, blind) = (HeartbeatGate::default(), Some(Unready::NoAgents));
     let steps = [
-        (0, blind, None),
+        (0, blind, blind),
+        (1, None, None),
+        (2, blind, None),
         (65, blind, None),
         (66, None, None),
         (70, blind, None),

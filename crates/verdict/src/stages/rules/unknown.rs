@@ -4,6 +4,7 @@ use model::verdict::{Fault, Verdict};
 
 use super::weak::has_waited_for_answers;
 use super::{Memory, Proposal};
+use crate::Witness;
 use crate::current::implies_success;
 use crate::labels::{Cause, RuleId};
 use crate::stages::view::{Tally, View};
@@ -16,28 +17,33 @@ pub(super) fn lacks_witnesses(view: &View, _: &Memory) -> bool {
     view.witnesses.too_few_since().is_some() && !view.witnesses.is_single()
 }
 
-/// Rule 2f: a verdict that rests on successes must not outlast the last vote.
+/// Rule 2f: a verdict that rests on successes must not outlast the last vote. Neither must `maintenance`
+/// outlast the maintenance if no agent answers.
 pub(super) fn no_votes(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
-    let applies =
-        tally.eligible == 0 && implies_success(view.current.verdict) && have_votes_ended(view);
+    let has_ended = if view.current.verdict == Verdict::Maintenance {
+        view.panel.all() != 0 && view.available() & !view.overdue == 0
+    } else {
+        implies_success(view.current.verdict) && have_votes_ended(view)
+    };
+    let applies = tally.eligible == 0 && has_ended;
     applies.then(|| {
         Proposal::new(Verdict::Unknown, RuleId::NoVotes).with_reason(Cause::WitnessesSilent)
     })
 }
 
-/// Returns whether every witness has gone silent or let its votes expire. A brief abstention is neither.
+/// Returns whether the evidence has expired or every witness has gone silent, and no result is on its way.
 pub(super) fn have_votes_ended(view: &View) -> bool {
-    let mut agents = view
-        .panel
-        .members(view.panel.all() & !view.witnesses.blocked);
-    view.witnesses.has_had_votes
-        && view.now >= view.witnesses.backlog_until
-        && agents.all(|(index, it)| {
-            let (mut votes, ballot) = (view.ballots.votes(index).iter(), &view.ballots[index]);
-            let has_vote =
-                ballot.is_waiting() || votes.any(|it| it.is_fresh(view.policy.ttl(), view.now));
-            !has_vote || view.mesh.fault(&it.agent) == Some(Fault::Silent)
-        })
+    let witnesses = view.witnesses;
+    let agents = || view.panel.members(view.panel.all() & !witnesses.blocked);
+    let may_deliver = |(index, witness): (usize, &Witness)| {
+        let ballot = &view.ballots[index];
+        let is_expected =
+            !ballot.is_abstaining && !view.mesh.is_long_silent(&witness.agent, view.now);
+        ballot.is_waiting() || is_expected && view.now < witnesses.backlog_until
+    };
+    let has_ended = witnesses.has_evidence_expired(view.policy.ttl(), view.now)
+        || agents().all(|(_, it)| view.mesh.fault(&it.agent) == Some(Fault::Silent));
+    view.panel.all() != 0 && has_ended && !agents().any(may_deliver)
 }
 
 /// Rule 2: too few witnesses have voted for longer than a vote lasts.

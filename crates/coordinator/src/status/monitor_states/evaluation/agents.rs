@@ -25,6 +25,13 @@ impl MonitorStates {
         self.update_mesh(now, |state, at| state.mesh.handle_heard(agent, at));
     }
 
+    /// Adds an agent at startup. It had been absent for `absence` when the coordinator stopped.
+    pub(crate) fn restore_agent(&self, agent: &str, absence: Ms, now: Instant) {
+        self.update_mesh(now, |state, at| {
+            verdict::internal::restore_agent(&mut state.mesh, agent, absence, at);
+        });
+    }
+
     /// Applies the self-test results in an agent's heartbeat.
     pub(crate) fn apply_heartbeat(&self, agent: &str, beat: &v1::Heartbeat, now: Instant) {
         let test = SelfTest {

@@ -1,0 +1,27 @@
+//! Reads a monitor's evidence clock, for the page about missing evidence.
+
+use model::verdict::Verdict;
+
+use super::Evaluator;
+use crate::Ms;
+use crate::labels::{Cause, RuleId};
+
+/// How many lifetimes of a vote the first results may take to become a verdict.
+const DECISION_LIFETIMES: Ms = 2;
+
+/// Returns the lifetime of a result if the last usable one has expired, or if the results allow no verdict.
+#[must_use]
+pub fn overdue_evidence(evaluator: &Evaluator) -> Option<Ms> {
+    let Evaluator {
+        current, witnesses, ..
+    } = evaluator;
+    let (ttl, now) = (evaluator.policy.ttl(), evaluator.timer.evaluated_at);
+    // A strict monitor with a single witness gets a warning about its settings instead.
+    let is_by_design =
+        current.cause() == Some(Cause::TooFewWitnesses) && witnesses.panel.usual() > 0;
+    let is_deciding = (current.cause() == Some(Cause::NoEvidence)
+        || current.evidence.is_by(RuleId::WeakOutagePending))
+        && now < current.since + DECISION_LIFETIMES * ttl;
+    let is_undecided = current.verdict == Verdict::Unknown && !is_by_design && !is_deciding;
+    (is_undecided || witnesses.has_evidence_expired(ttl, now)).then_some(ttl)
+}
