@@ -9,12 +9,15 @@ use serde::{Deserialize, Serialize};
 use crate::render::unix_ms;
 use crate::verdicts::rank;
 use crate::{
-    Condition, Details, FLAP_HOLD, FLAP_WINDOW, Header, MIN_FLAP, MonitorInfo, Ms, Observation,
-    RESPONSE_TIMEOUT, SETTLE_DELAY,
+    Condition, Details, FLAP_HOLD, FLAP_WINDOW, Header, MIN_FLAP, MINUTE, MonitorInfo, Ms,
+    Observation, RESPONSE_TIMEOUT, SETTLE_DELAY,
 };
 
 /// The scope of a problem that affects the whole subject. It includes every other scope.
 const WHOLE: &str = "protocol";
+
+/// How long the first relapse must last to page. Each further one doubles this, up to [`FLAP_HOLD`].
+const FIRST_RELAPSE: Ms = 2 * MINUTE;
 
 /// How a failing observation relates to what a member has already reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +59,9 @@ pub struct Member {
     pub(crate) is_flap_snoozed: bool,
     /// The start of a failure that returned unannounced, and when it is announced if it lasts.
     relapse: Option<(Ms, Ms)>,
+    /// How often the failure has returned after [`RESPONSE_TIMEOUT`] while the alert stayed open.
+    #[serde(default)]
+    relapses: u8,
     /// Whether the subject has recovered and has a later row in another incident.
     #[serde(default)]
     pub(crate) is_superseded: bool,
@@ -83,6 +89,7 @@ impl Member {
             is_flapping: false,
             is_flap_snoozed: false,
             relapse: None,
+            relapses: 0,
             is_superseded: false,
             changes: Vec::new(),
         }
@@ -236,11 +243,21 @@ impl Member {
         let Some(better_since) = better_since else {
             return Onset::Continues;
         };
+        let mut delay = FLAP_HOLD;
+        if improved.is_some_and(|(at, _)| at + RESPONSE_TIMEOUT <= seen.at)
+            && !header.is_some_and(Header::is_silenced)
+        {
+            delay = delay
+                .min(FIRST_RELAPSE.saturating_mul(Ms::saturating_pow(2, self.relapses.into())));
+            self.relapses = self.relapses.saturating_add(1);
+            // If this episode becomes wider, that is news even if an earlier one was as wide.
+            self.announced = None;
+        }
         // Parallax cannot see an acknowledgement in a pager, so that silence needs an end too.
         if (self.is_flapping || narrowed_at.is_some())
             && self.severity == IncidentSeverity::Critical
         {
-            self.relapse = Some((condition.since, seen.at + FLAP_HOLD));
+            self.relapse = Some((condition.since, seen.at + delay));
         }
         if seen.at < better_since + MIN_FLAP {
             return Onset::Continues;
@@ -319,6 +336,13 @@ impl Member {
         self.relapse.is_some()
     }
 
+    /// Records that a user has seen the present failure. A relapse then pages only if it outlasts a flap.
+    pub(crate) fn handle_response(&mut self) {
+        self.relapse = self
+            .relapse
+            .map(|(since, due)| (since, due.max(since + FLAP_HOLD)));
+    }
+
     /// Applies the change that is due at [`Self::deadline`]. Returns `true` if a failure that
     /// returned has lasted long enough to be announced.
     pub(crate) fn settle(&mut self) -> bool {
@@ -326,6 +350,7 @@ impl Member {
             return true;
         }
         (self.settles_at, self.is_flapping) = (None, false);
+        self.relapses = 0;
         if self.state == MemberState::Failing {
             (self.severity, self.announced) = (self.observed_severity, None);
         }

@@ -39,6 +39,7 @@ labelled! {
         Maintenance = "0",
         Outage = "1",
         WeakOutage = "1b",
+        Unserved = "1c",
         TooFewVotes = "2",
         TooFewToTell = "2b",
         MeshAnomaly = "2c",

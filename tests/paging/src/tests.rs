@@ -1,6 +1,7 @@
 //! A sample of seeded histories, the limits on noise, and histories that once broke a promise.
 
 mod blocked;
+mod disagreements;
 mod endings;
 mod episodes;
 mod gates;
@@ -125,7 +126,7 @@ fn an_ordinary_outage_gives_one_page_and_one_resolution() {
 }
 
 #[test]
-fn an_hour_of_flapping_gives_at_most_two_pages() {
+fn an_hour_of_flapping_gives_few_pages() {
     let rhythms = [(100, 80), (90, 30), (120, 120), (90, 240), (300, 200)];
     for setup in fleets() {
         for (index, (down, up)) in rhythms.into_iter().enumerate() {
@@ -138,8 +139,11 @@ fn an_hour_of_flapping_gives_at_most_two_pages() {
                 steps.push((if is_acknowledged { 30 } else { 3600 }, Set(0, Healthy)));
                 let slo = [Slo::Established, Slo::None, Slo::None][index % 3];
                 let pages = play(Setup { slo, ..setup }, &steps).pages(PagerDuty(0));
+                // A relapse pages after 2 minutes, and the next after 4.
+                let relapses =
+                    (down + setup.interval) / 120 * u64::from(up + setup.interval >= 120);
                 assert!(
-                    (1..=2).contains(&pages),
+                    (1..=2 + relapses.min(2)).contains(&u64::from(pages)),
                     "{pages} pages for {down} s down and {up} s up, with {slo:?} in {setup:?}; \
                      acknowledged: {is_acknowledged}"
                 );

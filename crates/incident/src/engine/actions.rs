@@ -124,6 +124,7 @@ impl Engine {
         self.add_note(id, note, actor, now)?;
         if is_new {
             self.edit(id, now, |h| h.acknowledged = Some((now, actor.to_owned())));
+            self.update_members(id, Member::handle_response);
             let text = format!("Acknowledged by {actor}");
             self.log(
                 id,
@@ -197,14 +198,10 @@ impl Engine {
         if snooze.is_none() {
             self.end_members(id, |member| member.state == MemberState::Recovered, now);
         }
-        let members = self.record(id).into_iter().flat_map(|it| &it.members);
-        let changed = members.filter(|(_, it)| it.is_flap_snoozed != it.is_flapping);
-        for (name, mut member) in
-            Vec::from_iter(changed.map(|(name, it)| (name.clone(), it.clone())))
-        {
+        self.update_members(id, |member| {
             member.is_flap_snoozed = member.is_flapping;
-            self.put_member(id, &name, member);
-        }
+            member.handle_response();
+        });
         let continues = self
             .incidents
             .get(&id)
@@ -265,6 +262,19 @@ impl Engine {
             let mut entry = Entry::new(TimelineEvent::Left, "The monitor was deleted", now);
             entry.monitor = Some(name);
             self.log(id, entry);
+        }
+    }
+
+    /// Applies `change` to each member of an incident, and stores those that differ afterwards.
+    fn update_members(&mut self, id: u64, change: impl Fn(&mut Member)) {
+        let members = self.record(id).into_iter().flat_map(|it| &it.members);
+        let changed = members.filter_map(|(name, known)| {
+            let mut member = known.clone();
+            change(&mut member);
+            (member != *known).then(|| (name.clone(), member))
+        });
+        for (name, member) in Vec::from_iter(changed) {
+            self.put_member(id, &name, member);
         }
     }
 

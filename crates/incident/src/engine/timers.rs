@@ -117,7 +117,7 @@ impl Engine {
         self.put_member(id, &subject.name, member.clone());
         self.edit(id, now, |_| {});
         if has_lasted {
-            let minutes = FLAP_HOLD / MINUTE;
+            let minutes = now.saturating_sub(member.since) / MINUTE;
             let text = format!("The problem has returned and has lasted for {minutes} minutes");
             let mut entry = Entry::new(TimelineEvent::Transition, text, now);
             entry.monitor = member.monitor.as_ref().map(|_| subject.name.clone());

@@ -41,7 +41,7 @@ fn outage_after_a_resolution_pages_at_once_with_its_own_start() {
 #[test]
 fn flapping_for_an_hour_pages_at_most_twice_and_keeps_an_alert_open() {
     for between in ["up", "degraded flapping"] {
-        for (down, up) in [(100, 80), (20, 40), (30, 340), (500, 10), (300, 120)] {
+        for (down, up) in [(100, 80), (20, 40), (30, 340), (500, 10), (300, 119)] {
             for response in ["0", if up < 120 { "ack" } else { "0" }] {
                 let cycle = format!("a outage; {response}; {down}; a {between}; {up}");
                 let cycles = vec![cycle; 3600 / (down + up)].join("; ");
@@ -55,6 +55,39 @@ fn flapping_for_an_hour_pages_at_most_twice_and_keeps_an_alert_open() {
             }
         }
     }
+}
+
+#[test]
+fn a_relapse_pages_after_two_minutes_and_each_further_one_takes_twice_as_long() {
+    let mut script = "a outage; a up; 40; a outage; pages 1".to_owned();
+    for (pages, seconds) in (1..).zip([120, 240, 480, 600, 600]) {
+        script += &format!(
+            "; a up; 120; a outage; {}; pages {pages}; 1; pages {}",
+            seconds - 1,
+            pages + 1
+        );
+    }
+    World::run(&script);
+}
+
+#[test]
+fn a_relapse_that_a_user_has_seen_or_expects_does_not_page_early() {
+    for steps in [
+        "a outage; 60; ack; 539",
+        "a outage; 60; snooze 86400; 539",
+        "snooze 86400; a outage; 599",
+    ] {
+        World::run(&format!(
+            "a outage; a up; 40; a outage; a up; 200; {steps}; pages 1; 1; pages 2"
+        ));
+    }
+}
+
+#[test]
+fn a_later_episode_that_widens_pages_again() {
+    World::run(
+        "a outage; a up; 40; a outage; a up; 200; a outage tool x; 9; pages 1; a outage; pages 2",
+    );
 }
 
 #[test]

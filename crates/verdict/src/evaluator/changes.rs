@@ -9,6 +9,7 @@ use crate::current::{CurrentVerdict, Unrecovered, discards_samples};
 use crate::stages::evidence::Vote;
 use crate::stages::reports::Agreements;
 use crate::stages::rules::alternative::AlternativeRule;
+use crate::stages::rules::backstop::Unserved;
 use crate::stages::rules::flap::Flaps;
 use crate::{Ms, Panel, Policy, Transition, Witness};
 
@@ -217,5 +218,6 @@ impl Evaluator {
 
 /// Records an edit that changes what the monitor's probes do or accept.
 pub fn handle_probe_edit(evaluator: &mut Evaluator) {
-    evaluator.memory.episode.handle_edit(&evaluator.current);
+    evaluator.memory.unserved = Unserved::default();
+    evaluator.memory.episode.handle_edit();
 }

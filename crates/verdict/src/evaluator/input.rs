@@ -184,8 +184,14 @@ impl Evaluator {
                 ballot.latency.expire_slowness();
             }
         }
-        self.confirmations
-            .confirm_recovery(&view!(self, mesh, now), index);
+        let view = view!(self, mesh, now);
+        self.memory.unserved.track(
+            &view,
+            index,
+            observations[0].unwrap_or_default(),
+            seen.began,
+        );
+        self.confirmations.confirm_recovery(&view, index);
     }
 
     /// Records the self-test that follows a failure. The failure becomes a vote only if the
@@ -215,6 +221,9 @@ impl Evaluator {
         let is_still_limited = ballots.is_still_limited(index, found);
         ballots.record(index, found, pending.time, ttl, test == Attested::Full);
         let (view, confirmations) = (view!(self, mesh, now), &mut self.confirmations);
+        self.memory
+            .unserved
+            .track(&view, index, found[0].unwrap_or_default(), pending.time.0);
         let may_vote = mesh.fault(&view.panel.witnesses()[index].agent).is_none();
         if !pending.is_confirmation_handled && !self.is_replaying && may_vote {
             confirmations.investigate(&view, index, pending.time.0, flips);

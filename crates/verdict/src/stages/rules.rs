@@ -8,6 +8,7 @@
 //! `require_recovery` can override it, and `has_same_meaning` decides whether a new reason is a transition.
 
 pub(crate) mod alternative;
+pub(crate) mod backstop;
 mod block;
 pub(crate) mod degraded;
 pub(crate) mod episode;
@@ -83,6 +84,7 @@ pub(crate) fn propose(view: &View, tally: &Tally, memory: &Memory) -> Option<Pro
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
     pub(crate) outage: outage::Progress,
+    pub(crate) unserved: backstop::Unserved,
     pub(crate) block: block::TotalBlock,
     pub(crate) flaps: flap::Flaps,
     pub(crate) repair: Repair,
@@ -125,6 +127,7 @@ impl Memory {
         (self.outage.confirmed_at, self.outage.global_since) = (now, since);
         self.flaps.apply_transitions(past);
         self.block.restore(past);
+        self.episode.restore(past);
     }
 }
 

@@ -85,7 +85,7 @@ impl Witnesses {
     }
 
     /// Returns whether the user has left the quorum to Parallax.
-    const fn has_default_quorum(&self, policy: &Policy) -> bool {
+    pub(crate) const fn has_default_quorum(&self, policy: &Policy) -> bool {
         !self.is_strict && policy.quorum.is_none() && policy.rule.is_none()
     }
 

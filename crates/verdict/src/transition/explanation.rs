@@ -117,6 +117,11 @@ fn explain_outage(current: &CurrentVerdict) -> String {
     if current.evidence.is_by(RuleId::WeakOutage) {
         let agents = agent_names(&current.evidence.failing);
         format!("{subject} keeps failing for {agents} ({error}){protocol}")
+    } else if current.evidence.is_by(RuleId::Unserved) {
+        let agents = agent_names(&current.evidence.failing);
+        format!(
+            "{subject} keeps failing for {agents} ({error}), and has served no agent for at least 3 minutes"
+        )
     } else if count < current.evidence.quorum {
         format!(
             "{subject} is still failing for {failing} ({error}){protocol}. \

@@ -18,6 +18,10 @@ const fn pages_for(target: Target, interval: u64) -> u32 {
         | Target::Flapping(..=SHORT_RESTART, _) => 0,
         // Probes miss some of these flaps, so the others can be far enough apart to be new outages.
         Target::Flapping(down, up) if down < interval + 30 || up + interval > 300 => 10,
+        // Relapses that follow 2 healthy minutes page after 2 minutes, and then after 4.
+        Target::Flapping(down, up) if down + interval >= 120 && up + interval + 30 >= 120 => {
+            if down + interval >= 240 { 4 } else { 3 }
+        }
         Target::Failing(_) | Target::Flapping(..) => 2,
         Target::Stopped
         | Target::Hanging

@@ -1,7 +1,7 @@
 //! Histories that still break a promise. A fix moves its history to the file of its subject.
 
 use super::{Setup, play};
-use crate::{Channel::*, Login, Pipeline::*, Route::*, Step::*, Target::*};
+use crate::{Login, Pipeline::*, Route::*, Step::*, Target::*};
 
 #[test]
 #[should_panic(expected = "there are more warnings than causes")]
@@ -15,27 +15,6 @@ fn a_firewall_that_refuses_most_probes_warns_once() {
             ..Setup::PLAIN
         },
         &[(82, Release(0, Retrying, Refusing(75)))],
-    );
-}
-
-#[test]
-#[should_panic(expected = "a new or wider failure notified nobody")]
-fn a_flap_after_an_acknowledged_incident_notifies_the_chat() {
-    play(
-        Setup {
-            interval: 10,
-            ..Setup::PLAIN
-        },
-        &[
-            (1, DeleteChannel(PagerB)),
-            (1, Set(0, Stopped)),
-            (39, Acknowledge(PagerA)),
-            (1, Relabel(0)),
-            (240, Set(0, Healthy)),
-            (60, Set(0, Stopped)),
-            (60, Set(0, Healthy)),
-            (180, Set(0, Stopped)),
-        ],
     );
 }
 
@@ -65,26 +44,6 @@ fn a_success_ends_the_pause_that_a_rate_limit_has_caused() {
             (1, Set(1, Stopped)),
             (60, Set(1, RateLimiting)),
             (1388, SetRoute(TeamA, true)),
-        ],
-    );
-}
-
-#[test]
-#[should_panic(expected = "a server has served nobody")]
-fn a_second_total_limit_pages_despite_a_long_interval() {
-    play(
-        Setup {
-            monitors: 3,
-            agents: 1,
-            interval: 300,
-            ..Setup::PLAIN
-        },
-        &[
-            (360, Disallow(0, true)),
-            (102, Set(2, LockedOut(429))),
-            (180, SetAll(Healthy)),
-            (300, Set(2, LockedOut(429))),
-            (540, ReplaceAgents),
         ],
     );
 }
@@ -124,24 +83,7 @@ fn short_restarts_after_an_outage_do_not_prolong_its_alert() {
 }
 
 #[test]
-#[should_panic(expected = "there are more pages than causes")]
-fn a_blocked_agent_that_is_left_alone_in_a_tool_outage_is_no_lockout() {
-    play(
-        Setup {
-            agents: 2,
-            interval: 10,
-            ..Setup::PLAIN
-        },
-        &[
-            (9, Set(0, ToolFailing)),
-            (1, Block(0, true)),
-            (480, StopAgent(1)),
-        ],
-    );
-}
-
-#[test]
-#[should_panic(expected = "a server has served nobody")]
+#[should_panic(expected = "the monitor is down, but there is no critical alert")]
 fn an_outage_after_scattered_failures_and_a_block_pages_in_time() {
     play(
         Setup {
@@ -155,25 +97,6 @@ fn an_outage_after_scattered_failures_and_a_block_pages_in_time() {
             (97, Set(1, Failing(33))),
             (240, Block(1, true)),
             (240, Set(1, Stopped)),
-        ],
-    );
-}
-
-#[test]
-#[should_panic(expected = "the monitor is down, but there is no critical alert")]
-fn an_outage_after_a_rate_limit_pages_in_time_when_an_agent_stops() {
-    play(
-        Setup {
-            agents: 2,
-            interval: 60,
-            ..Setup::PLAIN
-        },
-        &[
-            (21, Set(0, Stopped)),
-            (47, Set(0, RateLimiting)),
-            (140, Set(0, Healthy)),
-            (7, Set(0, Stopped)),
-            (1, StopAgent(1)),
         ],
     );
 }
@@ -212,7 +135,7 @@ fn disallowing_an_address_after_a_block_is_not_published() {
 }
 
 #[test]
-#[should_panic(expected = "a server has served nobody")]
+#[should_panic(expected = "an outage is not shown")]
 fn an_outage_is_published_in_time_when_the_unblocked_agent_returns() {
     play(
         Setup {

@@ -131,7 +131,7 @@ fn a_restart_does_not_delay_the_end_of_a_second_outage() {
         setup,
         &[(168, Set(0, Flapping(205, 278))), (540, Restart(1))],
     );
-    assert_eq!(report.pages(PagerDuty(0)), 2);
+    assert_eq!(report.pages(PagerDuty(0)), 3, "two outages and a relapse");
 }
 
 #[test]

@@ -225,7 +225,7 @@ fn weak_outage_ends_when_a_returning_agent_reaches_the_target() {
 
 /// Only one agent stays connected, and its path fails.
 #[test]
-fn last_agent_of_a_large_fleet_pages_only_when_the_others_have_departed() {
+fn last_agent_of_a_large_fleet_pages_only_after_three_minutes() {
     let two_providers = [("a", "x"), ("b", "y"), ("c", "x"), ("d", "y"), ("e", "x")];
     for locations in [&RING[..], &two_providers] {
         let mut world = fleet(locations, MINUTE, |agent, now| match (agent, now) {
@@ -235,9 +235,9 @@ fn last_agent_of_a_large_fleet_pages_only_when_the_others_have_departed() {
         });
         world.run(START + 20 * SECOND);
         assert_eq!(world.evaluator.standing().verdict, Verdict::Unknown);
-        world.run(START + 280 * SECOND);
+        world.run(START + 179 * SECOND);
         assert_eq!(world.pages(), 0, "{:#?}", world.log);
-        world.run(START + 6 * MINUTE);
+        world.run(START + 4 * MINUTE);
         assert_eq!(world.pages(), 1, "{:#?}", world.log);
     }
 }
@@ -338,5 +338,41 @@ impl World {
         evaluator.assign(self.evaluator.panel().witnesses().to_vec(), self.now);
         evaluator.end_replay(&past, self.now);
         self.evaluator = evaluator;
+    }
+}
+
+#[test]
+fn a_strict_monitor_needs_its_quorum_however_long_the_server_fails() {
+    let mut world = fleet(TWO, INTERVAL, |agent, now| match (agent, now) {
+        (0, START..) => Behavior::Refused,
+        (_, START..) => Behavior::Dead,
+        _ => Behavior::Healthy,
+    });
+    world.evaluator.set_strict(true);
+    world.run(START + 10 * MINUTE);
+    assert_eq!(world.pages(), 0, "{:#?}", world.log);
+    assert!(crate::internal::overdue_evidence(&world.evaluator).is_some());
+}
+
+#[test]
+fn an_edit_at_the_start_of_maintenance_is_not_a_recovery() {
+    for (edited_at, follows_edit) in [(400, true), (500, false)] {
+        let mut world = fleet(TWO, INTERVAL, |_, now| match now / SECOND {
+            300..399 => Behavior::Refused,
+            _ => Behavior::Healthy,
+        });
+        world.run(399_900);
+        world.evaluator.handle_maintenance(true, 399_900);
+        world.run(edited_at * SECOND);
+        assert_eq!(world.evaluator.standing().verdict, Verdict::Maintenance);
+        crate::internal::handle_probe_edit(&mut world.evaluator);
+        world.run(600 * SECOND);
+        world.evaluator.handle_maintenance(false, 600 * SECOND);
+        world.run(700 * SECOND);
+        let is_closed = world
+            .log
+            .iter()
+            .any(|it| crate::internal::follows_edit(&it.evidence));
+        assert_eq!(is_closed, follows_edit, "{:#?}", world.log);
     }
 }

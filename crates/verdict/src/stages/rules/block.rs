@@ -4,6 +4,7 @@
 use model::verdict::Verdict;
 use model::{Class, Reason};
 
+use super::backstop::MAX_DISAGREEMENT;
 use super::{Memory, Proposal};
 use crate::labels::{Cause, RuleId};
 use crate::stages::view::{Tally, View};
@@ -139,7 +140,12 @@ impl TotalBlock {
             // Agents have different policies, so one that may connect is enough to disprove it.
             self.was_allowed && voters & !run.agents == 0 && run.probes > 1
         } else {
-            run.probes >= MIN_PROBES + self.doubt
+            let doubt = if seen.began < run.since + MAX_DISAGREEMENT {
+                self.doubt
+            } else {
+                0
+            };
+            run.probes >= MIN_PROBES + doubt
                 && panel.independent(run.agents) >= panel.independent(voters & !unable).min(3)
         };
         run.is_proven |=

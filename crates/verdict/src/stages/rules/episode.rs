@@ -3,7 +3,7 @@
 use model::Outcome;
 use model::verdict::Verdict;
 
-use crate::current::{CurrentVerdict, implies_success};
+use crate::current::implies_success;
 use crate::labels::Cause;
 use crate::stages::evidence::Observations;
 use crate::stages::view::View;
@@ -21,6 +21,8 @@ pub fn follows_edit(evidence: &Evidence) -> bool {
 pub(crate) struct Episode {
     /// The errors since some time in maintenance, if no other result has come between them.
     hidden: Option<Box<Run>>,
+    /// Whether the verdict, or the one before the maintenance, is a fault that has not recovered.
+    has_fault: bool,
     /// Whether the probe was edited during the present fault, and has not failed since.
     is_edited: bool,
 }
@@ -33,15 +35,13 @@ struct Run {
 }
 
 impl Episode {
-    /// The end of a refusal is not covered, because an edit is how a monitor's access recovers.
-    pub(crate) fn handle_edit(&mut self, current: &CurrentVerdict) {
-        self.is_edited = self.hidden.take().is_some_and(|it| !it.is_refusal)
-            || matches!(
-                current.verdict,
-                Verdict::Outage | Verdict::Regional | Verdict::Partial
-            )
-            || current.verdict == Verdict::Degraded
-                && matches!(current.cause(), Some(Cause::Checks | Cause::Reason(_)));
+    pub(crate) fn handle_edit(&mut self) {
+        self.is_edited = self.hidden.take().is_some_and(|it| !it.is_refusal) || self.has_fault;
+    }
+
+    /// Applies the stored transitions, which are newest first.
+    pub(crate) fn restore(&mut self, past: &[Transition]) {
+        self.has_fault = past.iter().rfold(false, has_fault_after);
     }
 
     pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, found: &Observations) {
@@ -86,5 +86,17 @@ impl Episode {
 
     pub(crate) fn handle_transition(&mut self, change: &Transition) {
         self.is_edited &= !implies_success(change.verdict);
+        self.has_fault = has_fault_after(self.has_fault, change);
+    }
+}
+
+/// A refusal is not such a fault, because an edit is how a monitor's access recovers.
+fn has_fault_after(had_fault: bool, change: &Transition) -> bool {
+    let cause = Cause::of(change.reason.as_deref());
+    match change.verdict {
+        Verdict::Outage | Verdict::Regional | Verdict::Partial => true,
+        Verdict::Degraded => matches!(cause, Some(Cause::Checks | Cause::Reason(_))),
+        Verdict::Maintenance => had_fault && cause != Some(Cause::Recovered),
+        Verdict::Up | Verdict::Unknown | Verdict::AuthWalled | Verdict::RateLimited => false,
     }
 }

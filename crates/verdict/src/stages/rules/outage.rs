@@ -8,7 +8,7 @@ use super::share::{
     masked_outage, unsteady_outage,
 };
 use super::weak::{ends_weak_outage, have_failed_while_connected, weak_outage};
-use super::{Memory, Proposal};
+use super::{Memory, Proposal, backstop};
 use crate::Ms;
 use crate::labels::{Cause, RuleId};
 use crate::stages::evidence::{Ballot, Vote, Weight};
@@ -49,7 +49,7 @@ impl Progress {
 
 /// Returns `true` when the verdict's conditions first stop holding. It stays until a rule replaces it.
 pub(crate) fn advance_outage(view: &View, tally: &Tally, memory: &mut Memory) -> bool {
-    let is_declared = declared_outage(view, tally).is_some();
+    let is_declared = declared_outage(view, tally, memory).is_some();
     if is_declared {
         memory.outage.confirmed_at = view.now;
     }
@@ -59,16 +59,20 @@ pub(crate) fn advance_outage(view: &View, tally: &Tally, memory: &mut Memory) ->
 }
 
 pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
-    let mut found = declared_outage(view, tally).or_else(|| ongoing_outage(view, tally, memory))?;
+    let mut found =
+        declared_outage(view, tally, memory).or_else(|| ongoing_outage(view, tally, memory))?;
     if found.verdict == Verdict::AuthWalled && fails_between_challenges(view, tally) {
         found.rule = RuleId::UnsteadyChallenge;
     }
     Some(found)
 }
 
-/// Returns the proposal of rule 1 or, if there is no quorum, of rule 1b.
-fn declared_outage(view: &View, tally: &Tally) -> Option<Proposal> {
-    by_quorum(view, tally).or_else(|| weak_outage(view, tally))
+/// Returns the proposal of rule 1 or, if there is no quorum, of rule 1b. Rule 1c overrides any but an outage.
+fn declared_outage(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
+    match by_quorum(view, tally).or_else(|| weak_outage(view, tally)) {
+        Some(found) if found.verdict == Verdict::Outage => Some(found),
+        other => backstop::find(view, tally, memory).or(other),
+    }
 }
 
 /// Rule 1: returns `outage` if a quorum fails on some level, or `auth_walled` if a quorum is

@@ -43,9 +43,11 @@ pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize
             .contains(&view.panel.witnesses()[index].agent);
         let served = tally.eligible
             & view.set_of(|other| {
-                let has_no_error = first_error(view.ballots.votes(other)).is_none();
+                // An agent whose tool call fails has got further than one that is refused at once.
+                let gets_further = first_error(view.ballots.votes(other))
+                    .is_none_or(|(level, _)| at == 0 && level > 0 && own.observation.is_denied());
                 let other = vote(other);
-                let is_steady = has_no_error
+                let is_steady = gets_further
                     && verdict != Verdict::AuthWalled
                     && other.observation.is_ok()
                     && (other.oks >= STEADY_SUCCESSES || other.last_fail().is_none());

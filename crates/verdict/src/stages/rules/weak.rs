@@ -7,6 +7,7 @@
 use model::verdict::{Fault, Verdict};
 
 use super::Proposal;
+use super::backstop::MAX_DISAGREEMENT;
 use super::share::{has_outage_evidence, hung_until, mostly_failing};
 use crate::Ms;
 use crate::labels::{Cause, RuleId};
@@ -26,9 +27,6 @@ const LONG_SPAN: Ms = 30_000;
 /// How long failures wait for an agent that is not silent yet but does not report. It covers a
 /// reconnection after a coordinator restart.
 const ANSWER_TIMEOUT: Ms = 40_000;
-/// How long a missing agent's success still shows that the failures are not the target's. It
-/// covers the agent's restart.
-const SUCCESS_MEMORY: Ms = 300_000;
 
 /// Returns whether the failures have had no contrary evidence for [`ANSWER_TIMEOUT`].
 pub(super) fn has_waited_for_answers(view: &View) -> bool {
@@ -139,7 +137,7 @@ fn weak_proposal(view: &View, level_index: usize, live: Set, tally: &Tally) -> O
     let is_opposed = missing.any(|(index, witness)| {
         let fault = view.mesh.fault(&witness.agent);
         let has_reached = vote(index).last_ok().is_some_and(|time| {
-            time > began + view.policy.span && view.now.saturating_sub(time) < SUCCESS_MEMORY
+            time > began + view.policy.span && view.now.saturating_sub(time) < MAX_DISAGREEMENT
         });
         // An agent that pauses for a rate limit, or has only just left, was refused in another way.
         let own = vote(index);
