@@ -1,6 +1,7 @@
 //! What a team's pager shows, with a real coordinator and two real agents.
 
 mod clock;
+mod crash_loop;
 mod long;
 mod pager;
 mod shares;

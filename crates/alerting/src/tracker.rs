@@ -16,8 +16,9 @@ use crate::findings::Findings;
 use crate::graces::Graces;
 use crate::unseen::is_gap;
 
-/// The most running time that one scan adds. The process was paused if scans are further apart.
+/// If scans are further apart, the process was paused, and only [`PAUSED_SCAN`] counts as running time.
 const MAX_SCAN_INTERVAL: Ms = MINUTE;
+const PAUSED_SCAN: Ms = 10_000;
 /// Maximum number of incidents, and of members of each, for which a scan looks for a late deploy.
 const MAX_DEPLOY_LOOKUPS: usize = 20;
 /// Maximum number of monitors without evidence that one scan reports. Each needs a read of the store,
@@ -100,7 +101,10 @@ impl Tracker {
         self.scans += 1;
         let now = facts.now();
         let previous_scan = self.scanned_at.replace(now).unwrap_or(now);
-        let elapsed = now.saturating_sub(previous_scan).min(MAX_SCAN_INTERVAL);
+        let elapsed = match now.saturating_sub(previous_scan) {
+            interval @ ..=MAX_SCAN_INTERVAL => interval,
+            _ => PAUSED_SCAN,
+        };
         self.graces.advance(&findings.agents, &self.engine, elapsed);
         let deleted = self
             .histories

@@ -18,6 +18,8 @@ use crate::tracker::Tracker;
 
 /// How long a gap must last to page. Noticing the gap takes about another minute.
 const DELAY: Ms = 4 * MINUTE + 45_000;
+/// An agent that is away for this long can miss a probe, and the gap then lasts until its next one.
+const REBOOT_TIME: Ms = 3 * MINUTE;
 /// How long an obstacle must last to count as the cause of a gap. Agents reconnect within it.
 const CAUSE_DELAY: Ms = 2 * MINUTE;
 /// The subject under which releases up to 0.4.0 stored a mesh without agents. It is also a valid
@@ -84,12 +86,12 @@ impl Obstacle {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gap {
     since: Ms,
-    /// The running time since then, up to the time at which the gap pages.
+    /// The running time since then, which stops growing after the gap is due.
     pub(crate) lasted: Ms,
     /// How long a live agent needs to supply a result.
     probe_time: Ms,
     obstacle: Obstacle,
-    /// The running time for which that has been the obstacle, up to [`CAUSE_DELAY`].
+    /// The running time for which that has been the obstacle, up to [`DELAY`].
     obstacle_lasted: Ms,
 }
 
@@ -100,8 +102,10 @@ impl Gap {
 
     /// Returns whether the gap pages. An agent that is live or reconnecting gets the time for a probe too.
     fn is_due(&self) -> bool {
-        let has_no_agent = self.has_known_cause() && self.obstacle != Obstacle::UnusableResults;
-        self.lasted >= DELAY + if has_no_agent { 0 } else { self.probe_time }
+        // With a long interval, most of the gap may have been an ordinary wait for the next probe.
+        let has_no_agent = self.obstacle_lasted >= self.probe_time.clamp(CAUSE_DELAY, DELAY)
+            && self.obstacle != Obstacle::UnusableResults;
+        self.lasted >= DELAY && (has_no_agent || self.lasted >= REBOOT_TIME + self.probe_time)
     }
 }
 
@@ -215,9 +219,11 @@ impl Tracker {
         };
         if let Some(known) = self.graces.gaps.get(&*sight.name) {
             gap.since = known.since.min(now);
-            gap.lasted = (known.lasted + elapsed).min(DELAY + probe_time);
+            // A shorter interval must not turn the wait that the longer one allowed into a page.
+            let allowed = known.probe_time.saturating_sub(probe_time);
+            gap.lasted = (known.lasted.saturating_sub(allowed) + elapsed).min(DELAY + probe_time);
             if known.obstacle == obstacle {
-                gap.obstacle_lasted = (known.obstacle_lasted + elapsed).min(CAUSE_DELAY);
+                gap.obstacle_lasted = (known.obstacle_lasted + elapsed).min(DELAY);
             }
         }
         Some(gap)

@@ -86,7 +86,7 @@ pub struct Evidence {
     pub ok: Vec<String>,
     /// The agents that have no vote, each with the reason.
     pub abstaining: Vec<Abstention>,
-    /// Time from the first to the latest failed probe, in milliseconds.
+    /// Time from the first to the latest failed probe, in milliseconds. For `witnesses_silent`, the time since the last usable result.
     pub span_ms: u64,
     /// Faults outside the target that would explain the failures, such as `region:eu`.
     pub explanations: Vec<String>,

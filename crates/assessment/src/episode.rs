@@ -55,12 +55,18 @@ pub(crate) fn start(transition: &Transition) -> Ms {
         &transition.evidence,
         Cause::of(transition.reason.as_deref()),
     );
+    // Restarts can delay the verdict, which then states the age of the last usable result.
+    let age = if evidence.failing.is_empty() {
+        evidence.span_ms
+    } else {
+        0
+    };
     // The failures of blocked agents can be much older than the last success of the others.
     if RuleId::NoVotes.decided(evidence) || cause == Some(Cause::AgentsBlocked) {
-        transition.at.saturating_sub(evidence.ttl_ms)
+        transition.at.saturating_sub(age.max(evidence.ttl_ms))
     } else if matches!(cause, Some(Cause::WitnessesSilent | Cause::TooFewWitnesses)) {
         // The last votes expire, and the verdict then waits as long again.
-        transition.at.saturating_sub(2 * evidence.ttl_ms)
+        transition.at.saturating_sub(age.max(2 * evidence.ttl_ms))
     } else {
         first_failure(transition)
     }

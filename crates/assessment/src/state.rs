@@ -15,6 +15,9 @@ use crate::impact::{Alert, Impact, Response};
 /// The scope of an incident about a mesh in which no agent works.
 pub const WHOLE_MESH: &str = "mesh";
 
+/// The reason of an incident whose cause is [`Cause::RenewalLimited`].
+pub const RENEWAL_LIMITED: &str = "renewal_limited";
+
 /// How long a known harm must last to warn. With the 30 s for which channels hold a warning, it allows
 /// one more probe at the default interval.
 const HARM_DELAY: Ms = 45_000;
@@ -179,6 +182,9 @@ impl Assessment {
             }
             (Verdict::Regional | Verdict::Partial, _) => (Impact::Unseen, Cause::Failures),
             (Verdict::Degraded, _) => degradation(label, scope),
+            (Verdict::AuthWalled, _) if reason == Some(RENEWAL_LIMITED) => {
+                (Impact::Unseen, Cause::RenewalLimited)
+            }
             (Verdict::AuthWalled, _) => (Impact::Unseen, Cause::Refusal),
             (Verdict::RateLimited, _) => (Impact::Unseen, Cause::RateLimit),
             (Verdict::Unknown, Some(Label::Paused)) => (Impact::Paused, Cause::None),

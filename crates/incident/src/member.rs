@@ -58,7 +58,7 @@ pub struct Member {
     #[serde(default)]
     pub(crate) is_flap_snoozed: bool,
     /// The start of a failure that returned unannounced, and when it is announced if it lasts.
-    relapse: Option<(Ms, Ms)>,
+    pub(crate) relapse: Option<(Ms, Ms)>,
     /// How often the failure has returned after [`RESPONSE_TIMEOUT`] while the alert stayed open.
     #[serde(default)]
     relapses: u8,

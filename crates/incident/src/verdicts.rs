@@ -179,7 +179,11 @@ impl VerdictChange {
         Details {
             headline,
             summary,
-            reason: self.reason.clone(),
+            reason: if it.cause == Cause::RenewalLimited {
+                Some(assessment::internal::RENEWAL_LIMITED.to_owned())
+            } else {
+                self.reason.clone()
+            },
             scope: self.scope.clone(),
             regions: it.place.regions.iter().cloned().collect(),
         }

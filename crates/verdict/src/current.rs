@@ -70,9 +70,9 @@ impl CurrentVerdict {
         }
     }
 
-    /// Returns whether the current verdict came from rule 1b and no quorum has confirmed it.
+    /// Returns whether the current verdict came from rule 1b or 1c, and no quorum has confirmed it.
     pub(crate) fn is_weak_outage(&self) -> bool {
-        self.evidence.is_by(RuleId::WeakOutage)
+        crate::labels::lacks_quorum(&self.evidence)
     }
 
     /// Returns whether the current verdict already explains the failures.

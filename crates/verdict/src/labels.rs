@@ -169,6 +169,12 @@ pub fn is_refusal(reason: Option<&str>) -> bool {
     Cause::of(reason).is_some_and(Cause::is_refusal)
 }
 
+/// Returns whether an outage or a refusal was declared without a quorum.
+#[must_use]
+pub fn lacks_quorum(evidence: &Evidence) -> bool {
+    evidence.is_by(RuleId::WeakOutage) || evidence.is_by(RuleId::Unserved)
+}
+
 /// Returns whether a verdict is about a slow or lossy path to a target that works.
 #[must_use]
 pub fn is_path_finding(evidence: &Evidence) -> bool {

@@ -48,7 +48,9 @@ pub mod internal {
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
     pub use crate::evaluator::input::handle_timing;
     pub use crate::evaluator::overdue::overdue_evidence;
-    pub use crate::labels::{CONTRACT_SCOPE, Cause, Harm, RuleId, is_path_finding, is_refusal};
+    pub use crate::labels::{
+        CONTRACT_SCOPE, Cause, Harm, RuleId, is_path_finding, is_refusal, lacks_quorum,
+    };
     pub use crate::mesh::silence::restore_agent;
     pub use crate::pause::{PAUSED_EXPLANATION, pause};
     pub use crate::stages::evidence::Timing;

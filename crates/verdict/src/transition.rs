@@ -43,7 +43,7 @@ pub struct Transition {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Evidence {
     /// Number of the rule that applied. 0: maintenance. 1: outage or access denied. 1b: the same
-    /// on weak evidence, without a quorum. 2: too few votes. 2b: too few votes, all failing. 2c:
+    /// on weak evidence, without a quorum. 1c: nobody was served for 3 minutes. 2: too few votes. 2b: too few votes, all failing. 2c:
     /// mesh anomaly. 2d: like 2b, but rule 1b may still apply. 2e: no address that agents may reach.
     /// 2f: no vote is left. 2g: only agents that the target singles out report. 3: intermittent
     /// failures or flapping. 3b: flapping with outages. 3c: failures between challenges. 4: persistent
@@ -79,7 +79,7 @@ pub struct Evidence {
     pub ok: Vec<String>,
     /// The agents that have no vote, each with the reason.
     pub abstaining: Vec<Abstains>,
-    /// Time from the first to the latest failed probe, in milliseconds.
+    /// Time from the first to the latest failed probe, in milliseconds. For `witnesses_silent`, the time since the last usable result.
     pub span_ms: Ms,
     /// Faults outside the target that would explain the failures, such as `region:eu`. For rules 5c
     /// and 5d, and for latency, a description of what was measured follows. `monitor:edited` means that

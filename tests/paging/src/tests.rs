@@ -184,3 +184,19 @@ fn a_storm_gives_a_few_pages_at_a_pager_with_a_rate_limit() {
         assert_eq!(report.resolutions(pager), report.pages(pager));
     }
 }
+
+#[test]
+fn retries_make_progress_under_a_rate_limit_of_one_request() {
+    let setup = Setup {
+        agents: 4,
+        has_routes: false,
+        ..Setup::PLAIN
+    };
+    let steps = [
+        (1, Answer(PagerDuty(0), Receiver::Limited(1))),
+        (394, Set(0, crate::Target::Unprotected)),
+        (480, SetAll(Stopped)),
+        (17, Acknowledge(PagerB)),
+    ];
+    play(setup, &steps);
+}

@@ -147,18 +147,25 @@ impl Engine {
     }
 }
 
-/// Returns the problems that are waiting out their delay, each with the time at which it opens an incident.
+/// Returns the problems and relapses that are waiting out their delay, each with the time at which it alerts.
 pub fn openings(engine: &Engine) -> impl Iterator<Item = (&Subject, Ms)> {
-    engine
+    let pending = engine
         .tracks
         .iter()
         .filter_map(|(subject, track)| match track {
             Track::Pending { due, .. } => Some((subject, *due)),
             Track::Dismissed { .. } => None,
-        })
+        });
+    let relapses = engine.timers.iter().filter_map(|(_, timer)| {
+        let Timer::Member(subject) = timer else {
+            return None;
+        };
+        Some((subject, engine.member(subject)?.1.relapse?.1))
+    });
+    pending.chain(relapses)
 }
 
-/// Prevents a problem that is waiting out its delay from opening an incident before `at`.
+/// Prevents a problem or relapse that is waiting out its delay from alerting before `at`.
 pub fn defer_opening(engine: &mut Engine, subject: &Subject, at: Ms) {
     if let Some(Track::Pending { due, .. }) = engine.tracks.get_mut(subject)
         && *due < at
@@ -166,6 +173,13 @@ pub fn defer_opening(engine: &mut Engine, subject: &Subject, at: Ms) {
         *due = at;
         engine.timers.insert((at, Timer::Open(subject.clone())));
         engine.dirty.tracks.insert(subject.clone());
+    }
+    if let Some((since, due)) = engine
+        .member(subject)
+        .and_then(|(_, member)| member.relapse)
+        && due < at
+    {
+        engine.update_member(subject, |member| member.relapse = Some((since, at)));
     }
 }
 

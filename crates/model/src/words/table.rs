@@ -113,6 +113,7 @@ pub(super) fn verdict_row(code: &str) -> Option<Row> {
         "weakly_attested" => ("failures that self-tests cannot confirm", "Try the server yourself, then give each agent at least 3 canaries."),
         "no_evidence" => ("no results yet", "Check the agents with: parallax agents list"),
         "no_agent" => ("no agent can probe it", "Check the monitor's regions, and the agents' allow setting."),
+        "renewal_limited" => ("token renewal rate-limited", "Raise the token endpoint's rate limit for the coordinator."),
         "burn_rate" => ("error budget burning", "Find the failing or slow probes on the monitor's page."),
         "certificate_expiry" => ("certificate expiring", "Renew the certificate and reload the server or its load balancer."),
         "credential_expiry" => ("credential expiring", "Replace the monitor's credential."),

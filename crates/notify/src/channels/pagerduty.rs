@@ -129,14 +129,16 @@ fn alert(
         }
         ended.remove(current);
     }
-    // These come last, so that the service is never without an alert.
     let end = |page| {
         (
             action("resolve", &alert_key(incident, page)),
             Effect::Ends(page),
         )
     };
-    bodies.extend(ended.into_iter().map(end));
+    // Earlier pages end after a new one, so that the service is never without an alert. A retry starts
+    // with them, or a rate limit could be used up by repeating the requests that have succeeded.
+    let position = if state.is_new_page() { bodies.len() } else { 0 };
+    bodies.splice(position..position, ended.into_iter().map(end));
     bodies
 }
 

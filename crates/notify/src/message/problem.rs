@@ -76,7 +76,11 @@ impl<'a> Problem<'a> {
         let has_no_error = is_about_path(incident)
             || matches!(
                 assess(incident).cause,
-                Cause::Latency | Cause::Checks | Cause::Harm(_) | Cause::AgentsBlocked
+                Cause::Latency
+                    | Cause::Checks
+                    | Cause::Harm(_)
+                    | Cause::AgentsBlocked
+                    | Cause::RenewalLimited
             );
         // An earlier failure of another kind would mislead.
         let mut failures = context.failures.iter();

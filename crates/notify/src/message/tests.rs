@@ -179,3 +179,16 @@ fn a_regional_message_names_both_sides_the_phase_and_the_trace() {
         }
     }
 }
+
+#[test]
+fn a_rate_limit_on_renewals_does_not_ask_for_a_new_credential() {
+    let mut limited = incident("renewal_limited", "X");
+    limited.members[0].reason.clone_from(&limited.reason);
+    limited.members[0].verdict = Some(model::verdict::Verdict::AuthWalled.into());
+    let text = opening(limited, "token expired").plain(4_000);
+    assert!(
+        text.contains("Raise the token endpoint's rate limit"),
+        "{text}"
+    );
+    assert!(!text.contains("credential"), "{text}");
+}

@@ -53,6 +53,9 @@ impl Evaluator {
         }
         self.unrecovered = Unrecovered::restore(past, now);
         self.memory.restore(past, self.current.since, now);
+        if let Some(since) = self.memory.history_since {
+            self.memory.unserved.restore(&self.current, since);
+        }
         self.transitions.paging.restore(past, now);
         self.late.restore(past, now);
         self.witnesses.singled_out.restore(past);

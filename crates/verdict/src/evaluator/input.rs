@@ -280,7 +280,13 @@ impl Evaluator {
             }
         }
         let votes = self.results.ballots.votes_mut(index);
-        for vote in votes.iter_mut() {
+        // An agent that is rate-limited at once cannot renew its votes about tools, so they must expire.
+        let levels = if votes[0].observation.is_limited() {
+            1
+        } else {
+            votes.len()
+        };
+        for vote in &mut votes[..levels] {
             vote.extend_during_pause(ttl, began.min(now), now);
         }
         let protocol = &mut votes[0];

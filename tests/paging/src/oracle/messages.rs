@@ -46,7 +46,13 @@ impl Oracle {
                 (result, headline)
             }
         };
-        let is_page = matches!(notice, Notice::Notified(it) if it.is_critical);
+        // A wrong page for a team whose server harms its users is not a safety failure.
+        let is_own_fault = |index: usize| {
+            self.watches
+                .get(index)
+                .is_some_and(|it| it.harmed_at == now && it.routed_at[destination.index()] == now)
+        };
+        let is_page = matches!(notice, Notice::Notified(it) if it.is_critical && !indices(it.monitors | it.unseen).any(is_own_fault));
         result.map_err(|(promise, rule)| Violation {
             is_safety_failure: is_page && promise == Promise::OnlyThoseConcerned,
             ..self.violation(promise, rule, format!("{destination:?}: {headline}"), now)

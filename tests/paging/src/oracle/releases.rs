@@ -166,10 +166,9 @@ impl Oracle {
             _ => None,
         };
         if let Some(rule) = fault {
-            return Err(Violation {
-                is_safety_failure: answer.decision == "promote",
-                ..self.wrong_gate(truth, index, rule, &answer.why, now)
-            });
+            let mut violation = self.wrong_gate(truth, index, rule, &answer.why, now);
+            violation.is_safety_failure = answer.decision == "promote" && !monitor.target.serves();
+            return Err(violation);
         }
         let known = &mut self.releases[index];
         if let Some(attempt) = known.attempts.get_mut(&answer.id) {

@@ -3,7 +3,7 @@
 use super::watch::{Condition, Scope};
 use super::{Oracle, Promise, Violation};
 use crate::destinations::Service;
-use crate::history::Channel;
+use crate::history::{Channel, Receiver};
 use crate::truth::Truth;
 use crate::{MINUTE, Ms};
 
@@ -46,7 +46,10 @@ impl Oracle {
                         .alerts
                         .iter()
                         .map(|it| &it.content);
-                    now >= self.outlets[destination.index()].ready_at
+                    // A rate limit is no excuse, because a page goes first.
+                    let is_limited =
+                        matches!(services[destination.index()].receiver, Receiver::Limited(_));
+                    (is_limited || now >= self.outlets[destination.index()].ready_at)
                         && !alerts.any(|it| {
                             (it.is_critical || is_acknowledged)
                                 && (it.monitors | it.unseen) >> index & 1 == 1

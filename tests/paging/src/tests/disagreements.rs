@@ -75,3 +75,27 @@ fn a_flap_after_an_acknowledged_incident_notifies_the_chat() {
         ],
     );
 }
+
+#[test]
+fn a_rate_limit_does_not_preserve_an_old_failure_of_a_tool() {
+    play(
+        Setup {
+            agents: 1,
+            interval: 10,
+            ..Setup::PLAIN
+        },
+        &[(34, Set(0, ToolFailing)), (17, Set(0, RateLimiting))],
+    );
+}
+
+#[test]
+fn a_gap_that_interrupts_a_lockout_pages_in_time() {
+    play(
+        Setup {
+            agents: 2,
+            interval: 60,
+            ..Setup::PLAIN
+        },
+        &[(360, Set(0, LockedOut(429))), (60, Disallow(0, true))],
+    );
+}

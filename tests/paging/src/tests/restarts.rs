@@ -80,3 +80,55 @@ fn restarts_and_a_long_stop_page_nobody_by_themselves() {
         assert_eq!(play(setup, &steps).pages(PagerDuty(0)), 0);
     }
 }
+
+#[test]
+fn uptime_ends_with_the_last_result_although_restarts_delay_the_verdict() {
+    play(
+        Setup::PLAIN,
+        &[
+            (35, StopAgents),
+            (1, Restart(10)),
+            (60, Restart(10)),
+            (60, Restart(10)),
+        ],
+    );
+}
+
+#[test]
+fn replayed_successes_of_dead_agents_do_not_make_an_outage_regional() {
+    let release = Step::Release(1, crate::Pipeline::Unmarked, Unavailable);
+    play(
+        Setup {
+            agents: 2,
+            ..Setup::PLAIN
+        },
+        &[
+            (244, Step::ReplaceAgents),
+            (1, release),
+            (22, Restart(10)),
+            (60, Restart(10)),
+        ],
+    );
+}
+
+#[test]
+fn a_relapse_that_ends_while_the_coordinator_is_stopped_does_not_page() {
+    let mut steps = [(120, Set(0, Stopped)), (60, Set(0, Healthy))].repeat(2);
+    steps.extend([
+        (200, Set(0, Stopped)),
+        (40, Restart(330)),
+        (10, Set(0, Healthy)),
+    ]);
+    assert_eq!(play(Setup::PLAIN, &steps).pages(PagerDuty(0)), 2);
+}
+
+#[test]
+fn restarts_do_not_postpone_the_page_for_a_total_rate_limit() {
+    let setup = Setup {
+        agents: 2,
+        interval: 60,
+        ..Setup::PLAIN
+    };
+    let steps = crash_loop(&[Set(0, crate::Target::LockedOut(429))], 60);
+    assert_eq!(play(setup, &steps).pages(PagerDuty(0)), 1);
+}

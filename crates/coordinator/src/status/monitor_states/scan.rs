@@ -116,7 +116,7 @@ impl MonitorEntry {
         let standing = self.evaluator.standing();
         let is_outage = standing.verdict == Verdict::Outage;
         let is_weak = || {
-            verdict::internal::RuleId::WeakOutage.decided(&standing.evidence)
+            verdict::internal::lacks_quorum(&standing.evidence)
                 || standing.flags.contains(&Flag::WeaklyAttested)
         };
         VerdictRow {

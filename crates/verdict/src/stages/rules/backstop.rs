@@ -5,6 +5,7 @@ use model::verdict::{Fault, Verdict};
 
 use super::{Memory, Proposal};
 use crate::Ms;
+use crate::current::CurrentVerdict;
 use crate::labels::RuleId;
 use crate::stages::evidence::Observation;
 use crate::stages::view::{Tally, View};
@@ -12,6 +13,8 @@ use crate::stages::view::{Tally, View};
 /// The time and the number of failed probes after which no other rule holds an outage up.
 pub(super) const MAX_DISAGREEMENT: Ms = 180_000;
 const MIN_FAILURES: u32 = 3;
+/// Failures fill a replay if the first is this close to its start.
+const REPLAY_MARGIN: Ms = 30_000;
 
 /// The witnesses' failures since the server last served any agent. Unlike votes and samples, no rule
 /// discards them.
@@ -26,6 +29,17 @@ struct Run {
 }
 
 impl Unserved {
+    /// Dates failures that fill a shortened replay back to the fault that they continue. Each restart
+    /// would otherwise cut the run to the length of the replay.
+    pub(crate) fn restore(&mut self, current: &CurrentVerdict, history_since: Ms) {
+        if let Some(run) = &mut self.0
+            && current.verdict != Verdict::Up
+            && run.first <= history_since + REPLAY_MARGIN
+        {
+            run.first = run.first.min(current.since);
+        }
+    }
+
     /// Records an agent's vote on the protocol. A refusal neither extends nor ends the run.
     pub(crate) fn track(&mut self, view: &View, index: usize, observation: Observation, began: Ms) {
         let is_served = observation.is_ok() || observation.is_challenge();

@@ -56,9 +56,15 @@ impl TotalBlock {
         let rule = |it: &Transition| rules.into_iter().find(|rule| it.evidence.is_by(*rule));
         let was_allowed = |it: &Transition| it.verdict != Verdict::Unknown || rule(it).is_some();
         self.was_allowed |= past.iter().any(was_allowed);
-        self.run = past
-            .first()
-            .and_then(|it| Some(Run::new(rule(it)?, it.at, true)));
+        // The run that the replay has found continues, or each restart would put its proof off.
+        let Some(latest) = past.first() else { return };
+        if let Some(rule) = rule(latest) {
+            self.run = Some(Run::new(rule, latest.at, true));
+        } else if Cause::of(latest.reason.as_deref()) == Some(Cause::Paused) {
+            self.run = None;
+        } else if let Some(run) = &mut self.run {
+            run.is_proven = false;
+        }
     }
 
     /// Adapts to a new panel. `before` holds each agent's previous index.

@@ -365,7 +365,9 @@ pub(crate) fn ongoing_outage(view: &View, tally: &Tally, memory: &Memory) -> Opt
 /// Builds the proposal that keeps the current verdict and its scope.
 fn continued_proposal(view: &View, level_index: usize, failing: Set) -> Proposal {
     let verdict = view.current.verdict;
-    let rule = if view.current.is_weak_outage() {
+    let rule = if view.current.evidence.is_by(RuleId::Unserved) {
+        RuleId::Unserved
+    } else if view.current.is_weak_outage() {
         RuleId::WeakOutage
     } else {
         RuleId::Outage

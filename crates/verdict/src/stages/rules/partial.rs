@@ -62,7 +62,15 @@ fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Proposal
     if is_tolerated && view.current.is_faultless() && level.span < view.span() {
         return None;
     }
-    let others = level.ok_confirmed & !persistent;
+    // After a restart, no investigation is open that would discount earlier successes.
+    let vote = |index: usize| &view.ballots.votes(index)[level_index];
+    let began = view
+        .panel
+        .members(persistent)
+        .map(|(index, _)| vote(index).first_fail())
+        .min();
+    let is_later = view.set_of(|index| is_known || Some(vote(index).began()) >= began);
+    let others = level.ok_confirmed & !persistent & is_later;
     // This verdict would pass for a recovery, although a tool fails wherever it can be called.
     let fails_for_others = |tool: &LevelTally| others != 0 && tool.fail & others == others;
     if matches!(view.current.verdict, Verdict::Unknown | Verdict::AuthWalled)

@@ -158,6 +158,11 @@ pub(crate) fn evidence(
             .fails_since
             .and_then(|_| view.mesh.group(&view.policy.hosting)),
     };
+    if proposal.reason == Some(Cause::WitnessesSilent)
+        && let Some(at) = view.witnesses.evidence_at
+    {
+        evidence.span_ms = view.now.saturating_sub(at.max(view.current.since));
+    }
     if is_partial(proposal.verdict) && is_too_wide(view, &explanations, reach) {
         let place = Sides::of(&evidence, view.panel).label();
         evidence.explanations.extend(place);

@@ -18,7 +18,10 @@ pub(super) fn explain_weakness(current: &CurrentVerdict) -> String {
         Verdict::Unknown | Verdict::Maintenance => false,
         // The failing agents report too, although they do not count as witnesses.
         Verdict::Regional | Verdict::Partial => false,
-        Verdict::Outage | Verdict::AuthWalled => evidence.is_by(RuleId::WeakOutage),
+        Verdict::Outage | Verdict::AuthWalled => {
+            evidence.is_by(RuleId::WeakOutage)
+                || evidence.is_by(RuleId::Unserved) && evidence.independent_eligible == 1
+        }
         Verdict::Up | Verdict::Degraded | Verdict::RateLimited => {
             evidence.independent_eligible == 1
         }
