@@ -10,11 +10,12 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 14] = [
+const ADDED: [(&str, &str); 15] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("ProbeOutcome", "breaks_modern_era"),
     ("ProbeOutcome", "certificate_lifetime_seconds"),
+    ("ProbeOutcome", "failing_check"),
     ("ProbeOutcome", "failing_issuer"),
     ("ProbeOutcome", "has_token_worked"),
     ("ProbeOutcome", "quota"),
@@ -27,7 +28,7 @@ const ADDED: [(&str, &str); 14] = [
     ("WatchHello", "probe_options"),
 ];
 /// The messages that only those fields use. Each follows the released messages of its file.
-const ADDED_MESSAGES: [&str; 2] = ["ProbeTiming", "StatedQuota"];
+const ADDED_MESSAGES: [&str; 3] = ["FailingCheck", "ProbeTiming", "StatedQuota"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?).join("../../proto");

@@ -9,6 +9,7 @@ use mcp::internal::Quota;
 use model::check::CheckId;
 use model::report::{CheckReport, Tls};
 use model::{Outcome, Phase, Report, Step, TraceId};
+use probe::internal::check_naming_clients;
 use rpc::internal::{convert, v1};
 use rpc::limits;
 use window::{Closed, Latencies, Series};
@@ -68,6 +69,7 @@ pub(crate) fn outcome(
             remaining: it.remaining,
             reset_seconds: it.reset_seconds,
         }),
+        failing_check: failing_check(report),
         has_token_worked: failed.is_some() && item.spec.has_token_worked(),
         trace_id: trace.map_or_else(Vec::new, |trace| trace.bytes().to_vec()),
         ..Default::default()
@@ -175,25 +177,40 @@ fn timings(report: &Report) -> Vec<v1::StepTiming> {
     timings.collect()
 }
 
+/// Returns the first violated check among `ids` that has a finding.
+fn first_violated<'a>(checks: &'a [CheckReport], ids: &[CheckId]) -> Option<&'a CheckReport> {
+    let mut violated = checks.iter().filter(|check| !check.passed);
+    violated.find(|check| ids.contains(&check.id) && check.detail.is_some())
+}
+
 /// Describes the first violated check among `ids`.
 fn violation(checks: &[CheckReport], ids: &[CheckId]) -> Option<String> {
-    let mut violated = checks
-        .iter()
-        .filter(|it| !it.passed && ids.contains(&it.id));
-    violated.find_map(|it| {
-        Some(format!(
-            "The check {} fails: {}",
-            it.id,
-            it.detail.as_ref()?
-        ))
+    let check = first_violated(checks, ids)?;
+    let finding = check.detail.as_ref()?;
+    Some(format!("The check {} fails: {finding}", check.id))
+}
+
+/// Returns the check that explains a degraded probe.
+fn failing_check(report: &Report) -> Option<v1::FailingCheck> {
+    let Outcome::Degraded { checks } = &report.outcome else {
+        return None;
+    };
+    let naming_clients = check_naming_clients(report);
+    let Some(check) = naming_clients.or_else(|| first_violated(&report.checks, checks)) else {
+        return Some(v1::FailingCheck::default());
+    };
+    Some(v1::FailingCheck {
+        id: check.id.to_string(),
+        finding: truncate(check.detail.as_ref()?, limits::MAX_TEXT_BYTES),
+        names_clients: naming_clients.is_some(),
     })
 }
 
-/// Returns the report's summary. That of a degraded probe ends with a cause, which the coordinator
-/// reads after `); `.
+/// Returns the report's summary. That of a degraded probe ends with a cause, which coordinators up
+/// to release 0.5.0 read after `); `.
 fn summary(report: &Report) -> String {
     if let Outcome::Degraded { checks } = &report.outcome
-        && !report.summary.contains("); ")
+        && check_naming_clients(report).is_none()
         && let Some(cause) = violation(&report.checks, checks)
     {
         return format!("{}; {cause}", report.summary);
@@ -358,7 +375,31 @@ pub(crate) fn micros(duration: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{CheckId, CheckReport, violation};
+    use super::{CheckId, CheckReport, Outcome, failing_check, summary, violation};
+
+    #[test]
+    fn failing_check_is_sent_in_a_field_and_in_the_released_spelling() {
+        for (id, names_clients, ending) in [
+            (CheckId::NetTls, false, "); The check net.tls fails: words"),
+            (CheckId::EraAnswered, true, "); words"),
+        ] {
+            let outcome = Outcome::Degraded { checks: vec![id] };
+            let mut report = crate::other_monitors::tests::report(outcome, None);
+            report.checks.push(CheckReport {
+                id,
+                passed: false,
+                severity: model::check::Severity::Degrade,
+                source: String::new(),
+                detail: Some("words".to_owned()),
+            });
+            report.summary = probe::summary(&report);
+            assert!(summary(&report).ends_with(ending));
+            report.summary = "Reworded".to_owned();
+            let check = failing_check(&report).unwrap();
+            assert_eq!((&*check.id, &*check.finding), (id.as_str(), "words"));
+            assert_eq!(check.names_clients, names_clients);
+        }
+    }
 
     #[test]
     fn violation_names_the_check_and_its_finding() {

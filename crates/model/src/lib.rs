@@ -39,6 +39,7 @@ pub mod hosting;
 pub mod instance;
 pub mod json;
 pub mod json_schema;
+mod legacy;
 mod lifetime;
 mod login;
 pub mod monitor;
@@ -79,6 +80,7 @@ pub mod internal {
     pub use crate::durations::{backoff, long_duration, short_duration};
     pub use crate::file::json::json_depth;
     pub use crate::json_schema::meta::Draft;
+    pub use crate::legacy::{plain_summary, read_summary};
     pub use crate::lifetime::certificate_lifetime;
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
     pub use crate::monitor::limits::{MAX_STORED_DEPTH, export_problem};
@@ -92,7 +94,7 @@ pub mod internal {
     pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
     pub use crate::words::{
         change, changed_tools, changes, class_name, failure, hosted, next_step, phrase,
-        phrase_of_code, plain_summary, read_summary, region_name, verdict_name, with_status,
+        phrase_of_code, region_name, verdict_name, with_status,
     };
 }
 

@@ -68,38 +68,6 @@ pub fn with_status(text: &str, http_status: Option<u16>) -> String {
     )
 }
 
-/// Reads the summary of a failed probe, whose form agents of every release upload. Returns the step,
-/// the reason, the HTTP status and what the probe found.
-#[must_use]
-pub fn read_summary(summary: &str) -> Option<(Step, Reason, Option<u16>, &str)> {
-    let mut parts = summary.splitn(3, ": ");
-    let step = parts.next()?.split_once(" failed in ")?.0.parse().ok()?;
-    let (reason, finding) = (
-        parts.next()?.parse().ok()?,
-        parts.next().unwrap_or_default(),
-    );
-    let start = finding.split(": ").find(|it| !it.starts_with("call "));
-    let status = start.and_then(|it| it.split([' ', ',']).next()?.parse().ok());
-    Some((
-        step,
-        reason,
-        status.filter(|it| (300..600).contains(it)),
-        finding,
-    ))
-}
-
-/// Returns a probe's summary with the plain phrase in place of the codes.
-#[must_use]
-pub fn plain_summary(summary: &str) -> String {
-    match read_summary(summary) {
-        Some((step, reason, status, "")) => failure(reason, status, Some(step)),
-        Some((step, reason, status, finding)) => {
-            format!("{}: {finding}", failure(reason, status, Some(step)))
-        }
-        None => summary.to_owned(),
-    }
-}
-
 /// Returns the phrase for the `reason` of a verdict or an incident. An unknown code, such as one
 /// from a newer coordinator, is shown with spaces for its underscores.
 #[must_use]

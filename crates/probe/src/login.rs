@@ -213,7 +213,7 @@ fn findings(visit: Option<&Report>, checked: Option<&CheckedLogin>) -> LoginFind
             .reason()
             .filter(|it| *it != Reason::Cancelled)
             .map(|reason| {
-                let error = model::internal::plain_summary(&visit.summary);
+                let error = summary::plain_summary(visit);
                 describe(
                     CheckId::AuthChallenge,
                     reason,

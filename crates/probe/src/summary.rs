@@ -2,7 +2,7 @@
 
 use model::internal::login::is_only_login;
 use model::report::CheckReport;
-use model::{CheckId, Client, Outcome, Reason, Report, Step};
+use model::{CheckId, Client, Failure, Outcome, Reason, Report, Step};
 
 /// The checks whose detail says which users are affected.
 const EXPLAINED: [CheckId; 5] = [
@@ -30,17 +30,7 @@ pub fn summary(report: &Report) -> String {
         Outcome::Ok => format!("healthy in {millis:.0} ms: {checks}"),
         Outcome::Degraded { checks: violated } => {
             let ids: Vec<&str> = violated.iter().map(|id| id.as_str()).collect();
-            // An agent uploads only the summary, which must therefore name the affected clients.
-            let names_clients = |it: &&CheckReport| {
-                violated.contains(&it.id)
-                    && (EXPLAINED.contains(&it.id)
-                        || Client::ALL.iter().any(|client| it.breaks(*client)))
-            };
-            let cause = report
-                .checks
-                .iter()
-                .find(names_clients)
-                .and_then(|it| it.detail.as_ref());
+            let cause = check_naming_clients(report).and_then(|check| check.detail.as_ref());
             let cause = cause.map_or_else(String::new, |cause| format!("; {cause}"));
             format!(
                 "degraded in {millis:.0} ms: {} ({checks}){cause}",
@@ -48,18 +38,7 @@ pub fn summary(report: &Report) -> String {
             )
         }
         Outcome::Failed(failure) => {
-            let detail = report.failed_step().and_then(|step| step.detail.as_deref());
-            let refused = report.auth.as_ref();
-            let refused = refused.filter(|_| failure.step == Step::Authorize);
-            // Violations are sorted with the most severe first.
-            let violated = report.violations().first().copied();
-            let violated = violated.filter(|_| failure.reason == Reason::CheckViolated);
-            let violated = violated.map(|check| {
-                let detail = check.detail.as_deref().unwrap_or_default();
-                format!("{}: {detail}", check.id)
-            });
-            let detail = detail.or_else(|| refused?.detail.as_deref());
-            let detail = detail.or(violated.as_deref());
+            let detail = finding(report, failure);
             let detail = detail.map_or_else(String::new, |detail| format!(": {detail}"));
             format!(
                 "{} failed in {}: {}{detail}",
@@ -76,4 +55,49 @@ pub fn summary(report: &Report) -> String {
             format!("inconclusive: {reason}{detail}")
         }
     }
+}
+
+/// Describes a failed probe with the plain phrase in place of the codes. Returns the summary of any
+/// other probe.
+pub(crate) fn plain_summary(report: &Report) -> String {
+    let Outcome::Failed(failure) = &report.outcome else {
+        return report.summary.clone();
+    };
+    let status = report.failed_step().and_then(|step| step.http_status);
+    let phrase = model::internal::failure(failure.reason, status, Some(failure.step));
+    match finding(report, failure) {
+        Some(finding) => format!("{phrase}: {finding}"),
+        None => phrase,
+    }
+}
+
+/// Returns the check that degrades a probe and whose finding names the affected users or clients.
+/// The summary ends with that finding.
+#[must_use]
+pub fn check_naming_clients(report: &Report) -> Option<&CheckReport> {
+    let Outcome::Degraded { checks: violated } = &report.outcome else {
+        return None;
+    };
+    report.checks.iter().find(|check| {
+        let breaks_client = Client::ALL.iter().any(|client| check.breaks(*client));
+        violated.contains(&check.id)
+            && check.detail.is_some()
+            && (EXPLAINED.contains(&check.id) || breaks_client)
+    })
+}
+
+/// Returns what a failed probe found.
+fn finding(report: &Report, failure: &Failure) -> Option<String> {
+    let detail = report.failed_step().and_then(|step| step.detail.as_deref());
+    let refused = report.auth.as_ref();
+    let refused = refused.filter(|_| failure.step == Step::Authorize);
+    // Violations are sorted with the most severe first.
+    let violated = report.violations().first().copied();
+    let violated = violated.filter(|_| failure.reason == Reason::CheckViolated);
+    let violated = violated.map(|check| {
+        let detail = check.detail.as_deref().unwrap_or_default();
+        format!("{}: {detail}", check.id)
+    });
+    let detail = detail.or_else(|| refused?.detail.as_deref());
+    detail.map(str::to_owned).or(violated)
 }

@@ -64,7 +64,9 @@ fn failed_checks(view: &MonitorDetail) -> String {
         .and_then(|it| it.worst())
         .map(model::internal::class_name);
     let change = class.map(|class| format!(". Its tool list has changed ({class})"));
-    let check = view.failing_check().map(|cause| format!(". {cause}"));
+    let check = view
+        .failing_check()
+        .map(|check| format!(". {}", check.sentence()));
     change.into_iter().chain(check).collect()
 }
 
@@ -200,14 +202,7 @@ fn explain_verdict(
         Some(active) if current.verdict == Verdict::Maintenance => maintenance::explanation(active),
         Some(_) | None => sentence_with_share(current, detail.share.as_ref()),
     };
-    let probes = detail.last_probes.values().filter_map(|it| {
-        Some((
-            it.observed,
-            model::internal::read_summary(it.detail.as_deref()?)?,
-        ))
-    });
-    let same = probes.filter(|(_, it)| current.reason.as_deref() == Some(it.1.as_str()));
-    why = model::internal::with_status(&why, same.max_by_key(|it| it.0).and_then(|(_, it)| it.2));
+    why = model::internal::with_status(&why, detail.http_status());
     // The engine sees only that results are missing or refused. The warning has the cause.
     // It also keeps `up` for a while after the monitor has lost its agents.
     let is_stale = current.verdict == Verdict::Up && detail.witnesses.is_empty();

@@ -10,15 +10,6 @@ use super::{Incidents, Sources};
 use crate::monitors::warnings::agents::{Watcher, obstacles};
 use crate::status::monitor_states::FailingPart;
 
-/// Returns a check's failure for an incident. Unless the monitor captures responses, only
-/// `net.addresses` keeps its finding, because the others can quote the server.
-fn check_cause(cause: &str, is_captured: bool) -> &str {
-    let may_quote =
-        cause.starts_with("The check ") && !cause.starts_with("The check net.addresses ");
-    let parts = cause.split_once(": ").filter(|_| may_quote && !is_captured);
-    parts.map_or(cause, |(check, _)| check)
-}
-
 impl Incidents {
     /// Returns what fails if checks degrade the monitor, or why its agents cannot judge the
     /// target if their probes are inconclusive.
@@ -30,8 +21,11 @@ impl Incidents {
     ) -> Option<String> {
         let detail = async || self.sources.status.detail(&monitor.id, None).await.ok()?;
         if Cause::of(transition.reason.as_deref()) == Some(Cause::Checks) {
-            let is_captured = model::internal::response::is_captured(&monitor.spec.labels);
-            return Some(check_cause(detail().await?.failing_check()?, is_captured).to_owned());
+            let check = detail().await?.failing_check()?;
+            if model::internal::response::is_captured(&monitor.spec.labels) {
+                return Some(check.sentence());
+            }
+            return Some(check.sentence_without_quotes());
         }
         if Assessment::of(transition).with_access(access).lockout() == Some(Lockout::BlockedAddress)
         {
@@ -86,19 +80,5 @@ impl Incidents {
             watcher.add_results(fleet, monitor, &detail);
         }
         obstacles(&monitor.spec, &watchers).map(|it| format!("Check {it}"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::check_cause;
-
-    #[test]
-    fn a_finding_that_can_quote_the_server_needs_captured_responses() {
-        let quote = "The check tools.schema fails: words";
-        assert_eq!(check_cause(quote, true), quote);
-        assert_eq!(check_cause(quote, false), "The check tools.schema fails");
-        let address = "The check net.addresses fails: 192.0.2.1:443 failed";
-        assert_eq!(check_cause(address, false), address);
     }
 }

@@ -16,9 +16,11 @@ use verdict::transition::Share;
 use verdict::{Ms, Witness};
 
 use super::failures::Example;
+use super::legacy;
 use super::monitor_states::{
     FailingPart, LastProbe, MonitorStates, Percentiles, RegionView, TwinState,
 };
+use super::probe_facts::{FailingCheck, ProbeFacts};
 
 /// Names the monitor whose detail is requested.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -86,15 +88,31 @@ pub(crate) struct LatestProbe {
     /// Replicas up to release 0.4.0 do not send it.
     #[serde(default)]
     failing_part: FailingPart,
+    /// Replicas up to release 0.5.0 do not send them.
+    #[serde(default)]
+    facts: Option<ProbeFacts>,
 }
 
 impl MonitorDetail {
-    /// Returns the part of a degraded probe's summary that names the failing check or clients, and the cause.
-    pub(crate) fn failing_check(&self) -> Option<&str> {
+    /// Returns the check that degrades a probe, or else the finding about the tool list.
+    pub(crate) fn failing_check(&self) -> Option<FailingCheck> {
+        let mut probes = self.last_probes.values();
+        let check = probes.find_map(|probe| probe.facts().failing_check);
+        check.or_else(|| {
+            let finding = self.tool_violation.clone()?;
+            Some(FailingCheck { id: None, finding })
+        })
+    }
+
+    /// Returns the HTTP status of the newest probe that failed for the verdict's reason.
+    pub(crate) fn http_status(&self) -> Option<u16> {
+        let reason = self.verdict.reason.as_deref()?.parse().ok()?;
         let probes = self.last_probes.values();
-        let mut degraded = probes.filter(|it| matches!(it.outcome, Outcome::Degraded { .. }));
-        let cause = degraded.find_map(|it| Some(it.detail.as_ref()?.split_once("); ")?.1));
-        cause.or(self.tool_violation.as_deref())
+        let failed = probes.filter(|probe| probe.outcome.reason() == Some(reason));
+        failed
+            .max_by_key(|probe| probe.observed)?
+            .facts()
+            .http_status
     }
 
     /// Returns the issuer and the era from the newest probes that name one.
@@ -197,6 +215,14 @@ impl LatestProbe {
             observed: probe.observed,
             failing_part: probe.failing_part.clone(),
             server_version: server.map(|server| server.version.clone()),
+            facts: Some(probe.facts.clone()),
+        }
+    }
+
+    fn facts(&self) -> ProbeFacts {
+        match &self.facts {
+            Some(facts) => facts.clone(),
+            None => legacy::probe_facts(&self.outcome, self.detail.as_deref().unwrap_or_default()),
         }
     }
 }
@@ -265,5 +291,53 @@ fn latency(percentiles: Percentiles) -> Latency {
         p99_ms: millis(percentiles.p99_us),
         samples: percentiles.samples,
         window_seconds: percentiles.window.as_secs(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{CheckId, Failure, Phase, Reason, Step};
+
+    use super::*;
+
+    #[test]
+    fn reworded_summary_gives_the_same_facts_as_that_of_an_older_replica() {
+        let failed = Outcome::Failed(Failure {
+            step: Step::Ping,
+            phase: Phase::Wait,
+            reason: Reason::Server5xx,
+        });
+        let checks = vec![CheckId::NetTls];
+        for (outcome, released, http_status, failing_check) in [
+            (
+                failed,
+                "ping failed in wait: server_5xx: 500 (a); b",
+                Some(500),
+                None,
+            ),
+            (
+                Outcome::Degraded { checks },
+                "degraded in 3 ms: net.tls (8 of 9 checks); The check net.tls fails: old",
+                None,
+                Some(FailingCheck::named("net.tls", "old")),
+            ),
+        ] {
+            let facts = ProbeFacts {
+                http_status,
+                failing_check,
+            };
+            let mut json = serde_json::json!(LatestProbe {
+                outcome,
+                detail: Some("Reworded".to_owned()),
+                observed: tokio::time::Instant::now().into_std(),
+                server_version: None,
+                failing_part: FailingPart::default(),
+                facts: Some(facts.clone()),
+            });
+            assert_eq!(LatestProbe::deserialize(&json).unwrap().facts(), facts);
+            json.as_object_mut().unwrap().remove("facts");
+            json["detail"] = released.into();
+            assert_eq!(LatestProbe::deserialize(&json).unwrap().facts(), facts);
+        }
     }
 }

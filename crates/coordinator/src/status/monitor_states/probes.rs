@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 use super::RecordContext;
 use super::interner::Interner;
 use super::responder::Responder;
+use crate::status::probe_facts::ProbeFacts;
 
 /// Maximum number of agents tracked per region and monitor. A region normally has only a few.
 const MAX_AGENTS: usize = 64;
@@ -55,6 +56,7 @@ pub(crate) struct LastProbe {
     pub(crate) protocol_version: String,
     pub(crate) previous_protocol: Option<PreviousProtocol>,
     pub(crate) detail: Option<String>,
+    pub(crate) facts: ProbeFacts,
     pub(crate) failing_part: FailingPart,
     /// The server that responded. Carried over from an earlier probe if the record names none.
     pub(crate) responder: Option<Responder>,
@@ -110,6 +112,7 @@ pub(super) struct Probe {
     pub(super) observed: Instant,
     pub(super) protocol: Arc<Protocol>,
     detail: Option<Box<str>>,
+    facts: Option<Box<ProbeFacts>>,
     failing_part: Option<Box<FailingPart>>,
     pub(super) responder: Option<Arc<Responder>>,
     /// Start time of the probe that reported `responder`, on the agent process's clock.
@@ -130,6 +133,7 @@ impl Probe {
             observed: context.observed,
             protocol: shared.protocols.share(Protocol::default()),
             detail: None,
+            facts: None,
             failing_part: None,
             responder: None,
             responder_at_us: None,
@@ -163,6 +167,7 @@ impl Probe {
         let detail = record.detail.as_ref().map(|detail| detail.text.as_str());
         let detail = detail.filter(|text| !text.is_empty());
         self.detail = detail.map(|text| model::text::line(text, 200).into());
+        self.facts = ProbeFacts::of(record);
         self.failing_part = FailingPart::of(record);
         self.outcome.clone_from(report.outcome);
         (self.started_at, self.observed) = (context.started_at, context.observed);
@@ -178,6 +183,7 @@ impl Probe {
             protocol_version: self.protocol.version.clone(),
             previous_protocol: self.protocol.previous.clone(),
             detail: self.detail.as_deref().map(str::to_owned),
+            facts: self.facts.as_deref().cloned().unwrap_or_default(),
             failing_part: self.failing_part.as_deref().cloned().unwrap_or_default(),
             responder: self.responder.as_deref().cloned(),
         }

@@ -1,0 +1,153 @@
+//! The facts about a failed or degraded probe that explanations and incidents use.
+
+use model::{CheckId, text};
+use rpc::internal::v1;
+use serde::{Deserialize, Serialize};
+
+use super::legacy;
+
+const MAX_ID_CHARS: usize = 64;
+const MAX_FINDING_CHARS: usize = 200;
+
+/// What a probe found, in addition to its outcome.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ProbeFacts {
+    /// The status of the failing response, if it is a redirect or an error.
+    pub(super) http_status: Option<u16>,
+    pub(super) failing_check: Option<FailingCheck>,
+}
+
+impl ProbeFacts {
+    /// Reads an agent's record. Returns `None` if it has none of the facts.
+    pub(super) fn of(record: &v1::ProbeOutcome) -> Option<Box<Self>> {
+        let status = u16::try_from(record.detail.as_ref()?.http_status).ok();
+        let facts = Self {
+            http_status: status.filter(|status| (300..600).contains(status)),
+            failing_check: FailingCheck::of(record),
+        };
+        (facts != Self::default()).then(|| Box::new(facts))
+    }
+}
+
+/// The check that degrades a monitor.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FailingCheck {
+    /// `None` if the finding names the affected users or clients, and so needs no introduction.
+    pub(super) id: Option<String>,
+    pub(super) finding: String,
+}
+
+impl FailingCheck {
+    fn of(record: &v1::ProbeOutcome) -> Option<Self> {
+        if record.kind() != v1::OutcomeKind::Degraded {
+            return None;
+        }
+        match &record.failing_check {
+            Some(check) if check.finding.is_empty() => None,
+            Some(check) if check.names_clients => Some(Self::explained(&check.finding)),
+            Some(check) => Some(Self::named(&check.id, &check.finding)),
+            None => legacy::failing_check(&record.detail.as_ref()?.text),
+        }
+    }
+
+    /// Escapes and limits a finding that is shown after its check's ID.
+    pub(super) fn named(id: &str, finding: &str) -> Self {
+        Self {
+            id: Some(text::line(id, MAX_ID_CHARS)),
+            ..Self::explained(finding)
+        }
+    }
+
+    /// Escapes and limits a finding that is shown alone.
+    pub(super) fn explained(finding: &str) -> Self {
+        Self {
+            id: None,
+            finding: text::line(finding, MAX_FINDING_CHARS),
+        }
+    }
+
+    /// Describes the failure with its finding.
+    pub(crate) fn sentence(&self) -> String {
+        match &self.id {
+            Some(id) => format!("The check {id} fails: {}", self.finding),
+            None => self.finding.clone(),
+        }
+    }
+
+    /// Describes the failure for a monitor that does not capture responses. Of the checks that are
+    /// shown by ID, only `net.addresses` keeps its finding, because the others can quote the server.
+    pub(crate) fn sentence_without_quotes(&self) -> String {
+        match &self.id {
+            Some(id) if id != CheckId::NetAddresses.as_str() => format!("The check {id} fails"),
+            Some(_) | None => self.sentence(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(kind: v1::OutcomeKind, text: &str, http_status: u32) -> v1::ProbeOutcome {
+        v1::ProbeOutcome {
+            kind: kind.into(),
+            detail: Some(v1::OutcomeDetail {
+                text: text.to_owned(),
+                http_status,
+                ..Default::default()
+            }),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn http_status_does_not_depend_on_the_summary() {
+        for text in ["ping failed in wait: server_5xx: 501", "Reworded", ""] {
+            for (status, expected) in [(500, Some(500)), (200, None), (0, None), (66_036, None)] {
+                let facts = ProbeFacts::of(&record(v1::OutcomeKind::Failed, text, status));
+                assert_eq!(facts.and_then(|facts| facts.http_status), expected);
+            }
+        }
+    }
+
+    #[test]
+    fn reworded_summary_gives_the_same_check_as_that_of_an_older_agent() {
+        for (id, names_clients, sentence) in [
+            ("tools.schema", false, "The check tools.schema fails: a: b"),
+            ("era.answered", true, "a: b"),
+        ] {
+            let released = format!("degraded in 3 ms: {id} (8 of 9 checks); {sentence}");
+            let older = record(v1::OutcomeKind::Degraded, &released, 0);
+            let mut reworded = record(v1::OutcomeKind::Degraded, "Impaired (3 ms); see below", 0);
+            reworded.failing_check = Some(v1::FailingCheck {
+                id: id.to_owned(),
+                finding: "a: b".to_owned(),
+                names_clients,
+            });
+            assert_eq!(ProbeFacts::of(&reworded), ProbeFacts::of(&older));
+            assert_eq!(FailingCheck::of(&reworded).unwrap().sentence(), sentence);
+            reworded.failing_check = Some(v1::FailingCheck::default());
+            assert_eq!(ProbeFacts::of(&reworded), None);
+        }
+    }
+
+    #[test]
+    fn an_untrusted_check_is_escaped_and_limited() {
+        let hostile = "\u{1b}[2J\n".repeat(500);
+        let sentence = FailingCheck::named(&hostile, &hostile).sentence();
+        assert!(!sentence.contains(char::is_control));
+        assert!(sentence.len() < 1000, "{sentence}");
+    }
+
+    #[test]
+    fn a_finding_that_can_quote_the_server_needs_captured_responses() {
+        let quote = FailingCheck::named("tools.schema", "words");
+        assert_eq!(quote.sentence(), "The check tools.schema fails: words");
+        assert_eq!(
+            quote.sentence_without_quotes(),
+            "The check tools.schema fails"
+        );
+        let address = FailingCheck::named("net.addresses", "192.0.2.1:443 failed");
+        assert_eq!(address.sentence_without_quotes(), address.sentence());
+    }
+}

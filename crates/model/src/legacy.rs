@@ -1,0 +1,37 @@
+//! Parses a probe's summary where its facts are not available as fields: in the data of replicas up
+//! to release 0.5.0, and in the API's released `LastProbe`.
+
+use crate::words::failure;
+use crate::{Reason, Step};
+
+/// Reads the summary of a failed probe, whose form agents of every release upload. Returns the step,
+/// the reason, the HTTP status and what the probe found.
+#[must_use]
+pub fn read_summary(summary: &str) -> Option<(Step, Reason, Option<u16>, &str)> {
+    let mut parts = summary.splitn(3, ": ");
+    let step = parts.next()?.split_once(" failed in ")?.0.parse().ok()?;
+    let (reason, finding) = (
+        parts.next()?.parse().ok()?,
+        parts.next().unwrap_or_default(),
+    );
+    let start = finding.split(": ").find(|part| !part.starts_with("call "));
+    let status = start.and_then(|part| part.split([' ', ',']).next()?.parse().ok());
+    Some((
+        step,
+        reason,
+        status.filter(|status| (300..600).contains(status)),
+        finding,
+    ))
+}
+
+/// Returns a probe's summary with the plain phrase in place of the codes.
+#[must_use]
+pub fn plain_summary(summary: &str) -> String {
+    match read_summary(summary) {
+        Some((step, reason, status, "")) => failure(reason, status, Some(step)),
+        Some((step, reason, status, finding)) => {
+            format!("{}: {finding}", failure(reason, status, Some(step)))
+        }
+        None => summary.to_owned(),
+    }
+}
