@@ -1,7 +1,7 @@
 //! Opens a connection to an endpoint: name resolution, address policy, TCP, proxy tunnel and TLS.
 
 pub(crate) mod handshake;
-mod policy;
+pub(crate) mod policy;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsFd as _;

@@ -68,6 +68,7 @@ pub use tls::Alpn;
 /// Items that only other Parallax crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::dialer::policy::{NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
     pub use crate::fallback::Fallback;
     pub use crate::rebinding::RebindingGuard;
     pub use crate::verify::Deviation;

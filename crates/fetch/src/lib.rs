@@ -16,7 +16,14 @@
 
 mod client;
 mod failure;
+mod legacy;
 mod resolver;
+
+/// Internal to Parallax. These items can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::legacy::reason;
+}
 
 use std::time::{Duration, SystemTime};
 

@@ -4,6 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use dial::internal::{NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
 use dial::{DialError, Dialer, Origin};
 use fetch::{Client, ClientOptions, Fetch, FetchError};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -141,7 +142,9 @@ impl Transport {
             // The destination has passed the policy, and the operator chose the proxy.
             (origin, options.proxy) = (Origin::Operator, Some(proxy.clone()));
         }
-        let failed = |error: FetchError| self.connection_failure(&error.problem, &post.url);
+        let failed = |error: FetchError| {
+            self.connection_failure(fetch::internal::reason(&error), &error.problem, &post.url)
+        };
         let client = Client::new(&self.dialer, origin, &post.url, &options);
         let request = Fetch {
             headers: post.headers,
@@ -196,23 +199,24 @@ impl Transport {
     }
 
     pub(crate) fn dial_failure(&self, error: &DialError, url: &Url) -> Outcome {
-        self.connection_failure(&format!("{}: {}", error.reason, error.detail), url)
+        let problem = format!("{}: {}", error.reason, error.detail);
+        self.connection_failure(Some(error.reason), &problem, url)
     }
 
     /// Describes a failed connection, with the flag that fixes it if there is one. It is retried
     /// even then, so that the notification arrives after the coordinator is restarted.
-    fn connection_failure(&self, problem: &str, url: &Url) -> Outcome {
-        let quoted = self.redactor.quote(problem);
-        if !problem.starts_with(Reason::DnsBlockedAddr.as_str()) {
-            let is_untrusted = problem.starts_with(Reason::TlsCertUntrusted.as_str());
+    fn connection_failure(&self, reason: Option<Reason>, problem: &str, url: &Url) -> Outcome {
+        // The policy's own wording is about an agent's targets.
+        let quoted = self.redactor.quote(&problem.replace(NOT_ON_ALLOW_LIST, ""));
+        if reason != Some(Reason::DnsBlockedAddr) {
+            let is_untrusted = reason == Some(Reason::TlsCertUntrusted);
             let fix = "; for a private CA, start the coordinator with --extra-roots FILE";
             return Outcome::retry(format!("{quoted}{}", if is_untrusted { fix } else { "" }));
         }
-        // The policy's own wording is about an agent's targets.
-        let cause = if problem.contains("plain http") {
+        let cause = if problem.contains(PLAIN_HTTP_BLOCKED) {
             "plain http is allowed only for addresses on the allow list"
         } else {
-            quoted.split("; ").next().unwrap_or_default()
+            &quoted
         };
         Outcome::retry(format!("{cause}; {}", allow_hint(url)))
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use fetch::{Answer, FetchError};
+use model::Reason;
 
 /// The maximum number of attempts of one request.
 const MAX_ATTEMPTS: u32 = 6;
@@ -54,7 +55,15 @@ fn is_transient(answer: &Result<Answer, FetchError>) -> bool {
             408 | 429 | 500.. => true,
             _ => TRANSIENT_CODES.contains(&super::code(&answer.body).as_str()),
         },
-        Err(error) => !error.problem.starts_with("tls_cert_"),
+        Err(error) => !matches!(
+            fetch::internal::reason(error),
+            Some(
+                Reason::TlsCertExpired
+                    | Reason::TlsCertNotYetValid
+                    | Reason::TlsCertName
+                    | Reason::TlsCertUntrusted
+            )
+        ),
     }
 }
 
@@ -94,8 +103,10 @@ mod tests {
             let answer = Ok(answer(status, code, &[]));
             assert_eq!(is_transient(&answer), is_retried, "{status} {code}");
         }
-        for (problem, is_retried) in [("tcp_reset: x", true), ("tls_cert_name: x", false)] {
-            let (host, problem) = (String::new(), problem.to_owned());
+        for reason in Reason::ALL {
+            let is_retried = !reason.as_str().starts_with("tls_cert_");
+            let host = String::new();
+            let problem = format!("{reason}: any description");
             assert_eq!(is_transient(&Err(FetchError { host, problem })), is_retried);
         }
     }

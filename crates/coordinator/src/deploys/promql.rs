@@ -157,7 +157,7 @@ impl Prometheus {
         request.headers.extend(access.headers.clone());
         let response = fetch_over(connection, &self.dialer, Origin::Remote, request).await;
         let response = response.map_err(|error| {
-            if error.problem.starts_with(Reason::DnsBlockedAddr.as_str()) {
+            if fetch::internal::reason(&error) == Some(Reason::DnsBlockedAddr) {
                 return "the address of --prometheus-url is blocked; add it to --allow".to_owned();
             }
             format!("the query failed: {}", error.problem)

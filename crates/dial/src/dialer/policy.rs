@@ -10,6 +10,12 @@ use crate::endpoint::Endpoint;
 use crate::error::DialError;
 use crate::own::is_own;
 
+/// The error for a blocked `http` URL. It mentions the agent, so notifications replace it.
+pub const PLAIN_HTTP_BLOCKED: &str =
+    "plain http is allowed only for targets on this agent's allow list";
+/// The end of the error for a blocked address. It mentions the agent, so notifications remove it.
+pub const NOT_ON_ALLOW_LIST: &str = "; it is not on this agent's allow list";
+
 impl Dialer {
     /// Returns the candidates that may be connected to. Fails if all of them are blocked.
     pub(super) fn filter_allowed(
@@ -44,14 +50,13 @@ impl Dialer {
         if origin == Origin::Remote && !endpoint.is_https() {
             allowed.retain(|ip| self.policy.allows(*ip, port));
             if allowed.is_empty() {
-                let detail = "plain http is allowed only for targets on this agent's allow list";
-                return Err(DialError::new(Reason::DnsBlockedAddr, detail));
+                return Err(DialError::new(Reason::DnsBlockedAddr, PLAIN_HTTP_BLOCKED));
             }
         }
         match blocked {
             Some((ip, range)) if allowed.is_empty() => Err(DialError::new(
                 Reason::DnsBlockedAddr,
-                format!("{ip} is blocked: {range}; it is not on this agent's allow list"),
+                format!("{ip} is blocked: {range}{NOT_ON_ALLOW_LIST}"),
             )),
             _ => Ok(allowed),
         }
