@@ -17,6 +17,7 @@ mod demo;
 mod deploy;
 mod eras;
 mod failures;
+mod figures;
 mod gates;
 mod gitops;
 mod import;

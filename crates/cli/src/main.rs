@@ -86,7 +86,7 @@ enum Command {
     Auth(auth::AuthArgs),
     /// Delete monitors, like `monitor delete`
     Delete(delete::DeleteArgs),
-    /// Show a monitor's uptime, results and latencies over time
+    /// Show a monitor's probe success, results and latencies over time
     History(history::HistoryArgs),
     /// Export all definitions as a file for `apply`, or the stored history of one monitor
     Export(export::ExportArgs),

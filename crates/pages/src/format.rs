@@ -49,7 +49,7 @@ pub(crate) trait Number {
     }
 
     /// Formats a share of successes, rounded down to two decimals of a percent.
-    fn uptime(&self) -> String {
+    fn probe_success(&self) -> String {
         self.or_missing(|share| match share {
             1.0.. => "100%".to_owned(),
             _ => format!("{:.2}%", round_down(share * 100.0, 2).min(99.99)),
@@ -300,13 +300,13 @@ mod tests {
 
     #[test]
     fn rounding_never_hides_a_failure() {
-        assert_eq!(0.999_999_999_999.uptime(), "99.99%");
-        assert_eq!(0.9996.uptime(), "99.96%");
-        assert_eq!(1.0.uptime(), "100%");
+        assert_eq!(0.999_999_999_999.probe_success(), "99.99%");
+        assert_eq!(0.9996.probe_success(), "99.96%");
+        assert_eq!(1.0.probe_success(), "100%");
         assert_eq!(99.8996.percent(), "99.899%");
         assert_eq!(99.9.percent(), "99.9%");
         assert_eq!(0.000_01.share(), "<0.1%");
-        assert_eq!(None::<f64>.uptime(), MISSING);
+        assert_eq!(None::<f64>.probe_success(), MISSING);
     }
 
     #[test]

@@ -266,10 +266,6 @@ impl MonitorPage<'_> {
             .sum()
     }
 
-    fn uptime(&self) -> String {
-        crate::state::uptime(self.history.total.uptime, self.status)
-    }
-
     /// Returns the SLO with the least budget left.
     fn tightest_slo(&self) -> Option<&SloStatus> {
         let left = |slo: &SloStatus| slo.figures.budget_remaining.unwrap_or(f64::INFINITY);

@@ -285,9 +285,9 @@ impl Row {
         Days::new(self.days.as_ref(), *now)
     }
 
-    fn uptime(&self) -> String {
+    fn probe_success(&self) -> String {
         let share = self.days.as_ref().and_then(|days| days.total.uptime);
-        crate::state::uptime(share, &self.status)
+        share.probe_success()
     }
 }
 

@@ -16,7 +16,7 @@ use model::verdict::Verdict;
 use model::{Outcome, Reason, RegionState};
 use serde::Serialize;
 
-use crate::format::{Number as _, Text as _};
+use crate::format::Text as _;
 
 /// A colour and a shape, most urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -260,16 +260,5 @@ impl Stateful for Incident {
         } else {
             self.severity.shown()
         }
-    }
-}
-
-/// Formats a monitor's uptime. History lags behind the verdict, so it can still be perfect while
-/// the probes fail or are refused.
-pub(crate) fn uptime(share: Option<f64>, status: &Status) -> String {
-    let unserved = [Verdict::Outage, Verdict::AuthWalled, Verdict::RateLimited];
-    let is_unserved = unserved.iter().any(|verdict| status.verdict == *verdict);
-    match share {
-        Some(1.0..) if is_unserved => "<100%".to_owned(),
-        Some(_) | None => share.uptime(),
     }
 }

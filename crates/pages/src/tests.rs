@@ -190,7 +190,7 @@ fn pages_state_the_essential_facts() {
     let facts = [
         ("overview", "1 outage, 1 regional fault, 1 degraded"),
         ("overview-empty", "parallax monitor add"),
-        ("monitor", "Outage for 4m 14s"),
+        ("monitor", "Outage confirmed 4m 14s ago"),
         (
             "monitor",
             r#"<td>Deploy 1.5.0 (<time datetime="2026-11-20T13:59"#,
@@ -415,19 +415,6 @@ fn overview_of_ten_thousand_monitors_is_paged_and_small() {
 }
 
 #[test]
-fn uptime_is_not_perfect_while_probes_fail_or_are_refused() {
-    for (verdict, expected) in [
-        ("up", "100%"),
-        ("outage", "<100%"),
-        ("auth_walled", "<100%"),
-    ] {
-        let mut status = row(PLAIN, ("docs", "docs", "up", 60)).status;
-        status.verdict = verdict.parse::<model::verdict::Verdict>().unwrap().into();
-        assert_eq!(state::uptime(Some(1.0), &status), expected);
-    }
-}
-
-#[test]
 fn overview_does_not_report_health_without_a_connected_agent() {
     let query = &Query::default();
     let selection = &query.select([overview::Entry {
@@ -464,7 +451,7 @@ fn every_tab_of_a_monitor_has_the_verdict_and_only_its_own_parts() {
     ];
     for (tab, own) in parts {
         let html = site.page(&format!("monitor-{tab}"));
-        assert!(html.contains("Outage for 4m 14s"), "{tab}");
+        assert!(html.contains("Outage confirmed 4m 14s ago"), "{tab}");
         for (_, part) in parts {
             assert_eq!(
                 html.contains(&format!(r#" id="{part}""#)),

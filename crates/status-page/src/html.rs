@@ -95,7 +95,7 @@ impl Html<'_> {
 
     fn lasted(&self, incident: &Incident) -> String {
         let end = incident.resolved.unwrap_or(self.page.updated);
-        wording::duration(end.duration_since(incident.started))
+        wording::elapsed(incident.started, end)
     }
 
     fn uptime(&self, component: &Component) -> Option<String> {

@@ -185,6 +185,16 @@ pub(crate) fn rfc3339(at: Timestamp) -> String {
     format!("{at:.3}")
 }
 
+/// Formats an incident's duration as alerts do, such as `5 min 27 s`. Both times are cut to whole
+/// seconds, so that the result is the difference between the times that are shown.
+pub(crate) fn elapsed(start: Timestamp, end: Timestamp) -> String {
+    let seconds = end.as_second() - start.as_second();
+    match (seconds / 60, seconds % 60) {
+        (minutes @ 1..60, rest @ 1..) => format!("{minutes} min {rest} s"),
+        _ => duration(SignedDuration::from_secs(seconds)),
+    }
+}
+
 /// Formats a duration with at most two units, such as `1 h 5 min`.
 pub(crate) fn duration(duration: SignedDuration) -> String {
     let minutes = duration.as_mins();

@@ -1,4 +1,4 @@
-//! `parallax history`: shows a monitor's uptime, results and latencies over time.
+//! `parallax history`: shows a monitor's probe success, results and latencies over time.
 
 use api_types::Time;
 use api_types::history::{History, HistoryLatency, HistorySummary};
@@ -67,7 +67,7 @@ fn render(history: &History) -> String {
         return format!("no results from {} to {}\n", history.from, history.to);
     }
     let head = [
-        "FROM", "UPTIME", "PROBES", "P50", "P90", "P99", "MAX", "NOT OK",
+        "FROM", "SUCCESS", "PROBES", "P50", "P90", "P99", "MAX", "NOT OK",
     ];
     let mut rows = vec![head.map(str::to_owned)];
     let points = history.points.iter();
@@ -111,7 +111,8 @@ fn minute(time: Time) -> String {
 /// Formats a ratio as a percentage, rounding down so that 99.996 % is not shown as 100 %.
 fn percent(ratio: Option<f64>) -> String {
     match ratio {
-        Some(ratio) => format!("{:.2} %", (ratio * 10_000.0).floor() / 100.0),
+        // A binary fraction such as 0.57 is slightly less than the decimal one.
+        Some(ratio) => format!("{:.2}%", (ratio * 10_000.0 + 1e-7).floor() / 100.0),
         None => "-".to_owned(),
     }
 }
@@ -153,7 +154,7 @@ mod tests {
             cells,
             [
                 "2026-12-24 22:00Z",
-                "99.99 %",
+                "99.99%",
                 "61",
                 "20 ms",
                 "30 ms",
@@ -163,6 +164,11 @@ mod tests {
             ]
         );
         assert!(shown.lines().last().unwrap().starts_with("all "), "{shown}");
+    }
+
+    #[test]
+    fn exact_percentage_is_not_rounded_down() {
+        assert_eq!(super::percent(Some(0.57)), "57.00%");
     }
 
     #[test]

@@ -49,6 +49,8 @@ pub(super) async fn history(
         retention,
         state.evidence.rollups.complete_until(),
     )?;
+    // A pass that ends while the rollups are read is not fully included.
+    let as_of = state.evidence.rollups.as_of_ms().map(Time::from_unix_ms);
     let mut aggregate = Aggregate {
         access: state.features.incidents.access_history(monitor.as_str()),
         by_region: by_region.map(|_| BTreeMap::new()),
@@ -65,7 +67,7 @@ pub(super) async fn history(
     });
     let history = History {
         monitor: id,
-        as_of: state.evidence.rollups.as_of_ms().map(Time::from_unix_ms),
+        as_of,
         from: Time::from_unix_ms(query.range.start * 1000),
         to: Time::from_unix_ms(query.range.end * 1000),
         step_seconds: query.step,
@@ -91,7 +93,7 @@ pub(crate) struct Aggregate {
     pub(crate) points: BTreeMap<u64, Rollup>,
     pub(crate) total: Rollup,
     access: AccessHistory,
-    /// The points and the total as they count towards uptime.
+    /// The points and the total as they count towards probe success.
     graded_points: BTreeMap<u64, Rollup>,
     graded_total: Rollup,
     /// The points of each region.

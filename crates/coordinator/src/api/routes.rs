@@ -99,7 +99,7 @@ fn results() -> [Operation; 2] {
         )
         .named(
             "getHistory",
-            "Get a monitor's uptime, result counts and latencies over time.",
+            "Get a monitor's probe success, result counts and latencies over time.",
         )
         .query_param(
             "from",

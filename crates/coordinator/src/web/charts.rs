@@ -44,6 +44,11 @@ pub(super) struct Charts {
     pub(super) phases: PhaseHistory,
 }
 
+/// Returns whether a history includes the latest rollups, so that the API reports the same figures.
+pub(super) fn is_current(state: &AppState, history: &History) -> bool {
+    history.as_of == state.evidence.rollups.as_of_ms().map(Time::from_unix_ms)
+}
+
 /// Returns the charts of a monitor that the key has been allowed to read.
 pub(super) async fn load(
     visit: &Visit,
@@ -54,7 +59,10 @@ pub(super) async fn load(
     let is_short = period.to.0.duration_since(period.from.0).as_hours() < 3;
     let max_age = Duration::from_secs(if is_short { 10 } else { 60 });
     let cached = visit.web.charts.get(&key, max_age);
-    if let Some(charts) = cached.filter(|charts| !charts.history.points.is_empty()) {
+    if let Some(charts) = cached
+        && !charts.history.points.is_empty()
+        && is_current(visit.state(), &charts.history)
+    {
         return Ok(charts);
     }
     let (from, to) = (period.from.0, period.to.0);

@@ -4,9 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use api_types::Time;
 use api_types::history::{History, HistorySummary};
 use api_types::incidents::IncidentList;
 use axum::Extension;
+use model::verdict::Verdict;
 use pages::OverviewPage;
 use pages::internal::Sort;
 use pages::overview::{Entry, Query, Row, Selection};
@@ -25,7 +27,7 @@ const HISTORY_MAX_AGE: Duration = Duration::from_secs(30 * 60);
 
 #[derive(Debug, Default)]
 pub(super) struct Caches {
-    /// The daily uptime of a monitor, by name.
+    /// The daily probe success of a monitor, by name.
     days: Cache<History, 1000>,
 }
 
@@ -51,7 +53,9 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         let selection = tokio::task::spawn_blocking(select).await;
         selection.map_err(store::StoreError::permanent)?
     };
-    let reloads = due_for_reload(&visit.web.overview, &selection.names);
+    let reloads = due_for_reload(&visit.web.overview, &selection.names, |name, history| {
+        has_changed(&visit, name, history)
+    });
     let mut rows = Vec::new();
     for name in &selection.names {
         let labels = status
@@ -136,22 +140,36 @@ fn select(
     sort.select(query, entries)
 }
 
-/// Returns the rows whose cached history this page reads again. The oldest go first, so that rows
-/// without results, which are always due, do not starve the others.
-fn due_for_reload<'a>(caches: &Caches, names: &'a [String]) -> Vec<&'a String> {
+/// Returns whether a cached history lacks the rollups of a present or recent problem.
+fn has_changed(visit: &Visit, name: &str, history: &History) -> bool {
+    let row = visit.state().monitors.status.summaries().get(name);
+    let has_stayed_up = row.is_some_and(|row| {
+        row.verdict() == Verdict::Up && Some(Time::from_unix_ms(row.summary.since)) < history.as_of
+    });
+    !has_stayed_up && !super::charts::is_current(visit.state(), history)
+}
+
+/// Returns the rows whose cached history this page reads again. Changed rows go first, and then the
+/// oldest, so that rows without results, which are always due, do not starve the others.
+fn due_for_reload<'a>(
+    caches: &Caches,
+    names: &'a [String],
+    has_changed: impl Fn(&str, &History) -> bool,
+) -> Vec<&'a String> {
     let due = names.iter().filter_map(|name| {
         let (at, history) = caches.days.entry(name)?;
         // A new monitor shows its first results as soon as they are rolled up.
         let is_due = history.total.uptime.is_none() || at.elapsed() >= HISTORY_REFRESH;
-        is_due.then_some((at, name))
+        let is_changed = has_changed(name, &history);
+        (is_due || is_changed).then_some((!is_changed, at, name))
     });
     let mut due: Vec<_> = due.collect();
     due.sort_unstable();
     due.truncate(RELOADS_PER_PAGE);
-    due.into_iter().map(|(_, name)| name).collect()
+    due.into_iter().map(|(.., name)| name).collect()
 }
 
-/// Returns a monitor's uptime on each of the last 30 days, or `None` if it cannot be read.
+/// Returns a monitor's probe success on each of the last 30 days, or `None` if it cannot be read.
 async fn days(visit: &Visit, name: &str, reload: bool) -> Option<History> {
     let cache = &visit.web.overview.days;
     if !reload && let Some(cached) = cache.get(name, HISTORY_MAX_AGE) {
@@ -176,8 +194,6 @@ async fn days(visit: &Visit, name: &str, reload: bool) -> Option<History> {
 mod tests {
     use serde_json::json;
 
-    use model::verdict::Verdict;
-
     use super::*;
     use crate::status::summaries::Summary;
 
@@ -195,12 +211,17 @@ mod tests {
             caches.days.insert(name, empty.clone());
         }
         std::thread::sleep(Duration::from_millis(1));
-        let first = due_for_reload(&caches, &names);
+        let first = due_for_reload(&caches, &names, |_, _| false);
         assert_eq!(first, ["m0", "m1", "m2", "m3", "m4"]);
         for name in first {
             caches.days.insert(name, empty.clone());
         }
-        assert_eq!(due_for_reload(&caches, &names)[..2], ["m5", "m6"]);
+        assert_eq!(
+            due_for_reload(&caches, &names, |_, _| false)[..2],
+            ["m5", "m6"]
+        );
+        let changed_first = due_for_reload(&caches, &names, |name, _| name == "m4");
+        assert_eq!(changed_first[..2], ["m4", "m5"]);
     }
 
     #[test]

@@ -156,7 +156,7 @@ fn strip(probes: &[StoredProbe], interval_seconds: u64, now: Time) -> Vec<StripR
             }
         }
         cells.reverse();
-        // Like the uptime, these counts omit confirmations, which run because of a failure.
+        // Like probe success, these counts omit confirmations, which run because of a failure.
         let ran = probes
             .iter()
             .filter(|it| it.record.outcome.is_some() && !it.record.confirmation);

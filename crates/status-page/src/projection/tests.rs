@@ -470,3 +470,12 @@ fn a_false_alarm_is_neither_downtime_nor_uptime_and_covers_only_its_own_failures
         (1, State::Outage)
     );
 }
+
+#[test]
+fn an_incident_lasts_as_long_as_in_alerts() {
+    for seconds in [1, 59, 60, 327, 3599, 3600, 3661, 90_061] {
+        let end = jiff::Timestamp::from_second(seconds).unwrap();
+        let shown = crate::wording::elapsed(time(900), end);
+        assert_eq!(shown, model::internal::long_duration(seconds));
+    }
+}

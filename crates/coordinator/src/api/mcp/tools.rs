@@ -38,8 +38,8 @@ const TOOLS: [(&str, &str, &str); 6] = [
     (
         "get_history",
         "getHistory",
-        "Get one monitor's uptime, failure counts and latency over time, by default for the last \
-         day.",
+        "Get one monitor's probe success (`uptime`), failure counts and latency over time, by \
+         default for the last day.",
     ),
     (
         "list_incidents",

@@ -68,7 +68,7 @@ pub(in crate::tests) fn status(name: &str, verdict: &str, age: i64) -> Value {
         "contract_drift": has_drift.then(|| contract(true)["drift"].take()),
         "witnesses": {
             "assigned": 8, "independent": 4, "quorum": 3, "independent_failing": 4 - ok, "independent_ok": ok,
-            "failing": [], "ok": [], "abstaining": [], "explanations": [],
+            "failing": [], "ok": Vec::from_iter(AGENTS.iter().take(2 * ok).map(|agent| agent.0)), "abstaining": [], "explanations": [],
         },
         "load": {"requests_per_minute": 128.0, "agents": 8, "requests_per_probe": 4, "origin_requests_per_minute": 128.0, "cap": 600},
         "scope": (verdict == "regional").then_some("region:eu"),
