@@ -2,6 +2,7 @@
 
 mod clock;
 mod crash_loop;
+mod edits;
 mod long;
 mod pager;
 mod shares;

@@ -21,7 +21,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("window", &["model"]),
     ("assessment", &["model", "api-types", "verdict"]),
     ("incident", &["model", "api-types", "assessment"]),
-    ("slo", &["model", "resource", "api-types"]),
+    ("slo", &["model", "resource", "api-types", "assessment"]),
     ("deploy-gate", &["model", "api-types", "assessment"]),
     ("pages", &["model", "resource", "api-types"]),
     (

@@ -1,6 +1,9 @@
 //! What the tracker may ask its caller. No question changes anything.
 
+use std::ops::RangeInclusive;
+
 use api_types::incidents::IncidentDeploy;
+use api_types::member_facts::MonitorEdit;
 use assessment::internal::Access;
 use incident::internal::access::Known;
 use incident::{MonitorInfo, Ms};
@@ -49,6 +52,10 @@ pub trait Facts<E> {
     async fn monitor_info(&self, name: &str) -> Result<Option<MonitorInfo>, E>;
     /// Returns the latest deploy at or before `at`.
     async fn latest_deploy(&self, name: &str, at: Ms) -> Result<Option<IncidentDeploy>, E>;
+    /// Returns the latest edit of a monitor within a period.
+    fn latest_edit(&self, _name: &str, _period: RangeInclusive<Ms>) -> Option<MonitorEdit> {
+        None
+    }
     /// Describes what keeps a monitor's agents from supplying evidence, with the fix.
     async fn obstacles(&self, name: &str) -> Result<Option<String>, E>;
     /// Returns the latest stored transition.

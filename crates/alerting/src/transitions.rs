@@ -1,12 +1,15 @@
 //! Turns verdict transitions into observations for the incident engine.
 
 use api_types::Time;
-use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
+use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentWitness, WitnessState};
 use assessment::internal::{
     Access, Answer, Assessment, Credential, Impact, LATE_DEPLOY, first_failure, is_refusal,
     needs_history, shows_success,
 };
-use incident::internal::{access, observations, record_closure, record_past_outage};
+use incident::internal::{
+    access, edit_sentence, edit_window, incident_of, member_facts, observations, offer_facts,
+    openings, record_closure, record_past_outage,
+};
 use incident::{MonitorInfo, Ms, Observation, VerdictChange};
 use verdict::Transition;
 use verdict::internal::is_past_outage;
@@ -121,6 +124,7 @@ impl Tracker {
     ) -> Result<(), E> {
         if self.scans == 1 {
             self.find_challenges(facts).await?;
+            self.restore_pending_facts(facts).await?;
         }
         let mut names = access::under_review(&self.engine, troubled, facts.now());
         names.retain(|name| self.histories.get(name).is_none_or(|it| !it.is_unproven));
@@ -133,6 +137,22 @@ impl Tracker {
             {
                 self.record_access(name, &latest, &access, facts.now());
                 self.skip_until(name, latest.at);
+            }
+        }
+        Ok(())
+    }
+
+    /// Derives the facts of delayed problems again after a start, because only members store them.
+    async fn restore_pending_facts<E>(&mut self, facts: &impl Facts<E>) -> Result<(), E> {
+        let pending = openings(&self.engine)
+            .filter(|(subject, _)| subject.kind == IncidentKind::Availability);
+        for name in Vec::from_iter(
+            pending
+                .take(MAX_REVIEWS)
+                .map(|(subject, _)| subject.name.clone()),
+        ) {
+            if let Some(latest) = facts.latest_transition(&name).await? {
+                self.observations(facts, &name, &latest).await?;
             }
         }
         Ok(())
@@ -159,10 +179,10 @@ impl Tracker {
         Ok(())
     }
 
-    /// Returns what a transition shows. Returns `None` for a deleted monitor, which the periodic
+    /// Returns what a transition shows, and offers its facts to the engine. Returns `None` for a deleted monitor, which the periodic
     /// scan removes from its incidents.
     async fn observations<E>(
-        &self,
+        &mut self,
         facts: &impl Facts<E>,
         name: &str,
         transition: &Transition,
@@ -182,6 +202,10 @@ impl Tracker {
         let mut assessment = Assessment::of(transition).with_access(&access);
         (assessment.issuer, assessment.working_era) = (diagnosis.issuer, diagnosis.era);
         let mut change = change(facts, name, diagnosis.monitor, transition);
+        // Missing agents can return without a transition, so the incident's lasting text leaves them out.
+        if let Some(weakness) = assessment.weakness.as_ref().filter(|it| it.is_transient) {
+            change.evidence.why = change.evidence.why.replace(&weakness.suffix(), "");
+        }
         if let Some(cause) = diagnosis.cause {
             change.evidence.why = format!("{}. {cause}", change.evidence.why);
         }
@@ -190,15 +214,24 @@ impl Tracker {
         } else {
             None
         };
+        let mut member = member_facts(&change, &assessment, issuer_error);
         let [mut availability, mesh] = observations(change, &assessment, issuer_error);
         if let Some(condition) = availability.condition() {
+            let since = condition.since;
+            member.edit = facts.latest_edit(name, edit_window(since));
             // A lockout can begin long after the transition, and its deploy can be reported late.
             let until = match assessment.lockout() {
                 Some(_) => transition.at.max(condition.since) + LATE_DEPLOY,
                 None => transition.at,
             };
             availability.deploy = facts.latest_deploy(name, until).await?;
+            if let Some(edit) = &member.edit
+                && incident_of(&self.engine, &availability.subject).is_none()
+            {
+                availability.text += &format!(". The monitor was {}", edit_sentence(edit, since));
+            }
         }
+        offer_facts(&mut self.engine, &availability, member);
         Ok(Some(([availability, mesh], access)))
     }
 }

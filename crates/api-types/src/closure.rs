@@ -2,15 +2,22 @@
 
 use crate::Time;
 use crate::incidents::{Incident, IncidentMember, MemberState};
-
-/// Ends the `summary` of a member whose failure ended with an edit. The released type cannot gain a
-/// field. Summaries are stored, so this text must not change.
-pub const EDIT_NOTE: &str = ". The monitor was then edited";
+use crate::legacy::has_edit_note;
+use crate::member_facts::FactsByMonitor;
 
 /// Returns whether a member's failure ended with an edit of its monitor.
 #[must_use]
-pub fn is_ended_by_edit(member: &IncidentMember) -> bool {
-    member.state == MemberState::Recovered && member.summary.ends_with(EDIT_NOTE)
+pub fn is_ended_by_edit(member: &IncidentMember, facts: &FactsByMonitor) -> bool {
+    member.state == MemberState::Recovered
+        && facts
+            .get(&member.monitor)
+            .map_or_else(|| has_edit_note(&member.summary), |own| own.ended_by_edit)
+}
+
+/// Like [`has_ended_without_recovery`], where a released type holds the incident without its facts.
+#[must_use]
+pub fn is_closed_without_recovery(incident: &Incident) -> bool {
+    has_ended_without_recovery(incident, &FactsByMonitor::new())
 }
 
 /// Returns when a resolved incident's problem ended. The resolution follows a recovery by a minute or more.
@@ -30,7 +37,7 @@ pub fn ended_at(incident: &Incident) -> Option<Time> {
 /// it while it failed, a monitor was paused or deleted, slower timing has become usual, or the
 /// last failing monitor has moved or was edited.
 #[must_use]
-pub fn is_closed_without_recovery(incident: &Incident) -> bool {
+pub fn has_ended_without_recovery(incident: &Incident, facts: &FactsByMonitor) -> bool {
     let has = |state| incident.members.iter().any(|member| member.state == state);
     // An incident about the mesh has no members that could show a recovery.
     let continues =
@@ -45,7 +52,7 @@ pub fn is_closed_without_recovery(incident: &Incident) -> bool {
     let ends = incident
         .members
         .iter()
-        .map(|it| (it.until, is_ended_by_edit(it)));
+        .map(|it| (it.until, is_ended_by_edit(it, facts)));
     let is_redefined = ends.max().is_some_and(|(_, is_edited)| is_edited)
         || incident
             .members

@@ -33,6 +33,9 @@ pub struct IncidentDetail {
     /// Present if the incident is marked as a false alarm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub false_alarm: Option<FalseAlarm>,
+    /// The facts about the members of an incident about availability, by monitor. Members from earlier releases have none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub facts: crate::member_facts::FactsByMonitor,
 }
 
 /// A mark that removes an ended incident and its downtime from status pages.
@@ -65,6 +68,7 @@ impl From<Incident> for IncidentDetail {
             place: None,
             trace: None,
             false_alarm: None,
+            facts: BTreeMap::new(),
         }
     }
 }

@@ -42,9 +42,11 @@ pub mod hooks;
 pub mod incidents;
 mod installer;
 pub mod keys;
+mod legacy;
 mod lenient;
 mod local_time;
 pub mod maintenance;
+pub mod member_facts;
 pub mod monitors;
 mod notes;
 pub mod peers;
@@ -67,10 +69,13 @@ pub mod transitions;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::address::is_private;
-    pub use crate::closure::{EDIT_NOTE, ended_at, is_closed_without_recovery, is_ended_by_edit};
+    pub use crate::closure::{
+        ended_at, has_ended_without_recovery, is_closed_without_recovery, is_ended_by_edit,
+    };
     pub use crate::delay::{Delay, main_delay};
     pub use crate::dependents::Dependents;
     pub use crate::installer::{Installer, PEER_HINT};
+    pub use crate::legacy::{EDIT_NOTE, facts_in, has_edit_note};
     pub use crate::local_time::{local_time, time_zone};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};
     pub use crate::phases::{

@@ -189,6 +189,12 @@ pub const fn is_serving(verdict: Verdict) -> bool {
     )
 }
 
+/// Returns whether the probes of a monitor with this verdict can count in an SLO.
+#[must_use]
+pub const fn is_counted(verdict: Verdict) -> bool {
+    !is_refusal(verdict) && !matches!(verdict, Verdict::Maintenance)
+}
+
 /// Returns whether a verdict means that the target refuses the monitor's probes.
 #[must_use]
 pub const fn is_refusal(verdict: Verdict) -> bool {

@@ -8,7 +8,7 @@ mod impact;
 mod place;
 mod release;
 mod state;
-mod summary;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod title;
@@ -18,7 +18,8 @@ mod usual;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::access::{
-        AFTER_DEPLOY, Access, Answer, Credential, LATE_DEPLOY, Lockout, is_refusal, is_serving,
+        AFTER_DEPLOY, Access, Answer, Credential, LATE_DEPLOY, Lockout, is_counted, is_refusal,
+        is_serving,
     };
     pub use crate::episode::{Closure, first_failure};
     pub use crate::grade::Grade;
@@ -26,11 +27,10 @@ pub mod internal {
     pub use crate::place::{affected_places, place_name, regional_sides, sides, unaffected_places};
     pub use crate::release::{Downtime, excluded_agents};
     pub use crate::state::{Assessment, Cause, Part, Place, RENEWAL_LIMITED, WHOLE_MESH, is_path};
-    pub use crate::summary::Summary;
     pub use crate::title::{UNACCEPTED, names};
     pub use crate::usual::{access, first_denial, needs_history, shows_success};
     pub use verdict::internal::{
-        Area, CONTRACT_SCOPE, DEPARTURE_TIMEOUT, Harm, MAX_DEPLOY_DURATION, share_in, weakness_in,
+        Area, CONTRACT_SCOPE, DEPARTURE_TIMEOUT, Harm, MAX_DEPLOY_DURATION,
     };
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use model::verdict::{Flag, Verdict};
 use model::{Class, Era, Reason};
-use verdict::internal::{Cause as Label, Harm, RuleId};
+use verdict::internal::{Cause as Label, Harm, RuleId, Weakness, recorded_share};
+use verdict::transition::Share;
 use verdict::{Ms, Transition};
 
 use crate::MINUTE;
@@ -47,6 +48,10 @@ pub struct Assessment {
     pub issuer: Option<String>,
     /// The era that still works, if the other fails.
     pub working_era: Option<Era>,
+    /// How many probes fail, if only some do.
+    pub share: Option<Share>,
+    /// Why the evidence is weak, if it is.
+    pub weakness: Option<Weakness>,
     pub(crate) verdict: Verdict,
 }
 
@@ -149,6 +154,8 @@ impl Assessment {
             .map(|it| it.region.clone())
             .collect();
         it.place.agents = evidence.failing.len();
+        it.share = recorded_share(evidence);
+        it.weakness = Weakness::of(transition);
         (it.since, it.closure) = (episode::start(transition), Closure::of(transition));
         it
     }
@@ -213,6 +220,8 @@ impl Assessment {
             is_urgent: false,
             issuer: None,
             working_era: None,
+            share: None,
+            weakness: None,
             verdict,
         }
     }

@@ -27,6 +27,7 @@ use std::sync::Arc;
 
 use alerting::internal::{Tracker, UnreadableRow};
 use api_types::deliveries::{Delivery, DeliveryState};
+use api_types::failures::IncidentDetail;
 use api_types::incidents::{Incident, IncidentDelivery, TimelineEntry, TimelineEvent};
 use incident::{Engine, Write};
 use model::{Monitor, MonitorId};
@@ -39,6 +40,8 @@ pub(crate) use counts::Counts;
 pub(crate) use listing::Filter;
 pub(crate) use verdicts::Consumer;
 
+use crate::access::audit::AuditLog;
+use crate::access::audit::edits::Edits;
 use crate::credentials::Credentials;
 use crate::deploys::Deploys;
 use crate::fleet::connections::Fleet;
@@ -60,6 +63,8 @@ pub(crate) type Visibility<'a> = &'a (dyn Fn(&str) -> bool + Sync);
 #[derive(Debug)]
 pub(crate) struct Sources {
     pub(crate) store: DynStore,
+    pub(crate) audit: Arc<AuditLog>,
+    pub(crate) file_edits: Arc<Edits>,
     pub(crate) status: StatusReader,
     pub(crate) access: AccessHistories,
     pub(crate) assignments: Arc<Assignments>,
@@ -194,14 +199,30 @@ impl Incidents {
         id: u64,
         is_visible: Visibility<'_>,
     ) -> Result<Option<Incident>, StoreError> {
-        let render = |engine: &Engine| engine.record(id).map(|record| record.render(is_visible));
+        Ok(self
+            .get_with_facts(id, is_visible)
+            .await?
+            .map(|detail| detail.incident))
+    }
+
+    /// Like [`Self::get_visible`], with the facts about the members.
+    pub(crate) async fn get_with_facts(
+        &self,
+        id: u64,
+        is_visible: Visibility<'_>,
+    ) -> Result<Option<IncidentDetail>, StoreError> {
+        let render = |engine: &Engine| {
+            engine
+                .record(id)
+                .map(|record| record.render_detail(is_visible))
+        };
         let (mut incident, last_id) = self.read(|e| (render(e), e.last_id())).await?;
         if incident.is_none() && id <= last_id {
             let record = rows::read_record(&self.sources.store, id).await?;
-            incident = record.map(|record| record.render(is_visible));
+            incident = record.map(|record| record.render_detail(is_visible));
         }
-        if let Some(incident) = &mut incident {
-            self.add_gitops_state(incident).await?;
+        if let Some(detail) = &mut incident {
+            self.add_gitops_state(&mut detail.incident).await?;
         }
         Ok(incident)
     }

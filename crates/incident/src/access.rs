@@ -1,7 +1,7 @@
 //! Finds the refusals whose severity can change without a transition. This module is internal to Parallax.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
-use assessment::internal::{UNACCEPTED, is_refusal, is_serving};
+use assessment::internal::{Cause, is_refusal, is_serving};
 use model::verdict::Verdict;
 
 use crate::{Condition, DEPLOY_WINDOW, Engine, Member, Ms, Observation, Subject};
@@ -22,7 +22,17 @@ pub fn known(engine: &Engine, monitor: &str) -> Known {
     let member = engine.member(&Subject::new(IncidentKind::Availability, monitor));
     let member = member.filter(|(_, it)| it.is_active() && it.state != MemberState::Recovered);
     member.map_or_else(Known::default, |(_, member)| Known {
-        is_setup_mistake: member.details.headline == UNACCEPTED,
+        is_setup_mistake: match &member.facts.present {
+            Some(facts) => {
+                member
+                    .details
+                    .assess(Verdict::AuthWalled)
+                    .with_stored(Some(facts))
+                    .cause
+                    == Cause::Unaccepted
+            }
+            None => crate::legacy::is_setup_mistake(&member.details),
+        },
         issuer_down_at: awaits_issuer(member).then_some(member.observed_at),
     })
 }

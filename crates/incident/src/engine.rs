@@ -4,6 +4,7 @@ pub(crate) mod actions;
 mod attention;
 mod changes;
 mod endings;
+pub(crate) mod facts;
 mod grouping;
 pub(crate) mod notes;
 mod observe;
@@ -16,13 +17,14 @@ pub(crate) mod timers;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState, TimelineEvent};
+use api_types::member_facts::MemberFacts;
 use serde::{Deserialize, Serialize};
 
 pub use actions::{ActionError, Manual, Note};
 use teams::Teams;
 use timers::Timer;
 
-use crate::{Entry, Header, Member, Ms, Observation, Record, Subject};
+use crate::{Details, Entry, Header, Member, Ms, Observation, Record, Subject};
 
 /// Maximum number of timeline entries, not counting notes.
 pub(crate) const MAX_EVENTS: usize = 200;
@@ -111,6 +113,8 @@ pub struct Engine {
     /// The incident of which each subject is a member.
     memberships: BTreeMap<Subject, u64>,
     tracks: BTreeMap<Subject, Track>,
+    /// The facts of each subject's latest problem, until a member takes them.
+    offered_facts: BTreeMap<Subject, (Details, MemberFacts)>,
     /// The incidents that each group key of each team leads to.
     groups: BTreeSet<(IncidentKind, String, u64)>,
     teams: Teams,

@@ -13,13 +13,15 @@ pub mod affected {
 use assessment::internal::Closure;
 
 pub use crate::engine::actions::{DEFAULT_SNOOZE, MAX_SNOOZE};
+pub use crate::engine::facts::{edit_window, offer_facts};
 pub use crate::engine::notes::revise_note;
 pub use crate::engine::past::record_past_outage;
 pub use crate::engine::rewind::rewind;
 pub use crate::engine::storms::{set_storm_channels, set_storm_grouping};
 pub use crate::engine::teams::{Team, TeamRule};
 pub use crate::engine::timers::{defer_opening, openings};
-pub use crate::verdicts::observations;
+pub use crate::render::edit_sentence;
+pub use crate::verdicts::{member_facts, observations};
 use crate::{ActionError, Engine, Ms, Note, Subject};
 
 /// Sets how monitors are divided into teams, and regroups the current incidents. Call this after

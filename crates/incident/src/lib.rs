@@ -17,6 +17,7 @@ mod affected;
 mod engine;
 #[doc(hidden)]
 pub mod internal;
+mod legacy;
 mod member;
 mod observation;
 mod record;

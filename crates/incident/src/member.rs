@@ -6,6 +6,7 @@ use api_types::incidents::{IncidentSeverity, MemberState};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
+use crate::engine::facts::StoredFacts;
 use crate::render::unix_ms;
 use crate::verdicts::rank;
 use crate::{
@@ -45,6 +46,8 @@ pub struct Member {
     pub(crate) details: Details,
     /// The most serious verdict and its description.
     pub(crate) worst: (Option<Verdict>, Details),
+    #[serde(default)]
+    pub(crate) facts: StoredFacts,
     pub(crate) since: Ms,
     pub(crate) until: Option<Ms>,
     pub(crate) observed_at: Ms,
@@ -81,6 +84,7 @@ impl Member {
             verdict: None,
             details: Details::default(),
             worst: (None, Details::default()),
+            facts: StoredFacts::default(),
             since,
             until: None,
             observed_at: since,

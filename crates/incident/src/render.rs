@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::Time;
+use api_types::failures::IncidentDetail;
 use api_types::incidents::{
     Incident, IncidentDeploy, IncidentEvidence, IncidentMember, IncidentSeverity, IncidentWitness,
     MemberState, TimelineEntry, WitnessState,
 };
+use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{Part, names};
 use model::verdict::Verdict;
 use model::{Reason, Step};
@@ -28,20 +30,32 @@ impl Record {
         })
     }
 
+    /// Like [`Self::render`], with the facts about its members.
+    pub fn render_detail(&self, is_visible: impl Fn(&str) -> bool) -> IncidentDetail {
+        let mut detail = IncidentDetail::from(self.render(&is_visible));
+        let visible = self.members.iter().filter(|(name, _)| is_visible(name));
+        detail.facts.extend(visible.filter_map(|(name, member)| {
+            Some((name.clone(), self.description(member).1?.clone()))
+        }));
+        detail
+    }
+
+    /// Returns a member's present problem, or its most serious one if it is over.
+    fn description<'a>(&self, member: &'a Member) -> (&'a Details, Option<&'a MemberFacts>) {
+        if self.header.resolved_at.is_some() || member.state != MemberState::Failing {
+            (&member.worst.1, member.facts.worst.as_ref())
+        } else {
+            (&member.details, member.facts.present.as_ref())
+        }
+    }
+
     /// Returns the incident without the monitors for which `is_visible` returns `false`.
     pub fn render(&self, is_visible: impl Fn(&str) -> bool) -> Incident {
         let header = &self.header;
         let is_resolved = header.resolved_at.is_some();
         let visible = self.members.iter().filter(|(name, _)| is_visible(name));
-        let described = visible.map(|(name, member)| {
-            let is_over = is_resolved || member.state != MemberState::Failing;
-            let details = if is_over {
-                &member.worst.1
-            } else {
-                &member.details
-            };
-            (name.as_str(), member, details)
-        });
+        let described =
+            visible.map(|(name, member)| (name.as_str(), member, self.description(member).0));
         let all: Vec<Described<'_>> = described.collect();
         let evidence = self.current_evidence().filter(|_| !is_resolved);
         let evidence = evidence.or(header.evidence.as_ref());
@@ -57,6 +71,16 @@ impl Record {
         let timeline: Vec<_> = entries.map(timeline_entry).collect();
         let summary = lead.map(|details| &details.summary);
         let summary = summary.or(timeline.first().map(|entry| &entry.text));
+        let mut change = change(deploy.as_ref(), header, members.len());
+        // The timeline has the edits of several members, which a channel may not all receive.
+        if let [(_, only, _)] = all[..]
+            && let Some(edit) = self.description(only).1.and_then(|it| it.edit.as_ref())
+        {
+            change = format!(
+                "the monitor was {}; {change}",
+                edit_sentence(edit, header.since)
+            );
+        }
         Incident {
             id: header.id,
             revision: header.revision,
@@ -83,7 +107,7 @@ impl Record {
             reason: lead.and_then(|details| details.reason.clone()),
             summary: summary.cloned().unwrap_or_default(),
             evidence: evidence.filter(|e| is_visible(&e.monitor)).cloned(),
-            change: change(deploy.as_ref(), header, members.len()),
+            change,
             deploy,
             members,
             timeline,
@@ -258,10 +282,7 @@ fn change(deploy: Option<&IncidentDeploy>, header: &Header, monitors: usize) -> 
     words.extend((monitors > 1).then(|| format!("of {}", deploy.monitor)));
     words.extend(deploy.actor.as_ref().map(|actor| format!("by {actor}")));
     let at = unix_ms(deploy.at);
-    let distance = match at.abs_diff(header.since) / 1000 {
-        seconds @ 0..120 => format!("{seconds} s"),
-        seconds => format!("{} min", seconds / 60),
-    };
+    let distance = distance(at.abs_diff(header.since));
     let order = if at <= header.since {
         "before"
     } else {
@@ -272,6 +293,25 @@ fn change(deploy: Option<&IncidentDeploy>, header: &Header, monitors: usize) -> 
         None => "the incident began",
     };
     format!("{}, {distance} {order} {start}", words.join(" "))
+}
+
+/// Describes an edit that preceded a problem which began at `since`.
+#[must_use]
+pub fn edit_sentence(edit: &MonitorEdit, since: Ms) -> String {
+    let author = edit
+        .actor
+        .as_ref()
+        .map(|actor| format!(" by {actor}"))
+        .unwrap_or_default();
+    let distance = distance(since.saturating_sub(unix_ms(edit.at)));
+    format!("edited{author}, {distance} before the problem began")
+}
+
+fn distance(duration: Ms) -> String {
+    match duration / 1000 {
+        seconds @ 0..120 => format!("{seconds} s"),
+        seconds => format!("{} min", seconds / 60),
+    }
 }
 
 pub(crate) fn unix_ms(time: Time) -> Ms {

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity, WitnessState};
+use api_types::member_facts::{FailingCount, MemberFacts};
 use assessment::internal::{
-    Alert, Assessment, Cause, Impact, Lockout, Part, Summary, is_path, is_refusal, place_name,
-    share_in, sides,
+    Alert, Assessment, Cause, Impact, Lockout, Part, is_path, is_refusal, place_name, sides,
 };
 use model::internal::failure;
 use model::verdict::Verdict;
 use model::{Class, Reason};
 
+use crate::legacy::share_in;
 use crate::{Condition, Details, Group, MonitorInfo, Ms, Observation, Signal, Subject};
 
 /// The group key of an authorization server is this prefix and its host.
@@ -143,38 +144,23 @@ impl VerdictChange {
 
     fn details(&self, it: &Assessment, issuer_error: Option<&str>) -> Details {
         let mut headline = it.headline(&place_name(&sides(&self.evidence)));
+        let facts = member_facts(self, it, issuer_error);
         if it.lockout() == Some(Lockout::IssuerDown) {
-            let error = issuer_error
-                .map(|it| format!(" ({it})"))
-                .unwrap_or_default();
             return Details {
                 headline,
-                summary: format!(
-                    "The coordinator's requests to it fail, so users probably cannot sign in{error}"
-                ),
+                summary: facts.remark,
                 reason: Some(Reason::AuthServerDown.to_string()),
                 ..Details::default()
             };
         }
-        let share = share_in(&self.evidence.why).filter(|_| self.verdict != Verdict::Partial);
-        if share.is_some()
+        if self.share(it).is_some()
             && (it.impact, it.cause, &it.part) == (Impact::AllUsers, Cause::Failures, &Part::Whole)
         {
             headline += " for most requests";
         }
-        let remark = it.remark().unwrap_or_default();
-        let summary = match (
-            self.count().filter(|_| share.is_none()),
-            share.unwrap_or(&self.evidence.why),
-        ) {
-            (Some((ref error, ref count)), _) => Summary {
-                error,
-                count,
-                remark,
-            }
-            .to_string(),
-            (None, text) if remark.is_empty() => text.to_owned(),
-            (None, text) => format!("{text}. {remark}"),
+        let summary = match self.counted_error().zip(facts.seen_by()) {
+            Some((error, count)) => join(&format!("{error}, seen by {count}"), &facts.remark),
+            None => facts.remark,
         };
         Details {
             headline,
@@ -189,8 +175,20 @@ impl VerdictChange {
         }
     }
 
-    /// Returns the most common error and the count of its witnesses, unless a count would mislead.
-    fn count(&self) -> Option<(String, String)> {
+    /// Returns the sentence about the share of probes that fail, if that is the problem.
+    fn share(&self, it: &Assessment) -> Option<String> {
+        if self.verdict == Verdict::Partial {
+            return None;
+        }
+        match (it.share, &it.part) {
+            (Some(share), Part::Tool(tool)) => Some(format!("{share} on calls to `{tool}`")),
+            (Some(share), Part::Whole | Part::Login) => Some(share.to_string()),
+            (None, _) => share_in(&self.evidence.why).map(str::to_owned),
+        }
+    }
+
+    /// Returns the most common error, unless a count of its witnesses would mislead.
+    fn counted_error(&self) -> Option<String> {
         let evidence = &self.evidence;
         let mut errors: BTreeMap<String, usize> = BTreeMap::new();
         for witness in &evidence.witnesses {
@@ -200,17 +198,52 @@ impl VerdictChange {
             }
         }
         let error = errors.into_iter().max_by_key(|(_, count)| *count);
-        let (failing, all) = (evidence.independent_failing, evidence.independent);
-        let is_counted = failing > 0
+        let is_counted = evidence.independent_failing > 0
             && (is_refusal(self.verdict)
                 || matches!(self.verdict, Verdict::Outage | Verdict::Regional));
         let (mut error, _) = error.filter(|_| is_counted)?;
         if let Some(first) = error.get_mut(..1) {
             first.make_ascii_uppercase();
         }
-        let witnesses = if all == 1 { "witness" } else { "witnesses" };
-        Some((error, format!("{failing} of {all} independent {witnesses}")))
+        Some(error)
     }
+}
+
+fn join(text: &str, remark: &str) -> String {
+    if remark.is_empty() {
+        text.to_owned()
+    } else {
+        format!("{text}. {remark}")
+    }
+}
+
+/// Returns the facts from which the description of a transition is written.
+#[must_use]
+pub fn member_facts(
+    change: &VerdictChange,
+    it: &Assessment,
+    issuer_error: Option<&str>,
+) -> MemberFacts {
+    let mut facts = it.facts();
+    let evidence = &change.evidence;
+    let remark = it.remark().unwrap_or_default();
+    facts.remark = if it.lockout() == Some(Lockout::IssuerDown) {
+        let error = issuer_error
+            .map(|it| format!(" ({it})"))
+            .unwrap_or_default();
+        format!("The coordinator's requests to it fail, so users probably cannot sign in{error}")
+    } else if let Some(share) = change.share(it) {
+        join(&share, remark)
+    } else if change.counted_error().is_some() {
+        facts.witnesses = Some(FailingCount::new(
+            evidence.independent_failing,
+            evidence.independent,
+        ));
+        remark.to_owned()
+    } else {
+        join(&evidence.why, remark)
+    };
+    facts
 }
 
 /// Like [`VerdictChange::observations`], with the full assessment and the latest error of the

@@ -6,9 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::deploys::Deploy;
 use api_types::failures::{IncidentDetail, IncidentFailure};
 use api_types::incidents::Incident;
+use api_types::member_facts::{FactsByMonitor, MemberFacts};
 use model::internal::response::fingerprint;
 use model::{Reason, Step};
 use serde::{Deserialize, Serialize};
+
+use crate::ending::Ending;
+use crate::{DigestEntry, legacy};
 
 /// Maximum number of failures in a message.
 const MAX_FAILURES: usize = 3;
@@ -26,6 +30,15 @@ pub(crate) struct Context {
     /// The deploys whose unsent messages this one has replaced, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) earlier_deploys: Vec<Deploy>,
+    /// The facts about the members of an incident.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) facts: FactsByMonitor,
+    /// Why an incident that is still open ends for this channel.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) channel_ending: Option<Ending>,
+    /// The incidents of a digest whose problem has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) recovered: Option<BTreeSet<u64>>,
     /// The link that acknowledges the incident. It is added to each attempt, and never stored.
     #[serde(skip)]
     pub(crate) ack_link: Option<String>,
@@ -44,8 +57,33 @@ impl Context {
         Self {
             failures: detail.failures.iter().map(IncidentFailure::brief).collect(),
             trace: detail.trace.as_ref().map(|it| it.summary.clone()),
+            facts: detail.facts.clone(),
             ..Self::default()
         }
+    }
+
+    /// Returns whether a digest's entry is resolved because its problem ended.
+    pub(crate) fn has_recovered(&self, entry: &DigestEntry) -> bool {
+        self.recovered.as_ref().map_or_else(
+            || legacy::has_recovered(entry),
+            |ids| ids.contains(&entry.id),
+        )
+    }
+
+    /// Returns the facts that a message about a channel's copy of the incident needs.
+    pub(crate) fn facts_for(&self, seen: &Incident) -> impl Iterator<Item = (String, MemberFacts)> {
+        let lead = MemberFacts::of_lead(seen, &self.facts);
+        let own = seen
+            .monitors
+            .iter()
+            .filter_map(|name| self.facts.get_key_value(name));
+        let edited = own.clone().filter(|(_, facts)| facts.edit.is_some());
+        let edited = edited.max_by_key(|(_, facts)| facts.edit.as_ref().map(|edit| edit.at));
+        let closed = own.filter(|(_, facts)| facts.ended_by_edit);
+        closed
+            .chain(edited)
+            .chain(lead)
+            .map(|(name, facts)| (name.clone(), facts.clone()))
     }
 
     /// Returns up to three distinct failures of the monitors in a channel's copy of the incident.
@@ -126,11 +164,8 @@ mod tests {
             ("api", Reason::Server5xx, 505),
         ];
         let context = Context {
-            earlier_deploys: Vec::new(),
-            trace: None,
-            ack_link: None,
-            display_names: BTreeMap::new(),
             failures: failures.map(failure).into(),
+            ..Context::default()
         };
         let chosen =
             |reason, monitors: &[&str]| context.confined_to(&incident(reason, monitors)).failures;

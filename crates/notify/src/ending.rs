@@ -2,9 +2,12 @@
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, MemberState, TimelineEntry, TimelineEvent};
-use api_types::internal::{is_closed_without_recovery, is_ended_by_edit};
+use api_types::internal::{has_ended_without_recovery, is_ended_by_edit};
 use assessment::internal::Closure;
 use serde::{Deserialize, Serialize};
+
+use crate::context::Context;
+use crate::legacy;
 
 /// Why a destination receives a resolution. Webhooks receive it as `data.resolution`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,8 +28,8 @@ pub(crate) enum Ending {
 }
 
 /// Returns why a member that is no longer failing has not recovered.
-pub(crate) fn closure_of(member: &IncidentMember) -> Option<Closure> {
-    let edited = is_ended_by_edit(member).then_some(Closure::Edited);
+pub(crate) fn closure_of(member: &IncidentMember, context: &Context) -> Option<Closure> {
+    let edited = is_ended_by_edit(member, &context.facts).then_some(Closure::Edited);
     edited.or(Closure::from_code(member.reason.as_deref()))
 }
 
@@ -47,20 +50,15 @@ pub(crate) fn over_since<'a>(
 
 impl Ending {
     /// Returns why `incident`, as a resolution shows it, has ended.
-    pub(crate) fn of(incident: &Incident) -> Self {
+    pub(crate) fn of(incident: &Incident, context: &Context) -> Self {
         if !incident.is_resolved() {
-            let text = incident.timeline.last().map(|entry| entry.text.as_str());
-            let known = [
-                Self::NotCritical,
-                Self::ChannelChanged,
-                Self::ChannelDeleted,
-            ];
-            let found = known.into_iter().find(|it| text == Some(it.text()));
-            return found.unwrap_or(Self::NotRouted);
+            return context
+                .channel_ending
+                .unwrap_or_else(|| legacy::channel_ending(incident));
         }
         let members = &incident.members;
         let has = |state| members.iter().any(|member| member.state == state);
-        if !is_closed_without_recovery(incident) {
+        if !has_ended_without_recovery(incident, &context.facts) {
             Self::Recovered
         } else if incident.resolved_by.is_some()
             && (members.is_empty() || members.iter().any(is_ongoing))
@@ -71,7 +69,10 @@ impl Ending {
         } else if has(MemberState::Paused) {
             Self::Paused
         } else {
-            match members.iter().find_map(closure_of) {
+            match members
+                .iter()
+                .find_map(|member| closure_of(member, context))
+            {
                 Some(Closure::NewBaseline) => Self::NewBaseline,
                 Some(Closure::Edited) => Self::Edited,
                 None => Self::Deleted,
@@ -88,8 +89,7 @@ impl Ending {
         }
     }
 
-    /// Notes in a channel's copy of an open incident why it ends for that channel alone. The
-    /// timeline carries this, because the types of a notification cannot gain a field.
+    /// Notes in a channel's copy of an open incident why it ends for that channel alone.
     pub(crate) fn append_to(self, incident: &mut Incident, at: Time) {
         incident.timeline.push(TimelineEntry {
             at,

@@ -19,6 +19,7 @@ mod display_names;
 mod ending;
 #[doc(hidden)]
 pub mod internal;
+mod legacy;
 mod message;
 mod notification;
 mod offline;

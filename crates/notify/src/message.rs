@@ -68,7 +68,7 @@ impl Message {
             Event::Incident { change, incident } => {
                 incident::message(instead.unwrap_or(*change), incident, context, now)
             }
-            Event::Digest { incidents, total } => other::digest(incidents, *total),
+            Event::Digest { incidents, total } => other::digest(incidents, *total, context),
             Event::Deploy { deploy } if !context.earlier_deploys.is_empty() => {
                 other::deploy_digest(&context.earlier_deploys, deploy, now)
             }
@@ -200,5 +200,5 @@ fn clock(time: Time, now: Time) -> String {
 
 /// Returns the time from `start` to `end` as text.
 fn elapsed(start: Time, end: Time) -> String {
-    crate::text::duration(end.0.duration_since(start.0).as_secs())
+    crate::text::duration(end.0.as_second() - start.0.as_second())
 }

@@ -6,6 +6,7 @@ use api_types::gates::Gate;
 use api_types::incidents::Incident;
 use serde::{Deserialize, Serialize};
 
+use crate::legacy::CLOSED;
 use crate::message::Message;
 
 /// One event for one channel, with everything that is needed to send it.
@@ -159,9 +160,6 @@ impl Change {
     }
 }
 
-/// Ends the title of a digest's entry, which has no field for this.
-const CLOSED: &str = " (closed without a recovery)";
-
 /// An incident in a digest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DigestEntry {
@@ -194,10 +192,5 @@ impl DigestEntry {
     /// Returns whether the incident is open and critical.
     pub(crate) fn is_critical(&self) -> bool {
         !self.is_resolved && self.severity == "critical"
-    }
-
-    /// Returns whether the incident is resolved because its problem ended.
-    pub(crate) fn has_recovered(&self) -> bool {
-        self.is_resolved && !self.title.ends_with(CLOSED)
     }
 }

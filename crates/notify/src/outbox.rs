@@ -15,6 +15,7 @@
 pub(crate) mod ack_links;
 pub(crate) mod alarms;
 pub(crate) mod attempts;
+mod content;
 mod deliveries;
 mod deploy_digests;
 mod digests;

@@ -7,6 +7,8 @@ use api_types::deploys::Deploy;
 use api_types::failures::{FalseAlarm, IncidentFailure};
 use api_types::gitops::GitOpsState;
 use api_types::incidents::{Incident, IncidentState, MemberState, TimelineEntry, TimelineEvent};
+use api_types::internal::{EDIT_NOTE, facts_in, has_ended_without_recovery};
+use api_types::member_facts::{FactsByMonitor, MemberFacts};
 use api_types::status::{Status, TraceComparison};
 use askama::Template;
 
@@ -14,7 +16,7 @@ use crate::deploys::Named as _;
 use crate::evidence::Votes;
 use crate::format::{Moment as _, Number as _, Text as _, encode};
 use crate::paths::{Paths, is_regional};
-use crate::state::{Stateful as _, Tone};
+use crate::state::{State, Stateful as _, Tone};
 use crate::{Frame, Notice};
 
 /// `GET /ui/incidents?state=open|resolved&monitor=NAME&after=ID`. `open` includes acknowledged
@@ -96,6 +98,8 @@ pub struct IncidentDetailPage<'a> {
     pub failures: &'a [IncidentFailure],
     /// The current state of the objects that deploy the monitors.
     pub gitops: &'a [GitOpsState],
+    /// The facts about the members.
+    pub facts: &'a FactsByMonitor,
     /// The mark of a false alarm.
     pub false_alarm: Option<&'a FalseAlarm>,
 }
@@ -110,6 +114,10 @@ impl<'a> std::ops::Deref for IncidentDetailPage<'a> {
 }
 
 impl IncidentDetailPage<'_> {
+    const fn facts(&self) -> &FactsByMonitor {
+        self.facts
+    }
+
     const fn mark(&self) -> Option<&FalseAlarm> {
         self.false_alarm
     }
@@ -127,21 +135,45 @@ impl IncidentDetailPage<'_> {
     }
 }
 
-/// Returns the summary without its error, if the page already shows that as a failure.
-fn after_error<'a>(incident: &'a Incident, failures: &[IncidentFailure]) -> Option<&'a str> {
-    let is_shown = Some(failures.first()?.reason.to_string()) == incident.reason;
-    is_shown.then_some(incident.summary.split_once(", seen by ")?.1)
+/// Returns the state of the incident. Unlike a list, its page has the facts about how it ended.
+fn state(incident: &Incident, facts: &FactsByMonitor) -> State {
+    if has_ended_without_recovery(incident, facts) {
+        Tone::Paused.named("Closed")
+    } else {
+        incident.shown()
+    }
 }
 
-fn summary(incident: &Incident, failures: &[IncidentFailure]) -> String {
-    after_error(incident, failures)
-        .map_or_else(|| incident.summary.clone(), |it| format!("Seen by {it}"))
+/// Returns the summary without its error, if the page already shows that as a failure.
+fn after_error(
+    incident: &Incident,
+    failures: &[IncidentFailure],
+    facts: &FactsByMonitor,
+) -> Option<String> {
+    let is_shown = Some(failures.first()?.reason.to_string()) == incident.reason;
+    let lead = MemberFacts::of_lead(incident, facts)
+        .map_or_else(|| facts_in(&incident.summary, ""), |(_, own)| own.clone());
+    let stop = if lead.remark.is_empty() { "" } else { ". " };
+    let edit = if lead.ended_by_edit { EDIT_NOTE } else { "" };
+    is_shown.then_some(format!(
+        "Seen by {}{stop}{}{edit}",
+        lead.seen_by()?,
+        lead.remark
+    ))
+}
+
+fn summary(incident: &Incident, failures: &[IncidentFailure], facts: &FactsByMonitor) -> String {
+    after_error(incident, failures, facts).unwrap_or_else(|| incident.summary.clone())
 }
 
 /// Returns what the verdict's explanation adds to the summary and the failures.
-fn remarks<'a>(incident: &'a Incident, failures: &[IncidentFailure]) -> Option<&'a str> {
+fn remarks<'a>(
+    incident: &'a Incident,
+    failures: &[IncidentFailure],
+    facts: &FactsByMonitor,
+) -> Option<&'a str> {
     let why = &incident.evidence.as_ref()?.why;
-    after_error(incident, failures).map_or(Some(why), |_| Some(why.split_once(". ")?.1))
+    after_error(incident, failures, facts).map_or(Some(why), |_| Some(why.split_once(". ")?.1))
 }
 
 /// Returns the command that probes from the agents, which needs no copy of the monitor's secrets.
@@ -153,15 +185,22 @@ fn repeats_failure(
     entry: &TimelineEntry,
     incident: &Incident,
     failures: &[IncidentFailure],
+    facts: &FactsByMonitor,
 ) -> bool {
     let is_evidence = incident
         .evidence
         .as_ref()
         .is_some_and(|it| it.why == entry.text);
-    is_evidence && failures.len() == 1 && after_error(incident, failures).is_some()
+    is_evidence && failures.len() == 1 && after_error(incident, failures, facts).is_some()
 }
 
 impl IncidentPage<'_> {
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    fn facts(&self) -> &FactsByMonitor {
+        static NONE: FactsByMonitor = FactsByMonitor::new();
+        &NONE
+    }
+
     #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
     const fn mark(&self) -> Option<&FalseAlarm> {
         None

@@ -36,11 +36,7 @@ impl fmt::Display for Staleness {
 /// Returns whether the probes of a monitor in this state can count.
 #[must_use]
 pub const fn is_countable(verdict: Verdict, is_paused: bool) -> bool {
-    let is_excluded = matches!(
-        verdict,
-        Verdict::Maintenance | Verdict::AuthWalled | Verdict::RateLimited
-    );
-    !is_paused && !is_excluded
+    !is_paused && assessment::internal::is_counted(verdict)
 }
 
 /// Returns why the figures are out of date, or `None` if probes are being counted. `has_monitor` is

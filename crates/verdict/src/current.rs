@@ -3,6 +3,7 @@
 use model::verdict::{Flag, Verdict};
 
 use crate::labels::{Cause, RuleId, Scope};
+use crate::transition::share::without_share;
 use crate::{Evidence, Ms, Transition};
 
 /// The current verdict of a monitor, with its details.
@@ -59,7 +60,10 @@ impl CurrentVerdict {
 
     /// Returns the state that a transition led to.
     pub(crate) fn after(change: &Transition) -> Self {
-        let evidence = (change.verdict != Verdict::Up).then(|| change.evidence.clone());
+        let evidence = (change.verdict != Verdict::Up).then(|| Evidence {
+            explanations: without_share(change.evidence.explanations.clone()),
+            ..change.evidence.clone()
+        });
         Self {
             verdict: change.verdict,
             scope: change.scope.clone(),

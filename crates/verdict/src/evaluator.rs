@@ -166,7 +166,7 @@ impl Evaluator {
     pub fn view(&self, mesh: &Mesh, now: Ms) -> CurrentVerdict {
         let evidence = evidence_now(&view!(self, mesh, now), &self.memory);
         CurrentVerdict {
-            evidence: evidence.unwrap_or_else(|| self.current.evidence.clone()),
+            evidence,
             ..self.current.clone()
         }
     }

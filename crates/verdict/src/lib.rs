@@ -59,8 +59,8 @@ pub mod internal {
     pub use crate::stages::view::ISSUER_TOLERANCE;
     pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;
     pub use crate::stages::witnesses::singled_out::singled_out_after;
-    pub use crate::transition::explanation::weakness_in;
-    pub use crate::transition::share::share_in;
+    pub use crate::transition::explanation::Weakness;
+    pub use crate::transition::share::{recorded_share, without_share};
     pub use crate::witness::fault_place::{Area, Sides, Site, current_place};
 }
 

@@ -10,6 +10,7 @@
 //! - Entries contain only names, addresses and values from fixed lists, never the content of a
 //!   request body or header.
 
+pub(crate) mod edits;
 pub(crate) mod journal;
 mod output;
 mod rejections;
@@ -145,6 +146,7 @@ impl Entry {
 /// The audit log, with separate size limits for changes, token exchanges and rejections.
 #[derive(Debug)]
 pub(crate) struct AuditLog {
+    pub(crate) edits: edits::Edits,
     changes: BatchedLog,
     exchanges: BatchedLog,
     rejections: tokio::sync::Mutex<Log>,
@@ -183,7 +185,10 @@ impl AuditLog {
         output.check().context("audit-file")?;
         let read = storage::read(store, [MAX_CHANGES, MAX_EXCHANGES, MAX_REJECTIONS]).await;
         let [changes, exchanges, rejections] = read.context("cannot read the audit log")?;
+        let edits = edits::Edits::default();
+        edits.record(Vec::from_iter(changes.newest_first()).into_iter().rev());
         let log = Self {
+            edits,
             changes: BatchedLog::new(changes),
             exchanges: BatchedLog::new(exchanges),
             rejections: tokio::sync::Mutex::new(rejections),
@@ -214,6 +219,7 @@ impl AuditLog {
         entries: Vec<Entry>,
         journal_rows: Vec<String>,
     ) {
+        self.edits.record(&entries);
         let exchanges = [EXCHANGE_ACTION, LOGIN_LINK_ACTION, SESSION_ACTION];
         let batched = match entries.first() {
             None => return,

@@ -89,12 +89,15 @@ pub(super) async fn show(
 ) -> Result<axum::Json<IncidentDetail>, Problem> {
     let (id, incidents) = (number(&id)?, &state.features.incidents);
     let is_visible = |name: &str| caller.allows(name);
-    let incident = incidents.get_visible(id, &is_visible).await?;
-    let incident = incident.ok_or(ActionError::Unknown(id))?;
+    let found = incidents.get_with_facts(id, &is_visible).await?;
+    let IncidentDetail {
+        incident, facts, ..
+    } = found.ok_or(ActionError::Unknown(id))?;
     caller.require(incident.monitors.iter().map(String::as_str))?;
     let monitors = caller.monitors.as_ref();
     let incident = incidents.with_deliveries(incident, monitors).await?;
     let mut detail = incidents.with_failures(incident).await?;
+    detail.facts = facts;
     detail.false_alarm = incidents.false_alarm(&detail.incident).await?;
     let deploys = &state.features.deploys;
     detail.gitops = deploys.gitops_states(&detail.incident.monitors).await?;

@@ -80,7 +80,7 @@ fn evidence(evidence: verdict::Evidence) -> Evidence {
         ok: evidence.ok,
         abstaining: convert::abstentions(evidence.abstaining),
         span_ms: evidence.span_ms,
-        explanations: evidence.explanations,
+        explanations: verdict::internal::without_share(evidence.explanations),
         ttl_ms: evidence.ttl_ms,
         rhythm_ms: evidence.rhythm_ms,
         group: evidence.group.map(|group| EvidenceGroup {

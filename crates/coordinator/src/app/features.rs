@@ -12,6 +12,7 @@ use std::sync::Arc;
 use store::DynStore;
 
 use super::builder::Settings;
+use crate::access::audit::AuditLog;
 use crate::base::tasks::TaskGroup;
 use crate::control::feed::FeedConsumers;
 use crate::resources::Resources;
@@ -20,6 +21,7 @@ use crate::status::access_histories::AccessHistories;
 
 /// The components on which the services are built.
 pub(super) struct Parts<'a> {
+    pub(super) audit: &'a Arc<AuditLog>,
     pub(super) config: &'a Settings,
     pub(super) is_replica: bool,
     pub(super) store: &'a DynStore,

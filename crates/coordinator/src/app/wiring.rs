@@ -82,6 +82,7 @@ pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
         rollups: data.rollups.clone(),
     };
     let parts = Parts {
+        audit: &clients.audit,
         access: Arc::default(),
         config,
         is_replica: wiring.owners.is_some(),
@@ -204,6 +205,7 @@ impl<'a> Wiring<'a> {
             writes: self.writes.clone(),
         });
         let registry = Arc::new(Registry {
+            file_edits: Arc::default(),
             store: self.store.clone(),
             credentials: credentials.clone(),
             maintenance: maintenance.clone(),

@@ -1,9 +1,12 @@
 //! Answers the tracker's questions from memory and from the store.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use alerting::internal::{Diagnosis, Facts, MonitorState};
+use api_types::Time;
 use api_types::incidents::IncidentDeploy;
+use api_types::member_facts::MonitorEdit;
 use incident::internal::access::Known;
 use incident::{MonitorInfo, Ms};
 use model::verdict::Verdict;
@@ -78,6 +81,16 @@ impl Facts<StoreError> for Lookup<'_> {
     fn location(&self, agent: &str) -> Option<(String, String)> {
         let identity = self.service.sources.fleet.identity(agent)?;
         Some((identity.region, identity.provider))
+    }
+
+    fn latest_edit(&self, name: &str, period: RangeInclusive<Ms>) -> Option<MonitorEdit> {
+        let period = Time::from_unix_ms(*period.start())..=Time::from_unix_ms(*period.end());
+        let sources = &self.service.sources;
+        sources
+            .audit
+            .edits
+            .latest(name, period.clone())
+            .or_else(|| sources.file_edits.latest(name, period))
     }
 
     async fn obstacles(&self, name: &str) -> Result<Option<String>, StoreError> {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use api_types::failures::IncidentDetail;
-use api_types::incidents::Incident;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use incident::Engine;
@@ -33,17 +32,23 @@ impl Incidents {
     async fn detail(
         &self,
         id: u64,
-        current: Option<Incident>,
+        current: Option<IncidentDetail>,
     ) -> Result<Option<IncidentDetail>, StoreError> {
-        let mut incident = match current {
-            Some(incident) => incident,
+        let IncidentDetail {
+            mut incident,
+            facts,
+            ..
+        } = match current {
+            Some(detail) => detail,
             None => match rows::read_record(&self.sources.store, id).await? {
-                Some(record) => record.render(|_| true),
+                Some(record) => record.render_detail(|_| true),
                 None => return Ok(None),
             },
         };
         self.add_gitops_state(&mut incident).await?;
-        self.for_message(incident).await.map(Some)
+        let mut detail = self.for_message(incident).await?;
+        detail.facts = facts;
+        Ok(Some(detail))
     }
 }
 
@@ -57,7 +62,7 @@ impl IncidentSource for Incidents {
             // The lock is held during commits, so taking it for each incident would fall behind in a storm.
             self.discard_if_outdated().await?;
             let render =
-                |engine: &Engine, id| (id, engine.record(id).map(|it| it.render(|_| true)));
+                |engine: &Engine, id| (id, engine.record(id).map(|it| it.render_detail(|_| true)));
             let current = self
                 .read(|engine| Vec::from_iter(ids.iter().map(|id| render(engine, *id))))
                 .await?;

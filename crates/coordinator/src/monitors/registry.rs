@@ -7,12 +7,14 @@ mod changes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api_types::member_facts::MonitorEdit;
 use api_types::monitors::ManagedBy;
 use http::StatusCode;
 use model::monitor::FieldError;
 use model::{Monitor, MonitorDefinition, MonitorId};
 use store::{DynStore, Kind, MonitorWrite, Store as _, StoreError};
 
+use crate::access::audit::edits::Edits;
 use crate::access::audit::{Call, journal};
 use crate::base::limits::MAX_CLUSTER_MONITORS;
 use crate::base::sync::WriteLock;
@@ -80,6 +82,8 @@ pub(crate) async fn file_managed(store: &DynStore) -> Result<BTreeSet<String>, S
 /// Creates, changes and deletes monitors, together with all state that belongs to them.
 #[derive(Debug)]
 pub(crate) struct Registry {
+    /// The changes of files in the monitors directory, which the audit log does not record.
+    pub(crate) file_edits: Arc<Edits>,
     pub(crate) store: DynStore,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) maintenance: Arc<Maintenance>,
@@ -183,6 +187,13 @@ impl Registry {
         for ((id, spec), before) in monitors.iter().zip(Stored::read(&self.store, &ids).await?) {
             summary.created += usize::from(before.monitor.is_none());
             summary.changed += usize::from(before.monitor.is_some());
+            if before.monitor.is_some() {
+                let author = Some("a change in the monitors directory".to_owned());
+                self.file_edits.add(
+                    id.as_str(),
+                    MonitorEdit::new(telemetry::clock::wall().into(), author),
+                );
+            }
             writes.push(Write {
                 id: id.clone(),
                 before,

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use api_types::Time;
 use api_types::failures::IncidentFailure;
-use model::internal::response::{self, Captured};
 use model::{Class, Outcome, Reason, text};
 use rpc::internal::v1;
 use rpc::internal::{failure_key, finding_of, response_of};
 use serde::{Deserialize, Serialize};
 use verdict::{Ms, Seen};
 
+use super::legacy::quoted_response;
 use super::monitor_states::RecordContext;
 
 /// Maximum number of distinct failures of a monitor.
@@ -115,32 +115,6 @@ fn without_result(finding: &str, status: Option<u16>, reason: Reason) -> &str {
         &finding[..finding.len() - rest.len() + problem.len()]
     } else {
         finding
-    }
-}
-
-/// Returns the part of a response that a probe's description quotes. Agents of release 0.2.0 upload
-/// nothing else.
-fn quoted_response(finding: &str) -> Captured {
-    let parts: Vec<&str> = finding.split(": ").collect();
-    let code_of = |part: &str| part.strip_prefix("JSON-RPC error ")?.parse().ok();
-    let is_status = |part: &str| {
-        part.split_once(' ')
-            .is_some_and(|(it, _)| it.parse::<u16>().is_ok())
-    };
-    let code = parts
-        .iter()
-        .take(3)
-        .find_map(|part| code_of(part.rsplit(", ").next()?));
-    let introduces = |part: &&str| match code {
-        Some(_) => part.contains("JSON-RPC error "),
-        None => *part == "isError" || is_status(part),
-    };
-    let start = parts.iter().take(3).position(introduces);
-    let words = start.map(|at| parts[at + 1..].join(": "));
-    Captured {
-        rpc_code: code,
-        excerpt: response::excerpt(&words.unwrap_or_default()),
-        ..Captured::default()
     }
 }
 

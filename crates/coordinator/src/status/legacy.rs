@@ -2,6 +2,7 @@
 //! as fields. The spellings here are those of these releases, and must not change.
 
 use model::Outcome;
+use model::internal::response::{self, Captured};
 
 use super::probe_facts::{FailingCheck, ProbeFacts};
 
@@ -25,4 +26,30 @@ pub(super) fn failing_check(summary: &str) -> Option<FailingCheck> {
         Some((id, finding)) => FailingCheck::named(id, finding),
         None => FailingCheck::explained(cause),
     })
+}
+
+/// Returns the part of a response that a probe's description quotes. Agents of release 0.2.0 upload
+/// nothing else.
+pub(super) fn quoted_response(finding: &str) -> Captured {
+    let parts: Vec<&str> = finding.split(": ").collect();
+    let code_of = |part: &str| part.strip_prefix("JSON-RPC error ")?.parse().ok();
+    let is_status = |part: &str| {
+        part.split_once(' ')
+            .is_some_and(|(it, _)| it.parse::<u16>().is_ok())
+    };
+    let code = parts
+        .iter()
+        .take(3)
+        .find_map(|part| code_of(part.rsplit(", ").next()?));
+    let introduces = |part: &&str| match code {
+        Some(_) => part.contains("JSON-RPC error "),
+        None => *part == "isError" || is_status(part),
+    };
+    let start = parts.iter().take(3).position(introduces);
+    let words = start.map(|at| parts[at + 1..].join(": "));
+    Captured {
+        rpc_code: code,
+        excerpt: response::excerpt(&words.unwrap_or_default()),
+        ..Captured::default()
+    }
 }

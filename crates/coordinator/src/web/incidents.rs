@@ -88,6 +88,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         page,
         contract: contract.as_ref(),
         failures: &detail.failures,
+        facts: &detail.facts,
         gitops: &detail.gitops,
         false_alarm: detail.false_alarm.as_ref(),
     })

@@ -1,7 +1,7 @@
 //! Ends an episode with its own probes, whatever lesser problem remains.
 
 use api_types::incidents::{IncidentKind, MemberState, TimelineEvent};
-use api_types::internal::EDIT_NOTE;
+use api_types::internal::{EDIT_NOTE, has_edit_note};
 use assessment::internal::{Closure, Impact};
 use model::verdict::Verdict;
 
@@ -74,7 +74,12 @@ impl Engine {
             return;
         };
         self.update_member(&subject, |it| match closure {
-            Closure::Edited => it.worst.1.summary += EDIT_NOTE,
+            Closure::Edited => {
+                it.worst.1.summary += EDIT_NOTE;
+                if let Some(facts) = &mut it.facts.worst {
+                    facts.ended_by_edit = true;
+                }
+            }
             Closure::NewBaseline => it.worst.1.reason = Some(closure.code().to_owned()),
         });
         self.edit(id, now, |_| {});
@@ -85,10 +90,12 @@ impl Member {
     /// Returns what [`Engine::record_closure`] has recorded.
     pub(crate) fn closure(&self) -> Option<Closure> {
         let worst = &self.worst.1;
-        let edited = worst
-            .summary
-            .ends_with(EDIT_NOTE)
-            .then_some(Closure::Edited);
+        let is_edited = self
+            .facts
+            .worst
+            .as_ref()
+            .map_or_else(|| has_edit_note(&worst.summary), |it| it.ended_by_edit);
+        let edited = is_edited.then_some(Closure::Edited);
         edited.or(Closure::from_code(worst.reason.as_deref()))
     }
 }

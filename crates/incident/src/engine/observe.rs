@@ -103,6 +103,7 @@ impl Engine {
             }
             return;
         }
+        self.offered_facts.remove(subject);
         let had_track = self.tracks.contains_key(subject);
         self.put_track(subject, None);
         let Some((id, member)) = self.member(subject) else {
@@ -187,6 +188,7 @@ impl Engine {
         let before = previous.map(|(_, member)| member);
         let (mut member, mut onset) = Member::failing(before, observation, condition, header);
         let previous = previous.map(|(id, member)| (id, member.is_active()));
+        self.adopt_facts(&mut member, observation, &condition.details);
         let (id, event) = self.place(observation, condition, member.severity, now);
         match previous.filter(|(old, _)| *old != id) {
             Some((_, true)) => {

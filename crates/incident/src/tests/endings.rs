@@ -16,7 +16,10 @@ fn an_edit_keeps_the_reason_and_closes_a_group_only_if_it_ends_the_last_failure(
         assert_eq!(is_closed_without_recovery(&incident), is_closed);
         for member in &incident.members {
             assert_eq!(member.reason, before.reason);
-            assert_eq!(is_ended_by_edit(member), member.monitor == edited);
+            assert_eq!(
+                is_ended_by_edit(member, &BTreeMap::new()),
+                member.monitor == edited
+            );
         }
     }
 }
@@ -33,4 +36,57 @@ fn a_page_about_missing_evidence_covers_the_missing_verdict() {
     world.engine.handle_observation(gap, world.now());
     world.wait(3600);
     assert_eq!(world.outline(), "resolved warning");
+}
+
+#[test]
+fn stored_facts_outlast_a_restart_and_any_wording() {
+    let mut world = World::default();
+    let change = world.change("a", "outage");
+    let facts = crate::internal::member_facts(&change, &change.assess(), None);
+    let [seen, _] = change.observations();
+    crate::internal::offer_facts(&mut world.engine, &seen, facts);
+    world.engine.handle_observation(seen, world.now());
+    world.wait(99);
+    world.set("a", "up");
+    world
+        .engine
+        .record_closure("a", Closure::Edited, world.now());
+    world.commit();
+    for member in world
+        .rows
+        .members
+        .values_mut()
+        .flat_map(BTreeMap::values_mut)
+    {
+        *member = serde_json::from_value(serde_json::json!(member)).unwrap();
+        member.worst.1.summary = "Other words".to_owned();
+    }
+    world.restart();
+    world.wait(60);
+    let detail = world.rows.record(1).render_detail(|_| true);
+    assert_eq!(
+        [&detail.facts["a"].impact, &detail.facts["a"].cause],
+        ["all_users", "failures"]
+    );
+    assert!(api_types::internal::has_ended_without_recovery(
+        &detail.incident,
+        &detail.facts
+    ));
+    assert!(
+        detail
+            .incident
+            .timeline
+            .last()
+            .unwrap()
+            .text
+            .starts_with("Closed")
+    );
+    assert!(
+        world
+            .rows
+            .record(1)
+            .render_detail(|_| false)
+            .facts
+            .is_empty()
+    );
 }

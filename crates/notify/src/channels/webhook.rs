@@ -79,7 +79,7 @@ pub(crate) fn body(notification: &Notification, context: &Context, state: &Chann
                 data["alert_key"] = alert_key(incident, state.pages.current).into();
             }
             if *change == Change::Resolved {
-                data["resolution"] = json!(Ending::of(incident));
+                data["resolution"] = json!(Ending::of(incident, context));
             }
             data
         }

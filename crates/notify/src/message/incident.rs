@@ -29,17 +29,17 @@ pub(super) fn message(
     let is_current = change != Change::Resolved && recovering_since(change, incident).is_none();
     let cause = problem.cause().filter(|_| is_current);
     let subject = display_title(incident, |it| context.display_names.get(it).cloned());
-    let mut message = heading(change, incident, &subject, cause.as_deref(), now);
+    let mut message = heading(change, incident, context, &subject, cause.as_deref(), now);
     if incident.drill {
         let explanation = "This is a drill that tests alerting. Nothing is down.";
         message.fact("Drill", explanation);
     }
-    message.fact("Status", status(change, incident, now).as_deref());
+    message.fact("Status", status(change, incident, context, now).as_deref());
     if recovering_since(change, incident).is_some() {
         let explanation = "probes succeed again; the alert ends when the recovery has lasted";
         message.fact("Recovering", explanation);
     }
-    message.fact("Snooze", snooze(change, incident));
+    message.fact("Snooze", snooze(change, incident, context));
     message.fact("Note", latest_note(incident).as_deref());
     if is_current {
         problem.describe(&mut message);
@@ -47,15 +47,16 @@ pub(super) fn message(
         problem.recall(&mut message);
         message.fact("Remaining", remaining(incident).as_deref());
     }
-    affected(&mut message, incident);
+    affected(&mut message, incident, context);
     if is_current {
         super::place::describe(&mut message, incident, context, now);
     }
     message.fact("Since", &*clock(incident.since, now));
+    message.fact("Edit", problem.edit().as_deref());
     message.fact("Deploy", &*deploy(incident));
     if is_current && !incident.drill {
         message.fact("Next step", &*problem.next_step());
-        message.fact("Evidence", &*problem.evidence());
+        message.fact("Evidence", &*problem.evidence(now));
     }
     message.link("Acknowledge", context.ack_link.as_deref());
     contacts(&mut message, incident);
@@ -76,6 +77,7 @@ pub(super) fn message(
 fn heading(
     change: Change,
     incident: &Incident,
+    context: &Context,
     subject: &str,
     cause: Option<&str>,
     now: Time,
@@ -99,7 +101,7 @@ fn heading(
     } else {
         Tone::Warning
     };
-    let ending = (change == Change::Resolved).then(|| Ending::of(incident));
+    let ending = (change == Change::Resolved).then(|| Ending::of(incident, context));
     let recovering_since = recovering_since(change, incident);
     let is_acknowledged = incident.state == IncidentState::Acknowledged;
     let (tone, state) = match change {
@@ -141,7 +143,7 @@ fn heading(
             format!("(ended {} after {lasted})", clock(end, now))
         }
         (Some(ending), Some(resolved_at), _) => {
-            let (time, reason) = (clock(resolved_at, now), explain(ending, incident));
+            let (time, reason) = (clock(resolved_at, now), explain(ending, incident, context));
             format!("(at {time}, without a recovery): {reason}")
         }
         (Some(ending), None, _) => format!("({})", ending.text()),
@@ -174,7 +176,7 @@ fn recovering_since(change: Change, incident: &Incident) -> Option<Time> {
 }
 
 /// Returns the reason for an ending. Among several members, it names those that it applies to.
-fn explain(ending: Ending, incident: &Incident) -> String {
+fn explain(ending: Ending, incident: &Incident, context: &Context) -> String {
     let states = [
         (Ending::Paused, MemberState::Paused),
         (Ending::Deleted, MemberState::Deleted),
@@ -185,7 +187,7 @@ fn explain(ending: Ending, incident: &Incident) -> String {
         states
             .iter()
             .any(|(own, state)| *own == ending && it.state == *state)
-            || ending == Ending::Edited && is_ended_by_edit(it)
+            || ending == Ending::Edited && is_ended_by_edit(it, &context.facts)
     });
     let names: Vec<_> = left.map(|member| &member.monitor).collect();
     if names.is_empty() || incident.members.len() == 1 {
@@ -195,9 +197,9 @@ fn explain(ending: Ending, incident: &Incident) -> String {
 }
 
 /// Describes a resolution by a user, and when Parallax alerts again.
-fn closure(incident: &Incident, actor: &str, now: Time) -> String {
+fn closure(incident: &Incident, context: &Context, actor: &str, now: Time) -> String {
     let time = clock(incident.resolved_at.unwrap_or(now), now);
-    let ending = Ending::of(incident);
+    let ending = Ending::of(incident, context);
     let verb = if ending == Ending::Recovered {
         "resolved"
     } else {
@@ -211,14 +213,17 @@ fn closure(incident: &Incident, actor: &str, now: Time) -> String {
     text
 }
 
-fn status(change: Change, incident: &Incident, now: Time) -> Option<String> {
+fn status(change: Change, incident: &Incident, context: &Context, now: Time) -> Option<String> {
     let by = |action, actor: &String, at: Option<Time>| {
         format!("{action} by {actor} at {}", clock(at.unwrap_or(now), now))
     };
     match change {
-        Change::Resolved if incident.is_resolved() => {
-            Some(closure(incident, incident.resolved_by.as_ref()?, now))
-        }
+        Change::Resolved if incident.is_resolved() => Some(closure(
+            incident,
+            context,
+            incident.resolved_by.as_ref()?,
+            now,
+        )),
         Change::Resolved => Some("the incident is still open".into()),
         Change::Reminder | Change::Escalation => {
             let waited = elapsed(incident.raised_at, now);
@@ -232,8 +237,9 @@ fn status(change: Change, incident: &Incident, now: Time) -> Option<String> {
 }
 
 /// Returns the timeline's record of a user's resolution, which says when the incident reopens.
-fn snooze(change: Change, incident: &Incident) -> Option<&str> {
-    let is_snoozed = change == Change::Resolved && Ending::of(incident) == Ending::ClosedByUser;
+fn snooze<'a>(change: Change, incident: &'a Incident, context: &Context) -> Option<&'a str> {
+    let is_snoozed =
+        change == Change::Resolved && Ending::of(incident, context) == Ending::ClosedByUser;
     let mut entries = incident.timeline.iter();
     let entry = entries.rfind(|entry| entry.event == TimelineEvent::Resolved)?;
     is_snoozed.then_some(entry.text.as_str())
@@ -248,7 +254,7 @@ fn latest_note(incident: &Incident) -> Option<String> {
     })
 }
 
-fn affected(message: &mut Message, incident: &Incident) {
+fn affected(message: &mut Message, incident: &Incident, context: &Context) {
     if let [member] = &incident.members[..] {
         let target = match member.server.as_str() {
             "" => member.monitor.clone(),
@@ -261,8 +267,9 @@ fn affected(message: &mut Message, incident: &Incident) {
     } else {
         "Failing"
     };
-    let is_closed =
-        |it: &IncidentMember| it.state == MemberState::Recovered && closure_of(it).is_some();
+    let is_closed = |it: &IncidentMember| {
+        it.state == MemberState::Recovered && closure_of(it, context).is_some()
+    };
     let mut members = Vec::from_iter(&incident.members);
     if members.len() > MAX_NAMES {
         // No earlier message has named the latest ones.

@@ -6,16 +6,20 @@ use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
 
 use super::{Message, Tone, clock};
+use crate::context::Context;
 use crate::notification::DigestEntry;
 use crate::text::list;
 
 /// The number of incidents that a digest lists.
 const MAX_DIGEST_LINES: usize = 20;
 
-pub(super) fn digest(incidents: &[DigestEntry], total: usize) -> Message {
+pub(super) fn digest(incidents: &[DigestEntry], total: usize, context: &Context) -> Message {
     let total = total.max(incidents.len());
     let critical = incidents.iter().filter(|entry| entry.is_critical()).count();
-    let resolved = incidents.iter().filter(|it| it.has_recovered()).count();
+    let resolved = incidents
+        .iter()
+        .filter(|it| context.has_recovered(it))
+        .count();
     let (tone, continuation) = match critical {
         0 if resolved == total => (Tone::Good, "(all resolved)".to_owned()),
         0 => (Tone::Warning, String::new()),
@@ -29,7 +33,7 @@ pub(super) fn digest(incidents: &[DigestEntry], total: usize) -> Message {
     entries.sort_by_key(|entry| (entry.is_resolved, !entry.is_critical(), entry.id));
     entries.truncate(MAX_DIGEST_LINES);
     for entry in &entries {
-        let state = if entry.has_recovered() {
+        let state = if context.has_recovered(entry) {
             "resolved"
         } else if entry.is_resolved {
             "closed"

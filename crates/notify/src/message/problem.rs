@@ -1,13 +1,16 @@
 //! What failed, in the server's words where there are any, and what to do first.
 
+use api_types::Time;
 use api_types::failures::IncidentFailure;
-use api_types::incidents::{Incident, IncidentKind};
-use assessment::internal::{Area, Assessment, Cause, Part, Summary, regional_sides, weakness_in};
+use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
+use api_types::internal::facts_in;
+use api_types::member_facts::{MemberFacts, MonitorEdit};
+use assessment::internal::{Area, Assessment, Cause, Part, regional_sides};
 use model::Reason;
 use model::internal::{login, next_step, phrase};
 use model::verdict::Verdict;
 
-use super::Message;
+use super::{Message, elapsed};
 use crate::context::{Context, is_about_path};
 
 /// The label of the server's own words.
@@ -31,8 +34,11 @@ const PATH: &str = "The server is normal from elsewhere, so check the network pa
 const BLOCKED: &str = "Allow the blocked agents in the server's firewall or CDN, and check the \
                        other agents with: parallax agents list";
 
+/// Agents can return without a transition, so weak evidence is reported only for this long after one.
+const WEAKNESS_SECONDS: i64 = 120;
+
 /// Returns the assessment of the member that an incident describes.
-fn assess(incident: &Incident) -> Assessment {
+fn assess(incident: &Incident, facts: &MemberFacts) -> Assessment {
     let lead = incident
         .members
         .iter()
@@ -53,6 +59,7 @@ fn assess(incident: &Incident) -> Assessment {
         incident.scope.as_deref(),
         true,
     )
+    .with_stored(Some(facts))
 }
 
 /// The problem of one incident.
@@ -62,10 +69,10 @@ pub(super) struct Problem<'a> {
     failure: Option<&'a IncidentFailure>,
     /// The error of the probes, which a verdict such as `flapping` does not name itself.
     reason: Option<Reason>,
-    /// How many witnesses see the error.
-    count: Option<&'a str>,
-    /// What the summary says besides the error and the witnesses.
-    remark: &'a str,
+    /// The facts about the member that the incident describes.
+    facts: MemberFacts,
+    /// The latest edit that preceded a member's problem.
+    edit: Option<(&'a IncidentMember, &'a MonitorEdit)>,
 }
 
 impl<'a> Problem<'a> {
@@ -73,9 +80,20 @@ impl<'a> Problem<'a> {
         let is_probed = incident.kind == IncidentKind::Availability && !incident.drill;
         let own = incident.reason.as_ref().filter(|_| is_probed);
         let own: Option<Reason> = own.and_then(|code| code.parse().ok());
+        let why = incident.evidence.as_ref().map_or("", |it| &it.why);
+        let mut facts = match MemberFacts::of_lead(incident, &context.facts) {
+            Some((_, stored)) => stored.clone(),
+            None if is_probed => facts_in(&incident.summary, why),
+            None => {
+                let mut plain = MemberFacts::default();
+                plain.remark.clone_from(&incident.summary);
+                plain
+            }
+        };
+        facts.remark = facts.remark.trim_end_matches(['.', ' ']).to_owned();
         let has_no_error = is_about_path(incident)
             || matches!(
-                assess(incident).cause,
+                assess(incident, &facts).cause,
                 Cause::Latency
                     | Cause::Checks
                     | Cause::Harm(_)
@@ -85,18 +103,15 @@ impl<'a> Problem<'a> {
         // An earlier failure of another kind would mislead.
         let mut failures = context.failures.iter();
         let failure = failures.find(|it| own.map_or(!has_no_error, |reason| it.reason == reason));
-        let summary = incident.summary.as_str();
-        let (count, remark) = match Summary::read(summary).filter(|_| own.is_some()) {
-            Some(it) => (Some(it.count), it.remark),
-            None if is_probed => (None, weakness_in(summary).map_or(summary, |it| it.0)),
-            None => (None, summary),
-        };
+        let edits = incident.members.iter().filter_map(|member| {
+            Some((member, context.facts.get(&member.monitor)?.edit.as_ref()?))
+        });
         Self {
             incident,
             failure,
             reason: own.or_else(|| failure?.reason.known().copied()),
-            count,
-            remark: remark.trim_end_matches(['.', ' ']),
+            facts,
+            edit: edits.max_by_key(|(_, edit)| edit.at),
         }
     }
 
@@ -109,7 +124,7 @@ impl<'a> Problem<'a> {
     /// Adds the facts about a problem that continues.
     pub(super) fn describe(&self, message: &mut Message) {
         // Facts are plain text, in which backticks would look like broken markup.
-        let remark = self.remark.replace('`', "\"");
+        let remark = self.facts.remark.replace('`', "\"");
         if self.incident.kind == IncidentKind::Contract {
             message.fact_within(MAX_CHANGES, "Changes", &remark);
         } else {
@@ -130,7 +145,7 @@ impl<'a> Problem<'a> {
     pub(super) fn recall(&self, message: &mut Message) {
         let mut text = self
             .cause()
-            .unwrap_or_else(|| self.remark.replace('`', "\""));
+            .unwrap_or_else(|| self.facts.remark.replace('`', "\""));
         if let Some(failure) = self.failure.filter(|it| !it.excerpt.is_empty()) {
             text = format!("{text}: \"{}\"", failure.excerpt);
         }
@@ -184,7 +199,7 @@ impl<'a> Problem<'a> {
         if is_about_path(incident) {
             return format!("{PATH} To compare the regions: parallax status {monitor}");
         }
-        let assessment = assess(incident);
+        let assessment = assess(incident, &self.facts);
         if assessment.cause == Cause::AgentsBlocked {
             return BLOCKED.to_owned();
         }
@@ -198,6 +213,9 @@ impl<'a> Problem<'a> {
             steps.push(format!(
                 "Suspect the {name} first, and undo it if in doubt."
             ));
+        }
+        if self.facts.edit.is_some() {
+            steps.push("Check the edit of the monitor.".to_owned());
         }
         let code = self.reason.map(Reason::as_str);
         let advice = code.or(incident.reason.as_deref()).and_then(next_step);
@@ -236,12 +254,35 @@ impl<'a> Problem<'a> {
         })
     }
 
+    /// Describes the edit that preceded the problem.
+    pub(super) fn edit(&self) -> Option<String> {
+        let (member, edit) = self.edit?;
+        let delay = elapsed(edit.at.min(member.since), member.since);
+        let author = edit
+            .actor
+            .as_ref()
+            .map(|actor| format!(" by {actor}"))
+            .unwrap_or_default();
+        Some(format!(
+            "the problem began {delay} after the monitor {} was edited{author}",
+            member.monitor
+        ))
+    }
+
     /// Returns the one line about witnesses.
-    pub(super) fn evidence(&self) -> String {
-        let why = self.incident.evidence.as_ref().map_or("", |it| &it.why);
-        let weakness = weakness_in(why).map(|it| it.1);
-        let count = self.count.map(|count| format!("seen by {count}"));
-        let parts = count.into_iter().chain(weakness.map(str::to_owned));
-        parts.collect::<Vec<_>>().join(". ")
+    pub(super) fn evidence(&self, now: Time) -> String {
+        let mut parts =
+            Vec::from_iter(self.facts.seen_by().map(|count| format!("seen by {count}")));
+        let is_current = self.incident.evidence.as_ref().is_some_and(|evidence| {
+            evidence
+                .witnesses
+                .iter()
+                .all(|it| it.state != WitnessState::Abstaining)
+                || now.0.duration_since(evidence.at.0).as_secs() < WEAKNESS_SECONDS
+        });
+        if is_current {
+            parts.extend(self.facts.weak_evidence.clone());
+        }
+        parts.join(". ")
     }
 }

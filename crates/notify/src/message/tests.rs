@@ -58,7 +58,7 @@ fn the_error_and_the_servers_words_come_first_and_stay_text() {
 
 #[test]
 fn the_probe_describes_a_failure_without_words() {
-    let message = opening(incident("server_5xx", "X, seen by 1"), "");
+    let message = opening(incident("server_5xx", "X, seen by 1 of 1"), "");
     let (label, value) = &message.facts[0];
     assert_eq!([label, value], ["Probe saw", "an empty body"]);
 }
@@ -82,7 +82,7 @@ fn a_digest_does_not_call_a_closed_incident_resolved() {
     let mut closed = incident("server_5xx", "X");
     closed.state = api_types::incidents::IncidentState::Resolved.into();
     (closed.resolved_at, closed.resolved_by) = (Some(Time::default()), Some("ci".to_owned()));
-    let text = other::digest(&[DigestEntry::of(&closed)], 1).plain(4_000);
+    let text = other::digest(&[DigestEntry::of(&closed)], 1, &Context::default()).plain(4_000);
     assert!(text.contains("Incident 1: CLOSED docs is down"), "{text}");
     assert!(!text.to_lowercase().contains("resolved"), "{text}");
 }
@@ -112,7 +112,7 @@ fn a_new_baseline_is_not_called_a_recovery() {
     incident.resolved_at = Some(Time::default());
     incident.members[0].state = api_types::incidents::MemberState::Recovered.into();
     incident.members[0].reason = Some("new_baseline".to_owned());
-    assert!(!DigestEntry::of(&incident).has_recovered());
+    assert!(!Context::default().has_recovered(&DigestEntry::of(&incident)));
     let change = Change::Resolved;
     let notification = Notification::new("id", 0, Event::Incident { change, incident });
     let text = Message::with(&notification, &Context::default()).plain(4_000);
@@ -191,4 +191,81 @@ fn a_rate_limit_on_renewals_does_not_ask_for_a_new_credential() {
         "{text}"
     );
     assert!(!text.contains("credential"), "{text}");
+}
+
+/// Returns the message and the webhook's `resolution`.
+fn report(change: Change, incident: Incident, context: &Context) -> (Message, serde_json::Value) {
+    let incident = Box::new(incident);
+    let notification = Notification::new("id", 0, Event::Incident { change, incident });
+    let body =
+        crate::channels::webhook::body(&notification, context, &crate::ChannelState::default());
+    let body: serde_json::Value = serde_json::from_str(&body).unwrap();
+    (
+        Message::with(&notification, context),
+        body["data"]["resolution"].clone(),
+    )
+}
+
+fn context(fields: serde_json::Value) -> Context {
+    serde_json::from_value(fields).unwrap()
+}
+
+#[test]
+fn the_wording_of_a_summary_decides_neither_the_resolution_nor_the_colour() {
+    for summary in ["Other words", "X. The monitor was then edited"] {
+        for (is_edited, resolution, tone) in [
+            (true, "edited", Tone::Neutral),
+            (false, "recovered", Tone::Good),
+        ] {
+            let mut ended = incident("server_5xx", summary);
+            ended.state = api_types::incidents::IncidentState::Resolved.into();
+            ended.resolved_at = Some(Time::default());
+            ended.members[0].state = api_types::incidents::MemberState::Recovered.into();
+            let facts = context(json!({ "facts": { "docs": { "ended_by_edit": is_edited } } }));
+            let (message, found) = report(Change::Resolved, ended, &facts);
+            assert_eq!(
+                (found, message.tone),
+                (json!(resolution), tone),
+                "{summary}"
+            );
+        }
+    }
+}
+
+#[test]
+fn an_ending_for_one_channel_needs_no_sentence() {
+    for ending in [
+        "not_critical",
+        "channel_changed",
+        "channel_deleted",
+        "not_routed",
+    ] {
+        let facts = context(json!({ "channel_ending": ending }));
+        assert_eq!(
+            report(Change::Resolved, incident("server_5xx", "X"), &facts).1,
+            ending
+        );
+    }
+}
+
+#[test]
+fn a_reworded_alert_keeps_its_severity_witnesses_and_edit() {
+    let mut outage = incident("server_5xx", "Other words");
+    outage.members[0].reason.clone_from(&outage.reason);
+    outage.members[0].since = Time::from_unix_ms(20_000);
+    let facts = context(json!({ "facts": { "docs": {
+    "witnesses": { "failing": 2, "total": 3 },
+    "edit": { "at": Time::default(), "actor": "ci" },
+} } }));
+    let (message, _) = report(Change::Opened, outage, &facts);
+    let text = message.plain(4_000);
+    assert_eq!(message.tone, Tone::Critical);
+    assert!(
+        text.contains("seen by 2 of 3 independent witnesses"),
+        "{text}"
+    );
+    assert!(
+        text.contains("20 s after the monitor docs was edited by ci"),
+        "{text}"
+    );
 }

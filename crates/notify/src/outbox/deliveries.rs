@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use api_types::Time;
 use api_types::deliveries::{Delivery, DeliveryState};
-use api_types::incidents::{Incident, IncidentState};
+use api_types::incidents::IncidentState;
 use serde::{Deserialize, Serialize};
 
+use super::content::Content;
 use super::storage::Key;
 use super::{Ms, Outbox, unix_ms};
 use crate::backlog::AT_ONCE;
@@ -155,9 +156,10 @@ impl Outbox {
         &mut self,
         channel: &str,
         (mut change, page): (Change, Page),
-        incident: Incident,
+        content: Content,
         now: Ms,
     ) {
+        let incident = &content.incident;
         let (stream, id) = (incident_stream(incident.id), incident.id);
         let Some(queue) = self.queues.get(channel) else {
             return;
@@ -189,7 +191,7 @@ impl Outbox {
                 self.finish(*sequence, DeliveryState::Superseded, now);
             }
         }
-        let draft = self.incident_draft(change, page, incident, now);
+        let draft = self.incident_draft(change, page, content, now);
         self.enqueue(channel, draft, now);
     }
 
@@ -198,27 +200,27 @@ impl Outbox {
         &mut self,
         channel: &str,
         (change, page): (Change, Page),
-        incident: Incident,
+        content: Content,
         now: Ms,
     ) {
+        let incident = &content.incident;
         if !self.has_pending(channel, incident.id)
             && self.dead_letters(channel, incident.id).is_empty()
         {
-            let mut draft = self.incident_draft(change, page, incident, now);
+            let mut draft = self.incident_draft(change, page, content, now);
             (draft.is_resend, draft.covers) = (true, Vec::new());
             self.enqueue(channel, draft, now);
         }
     }
 
-    fn incident_draft(&self, change: Change, page: Page, incident: Incident, now: Ms) -> Draft {
+    fn incident_draft(&self, change: Change, page: Page, content: Content, now: Ms) -> Draft {
+        let Content { incident, context } = content;
         let id = incident.id;
         let at = incident.resolved_at.map_or(now, unix_ms);
         let link = self.link(&format!("/incidents/{id}"));
-        let context = self.live.get(&id).map(|it| &it.context);
-        let context = context.map(|it| it.confined_to(&incident));
         let incident = Box::new(incident);
         Draft {
-            context: context.unwrap_or_default(),
+            context,
             incident: Some(id),
             page,
             covers: vec![id],
@@ -287,7 +289,10 @@ impl Outbox {
             channel: queue.channel.name.clone(),
             event: draft.notification.event.name().to_owned(),
             incident: draft.incident,
-            summary: model::text::line(&draft.notification.headline(), MAX_SUMMARY),
+            summary: model::text::line(
+                &crate::message::Message::with(&draft.notification, &draft.context).headline,
+                MAX_SUMMARY,
+            ),
             state: DeliveryState::Pending.into(),
             created_at: Time::from_unix_ms(now),
             attempts: 0,

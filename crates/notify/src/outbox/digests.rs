@@ -1,5 +1,8 @@
 //! Summarises a storm of incidents for the channels that people read.
 
+use std::collections::BTreeSet;
+
+use api_types::internal::has_ended_without_recovery;
 use resource::IncidentSeverity;
 
 use super::deliveries::Draft;
@@ -50,6 +53,7 @@ impl Outbox {
         let due = queues.filter_map(|(name, queue)| Some((name.clone(), queue.digest.take(now)?)));
         for (channel, ids) in due.collect::<Vec<_>>() {
             let mut incidents = Vec::new();
+            let mut recovered = BTreeSet::new();
             for id in ids {
                 let tracked = self.tracked.get_mut(&id);
                 let thread = tracked.and_then(|it| it.threads.get_mut(&channel));
@@ -68,6 +72,10 @@ impl Outbox {
                         thread.ending.text(),
                         entry.title
                     );
+                } else if entry.is_resolved
+                    && !has_ended_without_recovery(&live.incident, &live.context.facts)
+                {
+                    recovered.insert(id);
                 }
                 incidents.push(entry);
             }
@@ -79,6 +87,7 @@ impl Outbox {
                 let event = Event::Digest { incidents, total };
                 let mut draft = Draft::new("digest", event, self.link("/incidents"), now);
                 draft.covers = covers;
+                draft.context.recovered = Some(recovered);
                 self.enqueue(&channel, draft, now);
             }
         }

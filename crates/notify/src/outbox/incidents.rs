@@ -293,14 +293,14 @@ impl Outbox {
             };
             let last = (change == Change::Resolved).then(|| view.with_known(&thread.monitors));
             let view = last.as_ref().unwrap_or(view);
-            let incident = view.render(change, thread.is_critical(), now);
+            let content = self.content(channel, view, change, thread.is_critical(), now);
             if change == Change::Resolved {
-                thread.ending = Ending::of(&incident).stored();
+                thread.ending = Ending::of(&content.incident, &content.context).stored();
             }
             if !thread.is_digested {
-                self.queue_change(channel, (change, thread.page), incident, now);
+                self.queue_change(channel, (change, thread.page), content, now);
             } else if change != Change::Acknowledged {
-                self.add_to_digest(channel, incident.id, thread, now);
+                self.add_to_digest(channel, view.incident.id, thread, now);
             }
             thread.record(change, view, now);
         };
@@ -325,8 +325,11 @@ impl Outbox {
             return Some(due_at);
         }
         *resent_at = now;
-        let (change, incident) = if thread.is_open {
-            (Change::Updated, view.render(Change::Updated, false, now))
+        let (change, content) = if thread.is_open {
+            (
+                Change::Updated,
+                self.content(channel, view, Change::Updated, false, now),
+            )
         } else {
             let (view, has_fallen) = (
                 view.with_known(&thread.monitors),
@@ -334,10 +337,10 @@ impl Outbox {
             );
             (
                 Change::Resolved,
-                view.render(Change::Resolved, has_fallen, now),
+                self.content(channel, &view, Change::Resolved, has_fallen, now),
             )
         };
-        self.queue_resend(channel, (change, thread.page), incident, now);
+        self.queue_resend(channel, (change, thread.page), content, now);
         Some(now + every)
     }
 

@@ -190,6 +190,16 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Returns why an open incident would end for this channel, or `None` if its own members are over.
+    pub(super) fn ending(&self, was_critical: bool) -> Option<Ending> {
+        let has_fallen = was_critical && self.severity() < IncidentSeverity::Critical;
+        match (self.exclusion, self.recovered_at()) {
+            (None, Some(_)) => None,
+            (Some(Ending::NotRouted) | None, _) if has_fallen => Some(Ending::NotCritical),
+            (reason, _) => reason.or(Some(Ending::NotRouted)),
+        }
+    }
+
     /// Returns the incident as the channel sees it in a message about `change`. `was_critical` is
     /// the severity in the channel's previous message.
     pub(super) fn render(&self, change: Change, was_critical: bool, now: Ms) -> Incident {
@@ -199,18 +209,12 @@ impl<'a> View<'a> {
             self.confine(&mut seen);
         }
         if change == Change::Resolved && !seen.is_resolved() {
-            let has_fallen = was_critical && self.severity() < IncidentSeverity::Critical;
-            let now = Time::from_unix_ms(now);
-            match (self.exclusion, self.recovered_at()) {
-                (None, Some(at)) => {
-                    (seen.state, seen.resolved_at) = (IncidentState::Resolved.into(), Some(at));
+            match self.ending(was_critical) {
+                Some(ending) => ending.append_to(&mut seen, Time::from_unix_ms(now)),
+                None => {
+                    seen.state = IncidentState::Resolved.into();
+                    seen.resolved_at = self.recovered_at();
                 }
-                (Some(Ending::NotRouted) | None, _) if has_fallen => {
-                    Ending::NotCritical.append_to(&mut seen, now);
-                }
-                (reason, _) => reason
-                    .unwrap_or(Ending::NotRouted)
-                    .append_to(&mut seen, now),
             }
         }
         let excess = seen.timeline.len().saturating_sub(MAX_TIMELINE);

@@ -87,7 +87,7 @@ impl Transitions {
             page,
             evidence: evidence(view, proposal, tally, memory),
         };
-        change.why = explain(view, &change);
+        explain(view, &mut change);
         memory.episode.annotate(&mut change);
         Some(change)
     }

@@ -9,8 +9,7 @@ use model::verdict::{Flag, Verdict};
 use super::{Evidence, Group, Said, Share};
 use crate::current::CurrentVerdict;
 use crate::labels::{Cause, RuleId, Scope};
-use weakness::explain_weakness;
-pub use weakness::weakness_in;
+pub use weakness::Weakness;
 
 /// Maximum number of failing agents that an explanation names.
 const MAX_FAILING_NAMES: usize = 6;
@@ -31,7 +30,10 @@ pub fn sentence(current: &CurrentVerdict) -> String {
 #[must_use]
 pub fn sentence_with_share(current: &CurrentVerdict, share: Option<&Share>) -> String {
     let text = share.map_or_else(|| explain_verdict(current), |it| explain_share(current, it));
-    let text = text + &explain_weakness(current);
+    let text = text
+        + &Weakness::of_current(current)
+            .map(|it| it.suffix())
+            .unwrap_or_default();
     match &current.evidence.group {
         Some(Group {
             hosting,

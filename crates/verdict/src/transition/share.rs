@@ -6,6 +6,8 @@ use model::{Reason, Step};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Evidence;
+
 /// How many of the latest probes failed, counted over all agents and including confirmations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "FailingShare")]
@@ -51,9 +53,45 @@ impl fmt::Display for Share {
     }
 }
 
-/// Returns the sentence of a stored explanation that states a [`Share`], to be shown by itself.
+/// Starts the code that stores a [`Share`] among the explanations. The released evidence has no field for it.
+const CODE: &str = "share:";
+
+impl Share {
+    pub(crate) fn code(&self) -> String {
+        let Self {
+            failures,
+            probes,
+            step,
+            reason,
+            http_status,
+        } = self;
+        format!(
+            "{CODE}{failures}:{probes}:{step}:{reason}:{}",
+            http_status.unwrap_or_default()
+        )
+    }
+}
+
+/// Returns the share of failures that a transition has recorded.
 #[must_use]
-pub fn share_in(why: &str) -> Option<&str> {
-    why.split(". ")
-        .find(|it| it.starts_with("About ") && it.contains("% of probes fail"))
+pub fn recorded_share(evidence: &Evidence) -> Option<Share> {
+    let code = evidence
+        .explanations
+        .iter()
+        .find_map(|it| it.strip_prefix(CODE))?;
+    let mut parts = code.split(':');
+    Some(Share {
+        failures: parts.next()?.parse().ok()?,
+        probes: parts.next()?.parse().ok()?,
+        step: parts.next()?.parse().ok()?,
+        reason: parts.next()?.parse().ok()?,
+        http_status: parts.next()?.parse().ok().filter(|status| *status != 0),
+    })
+}
+
+/// Returns a transition's explanations without the recorded share, which is not for users.
+#[must_use]
+pub fn without_share(mut explanations: Vec<String>) -> Vec<String> {
+    explanations.retain(|it| !it.starts_with(CODE));
+    explanations
 }

@@ -24,10 +24,10 @@ impl Coordinator {
 
     fn read(&mut self, id: u64, now: Ms) -> Option<IncidentDetail> {
         let incident = match self.tracker.engine.record(id) {
-            Some(record) => Some(record.render(|_| true)),
-            None => self.store.record(id).map(|it| it.render(|_| true)),
+            Some(record) => Some(record.render_detail(|_| true)),
+            None => self.store.record(id).map(|it| it.render_detail(|_| true)),
         };
-        if let Some(it) = &incident {
+        if let Some(IncidentDetail { incident: it, .. }) = &incident {
             self.note(now, || {
                 let members = it.members.iter();
                 let members = members.map(|it| format!("{} {}", it.monitor, it.state));
@@ -40,7 +40,7 @@ impl Coordinator {
             self.page.handle_incident(it, now);
         }
         // The oracle cannot tell a person's incident from a page about a monitor that works.
-        incident.filter(|it| !it.manual).map(Into::into)
+        incident.filter(|it| !it.incident.manual)
     }
 
     fn commit(&mut self, now: Ms) {

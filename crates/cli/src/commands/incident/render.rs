@@ -14,7 +14,7 @@ const MAX_MEMBERS: usize = 20;
 
 pub(super) fn list(list: &IncidentList) -> String {
     let head = [
-        "ID", "SEVERITY", "STATE", "KIND", "OPENED", "DURATION", "TITLE",
+        "ID", "SEVERITY", "STATE", "KIND", "SINCE", "DURATION", "TITLE",
     ];
     let mut rows = vec![head.map(str::to_owned)];
     rows.extend(list.incidents.iter().map(|incident| {
@@ -23,7 +23,7 @@ pub(super) fn list(list: &IncidentList) -> String {
             text(&incident.severity),
             text(&incident.state),
             text(&incident.kind),
-            seconds(incident.opened_at),
+            seconds(incident.since),
             duration(incident, list.as_of),
             prose(&incident.title),
         ]
@@ -35,7 +35,7 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
     let incident = &detail.incident;
     let length = duration(incident, now);
     let state = match (&incident.acknowledged_by, incident.is_resolved()) {
-        _ if api_types::internal::is_closed_without_recovery(incident) => {
+        _ if api_types::internal::has_ended_without_recovery(incident, &detail.facts) => {
             format!("closed after {length} without a recovery")
         }
         (_, true) => format!("resolved after {length}"),
@@ -196,8 +196,8 @@ fn entry(entry: &TimelineEntry) -> [String; 3] {
     ]
 }
 
-/// Returns how long the incident has been, or was, open.
+/// Returns how long the incident's problem has lasted.
 fn duration(incident: &Incident, now: Time) -> String {
     let end = api_types::internal::ended_at(incident).unwrap_or(now);
-    model::internal::short_duration(end.0.as_second() - incident.opened_at.0.as_second())
+    model::internal::short_duration(end.0.as_second() - incident.since.0.as_second())
 }

@@ -22,6 +22,8 @@ pub(super) async fn build(
 ) -> anyhow::Result<Arc<Incidents>> {
     let incidents = Incidents::load(Sources {
         store: parts.store.clone(),
+        audit: parts.audit.clone(),
+        file_edits: parts.monitors.registry.file_edits.clone(),
         access: parts.access.clone(),
         status: parts.monitors.status.clone(),
         assignments: parts.scheduling.assignments.clone(),

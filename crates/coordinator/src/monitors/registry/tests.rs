@@ -35,6 +35,7 @@ fn registry_on(memory: MemoryStore) -> Registry {
         writes: writes.clone(),
     };
     Registry {
+        file_edits: Arc::default(),
         store,
         credentials: Arc::default(),
         maintenance: Arc::new(maintenance),

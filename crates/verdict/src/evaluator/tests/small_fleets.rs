@@ -376,3 +376,20 @@ fn an_edit_at_the_start_of_maintenance_is_not_a_recovery() {
         assert_eq!(is_closed, follows_edit, "{:#?}", world.log);
     }
 }
+
+#[test]
+fn an_explanation_does_not_wait_for_an_agent_that_has_returned() {
+    let mut world = fleet(TWO, INTERVAL, |_, _| Behavior::Healthy);
+    world.run(START);
+    let current = &mut world.evaluator.current;
+    current.verdict = Verdict::Degraded;
+    current.evidence.independent = 2;
+    current.evidence.independent_eligible = 1;
+    current.evidence.abstaining = vec![crate::transition::Abstains {
+        agent: "agent-1".to_owned(),
+        why: "lag".to_owned(),
+    }];
+    assert!(crate::transition::sentence(current).contains("Waiting for agent-1 (lag)"));
+    let why = crate::transition::sentence(&world.evaluator.view(&world.mesh, START));
+    assert!(!why.contains("Waiting") && !why.contains("weak"), "{why}");
+}

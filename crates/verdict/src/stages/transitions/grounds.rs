@@ -16,7 +16,7 @@ use crate::witness::{Domain, Set, told};
 use crate::{Evidence, Transition, Witness};
 
 /// Explains a transition, with the share of probes that fail and the latest HTTP status of its error.
-pub(super) fn explain(view: &View, change: &Transition) -> String {
+pub(super) fn explain(view: &View, change: &mut Transition) {
     let mut next = CurrentVerdict::after(change);
     next.evidence.clone_from(&change.evidence);
     let share = failing_share(&next, view.policy, view.samples, view.witnesses);
@@ -24,7 +24,11 @@ pub(super) fn explain(view: &View, change: &Transition) -> String {
     let mut samples = view.samples.level(next.evidence.level).of(Set::MAX);
     let latest = samples.rfind(|it| it.observation.error().is_some_and(is_cause));
     let why = sentence_with_share(&next, share.as_ref());
-    model::internal::with_status(&why, latest.map(|it| it.status))
+    change.why = model::internal::with_status(&why, latest.map(|it| it.status));
+    change
+        .evidence
+        .explanations
+        .extend(share.map(|it| it.code()));
 }
 
 /// Returns the flags of the verdict that `proposal` is about to become.
@@ -59,9 +63,29 @@ pub(super) fn flags(view: &View, proposal: &Proposal, tally: &Tally) -> Vec<Flag
     flags
 }
 
-/// Computes up-to-date evidence for the current verdict. Returns `None` if the verdict still
-/// holds although no agent fails any more.
-pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Option<Evidence> {
+/// Computes up-to-date evidence for the current verdict. If no agent fails any more, the failures are
+/// those of the transition, but the missing agents are still the present ones.
+pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Evidence {
+    present_evidence(view, memory).unwrap_or_else(|| {
+        let mut stored = view.current.evidence.clone();
+        let present = evidence(
+            view,
+            &Proposal::new(Verdict::Up, RuleId::Up),
+            &tally(view),
+            memory,
+        );
+        stored.independent = present.independent;
+        stored.independent_eligible = present.independent_eligible;
+        stored.abstaining = present.abstaining;
+        stored
+            .abstaining
+            .retain(|missing| stored.failing.iter().all(|it| it.agent != missing.agent));
+        stored
+    })
+}
+
+/// Returns `None` if the verdict still holds although no agent fails any more.
+fn present_evidence(view: &View, memory: &Memory) -> Option<Evidence> {
     let tally = tally(view);
     let current = &view.current;
     if current.is_about_paths() {

@@ -6,11 +6,48 @@ use model::{Class, Reason};
 use super::{waiting_for, witnesses};
 use crate::current::CurrentVerdict;
 use crate::labels::{RuleId, SINGLED_OUT};
-use crate::transition::Said;
+use crate::transition::{Said, Transition};
 
-/// Returns sentences to append that state why the evidence is weak and what would improve it. The
-/// text is empty if the evidence is not weak.
-pub(super) fn explain_weakness(current: &CurrentVerdict) -> String {
+/// Why the evidence for a verdict is weak.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Weakness {
+    /// The sentence that states the reason.
+    pub reason: String,
+    /// Whether agents are missing, whose return would change it.
+    pub is_transient: bool,
+    /// Further sentences about what would improve it, each after a full stop.
+    advice: String,
+}
+
+impl Weakness {
+    /// Returns `None` if the evidence for a transition is not weak.
+    #[must_use]
+    pub fn of(transition: &Transition) -> Option<Self> {
+        Self::of_current(&CurrentVerdict::after(transition))
+    }
+
+    pub(super) fn of_current(current: &CurrentVerdict) -> Option<Self> {
+        let failing = &current.evidence.failing;
+        let is_admitted = !failing.is_empty() && failing.iter().all(has_server_error);
+        if is_admitted {
+            return None;
+        }
+        explain(current).map(|(reason, advice)| Self {
+            reason,
+            advice,
+            is_transient: !current.evidence.abstaining.is_empty(),
+        })
+    }
+
+    /// Returns the text that a verdict's explanation appends.
+    #[must_use]
+    pub fn suffix(&self) -> String {
+        format!(". {}{}", self.reason, self.advice)
+    }
+}
+
+/// Returns the reason and the advice.
+fn explain(current: &CurrentVerdict) -> Option<(String, String)> {
     let evidence = &current.evidence;
     let is_outage = current.verdict == Verdict::Outage;
     let is_single = match current.verdict {
@@ -27,43 +64,42 @@ pub(super) fn explain_weakness(current: &CurrentVerdict) -> String {
         }
     };
     let benefit = "would show whether a failure is the target's or only that of one network path";
+    let weak = |cause: &str, advice: String| {
+        Some((format!("This is weak evidence, because {cause}"), advice))
+    };
+    let (all, waiting) = (witnesses(evidence.independent), waiting_for(evidence));
     if is_single && evidence.independent < 2 {
-        format!(
-            ". This is weak evidence, because the monitor has only 1 independent witness. \
-             An agent at a second provider, in another region, {benefit}"
+        weak(
+            "the monitor has only 1 independent witness",
+            format!(". An agent at a second provider, in another region, {benefit}"),
         )
     } else if is_single && evidence.abstaining.iter().any(|it| it.why == SINGLED_OUT) {
-        format!(
-            ". This is weak evidence, because the target was already refusing or failing other agents{}",
-            waiting_for(evidence)
+        weak(
+            "the target was already refusing or failing other agents",
+            waiting,
         )
     } else if is_single {
-        format!(
-            ". This is weak evidence, because only 1 of {} reports. \
-             A working agent at a second provider {benefit}{}",
-            witnesses(evidence.independent),
-            waiting_for(evidence),
+        weak(
+            &format!("only 1 of {all} reports"),
+            format!(". A working agent at a second provider {benefit}{waiting}"),
         )
     } else if is_outage
         && evidence.decided_by.is_none()
         && evidence.independent > 3
         && evidence.independent_eligible < 3
     {
-        format!(
-            ". This is weaker evidence than usual, because only {} of {} report{}",
-            evidence.independent_eligible,
-            witnesses(evidence.independent),
-            waiting_for(evidence)
+        let reporting = evidence.independent_eligible;
+        Some((
+            format!("This is weaker evidence than usual, because only {reporting} of {all} report"),
+            waiting,
+        ))
+    } else if is_outage && current.flags.contains(&Flag::WeaklyAttested) {
+        weak(
+            "the agents' self-tests cannot rule out their own networks",
+            ". Give each agent at least 3 canaries".to_owned(),
         )
-    } else if is_outage
-        && current.flags.contains(&Flag::WeaklyAttested)
-        && (evidence.failing.is_empty() || !evidence.failing.iter().all(has_server_error))
-    {
-        ". This is weak evidence, because the agents' self-tests cannot rule out their own \
-         networks. Give each agent at least 3 canaries"
-            .to_owned()
     } else {
-        String::new()
+        None
     }
 }
 
@@ -79,11 +115,4 @@ fn has_server_error(agent: &Said) -> bool {
                     | Reason::McpInitRejected
             )
     })
-}
-
-/// Returns the text before the sentence about weak evidence, and that sentence, to be shown apart.
-#[must_use]
-pub fn weakness_in(why: &str) -> Option<(&str, &str)> {
-    let (before, rest) = why.split_at(why.find("This is weak evidence")?);
-    Some((before, rest.split(". ").next()?))
 }

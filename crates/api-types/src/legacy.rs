@@ -1,0 +1,40 @@
+//! Reads facts out of the sentences of an incident that has no [`MemberFacts`]: one from release
+//! 0.5.0 or earlier, or one that has passed through a released type.
+
+use crate::member_facts::{FailingCount, MemberFacts};
+
+/// Ends the `summary` of a member whose failure ended with an edit. Released clients read it, so this
+/// text must not change.
+pub const EDIT_NOTE: &str = ". The monitor was then edited";
+
+/// Returns whether a member's summary reports that its failure ended with an edit.
+#[must_use]
+pub fn has_edit_note(summary: &str) -> bool {
+    summary.ends_with(EDIT_NOTE)
+}
+
+/// Returns the witnesses, the remark and the weakness that a summary and a verdict's explanation state.
+#[must_use]
+pub fn facts_in(summary: &str, why: &str) -> MemberFacts {
+    let counted = count_in(summary);
+    let uncounted = weakness_in(summary).map_or(summary, |(before, _)| before);
+    MemberFacts {
+        witnesses: counted.map(|(count, _)| count),
+        remark: counted.map_or(uncounted, |(_, remark)| remark).to_owned(),
+        weak_evidence: weakness_in(why).map(|(_, sentence)| sentence.to_owned()),
+        ..MemberFacts::default()
+    }
+}
+
+fn count_in(summary: &str) -> Option<(FailingCount, &str)> {
+    let (_, rest) = summary.split_once(", seen by ")?;
+    let (count, remark) = rest.split_once(". ").unwrap_or((rest, ""));
+    let mut numbers = count.split(' ').filter_map(|word| word.parse().ok());
+    Some((FailingCount::new(numbers.next()?, numbers.next()?), remark))
+}
+
+/// Returns the text before the sentence about weak evidence, and that sentence.
+fn weakness_in(why: &str) -> Option<(&str, &str)> {
+    let (before, rest) = why.split_at(why.find("This is weak evidence")?);
+    Some((before, rest.split(". ").next()?))
+}

@@ -1,0 +1,100 @@
+//! The facts behind the sentences of an incident.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::Time;
+use crate::incidents::Incident;
+
+/// The facts about each member, by the name of its monitor.
+pub type FactsByMonitor = BTreeMap<String, MemberFacts>;
+
+/// The facts behind a member's `title` and `summary`. Read these instead of the sentences, whose wording can change.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MemberFacts {
+    /// The impact on users, such as `all_users`, `some_places`, `some_requests` or `unseen`. Later releases can add values.
+    pub impact: String,
+    /// The kind of problem, such as `failures`, `latency` or `issuer_down`. Later releases can add values.
+    pub cause: String,
+    /// How many independent witnesses fail. Absent if a count would mislead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub witnesses: Option<FailingCount>,
+    /// How many of the latest probes failed, if only some did.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub probes: Option<FailingCount>,
+    /// Why the evidence was weak at the verdict, in one sentence. Absent if it was not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weak_evidence: Option<String>,
+    /// What the summary states besides the error and the witnesses.
+    pub remark: String,
+    /// The latest edit of the monitor in the 30 minutes before the problem.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub edit: Option<MonitorEdit>,
+    /// Whether the problem ended with an edit of the monitor, instead of a recovery.
+    pub ended_by_edit: bool,
+}
+
+/// How many witnesses or probes fail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct FailingCount {
+    /// The number that fail.
+    pub failing: u32,
+    /// The number that were counted.
+    pub total: u32,
+}
+
+impl FailingCount {
+    /// Creates a count.
+    #[must_use]
+    pub const fn new(failing: u32, total: u32) -> Self {
+        Self { failing, total }
+    }
+}
+
+/// A change of a monitor's settings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct MonitorEdit {
+    /// When the monitor was changed.
+    pub at: Time,
+    /// The person or key that changed it.
+    pub actor: Option<String>,
+}
+
+impl MonitorEdit {
+    /// Creates an edit.
+    #[must_use]
+    pub const fn new(at: Time, actor: Option<String>) -> Self {
+        Self { at, actor }
+    }
+}
+
+impl MemberFacts {
+    /// Returns the witnesses in words, such as `2 of 3 independent witnesses`.
+    #[must_use]
+    pub fn seen_by(&self) -> Option<String> {
+        let FailingCount { failing, total } = self.witnesses?;
+        let noun = if total == 1 { "witness" } else { "witnesses" };
+        Some(format!("{failing} of {total} independent {noun}"))
+    }
+
+    /// Returns the monitor whose summary an incident repeats, and its facts.
+    #[must_use]
+    pub fn of_lead<'a>(
+        incident: &Incident,
+        facts: &'a FactsByMonitor,
+    ) -> Option<(&'a String, &'a Self)> {
+        let shown = incident.evidence.as_ref().map(|evidence| &evidence.monitor);
+        let leads = incident
+            .members
+            .iter()
+            .filter(|it| it.reason == incident.reason && it.summary == incident.summary);
+        let lead = leads.min_by_key(|member| Some(&member.monitor) != shown)?;
+        facts.get_key_value(&lead.monitor)
+    }
+}

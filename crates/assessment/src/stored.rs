@@ -1,0 +1,97 @@
+//! The form in which an incident's member stores its assessment. The codes are part of the API.
+
+use api_types::member_facts::{FailingCount, MemberFacts};
+use verdict::internal::Harm;
+
+use crate::access::Lockout;
+use crate::impact::Impact;
+use crate::state::{Assessment, Cause};
+
+macro_rules! codes {
+    ($name:ident { $($variant:ident $(($inner:path))? = $code:literal,)+ }) => {
+        impl $name {
+            const fn code(self) -> &'static str {
+                match self {
+                    $(Self::$variant $(($inner))? => $code,)+
+                }
+            }
+
+            fn from_code(code: &str) -> Option<Self> {
+                match code {
+                    $($code => Some(Self::$variant $(($inner))?),)+
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+codes! { Impact {
+    AllUsers = "all_users",
+    SomePlaces = "some_places",
+    SomeRequests = "some_requests",
+    SomeClients = "some_clients",
+    Slow = "slow",
+    NoUsers = "no_users",
+    Unseen = "unseen",
+    Healthy = "healthy",
+    Maintenance = "maintenance",
+    Paused = "paused",
+} }
+
+codes! { Cause {
+    None = "none",
+    Repaired = "repaired",
+    UsualChallenge = "usual_challenge",
+    Failures = "failures",
+    Flapping = "flapping",
+    Latency = "latency",
+    SlowPath = "slow_path",
+    LossyPath = "lossy_path",
+    Checks = "checks",
+    MixedRollout = "mixed_rollout",
+    Refusal = "refusal",
+    CredentialRejected = "credential_rejected",
+    RenewalLimited = "renewal_limited",
+    RateLimit = "rate_limit",
+    Unaccepted = "unaccepted",
+    AgentsBlocked = "agents_blocked",
+    Unconfirmed = "unconfirmed",
+    MeshAnomaly = "mesh_anomaly",
+    NoVerdict = "no_verdict",
+    Harm(Harm::Unprotected) = "unprotected",
+    Harm(Harm::NewLogins) = "new_logins",
+    Harm(Harm::OneEra) = "one_era",
+    Lockout(Lockout::IssuerDown) = "issuer_down",
+    Lockout(Lockout::NewTokenRejected) = "new_token_rejected",
+    Lockout(Lockout::NewDemand) = "new_demand",
+    Lockout(Lockout::AfterDeploy) = "after_deploy",
+    Lockout(Lockout::AfterRotation) = "after_rotation",
+    Lockout(Lockout::RefusesAll) = "refuses_all",
+    Lockout(Lockout::BlockedAddress) = "blocked_address",
+} }
+
+impl Assessment {
+    /// Returns the facts that the assessment holds.
+    #[must_use]
+    pub fn facts(&self) -> MemberFacts {
+        let mut facts = MemberFacts::default();
+        facts.impact = self.impact.code().into();
+        facts.cause = self.cause.code().into();
+        facts.probes = self
+            .share
+            .map(|it| FailingCount::new(it.failures, it.probes));
+        facts.weak_evidence = self.weakness.as_ref().map(|it| it.reason.clone());
+        facts
+    }
+
+    /// Replaces what was inferred from a verdict alone with a member's stored assessment, if it has one.
+    #[must_use]
+    pub fn with_stored(mut self, facts: Option<&MemberFacts>) -> Self {
+        if let Some(facts) = facts {
+            self.impact = Impact::from_code(&facts.impact).unwrap_or(self.impact);
+            self.cause = Cause::from_code(&facts.cause).unwrap_or(self.cause);
+        }
+        self
+    }
+}

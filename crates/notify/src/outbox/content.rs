@@ -1,0 +1,44 @@
+//! Assembles what one message about an incident reports.
+
+use api_types::incidents::Incident;
+
+use super::view::View;
+use super::{Ms, Outbox};
+use crate::Change;
+use crate::context::Context;
+
+/// A channel's copy of an incident, and the facts that go with it.
+pub(super) struct Content {
+    pub(super) incident: Incident,
+    pub(super) context: Context,
+}
+
+impl Outbox {
+    /// `was_critical` is the severity in the channel's previous message.
+    pub(super) fn content(
+        &self,
+        channel: &str,
+        view: &View<'_>,
+        change: Change,
+        was_critical: bool,
+        now: Ms,
+    ) -> Content {
+        let incident = view.render(change, was_critical, now);
+        let own = self.live.get(&incident.id);
+        let mut context = own
+            .map(|live| live.context.confined_to(&incident))
+            .unwrap_or_default();
+        // A member that has moved is described by the incident that it has moved to.
+        let guests = self.guests(incident.id, channel).into_iter();
+        for live in own
+            .into_iter()
+            .chain(guests.filter_map(|guest| self.live.get(&guest.id)))
+        {
+            context.facts.extend(live.context.facts_for(&incident));
+        }
+        if change == Change::Resolved && !incident.is_resolved() {
+            context.channel_ending = view.ending(was_critical);
+        }
+        Content { incident, context }
+    }
+}
