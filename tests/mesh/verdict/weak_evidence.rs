@@ -29,8 +29,9 @@ async fn single_agent_pages_unless_the_monitor_is_strict() {
     assert_eq!(outage["flags"], json!(["weak_quorum", "weakly_attested"]));
     assert_eq!(outage["reason"], "server_5xx");
     let why = outage["why"].as_str().unwrap();
-    assert!(why.contains("This is weak evidence"), "{why}");
-    assert!(why.contains("second provider"), "{why}");
+    // No network fault produces the server's own error.
+    assert!(why.contains("HTTP 500"), "{why}");
+    assert!(!why.contains("weak evidence"), "{why}");
     let series = [
         r#"parallax_monitor_state{monitor="docs",state="outage"}"#,
         r#"parallax_monitor_independent_witnesses{monitor="docs"}"#,

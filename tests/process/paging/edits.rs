@@ -20,10 +20,10 @@ async fn an_alert_names_the_edit_before_it_and_trusts_the_servers_own_error() {
     pager.until(2 * PAGE_SECONDS, &[State::Triggered]).await;
     let facts = &rig.get("incidents/1").await["facts"]["docs"];
     assert_eq!(facts["witnesses"], json!({ "failing": 1, "total": 1 }));
-    assert_eq!(facts["edit"]["actor"], "admin", "{facts}");
+    assert_eq!(facts["edit"]["actor"], "admin-key-file", "{facts}");
     let page = pager.receiver.messages().pop().unwrap().json["payload"].to_string();
     for text in [page, rig.parallax("incident show 1").await] {
-        assert!(text.contains("was edited by admin"), "{text}");
+        assert!(text.contains("was edited by admin-key-file"), "{text}");
         assert!(!text.contains("weak evidence"), "{text}");
     }
 }
