@@ -10,9 +10,10 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 15] = [
+const ADDED: [(&str, &str); 16] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
+    ("Heartbeat", "dns_us"),
     ("ProbeOutcome", "breaks_modern_era"),
     ("ProbeOutcome", "certificate_lifetime_seconds"),
     ("ProbeOutcome", "failing_check"),

@@ -5,11 +5,10 @@ mod timing;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use mcp::internal::Quota;
 use model::check::CheckId;
 use model::report::{CheckReport, Tls};
 use model::{Outcome, Phase, Report, Step, TraceId};
-use probe::internal::check_naming_clients;
+use probe::internal::{Readings, check_naming_clients};
 use rpc::internal::{convert, v1};
 use rpc::limits;
 use window::{Closed, Latencies, Series};
@@ -39,7 +38,7 @@ pub(crate) fn outcome(
     trace: Option<TraceId>,
     report: &Report,
     answerer: Option<v1::Answerer>,
-    quota: Option<Quota>,
+    readings: Readings,
 ) -> v1::Record {
     let (slot, confirmation_id, confirmed_calls) = match cause {
         Cause::Slot(slot) => (slot, String::new(), false),
@@ -64,8 +63,8 @@ pub(crate) fn outcome(
             .map(|v| v.to_string())
             .unwrap_or_default(),
         answerer,
-        timing: timing::of(report),
-        quota: quota.map(|it| v1::StatedQuota {
+        timing: timing::of(report, readings.out_of_order),
+        quota: readings.quota.map(|it| v1::StatedQuota {
             remaining: it.remaining,
             reset_seconds: it.reset_seconds,
         }),

@@ -22,14 +22,32 @@ pub enum Io {
     Tls(Box<TlsStream<TcpStream>>),
 }
 
+/// The kernel's statistics of a connection, including those that [`TcpInfo`] cannot hold.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct TcpStats {
+    /// The round-trip times and retransmissions.
+    pub info: TcpInfo,
+    /// The number of packets that arrived after a gap. `None` before Linux 5.4.
+    pub out_of_order: Option<u32>,
+}
+
+impl TcpStats {
+    /// Returns the current statistics of a connection, if they are available.
+    #[must_use]
+    pub fn of(io: &Io) -> Option<Self> {
+        match io {
+            Io::Plain(stream) => tcp_info::read_stats(stream.as_fd()),
+            Io::Tls(stream) => tcp_info::read_stats(stream.get_ref().0.as_fd()),
+        }
+    }
+}
+
 impl Io {
     /// Returns the kernel's current statistics for the connection.
     #[must_use]
     pub fn tcp_info(&self) -> Option<TcpInfo> {
-        match self {
-            Self::Plain(stream) => tcp_info::read(stream.as_fd()),
-            Self::Tls(stream) => tcp_info::read(stream.get_ref().0.as_fd()),
-        }
+        TcpStats::of(self).map(|stats| stats.info)
     }
 
     pub(crate) fn is_resumed(&self) -> bool {

@@ -70,6 +70,7 @@ pub use tls::Alpn;
 pub mod internal {
     pub use crate::dialer::policy::{NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
     pub use crate::fallback::Fallback;
+    pub use crate::io::TcpStats;
     pub use crate::rebinding::RebindingGuard;
     pub use crate::verify::Deviation;
 }

@@ -7,6 +7,8 @@ pub mod undelivered;
 use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::time::Duration;
 
+use crate::internal::TcpStats;
+
 /// A snapshot of a TCP connection's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TcpInfo {
@@ -20,13 +22,17 @@ pub struct TcpInfo {
 }
 
 /// Reads `TCP_INFO` of a socket. Returns `None` if it is not available.
-#[cfg(target_os = "linux")]
 #[must_use]
+pub fn read(socket: BorrowedFd<'_>) -> Option<TcpInfo> {
+    read_stats(socket).map(|stats| stats.info)
+}
+
+#[cfg(target_os = "linux")]
 #[expect(
     unsafe_code,
     reason = "getsockopt has no safe wrapper in the libraries in use"
 )]
-pub fn read(socket: BorrowedFd<'_>) -> Option<TcpInfo> {
+pub(crate) fn read_stats(socket: BorrowedFd<'_>) -> Option<TcpStats> {
     let mut info = std::mem::MaybeUninit::<libc::tcp_info>::zeroed();
     let mut size = libc::socklen_t::try_from(size_of::<libc::tcp_info>()).ok()?;
     // SAFETY: `socket` is open for the length of the call; `info` is `size` bytes long, and the
@@ -45,19 +51,27 @@ pub fn read(socket: BorrowedFd<'_>) -> Option<TcpInfo> {
         }
         info.assume_init()
     };
-    // Older kernels write less of the struct, and the rest stays zero.
+    Some(decode(&info, usize::try_from(size).ok()?))
+}
+
+/// Converts the first `size` bytes of `info`. Older kernels write less of it, and the rest stays zero.
+#[cfg(target_os = "linux")]
+fn decode(info: &libc::tcp_info, size: usize) -> TcpStats {
     let has_sample = info.tcpi_min_rtt != 0 && info.tcpi_min_rtt != u32::MAX;
-    Some(TcpInfo {
-        min_rtt: has_sample.then(|| Duration::from_micros(u64::from(info.tcpi_min_rtt))),
-        rtt: Duration::from_micros(u64::from(info.tcpi_rtt)),
-        retransmits: info.tcpi_total_retrans,
-    })
+    let counts_gaps = size > std::mem::offset_of!(libc::tcp_info, tcpi_rcv_ooopack);
+    TcpStats {
+        info: TcpInfo {
+            min_rtt: has_sample.then(|| Duration::from_micros(u64::from(info.tcpi_min_rtt))),
+            rtt: Duration::from_micros(u64::from(info.tcpi_rtt)),
+            retransmits: info.tcpi_total_retrans,
+        },
+        out_of_order: counts_gaps.then_some(info.tcpi_rcv_ooopack),
+    }
 }
 
 /// Returns `None`, because `TCP_INFO` is read only on Linux.
 #[cfg(not(target_os = "linux"))]
-#[must_use]
-pub fn read(_: BorrowedFd<'_>) -> Option<TcpInfo> {
+pub(crate) fn read_stats(_: BorrowedFd<'_>) -> Option<TcpStats> {
     None
 }
 
@@ -100,5 +114,17 @@ mod tests {
         listener.accept().unwrap();
         let info = super::read(late.as_fd()).expect("Linux provides TCP_INFO");
         assert!(info.retransmits >= 1, "{info:?}");
+    }
+
+    /// The struct has 224 bytes in Linux 5.3, and 232 in Linux 5.4.
+    #[test]
+    #[cfg(target_os = "linux")]
+    #[expect(unsafe_code, reason = "the struct has no constructor")]
+    fn out_of_order_packets_are_unmeasured_on_older_kernels() {
+        // SAFETY: All bit patterns are valid for this struct of integers.
+        let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
+        assert_eq!(super::decode(&info, 224).out_of_order, None);
+        info.tcpi_rcv_ooopack = 3;
+        assert_eq!(super::decode(&info, 232).out_of_order, Some(3));
     }
 }

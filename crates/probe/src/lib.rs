@@ -50,6 +50,7 @@ pub mod internal {
     pub use crate::job::Extras;
     pub use crate::login::survey_with_extras;
     pub use crate::other_era::{OtherEra, check_other_era, may_be_modern_fault, survey_both_eras};
+    pub use crate::report::Readings;
     pub use crate::summary::check_naming_clients;
     pub use crate::template::{Template, TemplateError};
 }

@@ -24,7 +24,7 @@ const UNPROTECTED: &str = "the server is no longer protected: it answers without
 const ABSENT_TOOL: &str = "parallax_login_check";
 
 /// Runs one probe like [`crate::survey`], with its `extras`. Also returns the response that
-/// failed it, without secrets, and the quota that the server stated.
+/// failed it, without secrets, and the measurements that a report cannot hold.
 pub async fn survey_with_extras(
     dialer: &Dialer,
     job: Job,
@@ -62,7 +62,7 @@ struct Run<'a> {
 impl Run<'_> {
     /// The login decides the outcome.
     async fn without_credential(&self, job: Job) -> Surveyed {
-        let ((mut survey, mut response, quota), mut checked) =
+        let ((mut survey, mut response, readings), mut checked) =
             self.visit(job.clone(), self.reads).await;
         let mut call = None;
         if checked.is_none() && is_admitted(&survey.report) {
@@ -90,12 +90,12 @@ impl Run<'_> {
             report.auth = Some(auth);
         }
         add_checks(report, &findings, &job.plan.severities);
-        (survey, response, quota)
+        (survey, response, readings)
     }
 
     /// The monitor's own credential decides the outcome, and the login can only degrade it.
     async fn with_credential(&self, job: Job) -> Surveyed {
-        let (mut survey, response, quota) =
+        let (mut survey, response, readings) =
             driver::survey_with_response(self.dialer, job.clone(), self.reads, self.cancel).await;
         if survey.report.outcome.reason().is_none() {
             let (mut visit, mut checked) =
@@ -109,7 +109,7 @@ impl Run<'_> {
             let findings = findings(Some(&visit), checked.as_ref());
             add_checks(&mut survey.report, &findings, &job.plan.severities);
         }
-        (survey, response, quota)
+        (survey, response, readings)
     }
 
     /// Connects without a credential and makes one call, by default of [`ABSENT_TOOL`].

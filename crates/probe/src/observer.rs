@@ -30,6 +30,8 @@ pub(crate) struct Facts {
     pub(crate) deviation: Option<(model::Severity, String)>,
     /// The addresses that failed before another one accepted a connection.
     pub(crate) fallback: Option<String>,
+    /// The number of packets that arrived after a gap, on all direct TCP connections.
+    pub(crate) out_of_order: Option<u32>,
 }
 
 /// Accumulates [`Facts`] from connection events and response headers.
@@ -218,9 +220,13 @@ impl NetworkObserver {
 
     /// Returns the collected information. Call it after the connections are closed.
     pub(crate) fn facts(&mut self) -> Facts {
+        let direct = self.sockets.iter().filter(|(.., is_direct)| *is_direct);
+        let out_of_order = direct
+            .filter_map(|(_, stats, _)| stats.read()?.out_of_order)
+            .reduce(u32::saturating_add);
         let mut sockets = std::mem::take(&mut self.sockets).into_iter();
         let mut sockets = sockets.by_ref().map(|(socket, stats, is_direct)| {
-            let info = stats.read().filter(|_| is_direct);
+            let info = stats.read().filter(|_| is_direct).map(|stats| stats.info);
             Socket {
                 kernel_min_rtt_us: info.and_then(min_rtt),
                 retransmits: info.map(|info| info.retransmits),
@@ -250,6 +256,7 @@ impl NetworkObserver {
             alt_svc: std::mem::take(&mut self.alt_svc),
             deviation: None,
             fallback: None,
+            out_of_order,
         }
     }
 }

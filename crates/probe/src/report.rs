@@ -38,8 +38,18 @@ pub struct Survey {
     pub listing: Option<Listing>,
 }
 
-/// A survey, the response that failed it, and the quota that the server stated.
-pub(crate) type Surveyed = (Survey, Option<Captured>, Option<Quota>);
+/// The measurements that a [`Report`] cannot hold.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct Readings {
+    /// The quota that the server stated.
+    pub quota: Option<Quota>,
+    /// The number of TCP packets that arrived after a gap, if the kernel counts them.
+    pub out_of_order: Option<u32>,
+}
+
+/// A survey, the response that failed it, and its other measurements.
+pub(crate) type Surveyed = (Survey, Option<Captured>, Readings);
 
 /// A finished sequence and the data collected alongside it.
 pub(crate) struct Probed {
@@ -125,10 +135,10 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let arguments = mcp::internal::sent_arguments(&sequence);
     let (mut findings, outcome) = sequence.finish();
     let raw = mcp::internal::take_failing_response(&mut findings);
-    let (listing, quota) = (
-        findings.listing.take(),
-        mcp::internal::stated_quota(&findings),
-    );
+    let readings = Readings {
+        quota: mcp::internal::stated_quota(&findings),
+        out_of_order: facts.out_of_order,
+    };
     let checks = findings.examined(&plan.severities);
     let era = era_of(&findings, &checks);
     let total_us: u64 = findings.steps.iter().map(|step| step.total_us).sum();
@@ -174,17 +184,17 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let survey = Survey {
         report,
         era,
-        listing,
+        listing: findings.listing,
     };
     let sent = || Sent::new(probed.header_values, &arguments);
-    finish(survey, raw.as_ref(), quota, probed.secrets, sent)
+    finish(survey, raw.as_ref(), readings, probed.secrets, sent)
 }
 
 /// Removes the secrets from everything that a probe produced, and summarises its report.
 fn finish(
     mut survey: Survey,
     raw: Option<&RawResponse>,
-    quota: Option<Quota>,
+    readings: Readings,
     mut secrets: Vec<String>,
     sent: impl FnOnce() -> Sent,
 ) -> Surveyed {
@@ -214,7 +224,7 @@ fn finish(
         }
     }
     report.summary = summary(report);
-    (survey, captured, quota)
+    (survey, captured, readings)
 }
 
 /// Evaluates the checks on data that was collected outside the sequence.
@@ -409,7 +419,9 @@ mod tests {
         let server = serde_json::json!({ "name": "github-mcp-server", "version": "1 s3cr3t" });
         survey.report.server = serde_json::from_value(server).unwrap();
         let secrets = vec!["s3cr3t".to_owned()];
-        let (survey, ..) = finish(survey, None, None, secrets, || Sent::new(Vec::new(), &[]));
+        let (survey, ..) = finish(survey, None, Readings::default(), secrets, || {
+            Sent::new(Vec::new(), &[])
+        });
         let server = survey.report.server.unwrap();
         assert_eq!(
             (&*server.name, &*server.version),

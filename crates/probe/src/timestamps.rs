@@ -13,7 +13,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use dial::Io;
-use dial::tcp_info::TcpInfo;
+use dial::internal::TcpStats;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
@@ -73,15 +73,15 @@ impl SocketTimestamps {
 
 /// The kernel's final TCP statistics for a connection, shared with the code that reports them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct TcpInfoHandle(Arc<Mutex<Option<TcpInfo>>>);
+pub(crate) struct TcpInfoHandle(Arc<Mutex<Option<TcpStats>>>);
 
 impl TcpInfoHandle {
-    pub(crate) fn read(&self) -> Option<TcpInfo> {
+    pub(crate) fn read(&self) -> Option<TcpStats> {
         *self.0.lock()
     }
 
     fn record(&self, io: &Io) {
-        if let Some(info) = io.tcp_info() {
+        if let Some(info) = TcpStats::of(io) {
             *self.0.lock() = Some(info);
         }
     }

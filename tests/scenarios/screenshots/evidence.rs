@@ -86,6 +86,8 @@ fn timing(agent: &Agent, [dns, connect, tls, discover, list]: [u32; 5]) -> v1::P
         network_us: Some(2 * round_trip),
         server_us: Some(discover + list - 2 * round_trip),
         retransmits: Some(0),
+        out_of_order: Some(0),
+        address: vec![192, 0, 2, 1],
     }
 }
 

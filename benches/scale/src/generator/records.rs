@@ -169,6 +169,8 @@ fn succeeded(has_responder: bool) -> v1::ProbeOutcome {
             network_us: part(1400),
             server_us: part(1000),
             retransmits: Some(0),
+            out_of_order: Some(0),
+            address: vec![192, 0, 2, 1],
         }),
         era: "modern".to_owned(),
         protocol_version: PROTOCOL_VERSION.to_owned(),

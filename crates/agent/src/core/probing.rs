@@ -6,11 +6,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mcp::internal::Quota;
 use mcp::{EraCache, EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Era, EraPolicy, Outcome, Reason, Report, TraceId};
-use probe::internal::{OtherEra, survey_with_extras};
+use probe::internal::{OtherEra, Readings, survey_with_extras};
 use rpc::internal::v1;
 use tokio::task::{Id, JoinError};
 
@@ -42,7 +41,7 @@ pub(super) struct FinishedProbe {
     trace: Option<TraceId>,
     report: Box<Report>,
     response: Option<Box<Captured>>,
-    quota: Option<Quota>,
+    readings: Readings,
     era: Option<EraRecord>,
     /// The state of the other era and the requests of its check, if there was one.
     other_era: Option<(OtherEra, u32)>,
@@ -204,7 +203,7 @@ impl Core {
         let task = self.probes.spawn(async move {
             let started = now();
             let survey = Box::pin(survey_with_extras(&dialer, *job, &extras, &cancel));
-            let (mut survey, response, quota) = survey.await;
+            let (mut survey, response, readings) = survey.await;
             let took = now().saturating_duration_since(started);
             let template = &item.spec.template;
             let job = || template.job(item.plan(), &contact, telemetry::clock::wall());
@@ -217,7 +216,7 @@ impl Core {
                 trace,
                 report: Box::new(survey.report),
                 response: response.map(Box::new),
-                quota,
+                readings,
                 era: survey.era,
                 other_era,
                 change: comparer.compare(listing).await,
@@ -270,7 +269,7 @@ impl Core {
             trace,
             report,
             response,
-            quota,
+            readings,
             change,
             ..
         } = done;
@@ -283,7 +282,7 @@ impl Core {
         let is_failure = matches!(report.outcome, Outcome::Failed(_));
         let age = started.saturating_duration_since(self.boot);
         let answerer = self.answerer(&item, &report);
-        let mut outcome = record::outcome(&item, cause, age, trace, &report, answerer, quota);
+        let mut outcome = record::outcome(&item, cause, age, trace, &report, answerer, readings);
         let response = response.filter(|_| is_failure && self.items.contains(&item.monitor));
         self.responses
             .attach(&mut outcome, response.map(|it| *it), now());

@@ -1,5 +1,7 @@
 //! Divides the time of a probe between its first connection, the network and the server.
 
+use std::net::{IpAddr, SocketAddr};
+
 use model::internal::round_trip_us;
 use model::report::{Connection, StepReport};
 use model::{Phase, Report, Step, Transport};
@@ -9,7 +11,7 @@ use rpc::internal::v1::ProbeTiming;
 const INITIAL_WINDOW_BYTES: u64 = 14_600;
 
 /// Returns the timing of a probe, or `None` if it did not reach the network.
-pub(super) fn of(report: &Report) -> Option<ProbeTiming> {
+pub(super) fn of(report: &Report, out_of_order: Option<u32>) -> Option<ProbeTiming> {
     let connection = report.connection.as_ref()?;
     let first = target_steps(report).find(|step| !step.warm)?;
     let connections = connections_of(first, report);
@@ -28,6 +30,20 @@ pub(super) fn of(report: &Report) -> Option<ProbeTiming> {
         // The wait for a retransmission would look like a slow server.
         server_us: server.filter(|_| retransmits.unwrap_or(0) == 0).map(narrow),
         retransmits,
+        out_of_order,
+        address: target_address(connection).unwrap_or_default(),
+    })
+}
+
+/// Returns the bytes of the target's IP address, or `None` without a direct connection.
+fn target_address(connection: &Connection) -> Option<Vec<u8>> {
+    if connection.proxy.is_some() {
+        return None;
+    }
+    let address: SocketAddr = connection.address.parse().ok()?;
+    Some(match address.ip().to_canonical() {
+        IpAddr::V4(ip) => ip.octets().into(),
+        IpAddr::V6(ip) => ip.octets().into(),
     })
 }
 
@@ -125,8 +141,10 @@ mod tests {
                 network_us: Some(3 * rtt),
                 server_us: Some(60),
                 retransmits: Some(0),
+                out_of_order: Some(2),
+                address: vec![192, 0, 2, 1],
             };
-            assert_eq!(of(&report(rtt.into())), Some(expected));
+            assert_eq!(of(&report(rtt.into()), Some(2)), Some(expected));
         }
     }
 
@@ -143,7 +161,11 @@ mod tests {
             report.largest_response_bytes = bytes;
             report.steps[2].content_type = Some(media_type.to_owned());
             report.steps[2].phases_us.insert(Phase::Receive, receive);
-            assert_eq!(of(&report).unwrap().server_us, Some(server), "{bytes}");
+            assert_eq!(
+                of(&report, None).unwrap().server_us,
+                Some(server),
+                "{bytes}"
+            );
         }
     }
 
@@ -154,7 +176,7 @@ mod tests {
         report.steps[1].phases_us.insert(Phase::Receive, 400);
         report.steps[2].content_type = Some("text/event-stream".to_owned());
         report.steps[2].phases_us.insert(Phase::Receive, 300);
-        assert_eq!(of(&report).unwrap().server_us, Some(360));
+        assert_eq!(of(&report, None).unwrap().server_us, Some(360));
     }
 
     #[test]
@@ -162,7 +184,7 @@ mod tests {
         let mut report = report(200);
         report.steps[1].step = Step::Initialized;
         report.steps[1].phases_us.insert(Phase::Wait, 650);
-        assert_eq!(of(&report).unwrap().server_us, Some(50));
+        assert_eq!(of(&report, None).unwrap().server_us, Some(50));
     }
 
     #[test]
@@ -172,7 +194,7 @@ mod tests {
         report.steps[0].phases_us.insert(Phase::Connect, 400);
         report.more_connections =
             serde_json::from_value(json!([{ "address": "192.0.2.2:443" }])).unwrap();
-        assert_eq!(of(&report).unwrap().connect_us, Some(200));
+        assert_eq!(of(&report, None).unwrap().connect_us, Some(200));
     }
 
     #[test]
@@ -180,7 +202,7 @@ mod tests {
         let after = |change: fn(&mut Connection)| {
             let mut report = report(20);
             change(report.connection.as_mut().unwrap());
-            let it = of(&report).unwrap();
+            let it = of(&report, None).unwrap();
             [it.dns_us, it.network_us, it.server_us]
         };
         assert_eq!(after(|it| it.resolved.clear()), [None, Some(60), Some(60)]);
@@ -193,6 +215,21 @@ mod tests {
 
         let mut failed = report(20);
         failed.steps[1].failed_phase = Some(Phase::Tls);
-        assert_eq!(of(&failed).unwrap().tls_us, None);
+        assert_eq!(of(&failed, None).unwrap().tls_us, None);
+    }
+
+    #[test]
+    fn address_is_sent_only_for_a_direct_connection() {
+        for (address, proxy, expected) in [
+            ("[::1]:443", None, &1_u128.to_be_bytes()[..]),
+            ("192.0.2.7:3128", Some("http://proxy.example:3128"), &[]),
+            ("", None, &[]),
+        ] {
+            let mut report = report(20);
+            let connection = report.connection.as_mut().unwrap();
+            connection.address = address.to_owned();
+            connection.proxy = proxy.map(str::to_owned);
+            assert_eq!(of(&report, None).unwrap().address, expected);
+        }
     }
 }

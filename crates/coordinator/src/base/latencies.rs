@@ -65,7 +65,9 @@ pub(crate) const fn has_latency(outcome: &Outcome) -> bool {
 
 /// Returns a probe's time in each phase in microseconds, without values that exceed its total.
 pub(crate) fn phase_times(probe: &v1::ProbeOutcome) -> ByPhase<u64> {
-    let it = probe.timing.unwrap_or_default();
+    let Some(it) = &probe.timing else {
+        return ByPhase::default();
+    };
     let all = [
         it.dns_us,
         it.connect_us,

@@ -262,3 +262,20 @@ async fn a_storm_of_confirmations_leaves_room_for_scheduled_probes() {
         assert_eq!(busy(&core), [""; 0]);
     }
 }
+
+#[tokio::test]
+async fn outcome_has_the_address_and_the_out_of_order_packets() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/mcp", listener.local_addr().unwrap());
+    tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+    let mut core = core_with_limit(2);
+    schedule(&mut core, &url, &["docs"]);
+    core.start("docs", 1);
+    finish(&mut core).await;
+    let Kind::Outcome(outcome) = spooled(&core).remove(0) else {
+        panic!("expected an outcome");
+    };
+    let timing = outcome.timing.unwrap();
+    assert_eq!(timing.address, [127, 0, 0, 1]);
+    assert_eq!(timing.out_of_order, Some(0));
+}
