@@ -78,7 +78,7 @@ impl From<TransitionTraces> for TraceComparison {
                 "packets reach the target, and the trace does not show which hop has the problem"
                     .to_owned()
             }
-            None => compare::summary(&pair.seen),
+            None => compare::summary(&pair.seen, pair.is_stalled),
         };
         Self {
             summary,
@@ -209,6 +209,7 @@ impl Tracer {
         };
         let (tracer, at, verdict) = (Arc::clone(self), change.at, change.verdict);
         let is_slow = Cause::of(change.reason.as_deref()) == Some(Cause::Latency);
+        let is_stalled = selection::is_stalled(&change.evidence, &selected[0].0.agent);
         tokio::spawn(async move {
             let traced = async {
                 let seen = selected
@@ -223,7 +224,7 @@ impl Tracer {
                     // The other agent's trace explains nothing without the failing agent's.
                     return TraceAttempt::NoTrace;
                 }
-                let summary = compare::summary(&seen);
+                let summary = compare::summary(&seen, is_stalled);
                 match tracer
                     .attach(
                         &monitor,
@@ -232,6 +233,7 @@ impl Tracer {
                             verdict,
                             seen,
                             is_slow,
+                            is_stalled,
                         },
                     )
                     .await

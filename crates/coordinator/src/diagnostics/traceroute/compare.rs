@@ -22,16 +22,30 @@ pub(super) fn last_common_hop(traces: &[AgentTrace]) -> Option<IpAddr> {
 }
 
 /// Returns a human-readable summary of the traces. The first trace is the failing agent's.
-pub(super) fn summary(traces: &[AgentTrace]) -> String {
+/// `is_stalled` means that its probes connect and then time out, while another agent succeeds.
+pub(super) fn summary(traces: &[AgentTrace], is_stalled: bool) -> String {
     let [first, rest @ ..] = traces else {
         return String::new();
     };
+    let may_be_mtu = is_stalled && first.trace.end == TraceEnd::Reached;
     let Some(second) = rest.first() else {
-        return describe_end(first);
+        return if may_be_mtu {
+            describe_stall(first)
+        } else {
+            describe_end(first)
+        };
     };
     let (one, other) = (&first.trace, &second.trace);
     let mut parts = Vec::new();
-    if one.end == TraceEnd::Reached && other.end == TraceEnd::Reached {
+    if may_be_mtu {
+        parts.push(describe_stall(first));
+        if one.target != other.target {
+            parts.push(format!(
+                "{} uses another address, {}, so the server at {} may be hanging instead",
+                second.agent, other.target, one.target
+            ));
+        }
+    } else if one.end == TraceEnd::Reached && other.end == TraceEnd::Reached {
         parts.push(if one.target == other.target {
             format!(
                 "packets from both agents reach {}, so the path is not blocked",
@@ -90,6 +104,16 @@ pub(super) fn delay(traces: &[AgentTrace]) -> Option<String> {
         name(delay.at),
         trace.target
     ))
+}
+
+/// Describes a path that carries a trace and a TCP handshake, but perhaps no full-sized packets.
+fn describe_stall(AgentTrace { agent, trace, .. }: &AgentTrace) -> String {
+    format!(
+        "small packets from {agent} reach {}, but its probes time out after connecting, which \
+         suggests an MTU black hole: check the MTU and MSS clamping of tunnels on the path, and \
+         that firewalls allow the ICMP errors for oversized packets",
+        trace.target
+    )
 }
 
 /// Describes how an agent's trace ends.

@@ -42,6 +42,17 @@ const fn is_no_response(reason: Reason) -> bool {
     )
 }
 
+/// Returns whether an agent's probes connect and then time out, while another agent succeeds.
+pub(super) fn is_stalled(evidence: &Evidence, agent: &str) -> bool {
+    use Reason::{HttpTimeoutBody, HttpTimeoutHeaders, McpSseStalled, TlsTimeout};
+    let vote = evidence.failing.iter().find(|vote| vote.agent == agent);
+    let reason = vote.and_then(|vote| vote.reason);
+    matches!(
+        reason,
+        Some(TlsTimeout | HttpTimeoutHeaders | HttpTimeoutBody | McpSseStalled)
+    ) && evidence.ok.iter().any(|other| other != agent)
+}
+
 /// Selects a failing agent, and a second agent that is as independent of it as possible. The second
 /// agent is one that reaches the target, or another failing one if there is none.
 ///
@@ -204,6 +215,25 @@ mod tests {
                 expected,
                 "{previous} {verdict} {reason}"
             );
+        }
+    }
+
+    #[test]
+    fn a_stall_is_a_timeout_after_connecting_while_another_agent_succeeds() {
+        for (reason, expected) in [
+            (Reason::TlsTimeout, true),
+            (Reason::HttpTimeoutHeaders, true),
+            (Reason::HttpTimeoutBody, true),
+            (Reason::McpSseStalled, true),
+            (Reason::DnsTimeout, false),
+            (Reason::TcpTimeout, false),
+            (Reason::TlsHandshake, false),
+        ] {
+            let mut evidence = evidence(&["ap-c", "eu-a"], &["us-b"]);
+            evidence.failing[1].reason = Some(reason);
+            assert_eq!(is_stalled(&evidence, "eu-a"), expected, "{reason}");
+            evidence.ok.clear();
+            assert!(!is_stalled(&evidence, "eu-a"), "{reason}");
         }
     }
 }

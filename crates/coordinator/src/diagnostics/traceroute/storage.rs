@@ -25,6 +25,9 @@ pub(crate) struct TransitionTraces {
     /// Whether the transition is about a slow path.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_slow: bool,
+    /// Whether the first agent's probes connect and then time out, while another agent succeeds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_stalled: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -91,6 +94,7 @@ mod tests {
                 verdict: Verdict::Regional,
                 seen: Vec::new(),
                 is_slow: false,
+                is_stalled: false,
             };
             append(&store, &monitor, pair).await.unwrap();
         }

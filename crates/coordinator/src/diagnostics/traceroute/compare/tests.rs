@@ -100,7 +100,7 @@ fn summarises_where_paths_diverge_and_end() {
         ),
     ];
     for (failing, expected) in table {
-        assert_eq!(summary(&[failing, reaching()]), expected);
+        assert_eq!(summary(&[failing, reaching()], false), expected);
     }
 }
 
@@ -110,12 +110,12 @@ fn two_failing_traces_can_end_at_the_same_hop() {
     let both = ["eu-alpha", "us-beta"]
         .map(|agent| agent_trace(agent, TARGET, &hops, TraceEnd::Silent, None));
     assert_eq!(
-        summary(&both),
+        summary(&both, false),
         "last common hop 203.0.113.1; eu-alpha gets no response after hop 2 (203.0.113.1); \
          us-beta gets no response after hop 2 (203.0.113.1)"
     );
     assert_eq!(
-        summary(&both[..1]),
+        summary(&both[..1], false),
         "eu-alpha gets no response after hop 2 (203.0.113.1)"
     );
     assert_eq!(last_common_hop(&both[..1]), None);
@@ -133,7 +133,7 @@ fn reports_a_smaller_path_mtu() {
     let mut other = reaching();
     (failing.trace.mtu, other.trace.mtu) = (Some(1400), Some(1500));
     assert!(
-        summary(&[failing, other])
+        summary(&[failing, other], false)
             .ends_with("; the path MTU is 1400 bytes from eu-alpha but 1500 bytes from us-beta")
     );
 }
@@ -144,4 +144,18 @@ fn private_hops_count_if_the_target_is_private() {
     let to = |agent, end| agent_trace(agent, "10.9.0.9:443", &["10.0.0.1"], end, None);
     let both = [to("eu-a", TraceEnd::Silent), to("us-b", TraceEnd::Reached)];
     assert_eq!(last_common_hop(&both), "10.0.0.1".parse().ok());
+}
+
+#[test]
+fn a_stall_suggests_the_mtu_only_if_the_trace_arrives() {
+    let pair = |target, end| [agent_trace("eu-a", target, &[], end, None), reaching()];
+    let arrived = pair(TARGET, TraceEnd::Reached);
+    let text = summary(&arrived, true);
+    assert!(text.starts_with("small packets from eu-a reach 203.0.113.9:443, but"));
+    assert!(text.contains("MTU black hole") && !text.contains("not blocked"));
+    assert_eq!(summary(&arrived[..1], true), text);
+
+    let elsewhere = summary(&pair("203.0.113.7:443", TraceEnd::Reached), true);
+    assert!(elsewhere.ends_with("the server at 203.0.113.7:443 may be hanging instead"));
+    assert!(!summary(&pair(TARGET, TraceEnd::Silent), true).contains("MTU"));
 }
