@@ -3,53 +3,118 @@
 //!
 //! A check resolves the name, opens a TCP connection and completes a TLS handshake with certificate
 //! verification. It sends no application data.
+//!
+//! If the lookup is slow, the check connects to the addresses of the previous one. The lookup
+//! continues separately, which distinguishes a slow resolver from a dead one.
 
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use dial::{Alpn, Dialer, Endpoint, Origin, Progress};
-use model::{Phase, TargetUrl};
-use parking_lot::Mutex;
+use dial::{Alpn, Dialer, Endpoint, Origin};
+use futures_util::FutureExt as _;
+use model::TargetUrl;
+use tokio::time::{Instant, timeout};
 
 /// A canary that has not responded within this time has failed. Allows for one lost packet.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
+/// A lookup that takes longer is slow.
+const SLOW_LOOKUP: Duration = Duration::from_secs(1);
+/// A lookup that takes longer has failed. This is glibc's timeout for a name server.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a check shows about DNS.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Lookup {
     /// The canary has no name to resolve.
     Skipped,
-    Resolved,
-    Failed,
+    /// The addresses, and how long the lookup took.
+    Resolved(Vec<IpAddr>, Duration),
+    /// The description of the failure.
+    Failed(String),
 }
 
-/// Checks one canary, given as `host:port`. Also returns the result of its name's lookup.
-pub(crate) async fn check(dialer: &Dialer, canary: &str) -> (Result<(), String>, Lookup) {
-    let lookup = Mutex::new(Lookup::Skipped);
-    let watch = |progress: Progress<'_>| {
-        let mut lookup = lookup.lock();
-        *lookup = match progress {
-            // The lookup has failed unless a later event follows.
-            Progress::Phase(Phase::Dns) => Lookup::Failed,
-            Progress::Resolved(_) => Lookup::Resolved,
-            Progress::Phase(_) if *lookup == Lookup::Failed => Lookup::Skipped,
-            Progress::Phase(_) | Progress::Connected(_) => *lookup,
-        };
+/// How a canary was reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reached {
+    Normally,
+    DespiteSlowLookup,
+}
+
+/// Checks one canary, given as `host:port`, whose previous lookup returned the `known` addresses.
+/// Returns the check, which ends within [`TIMEOUT`], and its lookup, which may take longer.
+pub(crate) fn check(
+    dialer: Dialer,
+    canary: String,
+    known: Vec<IpAddr>,
+) -> (
+    impl Future<Output = Result<Reached, String>>,
+    impl Future<Output = Lookup>,
+) {
+    let lookup = look_up(dialer.clone(), canary.clone()).boxed().shared();
+    let connecting = connect(dialer, canary, known, lookup.clone());
+    let check = async {
+        let result = timeout(TIMEOUT, Box::pin(connecting)).await;
+        result.map_err(|_| format!("no response within {TIMEOUT:?}"))?
     };
-    let result = connect(dialer, canary, &watch).await;
-    (result, lookup.into_inner())
+    (check, lookup)
 }
 
-/// Returns a description of the failure, if any.
-async fn connect(dialer: &Dialer, canary: &str, watch: dial::Watch<'_>) -> Result<(), String> {
+fn parse(canary: &str) -> Result<Endpoint, String> {
     let target: Result<TargetUrl, _> = format!("https://{canary}/").parse();
     let target = target.map_err(|error| error.to_string())?;
-    let endpoint = Endpoint::of(&target).ok_or("the address has no host")?;
+    Ok(Endpoint::of(&target).ok_or("the address has no host")?)
+}
+
+async fn look_up(dialer: Dialer, canary: String) -> Lookup {
+    let is_name = canary.parse::<SocketAddr>().is_err();
+    let (true, Ok(endpoint)) = (is_name, parse(&canary)) else {
+        return Lookup::Skipped;
+    };
+    let began = Instant::now();
+    match timeout(
+        LOOKUP_TIMEOUT,
+        dialer.destinations(&endpoint, Origin::Operator),
+    )
+    .await
+    {
+        Ok(Ok(found)) => {
+            Lookup::Resolved(found.iter().map(SocketAddr::ip).collect(), began.elapsed())
+        }
+        Ok(Err(error)) => Lookup::Failed(format!("{}: {}", error.reason, error.detail)),
+        Err(_) => Lookup::Failed(format!("no DNS response within {LOOKUP_TIMEOUT:?}")),
+    }
+}
+
+async fn connect(
+    dialer: Dialer,
+    canary: String,
+    known: Vec<IpAddr>,
+    lookup: impl Future<Output = Lookup> + Unpin,
+) -> Result<Reached, String> {
+    let endpoint = parse(&canary)?;
+    let mut addresses = lookup.map(|lookup| match lookup {
+        Lookup::Skipped => Ok(Vec::new()),
+        Lookup::Resolved(addresses, _) => Ok(addresses),
+        Lookup::Failed(problem) => Err(problem),
+    });
+    let (addresses, reached) = match timeout(SLOW_LOOKUP, &mut addresses).await {
+        Ok(addresses) => (addresses?, Reached::Normally),
+        Err(_) if known.is_empty() => (addresses.await?, Reached::DespiteSlowLookup),
+        Err(_) => (known, Reached::DespiteSlowLookup),
+    };
     // Canaries come from the operator's own settings, so private addresses are allowed.
-    let dialing = dialer.dial(&endpoint, Origin::Operator, Alpn::Http1, &[], watch);
-    match tokio::time::timeout(TIMEOUT, dialing).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(error)) => Err(format!("{}: {}", error.reason, error.detail)),
-        Err(_) => Err(format!("no response within {TIMEOUT:?}")),
+    match dialer
+        .dial(
+            &endpoint,
+            Origin::Operator,
+            Alpn::Http1,
+            &addresses,
+            &|_| {},
+        )
+        .await
+    {
+        Ok(_) => Ok(reached),
+        Err(error) => Err(format!("{}: {}", error.reason, error.detail)),
     }
 }
 
@@ -63,6 +128,11 @@ pub(crate) mod tests {
     use std::sync::Arc;
     use tokio::net::TcpListener;
     use tokio_rustls::TlsAcceptor;
+
+    async fn check(dialer: &Dialer, canary: &str) -> (Result<Reached, String>, Lookup) {
+        let (check, lookup) = super::check(dialer.clone(), canary.to_owned(), Vec::new());
+        tokio::join!(check, lookup)
+    }
 
     fn dialer(roots: Option<&str>) -> Dialer {
         let mut file = tempfile::NamedTempFile::new().unwrap();
@@ -84,7 +154,9 @@ pub(crate) mod tests {
     /// Starts a server that only completes TLS handshakes. Returns its address and its self-signed
     /// certificate.
     pub(crate) async fn server() -> (String, String) {
-        let generated = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        let generated =
+            rcgen::generate_simple_self_signed(["127.0.0.1", "canary.test"].map(str::to_owned))
+                .unwrap();
         let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der()).unwrap();
         let server = ServerConfig::builder()
             .with_no_client_auth()
@@ -108,7 +180,7 @@ pub(crate) mod tests {
         let (address, certificate) = server().await;
         assert_eq!(
             check(&dialer(Some(&certificate)), &address).await,
-            (Ok(()), Lookup::Skipped)
+            (Ok(Reached::Normally), Lookup::Skipped)
         );
         let problem = check(&dialer(None), &address).await.0.unwrap_err();
         assert!(problem.starts_with("tls_cert_untrusted: "), "{problem}");
@@ -123,10 +195,8 @@ pub(crate) mod tests {
             tls: TlsOptions::default(),
             policy: AddressPolicy::default(),
         });
-        assert_eq!(
-            check(&dialer.unwrap(), "canary.test:443").await.1,
-            Lookup::Failed
-        );
+        let result = check(&dialer.unwrap(), "canary.test:443").await;
+        assert!(matches!(result, (Err(_), Lookup::Failed(_))), "{result:?}");
     }
 
     #[tokio::test]

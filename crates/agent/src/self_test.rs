@@ -7,10 +7,13 @@
 //!
 //! This module does no I/O. The caller passes in the time and performs the checks.
 
+mod resolver;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use crate::canary::{Lookup, TIMEOUT};
+pub(crate) use resolver::may_be_resolver_fault;
 
 /// Minimum time between the starts of two rounds, however many failures need one. Together with the
 /// canary timeout, this means a failure is attested within 2.5 s.
@@ -67,7 +70,9 @@ struct Canary {
     name: String,
     counts_until: Option<Instant>,
     stored_at: Option<Instant>,
+    /// The latest finished lookup, and its round.
     lookup: Lookup,
+    lookup_round: RoundId,
 }
 
 #[derive(Debug)]
@@ -82,6 +87,8 @@ struct Round {
     /// The canaries whose results have not arrived yet.
     missing: u64,
     answered: u64,
+    /// The canaries that responded although their lookup was slow.
+    slow: u64,
 }
 
 impl Round {
@@ -114,6 +121,8 @@ pub(crate) struct SelfTest {
     good_in_a_row: u32,
     is_bad: bool,
     has_changed: bool,
+    /// Until this time, a canary with a slow lookup has failed.
+    strict_until: Option<Instant>,
 }
 
 impl SelfTest {
@@ -134,6 +143,7 @@ impl SelfTest {
                 counts_until: remaining.map(|remaining| now + remaining),
                 stored_at: None,
                 lookup: Lookup::Skipped,
+                lookup_round: 0,
             }
         });
         Self {
@@ -149,6 +159,7 @@ impl SelfTest {
             good_in_a_row: 0,
             is_bad: false,
             has_changed: false,
+            strict_until: None,
         }
     }
 
@@ -216,20 +227,6 @@ impl SelfTest {
         if round.ended.is_none() && round.missing & round.needed == 0 {
             self.end(at, now);
         }
-    }
-
-    /// Records whether a canary's name resolved.
-    pub(crate) fn handle_lookup(&mut self, bit: usize, lookup: Lookup) {
-        if let Some(canary) = self.canaries.get_mut(bit) {
-            canary.lookup = lookup;
-        }
-    }
-
-    /// Returns `true` if no canary's name resolves, including that of one which used to respond.
-    pub(crate) fn is_dns_failing(&self) -> bool {
-        let has_broken = |it: &Canary| it.lookup == Lookup::Failed && it.counts_until.is_some();
-        self.canaries.iter().any(has_broken)
-            && self.canaries.iter().all(|it| it.lookup != Lookup::Resolved)
     }
 
     /// Ends the rounds that have timed out, and releases the failures whose wait for peers is over.
@@ -321,6 +318,7 @@ impl SelfTest {
             needed,
             missing: all_canaries,
             answered: 0,
+            slow: 0,
         });
         if needed == 0 {
             self.end(self.rounds.len() - 1, now);

@@ -1,4 +1,4 @@
-//! Warns about the faults of agents: silence, packet loss, failing DNS and a failed disk.
+//! Warns about the faults of agents: silence, packet loss, slow or failing DNS and a failed disk.
 //!
 //! Each fault of each agent is a subject, so agents recover separately. Agents that get the same
 //! fault together form a *cohort*, which has one incident and one description.
@@ -107,6 +107,9 @@ impl AgentFaults {
             incident_of(engine, &Trouble::Loss.subject(it)).is_some()
         });
         survey.has_disk_failed = std::mem::take(&mut findings.has_disk_failed);
+        survey.find_slow_dns(&std::mem::take(&mut findings.dns_times), |it| {
+            incident_of(engine, &Trouble::Dns.subject(it)).is_some()
+        });
         let mut known = std::mem::take(&mut self.0);
         for trouble in [Trouble::Silence, Trouble::Loss, Trouble::Dns, Trouble::Disk] {
             let mut affected = Vec::new();

@@ -29,6 +29,8 @@ pub struct Findings {
     pub sights: Vec<Sight>,
     /// Whether each agent buffers in memory because its disk has failed, if it has reported that.
     pub has_disk_failed: BTreeMap<String, bool>,
+    /// How long a DNS lookup takes on each agent that has reported it.
+    pub dns_times: BTreeMap<String, Ms>,
     /// Whether agents are enrolled and none can vote.
     pub(crate) is_mesh_down: bool,
     /// Whether the silence of the agents points to the coordinator's own network.

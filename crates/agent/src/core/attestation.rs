@@ -4,31 +4,40 @@
 
 use std::time::Instant;
 
+use futures_util::FutureExt as _;
+use model::Report;
 use tokio::task::JoinError;
 
 use super::state::wall_ms;
 use super::{Core, now};
-use crate::canary;
+use crate::canary::{self, Lookup, Reached};
 use crate::record;
-use crate::self_test::{Failure, RoundId};
+use crate::self_test::{Failure, RoundId, may_be_resolver_fault};
 
 /// Unreachable canaries are logged in this round. A canary that has never responded does not count
 /// in the self-test, so nothing else would report it.
 const FIRST_ROUND: RoundId = 1;
 
-/// The result of checking one canary.
+/// The result of one part of a canary's check.
 pub(super) struct CanaryResult {
     round: RoundId,
     /// The canary's index in the settings, which is also its bit in the masks.
     bit: usize,
-    result: Result<(), String>,
-    lookup: canary::Lookup,
+    part: Part,
+}
+
+enum Part {
+    Lookup(Lookup),
+    Connection(Result<Reached, String>),
 }
 
 impl Core {
     /// Starts the self-test for a failed probe.
-    pub(super) fn attest_failure(&mut self, failure: Failure) {
+    pub(super) fn attest_failure(&mut self, failure: Failure, report: &Report) {
         let at = now();
+        if may_be_resolver_fault(report) {
+            self.self_test.suspect_resolver(at);
+        }
         if self.self_test.has_canaries() || !self.peers.has_usable(at) {
             self.self_test.handle_failure(failure, at);
         } else {
@@ -81,16 +90,13 @@ impl Core {
     /// Checks all canaries concurrently, so a round takes as long as the slowest one.
     fn check_canaries(&mut self, round: RoundId) {
         for (bit, name) in self.config.canaries.iter().enumerate() {
-            let (dialer, name) = (self.dialer.clone(), name.clone());
-            self.canary_checks.spawn(async move {
-                let (result, lookup) = canary::check(&dialer, &name).await;
-                CanaryResult {
-                    round,
-                    bit,
-                    result,
-                    lookup,
-                }
-            });
+            let known = self.self_test.addresses(bit);
+            let (check, lookup) = canary::check(self.dialer.clone(), name.clone(), known);
+            let result = move |part| CanaryResult { round, bit, part };
+            self.canary_checks
+                .spawn(lookup.map(Part::Lookup).map(result));
+            self.canary_checks
+                .spawn(check.map(Part::Connection).map(result));
         }
     }
 
@@ -99,10 +105,13 @@ impl Core {
             Ok(CanaryResult {
                 round,
                 bit,
-                result,
-                lookup,
+                part: Part::Lookup(lookup),
+            }) => self.self_test.handle_lookup(round, bit, lookup, now()),
+            Ok(CanaryResult {
+                round,
+                bit,
+                part: Part::Connection(result),
             }) => {
-                self.self_test.handle_lookup(bit, lookup);
                 if let Err(problem) = &result {
                     let canary = self.config.canaries.get(bit);
                     if round == FIRST_ROUND {
@@ -116,9 +125,13 @@ impl Core {
                         tracing::debug!(canary, problem, "canary check failed");
                     }
                 }
-                let is_ok = result.is_ok();
                 let was_untested = self.self_test.last().is_none();
-                self.self_test.handle_answer(round, bit, is_ok, now());
+                if result == Ok(Reached::DespiteSlowLookup) {
+                    self.self_test.handle_slow_answer(round, bit, now());
+                } else {
+                    self.self_test
+                        .handle_answer(round, bit, result.is_ok(), now());
+                }
                 if was_untested && self.self_test.last().is_some() {
                     // The coordinator warns about unreachable canaries, so report them at once.
                     self.send_heartbeat(now());
@@ -143,6 +156,8 @@ mod tests {
     use rpc::internal::v1;
     use rpc::internal::v1::record::Kind;
     use std::path::{Path, PathBuf};
+    use std::sync::Arc;
+    use std::time::Duration;
     use tokio::sync::mpsc;
 
     fn attestation(core: &Core) -> Option<v1::Attestation> {
@@ -246,5 +261,137 @@ mod tests {
                 panic!("{records:?}")
             }
         }
+    }
+
+    /// Starts a name server that resolves every name to 127.0.0.1 after a delay.
+    async fn resolver(delay: Duration) -> std::net::SocketAddr {
+        let socket = Arc::new(tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap());
+        let address = socket.local_addr().unwrap();
+        tokio::spawn(async move {
+            let mut query = [0; 512];
+            while let Ok((_, client)) = socket.recv_from(&mut query).await {
+                let name_end = 12 + query[12..].iter().position(|byte| *byte == 0).unwrap();
+                let is_ipv4 = query[name_end + 2] == 1;
+                let mut reply = query[..name_end + 5].to_vec();
+                reply[2..12].copy_from_slice(&[0x81, 0x80, 0, 1, 0, is_ipv4.into(), 0, 0, 0, 0]);
+                if is_ipv4 {
+                    reply.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 5, 0, 4, 127, 0, 0, 1]);
+                }
+                let socket = Arc::clone(&socket);
+                tokio::spawn(async move {
+                    tokio::time::sleep(delay).await;
+                    socket.send_to(&reply, client).await
+                });
+            }
+        });
+        address
+    }
+
+    /// Returns a core whose canary used to work, and whose resolver now takes `seconds`.
+    async fn core_with_resolver(seconds: u64) -> (Core, Inbox) {
+        let (address, certificate) = server().await;
+        let root = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&root, certificate).unwrap();
+        let (mut core, inbox) = core(Config {
+            extra_roots: vec![root.path().to_owned()],
+            canaries: vec![address.replace("127.0.0.1", "canary.test")],
+            name_servers: vec![resolver(Duration::from_secs(seconds)).await],
+            ..config()
+        });
+        let lookup = Lookup::Resolved(vec![[127, 0, 0, 1].into()], Duration::ZERO);
+        core.self_test.handle_lookup(0, 0, lookup, now());
+        core.self_test.handle_answer(0, 0, true, now());
+        (core, inbox)
+    }
+
+    async fn run_until(core: &mut Core, inbox: &mut Inbox, is_done: impl Fn(&Core) -> bool) {
+        let deadline = now() + Duration::from_secs(30);
+        core.handle_time();
+        while !is_done(core) {
+            assert!(now() < deadline, "{:?}", core.self_test);
+            let wake = core.poll_timeout();
+            core.handle_next_event(inbox, wake).await;
+            core.handle_time();
+        }
+    }
+
+    /// Attests a probe that failed after 5 s. Returns whether the canary counts as reached.
+    async fn attests(
+        core: &mut Core,
+        inbox: &mut Inbox,
+        reason: model::Reason,
+        dns_ms: u64,
+    ) -> bool {
+        let report = serde_json::json!({
+            "schema_version": 1, "url": "https://a.example/mcp", "started_at": "", "summary": "",
+            "outcome": { "kind": "ok" }, "checks": [], "total_us": 5_000_000, "own_us": 0,
+            "steps": [{
+                "step": "discover", "exchanges": 1, "phases_us": { "dns": dns_ms * 1000 },
+                "total_us": 5_000_000, "warm": false,
+            }],
+        });
+        let mut report: Report = serde_json::from_value(report).unwrap();
+        report.outcome = model::Outcome::Failed(model::Failure {
+            step: model::Step::Discover,
+            phase: model::Phase::Dns,
+            reason,
+        });
+        let failure = Failure {
+            monitor: "docs".into(),
+            lane: 5,
+            seq: 0,
+            began: core.boot,
+        };
+        core.attest_failure(failure, &report);
+        run_until(core, inbox, |core| attestation(core).is_some()).await;
+        let attestation = attestation(core).unwrap();
+        assert_eq!(attestation.canaries_asked, 1);
+        attestation.canaries_ok == 1
+    }
+
+    #[tokio::test]
+    async fn slow_resolver_fails_the_self_test_only_if_it_could_explain_the_failure() {
+        let cases = [
+            (model::Reason::TcpRefused, 3000, true),
+            (model::Reason::TlsTimeout, 1500, true),
+            (model::Reason::TlsTimeout, 4900, false),
+            (model::Reason::DnsTimeout, 5000, false),
+        ];
+        let runs = cases.map(async |(reason, dns_ms, expected)| {
+            let (mut core, mut inbox) = core_with_resolver(3).await;
+            assert_eq!(
+                attests(&mut core, &mut inbox, reason, dns_ms).await,
+                expected,
+                "{reason}"
+            );
+            let is_measured =
+                |core: &Core| core.self_test.dns_time() >= Some(Duration::from_secs(3));
+            assert!(!is_measured(&core), "the attestation waited for DNS");
+            run_until(&mut core, &mut inbox, is_measured).await;
+            assert!(!core.self_test.is_dns_failing());
+        });
+        futures_util::future::join_all(runs).await;
+    }
+
+    #[tokio::test]
+    async fn finished_round_with_a_slow_lookup_does_not_confirm_a_dns_timeout() {
+        let (mut core, mut inbox) = core_with_resolver(3).await;
+        run_until(&mut core, &mut inbox, |core| {
+            core.self_test.last().is_some()
+        })
+        .await;
+        assert!(!core.self_test.last().unwrap().1.is_bad());
+        assert!(!attests(&mut core, &mut inbox, model::Reason::DnsTimeout, 5000).await);
+    }
+
+    #[tokio::test]
+    async fn dead_resolver_fails_the_self_test_although_addresses_were_known() {
+        let (mut core, mut inbox) = core_with_resolver(3600).await;
+        run_until(&mut core, &mut inbox, |core| {
+            core.self_test.is_dns_failing()
+        })
+        .await;
+        assert!(core.self_test.last().unwrap().1.is_bad());
+        assert!(core.self_test.addresses(0).is_empty());
     }
 }

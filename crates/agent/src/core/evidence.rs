@@ -279,7 +279,7 @@ impl Core {
             spool_in_memory: !self.spool.has_disk(),
             late_probes: self.metrics.late(),
             dns_failing: self.self_test.is_dns_failing(),
-            dns_us: None,
+            dns_us: self.self_test.dns_time().map(record::micros),
             diskless: self.config.state_dir.is_none(),
         };
         let message = Some(v1::report_request::Message::Heartbeat(heartbeat));

@@ -296,7 +296,7 @@ impl Core {
                 seq,
                 began: started,
             };
-            self.attest_failure(failure);
+            self.attest_failure(failure, &report);
         }
         if is_slot {
             if matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. }) {

@@ -282,11 +282,13 @@ fn dns_fails_only_if_no_name_resolves_and_one_used_to() {
         now,
         now,
     );
-    test.handle_lookup(0, Lookup::Failed);
+    test.handle_lookup(1, 0, Lookup::Failed(String::new()), now);
     assert!(!test.is_dns_failing());
     test.handle_answer(1, 0, true, now);
-    test.handle_lookup(0, Lookup::Failed);
+    test.handle_lookup(1, 0, Lookup::Failed(String::new()), now);
     assert!(test.is_dns_failing());
-    test.handle_lookup(1, Lookup::Resolved);
+    test.handle_lookup(2, 1, Lookup::Resolved(Vec::new(), Duration::ZERO), now);
+    // The lookup of an earlier round times out after the resolver has recovered.
+    test.handle_lookup(1, 1, Lookup::Failed(String::new()), now);
     assert!(!test.is_dns_failing());
 }

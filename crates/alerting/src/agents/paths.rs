@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use incident::Ms;
 use verdict::internal::Area;
 
 use super::Trouble;
@@ -13,6 +14,8 @@ const MIN_PINGS: u32 = 30;
 const PATH_LOSS: u64 = 5;
 /// The percentage that the paths of a place must lose together to start a warning.
 const PLACE_LOSS: u64 = 10;
+/// The time of a DNS lookup that starts a warning. The warning ends below half of it.
+const SLOW_DNS: Ms = 1000;
 
 /// The recent pings from one agent to a peer that has answered some of them.
 #[derive(Debug, Clone)]
@@ -73,6 +76,8 @@ struct AreaPaths<'a> {
 /// The agents of one scan, and what their peers measure.
 pub(super) struct Survey<'a> {
     pub(super) has_disk_failed: BTreeMap<String, bool>,
+    /// The time of a lookup on each agent whose resolver is slow.
+    pub(super) slow_dns: BTreeMap<&'a str, Ms>,
     pub(super) agents: &'a [AgentState],
     reach: BTreeMap<&'a str, Reach>,
     /// The paths that are evidence about loss.
@@ -111,6 +116,7 @@ impl<'a> Survey<'a> {
         let mut survey = Self {
             agents,
             has_disk_failed: BTreeMap::new(),
+            slow_dns: BTreeMap::new(),
             reach,
             measured,
             is_lossy: BTreeMap::new(),
@@ -155,6 +161,21 @@ impl<'a> Survey<'a> {
         self.is_lossy.extend(lossy.map(|it| (it, true)));
     }
 
+    /// Records the slow resolvers. `is_warned` returns whether an agent already has a warning about DNS.
+    pub(super) fn find_slow_dns(
+        &mut self,
+        times: &BTreeMap<String, Ms>,
+        is_warned: impl Fn(&AgentState) -> bool,
+    ) {
+        for agent in self.agents {
+            if let Some(&time) = times.get(&agent.name)
+                && (time >= SLOW_DNS || time >= SLOW_DNS / 2 && is_warned(agent))
+            {
+                self.slow_dns.insert(&agent.name, time);
+            }
+        }
+    }
+
     /// Returns whether an agent has a fault, or `None` without evidence.
     pub(super) fn has(&self, trouble: Trouble, agent: &AgentState) -> Option<bool> {
         match trouble {
@@ -164,7 +185,9 @@ impl<'a> Survey<'a> {
             }
             Trouble::Loss => self.is_lossy.get(&*agent.name).copied(),
             Trouble::Disk => self.has_disk_failed.get(&agent.name).copied(),
-            Trouble::Dns => agent.is_dns_failing.filter(|_| !agent.is_silent()),
+            Trouble::Dns if agent.is_silent() => None,
+            Trouble::Dns if self.slow_dns.contains_key(&*agent.name) => Some(true),
+            Trouble::Dns => agent.is_dns_failing,
         }
     }
 

@@ -16,6 +16,7 @@ struct World {
     agents: Vec<AgentState>,
     paths: Vec<PeerPath>,
     has_disk_failed: BTreeMap<String, bool>,
+    dns_times: BTreeMap<String, Ms>,
     now: Ms,
 }
 
@@ -45,6 +46,7 @@ impl World {
             agents: agents.into(),
             paths: paths.collect(),
             has_disk_failed: BTreeMap::new(),
+            dns_times: BTreeMap::new(),
             now: START,
         }
     }
@@ -78,6 +80,7 @@ impl World {
             let mut findings = Findings::default();
             findings.add_agents(self.agents.clone(), self.paths.clone());
             findings.has_disk_failed.clone_from(&self.has_disk_failed);
+            findings.dns_times.clone_from(&self.dns_times);
             findings.sights.push(Sight {
                 name: "docs".into(),
                 has_live_agent: !findings.is_mesh_down,
@@ -257,4 +260,25 @@ fn a_failed_disk_warns_until_the_agent_reports_that_it_works() {
     assert_eq!(world.run(5), [title]);
     world.has_disk_failed.insert("eu-aws".into(), false);
     assert!(world.run(3).is_empty());
+}
+
+#[test]
+fn a_slow_resolver_has_one_warning_that_states_its_time() {
+    let mut world = World::new();
+    let title = "Agent eu-aws has a slow DNS resolver";
+    world.dns_times.insert("us-aws".into(), 900);
+    world.dns_times.insert("eu-aws".into(), 3120);
+    assert!(world.run(2).is_empty());
+    assert_eq!(world.run(2), [title]);
+    assert!(
+        world
+            .incident(1)
+            .summary
+            .contains("takes 3.1 s on agent eu-aws")
+    );
+    world.dns_times.insert("eu-aws".into(), 900);
+    assert_eq!(world.run(5), [title]);
+    world.dns_times.insert("eu-aws".into(), 120);
+    assert!(world.run(2).is_empty());
+    assert_eq!(world.tracker.engine.last_id(), 1);
 }

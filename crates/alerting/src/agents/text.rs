@@ -74,7 +74,7 @@ pub(super) fn describe(trouble: Trouble, cohort: &Cohort, survey: &Survey) -> Co
     let (reason, (title, summary)) = match trouble {
         Trouble::Silence => ("silent", silence(&who, cohort, survey)),
         Trouble::Loss => ("peer_loss", loss(&who, survey)),
-        Trouble::Dns => ("agent_dns", dns(&who)),
+        Trouble::Dns => ("agent_dns", dns(&who, survey)),
         Trouble::Disk => ("spool_in_memory", disk(&who)),
     };
     warning(reason, title, summary, cohort.since)
@@ -157,7 +157,32 @@ fn loss(who: &Who, survey: &Survey) -> (String, String) {
     )
 }
 
-fn dns(who: &Who) -> (String, String) {
+fn dns(who: &Who, survey: &Survey) -> (String, String) {
+    let times = who.names.iter().filter_map(|it| survey.slow_dns.get(it));
+    let Some(ms) = times.max() else {
+        return dead_resolver(who);
+    };
+    let mut summary = format!(
+        "A DNS lookup takes {}{}.{} s on {}, so probes from there take longer although the servers \
+         work. Check the host's resolver",
+        who.pick("", "up to "),
+        ms / 1000,
+        ms % 1000 / 100,
+        who.list
+    );
+    let dead = who
+        .names
+        .iter()
+        .filter(|it| !survey.slow_dns.contains_key(*it));
+    let dead = Vec::from_iter(dead);
+    if !dead.is_empty() {
+        summary += &format!(". On {}, no name resolves at all", names(&dead, "agents"));
+    }
+    let fault = who.pick("has a slow DNS resolver", "have slow DNS resolvers");
+    (format!("{} {fault}", who.title), summary)
+}
+
+fn dead_resolver(who: &Who) -> (String, String) {
     let summary = format!(
         "DNS fails on {}: the name of no canary resolves any more, although the coordinator \
          still receives reports. Check the host's resolver",

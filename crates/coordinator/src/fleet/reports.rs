@@ -28,6 +28,8 @@ struct Report {
     settings: AgentSettings,
     /// Whether the agent buffers in memory although it has a state directory.
     has_disk_failed: Option<bool>,
+    /// How long the agent takes to resolve a canary's name.
+    dns_us: Option<u64>,
     /// The generation and the problem of each monitor that the agent rejected on its current stream.
     rejected: BTreeMap<String, (u64, String)>,
 }
@@ -65,6 +67,7 @@ impl AgentReports {
         let reachable = usize::try_from(heartbeat.canaries_ok.count_ones()).ok();
         self.update(agent, |report| {
             report.has_disk_failed = Some(heartbeat.spool_in_memory && !heartbeat.diskless);
+            report.dns_us = heartbeat.dns_us;
             report.settings.reachable_canaries = reachable.filter(|_| heartbeat.tested_at_us > 0);
             report.settings.is_dns_failing =
                 (heartbeat.tested_at_us > 0).then_some(heartbeat.dns_failing);
@@ -93,6 +96,15 @@ impl AgentReports {
         reports
             .iter()
             .filter_map(|(agent, report)| Some((agent.clone(), report.has_disk_failed?)))
+            .collect()
+    }
+
+    /// Returns the time of a DNS lookup in milliseconds, for each agent that has measured it.
+    pub(crate) fn dns_times(&self) -> BTreeMap<String, u64> {
+        let reports = self.0.lock();
+        reports
+            .iter()
+            .filter_map(|(agent, report)| Some((agent.clone(), report.dns_us? / 1000)))
             .collect()
     }
 

@@ -73,6 +73,7 @@ impl Scan {
     /// Examines the disks of the agents and of the embedded store. This can block.
     pub(super) fn scan_disks(&mut self, sources: &Sources, now: Ms) {
         self.findings.has_disk_failed = sources.fleet.reports.disk_failures();
+        self.findings.dns_times = sources.fleet.reports.dns_times();
         // The store's own alarm reports a disk that cannot be examined.
         if let Some(folder) = &sources.data_dir
             && let Ok(disk) = rustix::fs::statvfs(folder)
