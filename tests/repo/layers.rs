@@ -247,6 +247,7 @@ fn verdict_stages_only_use_earlier_ones() {
         "evidence",
         "witnesses",
         "view",
+        "findings",
         "rules",
         "transitions",
         "confirmations",

@@ -48,6 +48,14 @@ pub trait Facts<E> {
     fn has_slo(&self, name: &str) -> bool;
     /// Returns an agent's region and provider.
     fn location(&self, agent: &str) -> Option<(String, String)>;
+    /// Returns how many monitors an agent probes, if that is known.
+    fn monitor_count(&self, _agent: &str) -> Option<usize> {
+        None
+    }
+    /// Returns whether a monitor's evaluator lists network findings. That of release 0.5.0 does not.
+    fn lists_findings(&self, _name: &str) -> bool {
+        true
+    }
     /// Returns a monitor's labels and contacts.
     async fn monitor_info(&self, name: &str) -> Result<Option<MonitorInfo>, E>;
     /// Returns the latest deploy at or before `at`.

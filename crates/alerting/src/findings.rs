@@ -9,6 +9,7 @@ use notify::internal::Alarm;
 
 use crate::agents::PeerPath;
 use crate::burns::SloAlerts;
+use crate::network::NetworkState;
 use crate::unseen::Sight;
 
 /// How long a shard may be without an owner that reports. It allows a large cluster to fail over.
@@ -23,6 +24,8 @@ pub struct Findings {
     pub signals: BTreeMap<Subject, Signal>,
     /// The subjects of a scanned kind whose monitor has no current state.
     pub skipped: BTreeSet<Subject>,
+    /// The monitors with network findings or warnings about them, if their state is current.
+    pub network: BTreeMap<String, NetworkState>,
     /// The monitors whose tokens are rejected or cannot be obtained.
     pub troubled: Vec<String>,
     /// The monitors that may lack evidence. The others can be left out.

@@ -7,6 +7,7 @@ mod burns;
 mod facts;
 mod findings;
 mod graces;
+mod network;
 mod pager;
 mod periods;
 mod storage;
@@ -27,6 +28,7 @@ pub mod internal {
     pub use crate::facts::{Diagnosis, Facts, MonitorState};
     pub use crate::findings::{AgentState, Findings, warning};
     pub use crate::graces::Graces;
+    pub use crate::network::NetworkState;
     pub use crate::pager::Pager;
     pub use crate::periods::{
         MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, lead_in, period,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::IncidentKind;
-use incident::internal::{TeamRule, set_storm_channels, set_teams};
+use incident::internal::{TeamRule, member_name, set_storm_channels, set_teams};
 use incident::{Engine, MINUTE, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
 use resource::{ChannelType, ResourceSet};
@@ -114,6 +114,7 @@ impl Tracker {
         self.agent_faults
             .find(&self.engine, &mut findings, facts.now());
         self.find_gaps(facts, &mut findings, elapsed);
+        self.apply_network(facts, &findings.network).await?;
         self.apply_findings(facts, findings).await?;
         self.find_late_deploys(facts).await?;
         self.review_access(facts, troubled).await
@@ -149,12 +150,15 @@ impl Tracker {
     async fn refresh_monitors<E>(&mut self, facts: &impl Facts<E>) -> Result<(), E> {
         let mut edited = Vec::new();
         for (id, name, known) in self.engine.generations() {
-            if facts.state(name).is_some_and(|it| it.generation != known) {
+            if facts
+                .state(member_name(name))
+                .is_some_and(|it| it.generation != known)
+            {
                 edited.push((id, name.to_owned()));
             }
         }
         for (id, name) in edited {
-            if let Some(monitor) = facts.monitor_info(&name).await? {
+            if let Some(monitor) = facts.monitor_info(member_name(&name)).await? {
                 self.engine.handle_monitor(id, &name, monitor, facts.now());
             }
         }
@@ -283,7 +287,7 @@ impl Tracker {
         }
         for (id, opened_at, names) in lookups.into_iter().rev().take(MAX_DEPLOY_LOOKUPS) {
             for name in names {
-                if let Some(deploy) = facts.latest_deploy(&name, opened_at).await? {
+                if let Some(deploy) = facts.latest_deploy(member_name(&name), opened_at).await? {
                     self.engine.handle_deploy(id, &deploy, now);
                 }
             }

@@ -3,16 +3,16 @@
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentWitness, WitnessState};
 use assessment::internal::{
-    Access, Answer, Assessment, Credential, Impact, LATE_DEPLOY, first_failure, is_refusal,
-    needs_history, shows_success,
+    Access, Answer, Assessment, Closure, Credential, Impact, LATE_DEPLOY, first_failure,
+    is_refusal, needs_history, shows_success,
 };
 use incident::internal::{
     access, edit_sentence, edit_window, incident_of, member_facts, observations, offer_facts,
     openings, record_closure, record_past_outage,
 };
-use incident::{MonitorInfo, Ms, Observation, VerdictChange};
+use incident::{MonitorInfo, Ms, Observation, Signal, VerdictChange};
 use verdict::Transition;
-use verdict::internal::is_past_outage;
+use verdict::internal::{is_past_outage, is_path_finding};
 
 use crate::facts::Facts;
 use crate::tracker::Tracker;
@@ -71,10 +71,13 @@ impl Tracker {
         };
         self.record_access(name, transition, &access, transition.at);
         let now = facts.now().max(transition.at);
+        let had_path_warning = self.path_warning(name).is_some();
         for observation in observations {
             self.engine.handle_observation(observation, now);
         }
-        if let Some(closure) = Assessment::of(transition).closure {
+        if let Some(closure) = Assessment::of(transition).closure
+            && (closure != Closure::NewBaseline || had_path_warning)
+        {
             record_closure(&mut self.engine, name, closure, now);
         }
         Ok(())
@@ -216,6 +219,13 @@ impl Tracker {
         };
         let mut member = member_facts(&change, &assessment, issuer_error);
         let [mut availability, mesh] = observations(change, &assessment, issuer_error);
+        // The verdict only summarises findings, which have their own warnings.
+        if is_path_finding(&transition.evidence)
+            && facts.lists_findings(name)
+            && self.path_warning(name).is_none()
+        {
+            availability.signal = Signal::Clear;
+        }
         if let Some(condition) = availability.condition() {
             let since = condition.since;
             member.edit = facts.latest_edit(name, edit_window(since));

@@ -30,7 +30,7 @@ pub mod internal {
     pub use crate::title::{UNACCEPTED, names};
     pub use crate::usual::{access, first_denial, needs_history, shows_success};
     pub use verdict::internal::{
-        Area, CONTRACT_SCOPE, DEPARTURE_TIMEOUT, Harm, MAX_DEPLOY_DURATION,
+        Area, CONTRACT_SCOPE, DEPARTURE_TIMEOUT, EVERYWHERE, Harm, MAX_DEPLOY_DURATION, Symptom,
     };
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::incidents::{Incident, IncidentEvidence, WitnessState};
 use model::verdict::Verdict;
-use verdict::internal::{Area, Sides, Site};
+use verdict::internal::{Area, EVERYWHERE, Sides, Site};
 
 use crate::state::is_path;
 use crate::title::names;
@@ -36,6 +36,9 @@ pub fn sides(evidence: &IncidentEvidence) -> Sides<'_> {
 #[must_use]
 pub fn regional_sides(incident: &Incident) -> Option<Sides<'_>> {
     let evidence = incident.evidence.as_ref()?;
+    if incident.scope.as_deref() == Some(EVERYWHERE) {
+        return None;
+    }
     let is_regional = matches!(
         evidence.verdict.known(),
         Some(Verdict::Regional | Verdict::Partial)

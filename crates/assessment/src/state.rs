@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use model::verdict::{Flag, Verdict};
 use model::{Class, Era, Reason};
-use verdict::internal::{Cause as Label, Harm, RuleId, Weakness, recorded_share};
+use verdict::internal::{
+    Cause as Label, Finding, Harm, RuleId, Weakness, is_path_finding, recorded_share,
+};
 use verdict::transition::Share;
 use verdict::{Ms, Transition};
 
@@ -68,12 +70,14 @@ pub enum Cause {
     Failures,
     /// Short failures recur.
     Flapping,
-    /// All agents are slower than usual.
+    /// The server is slower than usual.
     Latency,
-    /// Some agents are.
+    /// The paths of some or all agents are.
     SlowPath,
-    /// Some agents lose packets.
+    /// Those paths lose packets.
     LossyPath,
+    /// Most paths of one agent are slow or lose packets.
+    AgentNetwork,
     /// Checks fail.
     Checks,
     /// Checks show that some users are not served, or that the server is unprotected.
@@ -140,7 +144,10 @@ impl Assessment {
             scope.as_deref(),
             evidence.independent_ok > 0,
         );
-        if RuleId::Unnoticed.decided(evidence) || RuleId::SlowPath.decided(evidence) {
+        if it.cause == Cause::Latency && is_path_finding(evidence) {
+            // Every path is slow, which users notice as they would a slow server.
+            it.cause = Cause::SlowPath;
+        } else if RuleId::Unnoticed.decided(evidence) || RuleId::SlowPath.decided(evidence) {
             it.impact = Impact::NoUsers;
         } else if RuleId::HarmfulPath.decided(evidence) {
             it.impact = Impact::SomeRequests;
@@ -157,6 +164,24 @@ impl Assessment {
         it.share = recorded_share(evidence);
         it.weakness = Weakness::of(transition);
         (it.since, it.closure) = (episode::start(transition), Closure::of(transition));
+        it
+    }
+
+    /// Assesses a network finding.
+    #[must_use]
+    pub fn of_finding(finding: &Finding) -> Self {
+        let mut it = Self::of_verdict(
+            Verdict::Degraded,
+            Some(finding.symptom.reason()),
+            Some(&finding.place),
+            true,
+        );
+        if finding.is_harmful {
+            it.impact = Impact::SomeRequests;
+        } else if it.cause == Cause::SlowPath && finding.scope.is_none() {
+            it.impact = Impact::Slow;
+        }
+        it.since = finding.since;
         it
     }
 
@@ -278,7 +303,7 @@ fn degradation(label: Option<Label>, scope: Option<&str>) -> (Impact, Cause) {
     }
 }
 
-/// Returns whether an incident's reason and scope are about a slow or lossy path of some agents.
+/// Returns whether an incident's reason and scope are about a slow or lossy path.
 #[must_use]
 pub fn is_path(reason: Option<&str>, scope: Option<&str>) -> bool {
     scope.is_some()

@@ -48,6 +48,7 @@ codes! { Cause {
     Latency = "latency",
     SlowPath = "slow_path",
     LossyPath = "lossy_path",
+    AgentNetwork = "agent_network",
     Checks = "checks",
     MixedRollout = "mixed_rollout",
     Refusal = "refusal",

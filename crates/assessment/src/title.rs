@@ -39,6 +39,7 @@ impl Assessment {
             Cause::Latency => "is slower than usual".into(),
             Cause::SlowPath => format!("is slow{from}"),
             Cause::LossyPath => format!("is losing packets{from}"),
+            Cause::AgentNetwork => format!("has a poor network path{from}"),
             Cause::Checks if self.impact == Impact::NoUsers => {
                 "is working, but failing checks".into()
             }

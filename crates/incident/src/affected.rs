@@ -52,7 +52,7 @@ fn describe(record: &Record, name: &str, member: &Member) -> Affected {
 #[must_use]
 pub fn all(engine: &Engine) -> Vec<Affected> {
     let members = records(engine).flat_map(|record| {
-        let members = record.members.iter();
+        let members = record.named_members();
         members.map(move |(name, member)| describe(record, name, member))
     });
     members.collect()
@@ -62,7 +62,7 @@ pub fn all(engine: &Engine) -> Vec<Affected> {
 pub fn leads(engine: &Engine, is_wanted: impl Fn(&str) -> bool) -> Vec<Affected> {
     let leads = records(engine).filter_map(|record| {
         let name = lead(record).filter(|name| is_wanted(name))?;
-        Some(describe(record, name, record.members.get(name)?))
+        Some(describe(record, name, record.member_of(name)?))
     });
     leads.collect()
 }

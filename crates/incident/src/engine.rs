@@ -5,6 +5,7 @@ mod attention;
 mod changes;
 mod endings;
 pub(crate) mod facts;
+pub(crate) mod findings;
 mod grouping;
 pub(crate) mod notes;
 mod observe;

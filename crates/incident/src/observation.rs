@@ -38,7 +38,7 @@ impl Subject {
         if self.kind == IncidentKind::Mesh && self.name.contains(' ') {
             self.name.strip_prefix("anomaly ")
         } else {
-            Some(&self.name)
+            Some(self.member_name())
         }
     }
 }

@@ -9,6 +9,7 @@ use api_types::incidents::{
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
+use crate::engine::findings::{finding_in, finding_subject, member_name};
 use crate::engine::storms::Storm;
 use crate::engine::teams::Team;
 use crate::{DEPLOY_WINDOW, Member, Ms};
@@ -209,6 +210,21 @@ pub struct Record {
 }
 
 impl Record {
+    /// Returns the members by the names that users see.
+    pub(crate) fn named_members(&self) -> impl Iterator<Item = (&str, &Member)> {
+        self.members
+            .iter()
+            .map(|(name, member)| (member_name(name), member))
+    }
+
+    /// Returns a monitor's row. All members of a finding's incident have the same symptom.
+    pub(crate) fn member_of(&self, monitor: &str) -> Option<&Member> {
+        match finding_in(self.members.keys().next()?) {
+            Some((symptom, _)) => self.members.get(&finding_subject(symptom, monitor).name),
+            None => self.members.get(monitor),
+        }
+    }
+
     /// Creates a record without members or timeline.
     #[must_use]
     pub const fn new(header: Header) -> Self {

@@ -25,7 +25,7 @@ impl Record {
         let header = &self.header;
         let mut known = header.later_evidence.iter().chain(&header.evidence);
         known.find(|evidence| {
-            let member = self.members.get(&evidence.monitor);
+            let member = self.member_of(&evidence.monitor);
             member.is_some_and(|member| member.state == MemberState::Failing)
         })
     }
@@ -33,9 +33,9 @@ impl Record {
     /// Like [`Self::render`], with the facts about its members.
     pub fn render_detail(&self, is_visible: impl Fn(&str) -> bool) -> IncidentDetail {
         let mut detail = IncidentDetail::from(self.render(&is_visible));
-        let visible = self.members.iter().filter(|(name, _)| is_visible(name));
+        let visible = self.named_members().filter(|(name, _)| is_visible(name));
         detail.facts.extend(visible.filter_map(|(name, member)| {
-            Some((name.clone(), self.description(member).1?.clone()))
+            Some((name.to_owned(), self.description(member).1?.clone()))
         }));
         detail
     }
@@ -53,9 +53,8 @@ impl Record {
     pub fn render(&self, is_visible: impl Fn(&str) -> bool) -> Incident {
         let header = &self.header;
         let is_resolved = header.resolved_at.is_some();
-        let visible = self.members.iter().filter(|(name, _)| is_visible(name));
-        let described =
-            visible.map(|(name, member)| (name.as_str(), member, self.description(member).0));
+        let visible = self.named_members().filter(|(name, _)| is_visible(name));
+        let described = visible.map(|(name, member)| (name, member, self.description(member).0));
         let all: Vec<Described<'_>> = described.collect();
         let evidence = self.current_evidence().filter(|_| !is_resolved);
         let evidence = evidence.or(header.evidence.as_ref());

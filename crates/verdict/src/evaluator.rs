@@ -24,6 +24,7 @@ use crate::labels::Cause;
 use crate::mesh::{Agreement, Mesh};
 use crate::stages::confirmations::Confirmations;
 use crate::stages::evidence::Results;
+use crate::stages::findings::Findings;
 use crate::stages::reports::MeshReport;
 use crate::stages::reports::region::Regions;
 use crate::stages::rules::Memory;
@@ -50,6 +51,7 @@ macro_rules! view {
             edges: &$it.results.edges,
             server_versions: &$it.results.server_versions,
             paths: &$it.results.paths,
+            findings: $it.findings.as_ref().map_or(&[], |it| &it.list.open),
             hang_time: $it.results.hang_time,
             witnesses: &$it.witnesses,
             panel: &$it.witnesses.panel,
@@ -67,6 +69,7 @@ pub(crate) mod baselines;
 pub(crate) mod changes;
 mod decide;
 pub(crate) mod deploy;
+pub(crate) mod findings;
 pub(crate) mod input;
 pub(crate) mod overdue;
 
@@ -87,6 +90,7 @@ pub struct Evaluator {
     unrecovered: Option<Unrecovered>,
     results: Results,
     witnesses: Witnesses,
+    findings: Option<Box<Findings>>,
     memory: Memory,
     transitions: Transitions,
     late: Late,
@@ -120,6 +124,7 @@ impl Evaluator {
             unrecovered: None,
             results: Results::default(),
             witnesses: Witnesses::default(),
+            findings: None,
             memory,
             transitions: Transitions::default(),
             late: Late::default(),

@@ -20,6 +20,7 @@
 mod access;
 mod current;
 pub mod evaluator;
+mod finding;
 mod labels;
 pub mod mesh;
 mod pause;
@@ -46,8 +47,10 @@ pub mod internal {
     pub use crate::evaluator::baselines::Baselines;
     pub use crate::evaluator::changes::handle_probe_edit;
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
+    pub use crate::evaluator::findings::{finding_list, network_findings};
     pub use crate::evaluator::input::handle_timing;
     pub use crate::evaluator::overdue::overdue_evidence;
+    pub use crate::finding::{EVERYWHERE, Finding, FindingList, Symptom};
     pub use crate::labels::{
         CONTRACT_SCOPE, Cause, Harm, RuleId, is_path_finding, is_refusal, lacks_quorum,
     };

@@ -39,6 +39,7 @@ pub fn pause(evaluator: &mut Evaluator, is_paused: bool, at: Ms) -> Option<Trans
             ..Evidence::default()
         },
     };
+    evaluator.discard_findings();
     let history = std::slice::from_ref(&transition);
     evaluator.end_replay(history, at);
     Some(transition)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use alerting::internal::{AgentState, Findings, PeerPath, ToolChange, warning};
 use api_types::incidents::IncidentKind;
+use incident::internal::finding_in;
 use incident::{Condition, Group, Ms, Signal, Subject};
 use jiff::Timestamp;
 use model::contract::ChangeClass;
@@ -149,6 +150,21 @@ impl Scan {
                 None => continue,
             };
             self.findings.add(IncidentKind::Expiry, &*name, signal);
+        }
+    }
+
+    /// Collects the network findings. `known` are the subjects that already have a problem.
+    pub(super) fn scan_network(&mut self, summaries: &Summaries, known: &BTreeSet<Subject>) {
+        let warned = known
+            .iter()
+            .filter_map(|it| Some(finding_in(&it.name)?.1.into()));
+        for name in BTreeSet::from_iter(summaries.with_findings().chain(warned)) {
+            let summary = self.current(summaries, IncidentKind::Availability, &name);
+            if let Some(summary) = summary.filter(|it| it.lists_findings) {
+                self.findings
+                    .network
+                    .insert(name.to_string(), *summary.network.unwrap_or_default());
+            }
         }
     }
 

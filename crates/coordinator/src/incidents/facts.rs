@@ -83,6 +83,19 @@ impl Facts<StoreError> for Lookup<'_> {
         Some((identity.region, identity.provider))
     }
 
+    fn monitor_count(&self, agent: &str) -> Option<usize> {
+        self.service.sources.assignments.monitor_count(agent)
+    }
+
+    fn lists_findings(&self, name: &str) -> bool {
+        self.service
+            .sources
+            .status
+            .summaries()
+            .get(name)
+            .is_none_or(|it| it.summary.lists_findings)
+    }
+
     fn latest_edit(&self, name: &str, period: RangeInclusive<Ms>) -> Option<MonitorEdit> {
         let period = Time::from_unix_ms(*period.start())..=Time::from_unix_ms(*period.end());
         let sources = &self.service.sources;

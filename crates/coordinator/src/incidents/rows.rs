@@ -1,6 +1,7 @@
 //! Stores incidents as small rows, with indexes for listing.
 
 use api_types::incidents::{IncidentKind, IncidentState};
+use incident::internal::member_name;
 use incident::{Engine, Entry, Header, Member, Ms, Record, Subject, Track, Write};
 use serde::{Deserialize, Serialize};
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};
@@ -106,7 +107,9 @@ pub(super) fn add(transaction: Transaction, write: &Write) -> Result<Transaction
             let transaction =
                 MEMBERS.put(transaction, format!("{}m {name}", prefix(*id)), member)?;
             Ok(match member.monitor {
-                Some(_) => transaction.put(BY_MONITOR, monitor_key(name, *id), Vec::new()),
+                Some(_) => {
+                    transaction.put(BY_MONITOR, monitor_key(member_name(name), *id), Vec::new())
+                }
                 None => transaction,
             })
         }
@@ -210,7 +213,7 @@ pub(super) async fn deletion(store: &DynStore, id: u64) -> Result<Transaction, S
     let members = format!("{prefix}m ");
     let mut rows = Entries::new(store, ROWS, &prefix);
     while let Some((key, _)) = rows.next().await? {
-        if let Some(name) = key.strip_prefix(&members) {
+        if let Some(name) = key.strip_prefix(&members).map(member_name) {
             transaction = transaction.delete(BY_MONITOR, monitor_key(name, id));
             transaction = super::failures::delete(transaction, id, name);
         }

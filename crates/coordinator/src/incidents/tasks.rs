@@ -149,6 +149,7 @@ impl Incidents {
             scan.examined += credentials.len();
             let expiries = credentials.into_iter();
             let expiries = expiries.filter_map(|(id, at, ..)| Some((id.to_string(), at?)));
+            scan.scan_network(summaries, known);
             scan.scan_contracts(summaries, known, now);
             scan.scan_expiries(summaries, &expiries.collect(), known, now);
         }

@@ -28,7 +28,7 @@ impl Periods {
         &mut self,
         store: &DynStore,
         monitor: &str,
-        current: Summary,
+        current: &Summary,
         origin: Origin<'_>,
     ) -> Result<Period, StoreError> {
         // These verdicts need no details, so a mass outage does not cause a read for each monitor.

@@ -181,7 +181,7 @@ impl ShardScan<'_> {
             received_at: from.received_at_ms,
         };
         let store = &self.sources.store;
-        let period = self.periods.of(store, monitor, current, origin).await?;
+        let period = self.periods.of(store, monitor, &current, origin).await?;
         let mut probe = Probe {
             outcome,
             duration_us: record.total_us,

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use alerting::internal::NetworkState;
 use model::contract::ChangeClass;
 use model::verdict::Verdict;
 use model::{Monitor, MonitorId};
@@ -28,7 +29,7 @@ const BATCH_SIZE: usize = 256;
 pub(crate) type Labels = BTreeMap<String, String>;
 
 /// The state of a monitor's evaluator and contract. Most results do not change it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Summary {
     pub(crate) verdict: Verdict,
     pub(crate) since: Ms,
@@ -51,6 +52,12 @@ pub(crate) struct Summary {
     pub(crate) certificate_expires_at: Option<i64>,
     /// The lifetime of that certificate in seconds, if it is short.
     pub(crate) certificate_lifetime: Option<u32>,
+    /// `None` if the monitor has had no network finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) network: Option<Box<NetworkState>>,
+    /// `false` from replicas up to release 0.5.0, which do not send `network`.
+    #[serde(default)]
+    pub(crate) lists_findings: bool,
 }
 
 impl Summary {
@@ -68,6 +75,8 @@ impl Summary {
             is_probed: false,
             certificate_expires_at: None,
             certificate_lifetime: None,
+            network: None,
+            lists_findings: true,
         }
     }
 }
@@ -158,7 +167,7 @@ impl Summaries {
     pub(crate) fn mark_stale(&self, is_lost: impl Fn(u16) -> bool) {
         for row in self.rows().filter(|row| is_lost(row.monitor.shard)) {
             let (mut table, name) = (self.table.lock(), &row.monitor.name);
-            if let Some(summary) = table.rows.get(name).map(|current| current.summary) {
+            if let Some(summary) = table.rows.get(name).map(|current| current.summary.clone()) {
                 table.set_summary(name, summary, true);
             }
         }
@@ -227,6 +236,11 @@ impl Summaries {
     /// Returns the names of the monitors whose tools differ from their pinned contract.
     pub(crate) fn drifting(&self) -> impl Iterator<Item = Arc<str>> {
         self.keys(|table| Some(&table.drifting))
+    }
+
+    /// Returns the names of the monitors that have a network finding.
+    pub(crate) fn with_findings(&self) -> impl Iterator<Item = Arc<str>> {
+        self.keys(|table| Some(&table.with_findings))
     }
 
     /// Returns the names of the monitors whose certificate expires at or before `until`, in seconds

@@ -63,12 +63,8 @@ impl Engine {
 
     pub(crate) fn record_closure(&mut self, monitor: &str, closure: Closure, now: Ms) {
         let subject = Subject::new(IncidentKind::Availability, monitor);
-        // A member that had a worse problem than a slow path did recover from that problem.
         let has_ended = |it: &Member| {
-            it.state == MemberState::Recovered
-                && it.is_active()
-                && it.closure().is_none()
-                && (closure != Closure::NewBaseline || it.worst.1.is_path())
+            it.state == MemberState::Recovered && it.is_active() && it.closure().is_none()
         };
         let Some((id, _)) = self.member(&subject).filter(|(_, it)| has_ended(it)) else {
             return;

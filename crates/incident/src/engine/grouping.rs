@@ -3,6 +3,7 @@
 use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
 
 use super::Engine;
+use super::findings::finding_in;
 use crate::engine::teams::Team;
 use crate::{Condition, GROUP_WINDOW, Group, Header, Ms, Observation};
 
@@ -201,6 +202,8 @@ fn place_keys(seen: &Observation, condition: &Condition) -> Vec<String> {
     let Some(sides) = sides.filter(|it| !it.unaffected.is_empty()) else {
         return Vec::new();
     };
+    // An incident has one row for each monitor, so symptoms do not share one.
+    let kind = finding_in(&seen.subject.name).map_or("place", |(symptom, _)| symptom.as_str());
     let place = sides.label();
     let others = sides
         .sole_suspects()
@@ -210,7 +213,7 @@ fn place_keys(seen: &Observation, condition: &Condition) -> Vec<String> {
         .clone()
         .into_iter()
         .chain(others)
-        .map(|it| format!("place {it}"))
+        .map(|it| format!("{kind} {it}"))
         .collect()
 }
 

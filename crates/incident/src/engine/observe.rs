@@ -3,6 +3,7 @@
 use api_types::incidents::{MemberState, TimelineEvent};
 use model::verdict::Verdict;
 
+use super::findings::LOSSY_FAILURE_DELAY;
 use super::{Engine, Track};
 use crate::member::Onset;
 use crate::verdicts::rank;
@@ -78,7 +79,13 @@ impl Engine {
     }
 
     /// Applies the current state of a subject.
-    pub fn handle_observation(&mut self, observation: Observation, now: Ms) {
+    pub fn handle_observation(&mut self, mut observation: Observation, now: Ms) {
+        if self.active_incident(&observation.subject).is_none()
+            && self.is_explained_by_loss(&observation, now)
+            && let Signal::Failing(condition) = &mut observation.signal
+        {
+            condition.delay = condition.delay.max(LOSSY_FAILURE_DELAY);
+        }
         let subject = &observation.subject;
         let is_repeated = if observation.verdict.is_none() {
             !self.is_news(subject, &observation.signal)
@@ -246,14 +253,14 @@ impl Engine {
     /// Updates the parts of a header that summarise the members.
     fn absorb(&mut self, id: u64, seen: &Observation, onset: Onset, now: Ms) {
         let shown = self.record(id).and_then(|record| record.current_evidence());
-        let is_shown = shown.is_none_or(|shown| shown.monitor == seen.subject.name);
+        let is_shown = shown.is_none_or(|shown| shown.monitor == seen.subject.member_name());
         self.edit(id, now, |header| {
             if header.common_hosting.as_deref() != Some(seen.hosting()) {
                 header.common_hosting = None;
             }
             let is_worst = header.evidence.as_ref().is_none_or(|known| {
                 let (old, new) = (rank(known.verdict.known().copied()), rank(seen.verdict));
-                new > old || new == old && known.monitor == seen.subject.name
+                new > old || new == old && known.monitor == seen.subject.member_name()
             });
             if is_worst && seen.evidence.is_some() {
                 (header.evidence, header.later_evidence) = (seen.evidence.clone(), None);
@@ -281,7 +288,7 @@ impl Engine {
 pub(super) fn entry(event: TimelineEvent, observation: &Observation, member: &Member) -> Entry {
     let is_monitor = member.monitor.is_some();
     Entry {
-        monitor: is_monitor.then(|| observation.subject.name.clone()),
+        monitor: is_monitor.then(|| observation.subject.member_name().to_owned()),
         verdict: observation.verdict.filter(|_| is_monitor),
         ..Entry::new(event, &observation.text, observation.at)
     }

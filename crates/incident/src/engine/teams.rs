@@ -25,7 +25,9 @@ pub(super) struct Teams(Option<TeamRule>);
 impl Teams {
     pub(super) fn of(&self, subject: &Subject, monitor: Option<&MonitorInfo>) -> Team {
         match (&self.0, monitor) {
-            (Some(rule), Some(monitor)) => rule(subject.kind, &subject.name, &monitor.labels),
+            (Some(rule), Some(monitor)) => {
+                rule(subject.kind, subject.member_name(), &monitor.labels)
+            }
             (None, _) | (_, None) => Team::new(),
         }
     }
@@ -143,15 +145,20 @@ impl Engine {
         self.leave(&moved, MemberState::Moved, now);
         let text = format!("Moved from incident {old}: {}", member.details.summary);
         let mut entry = Entry::new(event, text, now);
-        entry.monitor = Some(subject.name.clone());
+        entry.monitor = Some(subject.member_name().to_owned());
         self.log(id, entry);
         self.memberships.insert(subject.clone(), id);
         self.put_member(id, &subject.name, member.clone());
         self.announce(id, &member, other.is_none(), now);
         self.edit(id, now, |header| {
-            let own = origin.evidence.filter(|it| it.monitor == subject.name);
+            let own = origin
+                .evidence
+                .filter(|it| it.monitor == subject.member_name());
             header.evidence = header.evidence.take().or(own);
-            if let Some(deploy) = origin.deploy.filter(|it| it.monitor == subject.name) {
+            if let Some(deploy) = origin
+                .deploy
+                .filter(|it| it.monitor == subject.member_name())
+            {
                 header.offer_deploy(&deploy, now);
             }
         });

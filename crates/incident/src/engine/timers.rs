@@ -1,6 +1,7 @@
 //! The changes that happen when time passes.
 
 use api_types::incidents::{IncidentKind, TimelineEvent};
+use model::verdict::Verdict;
 
 use super::{Engine, Track};
 
@@ -87,6 +88,8 @@ impl Engine {
             let gap = self.member(&Subject::new(IncidentKind::Mesh, &subject.name));
             let is_covered = observation.lacks_evidence()
                 && gap.is_some_and(|(_, it)| it.is_active())
+                || observation.verdict == Some(Verdict::Degraded)
+                    && self.is_explained_by_loss(&observation, now)
                 || self.is_covered_by_change(&observation, now);
             if let Some(condition) = observation.condition().filter(|_| is_covered) {
                 let due = now + condition.delay.max(MINUTE);
@@ -120,7 +123,10 @@ impl Engine {
             let minutes = now.saturating_sub(member.since) / MINUTE;
             let text = format!("The problem has returned and has lasted for {minutes} minutes");
             let mut entry = Entry::new(TimelineEvent::Transition, text, now);
-            entry.monitor = member.monitor.as_ref().map(|_| subject.name.clone());
+            entry.monitor = member
+                .monitor
+                .as_ref()
+                .map(|_| subject.member_name().to_owned());
             self.log(id, entry);
             self.announce(id, &member, false, now);
         }

@@ -5,7 +5,7 @@ use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
 use api_types::internal::facts_in;
 use api_types::member_facts::{MemberFacts, MonitorEdit};
-use assessment::internal::{Area, Assessment, Cause, Part, regional_sides};
+use assessment::internal::{Area, Assessment, Cause, EVERYWHERE, Part, regional_sides};
 use model::Reason;
 use model::internal::{login, next_step, phrase};
 use model::verdict::Verdict;
@@ -30,6 +30,11 @@ const ONE_PROVIDER: &str = "The server works from other providers, so check the 
 /// The first step when only some regions or providers are slow or lose packets.
 const PATH: &str = "The server is normal from elsewhere, so check the network path and any CDN or \
                     replica that serves the affected agents.";
+const EVERY_PATH: &str =
+    "Check the server's uplink, and the network status of its hosting provider or CDN.";
+const ONLY_PATH: &str = "Check the uplinks of the server and of the agent. An agent at another provider would tell them apart.";
+const AGENT_NETWORK: &str =
+    "Check the uplink of the agent's host, and the network status of its provider.";
 /// The first step when the server blocks every agent that reports.
 const BLOCKED: &str = "Allow the blocked agents in the server's firewall or CDN, and check the \
                        other agents with: parallax agents list";
@@ -197,7 +202,10 @@ impl<'a> Problem<'a> {
             );
         }
         if is_about_path(incident) {
-            return format!("{PATH} To compare the regions: parallax status {monitor}");
+            return format!(
+                "{} To compare the regions: parallax status {monitor}",
+                self.path_step()
+            );
         }
         let assessment = assess(incident, &self.facts);
         if assessment.cause == Cause::AgentsBlocked {
@@ -235,6 +243,24 @@ impl<'a> Problem<'a> {
             steps.push(format!("To try it now: parallax monitor probe {monitor}"));
         }
         steps.join(" ")
+    }
+
+    /// Returns the first step for slow or lossy paths.
+    fn path_step(&self) -> &'static str {
+        let incident = self.incident;
+        if assess(incident, &self.facts).cause == Cause::AgentNetwork {
+            AGENT_NETWORK
+        } else if incident.scope.as_deref() != Some(EVERYWHERE) {
+            PATH
+        } else if incident
+            .evidence
+            .as_ref()
+            .is_some_and(|it| it.independent_failing == 1)
+        {
+            ONLY_PATH
+        } else {
+            EVERY_PATH
+        }
     }
 
     /// Returns the first step if the server works from other places.

@@ -2,18 +2,26 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::findings::finding_list;
 use super::{Evaluator, Flap};
 use crate::Ms;
+use crate::finding::FindingList;
 use crate::labels::Cause;
-use crate::stages::evidence::{Latency, Path};
+use crate::stages::evidence::{AddressHistory, Latency, Path};
+use crate::stages::findings::Findings;
 
 /// What an evaluator has learned over hours or days. Its serialised form is stored.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Baselines {
     agents: Vec<(String, Latency, Option<Path>)>,
+    /// In the order of `agents`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    addresses: Vec<AddressHistory>,
     /// The start and end of each flap in Unix time, and whether it was an outage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     flaps: Vec<(Ms, Ms, bool)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    findings: Option<Box<FindingList>>,
 }
 
 impl Baselines {
@@ -32,32 +40,41 @@ impl Baselines {
         let flaps = evaluator.flaps();
         Self {
             agents: agents.collect(),
+            addresses: results.addresses.clone(),
+            findings: finding_list(evaluator)
+                .map(|list| Box::new(list.clone().with_times(&to_wall))),
             flaps: Vec::from_iter(
                 flaps.map(|it| (to_wall(it.from), to_wall(it.to), it.was_outage)),
             ),
         }
     }
 
-    /// Returns whether the verdict is one that would end if the baselines were lost.
+    /// Returns whether a finding or the verdict would end if the baselines were lost.
     #[must_use]
     pub fn decide(evaluator: &Evaluator) -> bool {
-        evaluator.current.is_about_paths() || evaluator.current.has_cause(Some(Cause::Latency))
+        evaluator.has_findings() || evaluator.current.has_cause(Some(Cause::Latency))
     }
 
     /// Replaces what the evaluator has learned. Call this at the point of a replay at which the
     /// baselines were copied, so that each result counts once.
     pub fn restore(self, evaluator: &mut Evaluator, from_wall: impl Fn(Ms) -> Ms, now: Ms) {
         let results = &mut evaluator.results;
+        let mut histories = self.addresses.into_iter();
         for (agent, latency, path) in self.agents {
+            let history = histories.next().unwrap_or_default();
             let Some(index) = evaluator.witnesses.panel.find(&agent) else {
                 continue;
             };
             results.ballots[index].latency = latency;
             if let Some(path) = path {
-                results.paths.resize(results.ballots.len(), Path::default());
-                results.paths[index] = path;
+                let (own_path, own_history) = results.path_mut(index);
+                *own_path = path;
+                *own_history = history;
             }
         }
+        evaluator.findings = self
+            .findings
+            .map(|list| Box::new(Findings::new(list.with_times(|at| from_wall(at).min(now)))));
         let flaps = self.flaps.into_iter().map(|(from, to, was_outage)| Flap {
             from: from_wall(from),
             to: from_wall(to),

@@ -99,7 +99,12 @@ impl Evaluator {
             return;
         }
         let panel = Panel::new(witnesses);
-        let old_index = |it: &Arc<Witness>| self.witnesses.panel.find(&it.agent);
+        // An agent that has moved has other paths, so it starts like a new one.
+        let old_index = |new: &Arc<Witness>| {
+            let index = self.witnesses.panel.find(&new.agent)?;
+            let old = &self.witnesses.panel.witnesses()[index];
+            (old.region == new.region && old.provider == new.provider).then_some(index)
+        };
         let old_indices: Vec<_> = panel.witnesses().iter().map(old_index).collect();
         self.results
             .reindex(&old_indices, 1 + self.policy.calls.len());
@@ -140,8 +145,8 @@ impl Evaluator {
             self.memory.flaps = Flaps::default();
         }
         self.results.reset(levels, self.current.cause());
-        if !self.current.is_about_paths() {
-            self.results.paths = Vec::new();
+        if !self.has_findings() && !self.current.is_about_paths() {
+            self.discard_findings();
         }
         self.witnesses.restart_wait();
         self.witnesses.expect_backlog(now + self.policy.ttl());

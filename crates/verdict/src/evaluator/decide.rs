@@ -75,6 +75,7 @@ impl Evaluator {
 
         let tally = self.count_witnesses(mesh, now);
         let tally = self.discard_explained_failures(tally, mesh, now);
+        self.update_findings(mesh, now);
 
         let view = view!(self, mesh, now);
         self.memory.before_rules(&view, &tally);

@@ -8,7 +8,7 @@ use model::verdict::Verdict;
 use model::{Outcome, Reason, Step};
 
 use super::Evaluator;
-use crate::stages::evidence::{Observation, Observations, Path, Timing, Vote, classify};
+use crate::stages::evidence::{Observation, Observations, Timing, Vote, classify};
 use crate::{Attested, Mesh, Ms, Seen};
 
 /// A running probe is suspicious once it has taken this many times as long as the last success.
@@ -177,8 +177,10 @@ impl Evaluator {
             ballot.set_took(seen.took);
         }
         if seen.confirms.is_none() {
-            ballot.latency.record_trend(seen.took, self.policy.interval);
-            ballot.latency.record(seen.took, self.policy.interval);
+            let detour = self.results.paths.get(index).map_or(0, |it| it.detour_ms);
+            let took = seen.took.saturating_sub(detour.into());
+            ballot.latency.record_trend(took, self.policy.interval);
+            ballot.latency.record(took, self.policy.interval);
             let agent = &self.witnesses.panel.witnesses()[index].agent;
             if ballot.latency.is_slow() && mesh.may_have_delayed(agent, seen.took) {
                 ballot.latency.expire_slowness();
@@ -320,14 +322,11 @@ pub fn handle_timing(
     let Evaluator {
         results, policy, ..
     } = evaluator;
-    if results.paths.is_empty() {
-        results.paths = vec![Path::default(); results.ballots.len()];
-    }
-    let (path, is_strained) = (
-        &mut results.paths[index],
-        mesh.may_have_delayed(agent, seen.took),
-    );
+    let (path, addresses) = results.path_mut(index);
+    addresses.select(path, timing);
+    let is_strained = mesh.may_have_delayed(agent, seen.took);
     path.record(&seen.outcome, timing, is_strained, policy.interval);
+    path.detour_ms = addresses.detour(path, timing);
     if path.has_symptom() {
         evaluator.timer.healthy_until = 0;
     }

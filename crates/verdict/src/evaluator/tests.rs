@@ -19,6 +19,7 @@ mod causes;
 mod confirm;
 mod deploys;
 mod few_witnesses;
+mod findings;
 mod flap;
 mod invariants;
 mod late;

@@ -1,9 +1,9 @@
 //! What the agents have reported: votes, samples, latencies, edges and server versions.
 
-/// Serialises all fields of a struct without their names, because there can be ten million of it.
+/// Serialises the fields of a struct without their names, because there can be ten million of it.
 /// The order is part of the stored form of [`Baselines`](crate::internal::Baselines).
 macro_rules! stored_as_tuple {
-    ($name:ident { $($field:ident),+ }) => {
+    ($name:ident { $($field:ident),+ } $(without $($skipped:ident),+)?) => {
         impl serde::Serialize for $name {
             fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
                 ($(&self.$field),+).serialize(to)
@@ -13,7 +13,7 @@ macro_rules! stored_as_tuple {
         impl<'de> serde::Deserialize<'de> for $name {
             fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
                 let ($($field),+) = serde::Deserialize::deserialize(from)?;
-                Ok(Self { $($field),+ })
+                Ok(Self { $($field,)+ $($($skipped: Default::default()),+)? })
             }
         }
     };
@@ -39,7 +39,7 @@ pub(crate) use classify::classify;
 pub(crate) use edge::Edges;
 pub(crate) use latency::Latency;
 pub use path::Timing;
-pub(crate) use path::{Gauge, Path, Symptom, Trend};
+pub(crate) use path::{AddressHistory, Gauge, MIN_DURATION, Measure, Path, Trend};
 pub(crate) use rollout::ServerVersions;
 pub(crate) use samples::{Sample, Samples};
 pub(crate) use sequential::Weight;
@@ -64,11 +64,22 @@ pub(crate) struct Results {
     pub(crate) server_versions: ServerVersions,
     /// By agent index. It is empty until a timing arrives.
     pub(crate) paths: Vec<Path>,
+    /// The addresses of those paths, in the same order.
+    pub(crate) addresses: Vec<AddressHistory>,
     /// How long the latest probe that timed out took.
     pub(crate) hang_time: Ms,
 }
 
 impl Results {
+    /// Returns an agent's path and its addresses.
+    pub(crate) fn path_mut(&mut self, index: usize) -> (&mut Path, &mut AddressHistory) {
+        if self.paths.is_empty() {
+            self.paths = vec![Path::default(); self.ballots.len()];
+            self.addresses = vec![AddressHistory::default(); self.ballots.len()];
+        }
+        (&mut self.paths[index], &mut self.addresses[index])
+    }
+
     /// Adds an observation to the samples. Call this before it becomes a vote.
     pub(crate) fn record_sample(
         &mut self,
@@ -191,6 +202,9 @@ impl Results {
         if !self.paths.is_empty() {
             let old = |it: &Option<usize>| it.map(|it| self.paths[it]).unwrap_or_default();
             self.paths = before.iter().map(old).collect();
+            let old =
+                |it: &Option<usize>| it.map(|it| self.addresses[it].clone()).unwrap_or_default();
+            self.addresses = before.iter().map(old).collect();
         }
         self.samples.retain(|sample| {
             let index = (0..)

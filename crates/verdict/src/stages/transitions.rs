@@ -18,8 +18,6 @@ use paging::Paging;
 
 /// How long a regional or partial fault must affect fewer agents before its scope is updated.
 const SHRINK_DELAY: Ms = 30_000;
-/// The same for slow or lossy paths, whose recoveries take minutes to prove.
-const PATH_SHRINK_DELAY: Ms = 300_000;
 
 /// Errors that alternate must not fill the history. After a burst of transitions that change only
 /// the error, one is allowed in each period. The status has the latest error meanwhile.
@@ -95,24 +93,19 @@ impl Transitions {
     /// Returns whether the scope should be kept because the fault is only losing affected agents.
     /// Agents recover one by one, which would otherwise cause a transition for each of them.
     fn is_shrinking(&mut self, view: &View, proposal: &Proposal) -> bool {
-        let is_path = proposal.is_about_paths() && view.current.is_about_paths();
-        let is_fault = is_path || is_partial(proposal.verdict);
-        let delay = if is_path {
-            PATH_SHRINK_DELAY
-        } else {
-            SHRINK_DELAY
-        };
         let affected = &view.current.evidence.failing;
         let was_affected =
             |witness: &Witness| affected.iter().any(|entry| entry.agent == witness.agent);
         let mut failing = view.panel.members(proposal.failing);
-        let is_fewer = is_fault
+        let is_fewer = is_partial(proposal.verdict)
             && proposal.verdict == view.current.verdict
             && proposal.scope.as_ref().map(Scope::label) != view.current.scope
             && failing.all(|(_, witness)| was_affected(witness));
         self.shrinking_since = is_fewer.then(|| self.shrinking_since.unwrap_or(view.now));
         let since = self.shrinking_since;
-        since.is_some_and(|since| view.now.saturating_sub(since) < delay)
+        since.is_some_and(|since| {
+            view.now.saturating_sub(since) < SHRINK_DELAY || view.awaits_results()
+        })
     }
 
     /// Returns whether an unchanged verdict needs a transition, because its error has stopped.

@@ -9,6 +9,7 @@ use model::{Reason, Step};
 use super::evidence::{Ballots, Edges, Path, Samples, ServerVersions, Vote};
 use super::witnesses::Witnesses;
 use crate::current::{CurrentVerdict, Unrecovered};
+use crate::finding::Finding;
 use crate::witness::Set;
 use crate::{Mesh, Ms, Panel, Policy};
 pub(crate) use tally::{
@@ -44,6 +45,7 @@ pub(crate) struct View<'a> {
     pub(crate) edges: &'a Edges,
     pub(crate) server_versions: &'a ServerVersions,
     pub(crate) paths: &'a [Path],
+    pub(crate) findings: &'a [Finding],
     pub(crate) hang_time: Ms,
     pub(crate) witnesses: &'a Witnesses,
     pub(crate) panel: &'a Panel,
@@ -60,6 +62,27 @@ pub(crate) struct View<'a> {
 impl View<'_> {
     pub(crate) fn set_of(&self, predicate: impl Fn(usize) -> bool) -> Set {
         self.ballots.set_of(predicate)
+    }
+
+    /// Returns the agents in the panel that have these names.
+    pub(crate) fn named<'a>(&self, names: impl Iterator<Item = &'a String>) -> Set {
+        let indices = names.filter_map(|name| self.panel.find(name));
+        indices.fold(0, |set, index| set | 1 << index)
+    }
+
+    pub(crate) fn paths_where(&self, predicate: impl Fn(&Path) -> bool) -> Set {
+        self.set_of(|index| self.paths.get(index).is_some_and(&predicate))
+    }
+
+    pub(crate) fn paths_of(&self, agents: Set) -> impl Iterator<Item = &Path> {
+        self.panel
+            .members(agents)
+            .filter_map(|(index, _)| self.paths.get(index))
+    }
+
+    /// Returns whether an agent's first result after a restart, a stall or an edit may still be on its way.
+    pub(crate) fn awaits_results(&self) -> bool {
+        self.now < self.witnesses.backlog_until + self.policy.interval + self.policy.timeout
     }
 
     pub(crate) fn faulty(&self) -> Set {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::Panel;
+use super::{Panel, Set};
 use crate::current::is_partial;
 use crate::{Evaluator, Evidence};
 
@@ -90,6 +90,20 @@ impl<'a> Sides<'a> {
         }
     }
 
+    pub(crate) fn of_sets(panel: &'a Panel, affected: Set, unaffected: Set) -> Self {
+        let sites = |set| {
+            Vec::from_iter(panel.members(set).map(|(_, it)| Site {
+                agent: &it.agent,
+                region: &it.region,
+                provider: &it.provider,
+            }))
+        };
+        Self {
+            affected: sites(affected),
+            unaffected: sites(unaffected),
+        }
+    }
+
     /// Returns the regions and providers of the affected agents that no success rules out.
     fn suspects(&self) -> BTreeSet<Area> {
         let areas = self.affected.iter().flat_map(|it| {
@@ -163,7 +177,7 @@ impl<'a> Sides<'a> {
 #[must_use]
 pub fn current_place(evaluator: &Evaluator) -> Option<String> {
     let current = evaluator.standing();
-    (is_partial(current.verdict) || current.is_about_paths())
+    (is_partial(current.verdict) || current.is_about_paths() && current.scope.is_some())
         .then(|| Sides::of(&current.evidence, evaluator.panel()).label())?
 }
 

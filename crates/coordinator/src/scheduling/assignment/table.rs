@@ -69,6 +69,14 @@ struct Watcher {
 pub(super) type Assignment = (MonitorId, Arc<Definition>, Vec<String>);
 
 impl Assignments {
+    /// Returns how many monitors an agent probes. This visits every monitor.
+    pub(crate) fn monitor_count(&self, agent: &str) -> Option<usize> {
+        let index = self.lock();
+        let number = *index.numbers.get(agent)?;
+        let watchers = index.monitors.values().flat_map(|entry| &entry.watchers);
+        Some(watchers.filter(|it| it.agent == number).count())
+    }
+
     /// Returns the number of monitors, including paused ones.
     pub(crate) fn len(&self) -> usize {
         self.lock().monitors.len()

@@ -1,6 +1,7 @@
 //! Applies probe outcomes. This runs for every result, so it looks the monitor up once, and does no
 //! more than count and vote for one more success of a healthy target.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -228,6 +229,15 @@ fn timing(record: &v1::ProbeOutcome) -> Timing {
             round_trip_us: it.round_trip_us,
             server_us: it.server_us,
             retransmits: it.retransmits,
+            out_of_order: it.out_of_order,
+            network_us: it.network_us,
+            address: <[u8; 4]>::try_from(&it.address[..])
+                .map(IpAddr::from)
+                .or(<[u8; 16]>::try_from(&it.address[..]).map(IpAddr::from))
+                .ok(),
+            handshake_us: it
+                .connect_us
+                .map(|us| us.saturating_add(it.tls_us.unwrap_or(0))),
         })
 }
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use alerting::internal::lead_in;
+use alerting::internal::{NetworkState, lead_in};
 use model::RegionState;
-use verdict::internal::overdue_evidence;
+use verdict::internal::{finding_list, overdue_evidence};
 
 use super::{MonitorStates, State};
 use crate::status::summaries::{Summaries, Summary};
@@ -32,6 +32,13 @@ impl State {
             is_probed: false,
             certificate_expires_at: None,
             certificate_lifetime: None,
+            network: finding_list(evaluator).map(|list| {
+                Box::new(NetworkState {
+                    findings: list.clone(),
+                    hosting: evaluator.policy().hosting.clone(),
+                })
+            }),
+            lists_findings: true,
         };
         // Without a current result, the certificate may have been renewed unseen.
         let views = evaluator.regions(&self.mesh, self.latest);
@@ -46,9 +53,17 @@ impl State {
                 summary.certificate_lifetime = region.certificate_lifetime();
             }
         }
-        if entry.published.replace(summary) != Some(summary) {
+        if entry.published.as_ref() != Some(&summary) {
+            let before = entry.published.replace(summary.clone());
+            if before.is_some_and(|it| it.network != summary.network) {
+                self.outdated_checkpoints.insert(entry.shard);
+            }
             if let Some(clock) = self.clock {
                 summary.since = clock.wall(summary.since);
+                if let Some(network) = &mut summary.network {
+                    network.findings =
+                        std::mem::take(&mut network.findings).with_times(|at| clock.wall(at));
+                }
             }
             self.summaries.update(monitor, summary);
         }

@@ -134,7 +134,7 @@ fn cluster(names: &[&str]) -> (Arc<Owner>, StatusReader) {
 async fn summary_changes_with_the_certificate_but_not_with_every_result() {
     let states = owner_states();
     let changes = states.summaries().subscribe();
-    let summary = changes.drain(9)[0].1;
+    let summary = changes.drain(9).remove(0).1;
     assert_eq!((summary.verdict, summary.is_probed), (Verdict::Up, true));
     assert_eq!(summary.certificate_expires_at, Some(5000));
 
@@ -157,7 +157,7 @@ async fn results_without_a_responder_do_not_show_that_there_is_no_certificate() 
         report_with(&states, agent, 1, None);
     }
     let changes = states.summaries().subscribe();
-    let summary = changes.drain(9)[0].1;
+    let summary = changes.drain(9).remove(0).1;
     assert_eq!((summary.verdict, summary.is_probed), (Verdict::Up, false));
     report(&states, "a", 2, 5000);
     assert!(changes.drain(9)[0].1.is_probed);
@@ -196,6 +196,23 @@ async fn remote_detail_equals_the_local_one() {
     let (remote, local) = (remote.contract.unwrap(), local.contract.unwrap());
     let agents = |contract: &contract::Standing| contract.groups()[0].agents.len();
     assert_eq!((agents(&remote), agents(&local)), (1, 1));
+}
+
+#[tokio::test]
+async fn detail_from_another_release_can_lack_findings_or_have_unknown_symptoms() {
+    let reader = StatusReader::local(owner_states());
+    let mut sent = serde_json::json!(reader.detail(&monitor("docs").id, None).await.unwrap());
+    let received = |sent: &serde_json::Value| -> MonitorDetail {
+        serde_json::from_str(&sent.to_string()).unwrap()
+    };
+    assert_eq!(sent.get("network_findings"), None);
+    assert_eq!(received(&sent).network_findings, []);
+    sent["network_findings"] = serde_json::json!([{
+        "symptom": "added_later", "since": "2026-01-01T00:00:00Z", "place": "everywhere",
+        "agents": ["a"], "addresses": ["192.0.2.1"], "summary": "",
+    }]);
+    let forwarded = received(&serde_json::json!(received(&sent)));
+    assert_eq!(forwarded.network_findings[0].symptom, "added_later");
 }
 
 #[tokio::test]

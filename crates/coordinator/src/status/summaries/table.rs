@@ -16,6 +16,7 @@ pub(super) struct Table {
     /// The monitors by the [`label_hash`] of each of their labels.
     pub(super) by_label: BTreeSet<(u64, Arc<str>)>,
     pub(super) drifting: BTreeSet<Arc<str>>,
+    pub(super) with_findings: BTreeSet<Arc<str>>,
     /// The monitors that have a certificate, by its expiry.
     pub(super) by_expiry: BTreeSet<(i64, Arc<str>)>,
     /// Each distinct set of labels, and the number of monitors that have it.
@@ -45,7 +46,7 @@ impl Table {
             monitor: Arc::new(monitor),
             summary: before
                 .as_ref()
-                .map_or(Summary::unknown(now), |row| row.summary),
+                .map_or(Summary::unknown(now), |row| row.summary.clone()),
             is_stale: before.is_none_or(|row| row.is_stale),
         };
         self.index(&row);
@@ -83,6 +84,14 @@ impl Table {
     fn index(&mut self, row: &Row) {
         let name = || Arc::clone(&row.monitor.name);
         self.by_class.entry(row.class()).or_default().insert(name());
+        if row
+            .summary
+            .network
+            .as_ref()
+            .is_some_and(|it| !it.findings.open.is_empty())
+        {
+            self.with_findings.insert(name());
+        }
         if row.summary.is_drifting {
             self.drifting.insert(name());
         }
@@ -97,6 +106,7 @@ impl Table {
             names.remove(name);
         }
         self.drifting.remove(name);
+        self.with_findings.remove(name);
         if let Some(at) = row.summary.certificate_expires_at {
             self.by_expiry.remove(&(at, Arc::clone(name)));
         }

@@ -43,7 +43,7 @@ fn counts_and_indexes_follow_updates_and_deletions() {
         certificate_expires_at: Some(100),
         ..summary(Verdict::Outage)
     };
-    summaries.update("b", troubled);
+    summaries.update("b", troubled.clone());
     summaries.declare(&monitor("b", "billing"), 2);
     assert_eq!(count(&summaries, Verdict::Up), 2);
     assert_eq!(count(&summaries, Verdict::Outage), 1);

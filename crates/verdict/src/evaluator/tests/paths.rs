@@ -18,6 +18,7 @@ fn impaired(agents: &'static [usize], extra: [u32; 3], period: std::ops::Range<M
             round_trip_us: Some((usual + rtt) * 1000),
             server_us: Some((50 + server) * 1000),
             retransmits: Some(lost),
+            ..Timing::default()
         }
     });
     world
@@ -79,12 +80,12 @@ fn impaired_region_or_provider_warns_with_figures_and_resolves() {
 }
 
 #[test]
-fn brief_small_or_universal_changes_name_no_region() {
+fn brief_or_small_changes_and_a_slow_server_name_no_region() {
     let minute = FAULT.start..FAULT.start + MINUTE;
     for (agents, extra, period) in [
         (&[0, 1][..], [900, 900, 9], minute),
         (&[0], [80, 300, 1], FAULT),
-        (ALL, [250, 900, 3], FAULT),
+        (ALL, [80, 900, 1], FAULT),
     ] {
         let mut world = impaired(agents, extra, period);
         world.run(45 * MINUTE);

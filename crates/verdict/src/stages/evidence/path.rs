@@ -1,11 +1,16 @@
 //! Detects that one agent's path to a target has become slow or lossy, from its scheduled probes.
 
+mod addresses;
+
+use std::net::IpAddr;
+
 use model::{CheckId, Class, Outcome};
 
 use crate::Ms;
+pub(crate) use addresses::AddressHistory;
 
 /// A change must last for this long, and for [`MIN_RUN`] probes. So must its end.
-const MIN_DURATION: Ms = 300_000;
+pub(crate) const MIN_DURATION: Ms = 300_000;
 const MIN_RUN: u8 = 3;
 /// The first baseline is the lowest of this many samples, because noise only adds time.
 const WARMUP: u8 = 5;
@@ -22,8 +27,14 @@ const MIN_MARKS: u32 = 5;
 const MIN_LOSS_SPAN: Ms = 120_000;
 /// The number of those probes. Short intervals need more to cover the span.
 const LOSS_WINDOW: std::ops::RangeInclusive<Ms> = 20..=32;
-/// One retransmission in a probe is common on a healthy path.
-const MIN_RETRANSMITS: u32 = 2;
+/// A probe is marked as lossy with this many signs of loss. One is common on a healthy path.
+const MIN_SIGNS: u32 = 2;
+/// Linux waits at least this long before it sends a packet again.
+const MIN_STALL_US: u32 = 200_000;
+/// The round trips of a TCP handshake and a TLS 1.2 handshake.
+const HANDSHAKE_ROUND_TRIPS: u32 = 3;
+/// A path reorders packets if this many of its latest eight otherwise clean probes had a gap.
+const USUAL_GAPS: u32 = 3;
 
 /// What an agent measured in one probe. Older agents and proxied probes measure nothing.
 #[derive(Debug, Clone, Copy, Default)]
@@ -34,6 +45,14 @@ pub struct Timing {
     pub server_us: Option<u32>,
     /// The number of packets that the agent sent again.
     pub retransmits: Option<u32>,
+    /// The number of packets that reached the agent after a gap.
+    pub out_of_order: Option<u32>,
+    /// The duration of the TCP and TLS handshakes.
+    pub handshake_us: Option<u32>,
+    /// The wait for responses that round trips explain.
+    pub network_us: Option<u32>,
+    /// The address that the probe connected to.
+    pub address: Option<IpAddr>,
 }
 
 /// How far a symptom has come.
@@ -50,7 +69,7 @@ pub(crate) enum Trend {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Symptom {
+pub(crate) enum Measure {
     Loss,
     RoundTrip,
     /// A smaller rise of the round trip, which one agent cannot establish.
@@ -69,15 +88,30 @@ struct Debounce {
 
 impl Debounce {
     fn record(&mut self, is_high: bool, interval: Ms) {
-        let needed = u8::try_from(MIN_DURATION.div_ceil(interval) + 1).unwrap_or(u8::MAX);
         self.run = if is_high == self.is_on {
             0
         } else {
             self.run + 1
         };
-        if self.run >= needed.max(MIN_RUN) {
+        if self.run >= Self::needed(interval) {
             (self.is_on, self.run) = (is_high, 0);
         }
+    }
+
+    fn needed(interval: Ms) -> u8 {
+        u8::try_from(MIN_DURATION.div_ceil(interval.max(1)) + 1)
+            .unwrap_or(u8::MAX)
+            .max(MIN_RUN)
+    }
+
+    /// Returns how many samples before the latest are known to have been high.
+    fn age(self, interval: Ms) -> u32 {
+        let run = if self.is_on {
+            Self::needed(interval)
+        } else {
+            self.run
+        };
+        run.saturating_sub(1).into()
     }
 
     const fn trend(self) -> Trend {
@@ -113,7 +147,10 @@ impl Gauge {
         if is_high && self.state.trend() == Trend::Normal {
             self.usual = self.baseline.round().max(1.0) as u16;
         }
-        self.state.record(is_high, interval);
+        // The first sample of an address says nothing against a rise at the others.
+        if self.samples > 0 || self.state.is_on {
+            self.state.record(is_high, interval);
+        }
         if self.samples < WARMUP {
             (self.baseline, self.samples) = (self.baseline.min(ms), self.samples + 1);
         } else {
@@ -161,6 +198,10 @@ pub(crate) struct Path {
     is_in_doubt: bool,
     /// Whether the latest established symptom has really gone, rather than become usual.
     pub(crate) has_recovered: bool,
+    /// One bit for each of the latest probes without another sign of loss: those that had a gap.
+    gaps: u8,
+    /// How much of the latest probe's duration a farther address explains.
+    pub(crate) detour_ms: u16,
 }
 
 stored_as_tuple!(Debounce { is_on, run });
@@ -182,7 +223,7 @@ stored_as_tuple!(Path {
     is_lossy,
     is_in_doubt,
     has_recovered
-});
+} without gaps, detour_ms);
 
 impl Path {
     /// Records a scheduled probe. If `is_strained`, the agent's own load may explain its duration.
@@ -195,14 +236,17 @@ impl Path {
     ) {
         let interval = interval.max(1);
         let before = *self;
-        self.record_loss(outcome, timing, interval);
+        let signs = self.count_signs_of_loss(timing, is_strained);
+        self.record_loss(outcome, signs, interval);
         if let Some(us) = timing.round_trip_us {
             let gauge = &mut self.round_trip;
             gauge.record(us, SHARED_MARGIN, interval);
-            self.lone.record(
-                gauge.exceeds(gauge.baseline, LONE_MARGIN, self.lone.is_on),
-                interval,
-            );
+            if gauge.samples > 1 || self.lone.is_on {
+                self.lone.record(
+                    gauge.exceeds(gauge.baseline, LONE_MARGIN, self.lone.is_on),
+                    interval,
+                );
+            }
         }
         if outcome.reason().is_none() {
             let mut server = self.server;
@@ -230,14 +274,35 @@ impl Path {
         }
     }
 
-    fn record_loss(&mut self, outcome: &Outcome, timing: Timing, interval: Ms) {
+    /// The agent cannot count what the server sends again, so gaps and stalls stand for loss on the way back.
+    fn count_signs_of_loss(&mut self, timing: Timing, is_strained: bool) -> u32 {
+        let has_stalled =
+            timing
+                .handshake_us
+                .zip(timing.round_trip_us)
+                .is_some_and(|(handshake, round_trip)| {
+                    handshake.saturating_sub(round_trip.saturating_mul(HANDSHAKE_ROUND_TRIPS))
+                        >= MIN_STALL_US
+                });
+        let repeats = timing
+            .retransmits
+            .unwrap_or(0)
+            .max((has_stalled && !is_strained).into());
+        let has_gap = timing.out_of_order > Some(0);
+        if repeats == 0 && timing.out_of_order.is_some() {
+            self.gaps = self.gaps << 1 | u8::from(has_gap);
+        }
+        repeats.saturating_add((has_gap && self.gaps.count_ones() < USUAL_GAPS).into())
+    }
+
+    fn record_loss(&mut self, outcome: &Outcome, signs: u32, interval: Ms) {
         let reason = outcome.reason();
         let is_timeout = reason.is_some_and(|it| it.is_timeout() && it.class() == Class::Network);
-        let is_hit = is_timeout || timing.retransmits >= Some(MIN_RETRANSMITS);
+        let is_hit = is_timeout || signs >= MIN_SIGNS;
         let has_failed =
             is_hit && reason.is_some_and(|it| it.is_timeout() || it.class() == Class::Network);
-        // Consecutive probes that get no packet through are one break in the path.
-        let is_repeat = has_failed && self.failures & 1 == 1 && timing.round_trip_us.is_none();
+        // Consecutive failures are one break in the path.
+        let is_repeat = has_failed && self.failures & 1 == 1;
         let window = (2 * MIN_LOSS_SPAN / interval).clamp(*LOSS_WINDOW.start(), *LOSS_WINDOW.end());
         let push = |bits: u32, is_set| (bits << 1 | u32::from(is_set)) & u32::MAX >> (32 - window);
         (self.marks, self.failures) = (
@@ -251,7 +316,8 @@ impl Path {
             .map_or(0, |oldest| oldest - self.marks.trailing_zeros());
         let has_lasted = Ms::from(span) >= (MIN_LOSS_SPAN / interval).min(window * 3 / 4);
         let count = self.marks.count_ones();
-        self.is_lossy = self.is_lossy && count > 1 || count >= MIN_MARKS && has_lasted;
+        self.is_lossy =
+            self.is_lossy && (count > 1 || has_failed) || count >= MIN_MARKS && has_lasted;
     }
 
     pub(crate) const fn has_symptom(&self) -> bool {
@@ -261,26 +327,59 @@ impl Path {
             || self.over_limit.is_on
     }
 
-    pub(crate) fn trend(&self, symptom: Symptom) -> Trend {
+    /// Returns whether the loss shows in more than timeouts, which a failing server also causes.
+    pub(crate) const fn loses_packets_in_successes(&self) -> bool {
+        (self.marks & !self.failures).count_ones() > 1
+    }
+
+    /// Returns whether the latest probe lacks an established slowness. Loss spares many probes anyway.
+    pub(crate) fn is_easing(&self, measure: Measure) -> bool {
+        measure != Measure::Loss && self.trend(measure) == Trend::Fading
+    }
+
+    /// Returns whether a measure is back at its value from before the latest rise.
+    pub(crate) fn is_as_before(&self, measure: Measure) -> bool {
+        let is_back = |gauge: &Gauge, margin| {
+            gauge.usual > 0 && !gauge.exceeds(gauge.usual.into(), margin, true)
+        };
+        match measure {
+            Measure::Loss | Measure::OverLimit => self.trend(measure) < Trend::Fading,
+            Measure::RoundTrip | Measure::SharedRoundTrip => {
+                is_back(&self.round_trip, SHARED_MARGIN)
+            }
+            Measure::ServerTime => is_back(&self.server, SERVER_MARGIN),
+        }
+    }
+
+    /// Returns how long before the latest probe the first affected one began.
+    pub(crate) fn age(&self, measure: Measure, interval: Ms) -> Ms {
+        let probes = match measure {
+            Measure::Loss => self.marks.checked_ilog2().unwrap_or(0),
+            Measure::RoundTrip | Measure::SharedRoundTrip => self.round_trip.state.age(interval),
+            Measure::ServerTime => self.server.state.age(interval),
+            Measure::OverLimit => self.over_limit.age(interval),
+        };
+        Ms::from(probes) * interval
+    }
+
+    pub(crate) fn trend(&self, measure: Measure) -> Trend {
         let least = if self.is_in_doubt {
             Trend::Unclear
         } else {
             Trend::Normal
         };
-        match symptom {
-            Symptom::Loss => match (self.is_lossy, self.marks.count_ones()) {
+        match measure {
+            Measure::Loss => match (self.is_lossy, self.marks.count_ones()) {
                 (true, MIN_MARKS..) if self.marks & 0b11 != 0 => Trend::Established,
                 (true, _) => Trend::Fading,
-                (false, 0 | 1) => Trend::Normal,
+                (false, 0) => Trend::Normal,
+                (false, 1 | 2) => Trend::Unclear,
                 (false, _) => Trend::Rising,
             },
-            Symptom::RoundTrip => self
-                .lone
-                .trend()
-                .max(self.round_trip.trend(LONE_MARGIN).min(Trend::Rising)),
-            Symptom::SharedRoundTrip => self.round_trip.trend(SHARED_MARGIN),
-            Symptom::ServerTime => self.server.trend(SERVER_MARGIN).max(least),
-            Symptom::OverLimit => self.over_limit.trend().max(least),
+            Measure::RoundTrip => self.lone.trend(),
+            Measure::SharedRoundTrip => self.round_trip.trend(SHARED_MARGIN),
+            Measure::ServerTime => self.server.trend(SERVER_MARGIN).max(least),
+            Measure::OverLimit => self.over_limit.trend().max(least),
         }
     }
 }

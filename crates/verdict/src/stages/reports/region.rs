@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use model::verdict::Fault;
 use model::{Reason, RegionState};
 
-use crate::labels::Cause;
+use crate::finding::Symptom;
 use crate::stages::evidence::{Checks, Observation};
-use crate::stages::rules::path::slow_and_lossy;
+use crate::stages::findings::agents_of;
 use crate::stages::view::View;
 use crate::witness::{Set, is_same_name};
 use crate::{Ms, Panel};
@@ -50,9 +50,8 @@ pub(crate) struct Regions(Vec<Region>);
 impl Regions {
     /// Returns the state of each region in the panel.
     pub(crate) fn views(&self, view: &View) -> Vec<RegionView> {
-        let paths = slow_and_lossy(view);
         let views = self.0.iter().map(|region| {
-            let (state, reason) = region_state(view, region.members, paths);
+            let (state, reason) = region_state(view, region.members);
             let is_unknown = state == RegionState::Unknown;
             let why = is_unknown.then(|| unknown_reason(view, region.members));
             let known = region.seen.filter(|(known, _)| *known == state);
@@ -68,9 +67,8 @@ impl Regions {
 
     /// Records the time at which each region's state changes.
     pub(crate) fn update(&mut self, view: &View) {
-        let paths = slow_and_lossy(view);
         for Region { members, seen } in &mut self.0 {
-            let (state, _) = region_state(view, *members, paths);
+            let (state, _) = region_state(view, *members);
             if seen.is_none_or(|(known, _)| known != state) {
                 *seen = Some((state, view.now));
             }
@@ -106,11 +104,7 @@ fn region_name(panel: &Panel, members: Set) -> &str {
     first.map_or("", |(_, witness)| &witness.region)
 }
 
-fn region_state(
-    view: &View,
-    members: Set,
-    (slow, lossy): (Set, Set),
-) -> (RegionState, Option<&'static str>) {
+fn region_state(view: &View, members: Set) -> (RegionState, Option<&'static str>) {
     let ttl = view.policy.ttl();
     let (mut oks, mut degraded, mut fails, mut refused) = (0, 0, 0, 0);
     let mut is_twice = true;
@@ -147,10 +141,19 @@ fn region_state(
         (RegionState::Blocked, why)
     } else if oks + degraded == 0 && is_twice {
         (RegionState::Failing, why)
-    } else if members & lossy != 0 {
-        (RegionState::Degraded, Some(Cause::Loss.label()))
-    } else if members & slow != 0 {
-        (RegionState::Degraded, why.or(Some(Cause::Latency.label())))
+    } else if let Some(finding) = view
+        .findings
+        .iter()
+        .find(|it| members & agents_of(view, it) != 0)
+    {
+        let symptom = Some(finding.symptom.reason());
+        // Loss explains a failed probe, but slowness does not.
+        let reason = if finding.symptom == Symptom::Loss {
+            symptom
+        } else {
+            why.or(symptom)
+        };
+        (RegionState::Degraded, reason)
     } else if fails + refused + degraded > 0 {
         (RegionState::Degraded, why)
     } else {

@@ -4,11 +4,21 @@ use model::verdict::Verdict;
 
 use super::{Memory, Proposal};
 use crate::labels::{CONTRACT_SCOPE, Cause, Harm, RuleId, Scope};
-use crate::stages::evidence::{Gauge, Path};
+use crate::stages::evidence::{Gauge, Measure, Path, Trend};
+use crate::stages::findings::with;
 use crate::stages::view::{Tally, View};
 use crate::witness::Set;
 
 pub(super) fn slow(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
+    // Beside a finding, one agent's passing slowness must not make a quorum.
+    let explained = super::path::explained(view);
+    let unexplained = tally.slow & !explained;
+    if explained != 0
+        && unexplained & with(view, Measure::ServerTime, Trend::Fading) == 0
+        && !is_widespread(view, tally, unexplained)
+    {
+        return None;
+    }
     widespread(view, tally, tally.slow, RuleId::Degraded, Cause::Latency)
 }
 
@@ -55,11 +65,14 @@ pub(super) fn contract(view: &View, tally: &Tally, _: &Memory) -> Option<Proposa
     Some(proposal)
 }
 
-/// Returns a proposal if `set` is a quorum and at least half of the voting agents.
 fn widespread(view: &View, tally: &Tally, set: Set, rule: RuleId, why: Cause) -> Option<Proposal> {
+    is_widespread(view, tally, set).then(|| Proposal::new(Verdict::Degraded, rule).with_reason(why))
+}
+
+/// Returns whether `set` is a quorum and at least half of the voting agents.
+pub(super) fn is_widespread(view: &View, tally: &Tally, set: Set) -> bool {
     let is_half = set.count_ones() * 2 >= tally.eligible.count_ones();
-    let applies = set != 0 && is_half && view.is_quorum(set, tally);
-    applies.then(|| Proposal::new(Verdict::Degraded, rule).with_reason(why))
+    set != 0 && is_half && view.is_quorum(set, tally)
 }
 
 /// Several versions have been responding for longer than a rollout takes.
@@ -74,9 +87,9 @@ pub(super) fn mixed_rollout(view: &View, _: &Tally, _: &Memory) -> Option<Propos
 /// States the present and the usual duration for the median of the slow agents.
 pub(crate) fn describe_latency(view: &View, tally: &Tally) -> Option<String> {
     let figures = |(index, _): (usize, _)| {
-        view.ballots[index]
-            .took()
-            .zip(view.ballots[index].latency.before_slowdown())
+        let detour = view.paths.get(index).map_or(0, |it| it.detour_ms);
+        let usual = view.ballots[index].latency.before_slowdown()? + f32::from(detour);
+        Some((view.ballots[index].took()?, usual))
     };
     let mut all: Vec<_> = view.panel.members(tally.slow).filter_map(figures).collect();
     all.sort_by_key(|it| it.0);

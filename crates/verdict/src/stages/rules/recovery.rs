@@ -58,7 +58,8 @@ pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal
             let is_refused =
                 (protocol.denied | protocol.limited | blocked & has_vote) >> index & 1 == 1;
             let is_healthy = view.witnesses.last_faulty() >> index & 1 == 0;
-            is_refused || is_healthy && !view.ballots[index].has_reported
+            let is_reconnecting = view.awaits_results() && protocol.ok >> index & 1 == 0;
+            is_refused || is_reconnecting || is_healthy && !view.ballots[index].has_reported
         })
     };
     let has_reports = !view.current.evidence.failing.iter().any(is_awaited);

@@ -89,7 +89,12 @@ fn present_evidence(view: &View, memory: &Memory) -> Option<Evidence> {
     let tally = tally(view);
     let current = &view.current;
     if current.is_about_paths() {
-        return Some(evidence(view, &path::troubled(view)?, &tally, memory));
+        return Some(evidence(
+            view,
+            &path::summarise(view, &tally)?,
+            &tally,
+            memory,
+        ));
     } else if current.evidence.is_by(RuleId::AgentsBlocked) {
         return None;
     }
@@ -155,7 +160,7 @@ pub(crate) fn evidence(
     let explanations = view.panel.explanations(proposal.failing);
     let explanation = told(&explanations).filter(|it| !it.is_empty());
     let figures = if proposal.is_about_paths() {
-        Some(path::describe(view, proposal.failing))
+        Some(path::describe(view))
     } else if proposal.reason == Some(Cause::Latency) {
         degraded::describe_latency(view, tally)
     } else {

@@ -1,0 +1,298 @@
+use std::task::{Context, Poll, Waker};
+
+use api_types::incidents::{Incident, IncidentDeploy};
+use api_types::internal::is_closed_without_recovery;
+use assessment::internal::{Credential, access};
+use incident::internal::access::Known;
+use incident::{Engine, MINUTE, MonitorInfo, Ms};
+use verdict::transition::Said;
+use verdict::{Evidence, Transition};
+
+use super::Symptom::{Loss, SlowNetwork};
+use super::*;
+use crate::internal::{Diagnosis, Findings, MonitorState};
+use crate::tests::START;
+
+/// Three monitors, and agents that are named after their regions.
+struct Fleet {
+    now: Ms,
+    verdict: Verdict,
+    lists_findings: bool,
+}
+
+type Answer<T> = Result<Option<T>, ()>;
+
+impl Facts<()> for Fleet {
+    fn now(&self) -> Ms {
+        self.now
+    }
+    fn state(&self, name: &str) -> Option<MonitorState> {
+        ["a", "b", "c"].contains(&name).then_some(MonitorState {
+            generation: 0,
+            is_paused: false,
+            verdict: self.verdict,
+        })
+    }
+    fn has_slo(&self, _: &str) -> bool {
+        false
+    }
+    fn location(&self, agent: &str) -> Option<(String, String)> {
+        Some((agent.into(), agent.into()))
+    }
+    fn monitor_count(&self, _: &str) -> Option<usize> {
+        Some(3)
+    }
+    fn lists_findings(&self, _: &str) -> bool {
+        self.lists_findings
+    }
+    async fn monitor_info(&self, _: &str) -> Answer<MonitorInfo> {
+        Ok(Some(MonitorInfo::default()))
+    }
+    async fn latest_deploy(&self, _: &str, _: Ms) -> Answer<IncidentDeploy> {
+        Ok(None)
+    }
+    async fn obstacles(&self, _: &str) -> Answer<String> {
+        Ok(None)
+    }
+    async fn latest_transition(&self, _: &str) -> Answer<Transition> {
+        Ok(None)
+    }
+    async fn diagnose(&self, _: &str, transition: &Transition, _: Known) -> Answer<Diagnosis> {
+        Ok(Some(Diagnosis {
+            monitor: MonitorInfo::default(),
+            access: access(transition, &[], Credential::Absent, false),
+            cause: None,
+            issuer: None,
+            era: None,
+        }))
+    }
+}
+
+struct World {
+    tracker: Tracker,
+    fleet: Fleet,
+    states: BTreeMap<String, NetworkState>,
+}
+
+fn run(future: impl Future<Output = Result<(), ()>>) {
+    assert_eq!(
+        std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())),
+        Poll::Ready(Ok(()))
+    );
+}
+
+impl World {
+    fn new() -> Self {
+        Self {
+            tracker: Tracker::default(),
+            fleet: Fleet {
+                now: START,
+                verdict: Verdict::Up,
+                lists_findings: true,
+            },
+            states: BTreeMap::new(),
+        }
+    }
+
+    fn list(&mut self, monitor: &str) -> &mut FindingList {
+        let state = self.states.entry(monitor.into()).or_default();
+        state.hosting = monitor.into();
+        &mut state.findings
+    }
+
+    fn find(&mut self, monitor: &str, symptom: Symptom, region: &str) {
+        self.list(monitor).open.push(Finding {
+            symptom,
+            since: START - 5 * MINUTE,
+            place: format!("region:{region}"),
+            scope: Some(format!("region:{region}")),
+            agents: vec![region.into()],
+            unaffected: vec!["sa".into()],
+            independent: [2, 1, 1],
+            is_harmful: false,
+            current_ms: None,
+            usual_ms: None,
+            affected_share: None,
+            summary: "Figures".into(),
+        });
+        self.wait(2000);
+    }
+
+    /// Gives the monitor `a` a verdict about one region.
+    fn judge(&mut self, verdict: Verdict, rule: &str, reason: &str, region: &str) {
+        let at = self.fleet.now;
+        let vote = Said {
+            agent: region.into(),
+            region: region.into(),
+            provider: region.into(),
+            step: None,
+            reason: reason.parse().ok(),
+            began: at,
+            in_a_row: 3,
+        };
+        let transition = Transition {
+            at,
+            since: at,
+            previous: std::mem::replace(&mut self.fleet.verdict, verdict),
+            verdict,
+            scope: Some(format!("region:{region}")),
+            reason: Some(reason.into()),
+            flags: Vec::new(),
+            why: String::new(),
+            page: false,
+            evidence: Evidence {
+                rule: rule.into(),
+                failing: vec![vote],
+                ok: vec!["sa".into()],
+                independent_ok: 1,
+                ..Evidence::default()
+            },
+        };
+        run(self
+            .tracker
+            .handle_transition(&self.fleet, "a", &transition));
+    }
+
+    fn wait(&mut self, duration: Ms) {
+        for _ in 0..duration / 2000 {
+            self.fleet.now += 2000;
+            let findings = Findings {
+                network: self.states.clone(),
+                ..Findings::default()
+            };
+            run(self.tracker.handle_scan(&self.fleet, findings));
+            self.tracker.handle_timeout(0, self.fleet.now);
+        }
+    }
+
+    fn incidents(&self) -> Vec<Incident> {
+        self.tracker
+            .engine
+            .records()
+            .map(|it| it.render(|name| name.len() == 1))
+            .collect()
+    }
+
+    fn open(&self) -> Vec<String> {
+        self.incidents()
+            .into_iter()
+            .filter(|it| !it.is_resolved())
+            .map(|it| it.title)
+            .collect()
+    }
+}
+
+#[test]
+fn each_finding_has_a_warning_that_ends_on_its_own() {
+    let mut world = World::new();
+    world.judge(Verdict::Degraded, "5c", "latency", "eu");
+    world.find("a", SlowNetwork, "eu");
+    world.find("a", Loss, "eu");
+    world.judge(Verdict::Regional, "4", "tcp_timeout", "ap");
+    assert_eq!(
+        world.open(),
+        [
+            "a is slow from eu",
+            "a is losing packets from eu",
+            "a is failing from ap"
+        ]
+    );
+    assert_eq!(
+        world.incidents()[0].since,
+        Time::from_unix_ms(START - 5 * MINUTE)
+    );
+    assert_eq!(world.incidents()[0].monitors, ["a"]);
+
+    *world.list("a") = FindingList {
+        open: Vec::new(),
+        recovered: vec![Loss],
+    };
+    world.wait(2 * MINUTE);
+    assert_eq!(world.open(), ["a is failing from ap"]);
+    assert_eq!(
+        [0, 1].map(|it| is_closed_without_recovery(&world.incidents()[it])),
+        [true, false]
+    );
+}
+
+#[test]
+fn a_restart_or_a_missing_list_changes_no_warning() {
+    let mut world = World::new();
+    world.find("a", SlowNetwork, "eu");
+    let (before, states) = (world.incidents(), std::mem::take(&mut world.states));
+    let record = world.tracker.engine.record(1).unwrap().clone();
+    world.tracker = Tracker::default();
+    world.tracker.engine = Engine::new(1);
+    world.tracker.engine.restore(record);
+    world.wait(5 * MINUTE);
+    world.states = states;
+    world.wait(5 * MINUTE);
+    assert_eq!(world.incidents(), before);
+}
+
+#[test]
+fn a_warning_of_an_older_release_stands_for_its_finding() {
+    let mut world = World::new();
+    world.fleet.lists_findings = false;
+    world.judge(Verdict::Degraded, "5c", "latency", "eu");
+    world.fleet.lists_findings = true;
+    world.find("a", SlowNetwork, "eu");
+    world.judge(Verdict::Degraded, "5d", "latency", "eu");
+    world.wait(2 * MINUTE);
+    assert_eq!(world.open(), ["a is slow from eu"]);
+    world.list("a").open.clear();
+    world.judge(Verdict::Up, "6", "new_baseline", "eu");
+    world.wait(2 * MINUTE);
+    assert!(matches!(&world.incidents()[..], [only] if is_closed_without_recovery(only)));
+}
+
+#[test]
+fn one_warning_names_an_agent_whose_paths_are_all_slow() {
+    let mut world = World::new();
+    for (monitor, start) in [
+        ("a", "Figures"),
+        ("b", "Most paths of agent ap are slow"),
+        ("c", "All paths of agent ap are slow"),
+    ] {
+        world.find(monitor, SlowNetwork, "ap");
+        let members = world.incidents().remove(0).members;
+        assert!(
+            members.iter().all(|it| it.summary.starts_with(start)),
+            "{members:?}"
+        );
+    }
+    assert_eq!(world.open(), ["a, b and c are slow from ap"]);
+}
+
+#[test]
+fn loss_explains_only_passing_timeouts_at_its_place() {
+    for (verdict, reason, region, expected) in [
+        (Verdict::Degraded, "tcp_timeout", "eu", [1, 1]),
+        (Verdict::Regional, "tcp_timeout", "eu", [1, 2]),
+        (Verdict::Regional, "tcp_timeout", "us", [2, 2]),
+        (Verdict::Degraded, "server_5xx", "eu", [2, 2]),
+        (Verdict::Outage, "tcp_timeout", "eu", [2, 2]),
+    ] {
+        let mut world = World::new();
+        world.find("a", Loss, "eu");
+        world.judge(verdict, "3", reason, region);
+        let at_once = world.open().len();
+        world.wait(5 * MINUTE);
+        assert_eq!(
+            [at_once, world.open().len()],
+            expected,
+            "{verdict} {reason} {region}"
+        );
+    }
+}
+
+#[test]
+fn maintenance_mutes_a_warning_until_it_ends() {
+    let mut world = World::new();
+    world.find("a", Loss, "eu");
+    for (verdict, is_muted) in [(Verdict::Maintenance, true), (Verdict::Degraded, false)] {
+        world.fleet.verdict = verdict;
+        world.wait(MINUTE);
+        assert_eq!(world.incidents()[0].muted, is_muted);
+    }
+}

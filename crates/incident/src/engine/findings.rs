@@ -1,0 +1,78 @@
+//! The warnings about a monitor's network findings. Each symptom is a subject of its own, named
+//! `SYMPTOM MONITOR`. An older release takes that for a deleted monitor, and closes its incident.
+
+use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
+use assessment::internal::Symptom;
+use model::Reason;
+
+use super::Engine;
+use crate::{Details, MINUTE, Ms, Observation, Subject};
+
+/// How long timeouts on a lossy path must continue to get a warning of their own.
+pub(super) const LOSSY_FAILURE_DELAY: Ms = 5 * MINUTE;
+/// A verdict about a share of failures can outlast the finding that explains it by this long.
+const SHARE_LAG: Ms = 10 * MINUTE;
+
+/// Returns the subject of one finding of a monitor.
+#[must_use]
+pub fn finding_subject(symptom: Symptom, monitor: &str) -> Subject {
+    Subject::new(
+        IncidentKind::Availability,
+        format!("{} {monitor}", symptom.as_str()),
+    )
+}
+
+/// Returns the symptom and the monitor in the name of a finding's subject.
+#[must_use]
+pub fn finding_in(name: &str) -> Option<(Symptom, &str)> {
+    let (word, monitor) = name.split_once(' ')?;
+    Some((
+        Symptom::ALL.into_iter().find(|it| it.as_str() == word)?,
+        monitor,
+    ))
+}
+
+/// Returns the name that users see for a subject's name.
+#[must_use]
+pub fn member_name(name: &str) -> &str {
+    finding_in(name).map_or(name, |(_, monitor)| monitor)
+}
+
+/// Returns the description of a subject that is failing in an incident.
+#[must_use]
+pub fn failing_details<'a>(engine: &'a Engine, subject: &Subject) -> Option<&'a Details> {
+    let (_, member) = engine.member(subject)?;
+    (member.state == MemberState::Failing).then_some(&member.details)
+}
+
+impl Subject {
+    pub(crate) fn member_name(&self) -> &str {
+        member_name(&self.name)
+    }
+}
+
+impl Engine {
+    /// Returns whether a verdict warns only of timeouts in regions that have a warning about loss.
+    pub(super) fn is_explained_by_loss(&self, seen: &Observation, now: Ms) -> bool {
+        let loss = self.member(&finding_subject(Symptom::Loss, &seen.subject.name));
+        let (Some(condition), Some((_, loss))) = (seen.condition(), loss) else {
+            return false;
+        };
+        let reason = condition
+            .details
+            .reason
+            .as_deref()
+            .and_then(|it| it.parse().ok());
+        seen.subject.kind == IncidentKind::Availability
+            && condition.severity < IncidentSeverity::Critical
+            && reason.is_some_and(Reason::is_timeout)
+            && condition
+                .details
+                .regions
+                .iter()
+                .all(|it| loss.details.regions.contains(it))
+            && loss
+                .until
+                .is_none_or(|end| condition.since < end && now < end + SHARE_LAG)
+    }
+}

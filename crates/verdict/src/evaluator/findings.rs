@@ -1,0 +1,44 @@
+//! Updates and returns a monitor's network findings.
+
+use super::Evaluator;
+use crate::finding::{Finding, FindingList};
+use crate::stages::findings::Findings;
+use crate::stages::findings::describe::with_present_figures;
+use crate::{Mesh, Ms};
+
+impl Evaluator {
+    pub(super) fn update_findings(&mut self, mesh: &Mesh, now: Ms) {
+        let view = view!(self, mesh, now);
+        if Findings::is_needed(&view) {
+            let mut findings = self.findings.clone().unwrap_or_default();
+            findings.update(&view);
+            self.findings = Some(findings);
+        }
+    }
+
+    pub(super) fn has_findings(&self) -> bool {
+        finding_list(self).is_some_and(|list| !list.open.is_empty())
+    }
+
+    /// Discards the findings and the measurements behind them.
+    pub(crate) fn discard_findings(&mut self) {
+        self.findings = None;
+        self.results.paths = Vec::new();
+    }
+}
+
+/// Returns the findings as they were when each last changed, or `None` if there has been none.
+#[must_use]
+pub fn finding_list(evaluator: &Evaluator) -> Option<&FindingList> {
+    evaluator.findings.as_ref().map(|it| &it.list)
+}
+
+/// Returns the open findings with the latest measurements.
+#[must_use]
+pub fn network_findings(evaluator: &Evaluator, mesh: &Mesh, now: Ms) -> Vec<Finding> {
+    let view = view!(evaluator, mesh, now);
+    view.findings
+        .iter()
+        .map(|it| with_present_figures(&view, it.clone()))
+        .collect()
+}

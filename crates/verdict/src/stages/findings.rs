@@ -1,0 +1,265 @@
+//! Decides which agents have each network symptom, whatever the verdict is.
+
+pub(crate) mod describe;
+
+use model::verdict::{Fault, Verdict};
+
+use super::evidence::{MIN_DURATION, Measure, Path, Trend};
+use super::view::View;
+use crate::Ms;
+use crate::finding::{Finding, FindingList, Symptom};
+use crate::witness::Set;
+use describe::describe;
+
+/// How long an agent stays in a finding without results. Loss also interrupts an agent's uploads.
+const SILENCE_TIMEOUT: Ms = 300_000;
+/// How long a finding keeps agents that have recovered. They recover one by one, and each would change the place.
+const SHRINK_DELAY: Ms = 300_000;
+
+/// The state of a monitor that has had a finding.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Findings {
+    pub(crate) list: FindingList,
+    /// Since when each symptom's finding has listed an agent that no longer has it.
+    shrinking_since: [Option<Ms>; Symptom::ALL.len()],
+}
+
+impl Findings {
+    pub(crate) fn new(list: FindingList) -> Self {
+        Self {
+            list,
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether [`Self::update`] could change anything.
+    pub(crate) fn is_needed(view: &View) -> bool {
+        !view.findings.is_empty() || view.paths.iter().any(Path::has_symptom)
+    }
+
+    /// Starts, changes and ends findings.
+    pub(crate) fn update(&mut self, view: &View) {
+        let (mut open, mut explained) = (Vec::new(), 0);
+        for symptom in Symptom::ALL {
+            let finding = self.next(view, symptom, explained);
+            explained |= finding.as_ref().map_or(0, |it| agents_of(view, it));
+            open.extend(finding);
+        }
+        self.list.open = open;
+    }
+
+    /// Returns the finding for a symptom. The agents in `explained` have an earlier symptom.
+    fn next(&mut self, view: &View, symptom: Symptom, explained: Set) -> Option<Finding> {
+        let before = self.list.get(symptom);
+        let known = before.map_or_else(|| inherited(view, symptom), |it| agents_of(view, it));
+        let staying = known & present(view) & with(view, measure(symptom), Trend::Rising);
+        let shrinking_since = self.shrinking_since[symptom as usize].take();
+        let new = newly_affected(view, symptom, explained) & !known;
+        let agents = if new != 0 {
+            // A fault that has moved leaves its former place at once.
+            let affected = new | staying & !view.paths_where(|it| it.is_easing(measure(symptom)));
+            affected | likely(view, symptom, affected)
+        } else if staying & with(view, measure(symptom), Trend::Fading) != 0 {
+            let since = (staying != known).then(|| shrinking_since.unwrap_or(view.now));
+            self.shrinking_since[symptom as usize] = since;
+            if since.is_some_and(|since| view.now >= since + SHRINK_DELAY) {
+                staying
+            } else {
+                known
+            }
+        } else {
+            if known & present(view) & view.paths_where(|it| it.is_as_before(measure(symptom))) != 0
+                && !self.list.recovered.contains(&symptom)
+            {
+                self.list.recovered.push(symptom);
+            }
+            return None;
+        };
+        let continued = before.filter(|_| agents & known != 0);
+        let is_harmful =
+            continued.is_some_and(|it| it.is_harmful) || is_harmful(view, symptom, agents);
+        let mut finding = match continued {
+            Some(same) if agents == known && same.agents.len() == known.count_ones() as usize => {
+                same.clone()
+            }
+            _ => {
+                let since = continued.map_or_else(|| onset(view, symptom, agents), |it| it.since);
+                // The place of a loss takes more probes to show than the loss itself.
+                let undecided =
+                    live(view, symptom) & !agents & with(view, Measure::Loss, Trend::Unclear);
+                if symptom == Symptom::Loss
+                    && known == 0
+                    && undecided != 0
+                    && view.now < since + MIN_DURATION
+                {
+                    return None;
+                }
+                describe(
+                    view,
+                    symptom,
+                    agents,
+                    is_everywhere(view, symptom, agents),
+                    since,
+                )
+            }
+        };
+        finding.is_harmful = is_harmful;
+        self.list.recovered.retain(|it| *it != symptom);
+        Some(finding)
+    }
+}
+
+/// Returns the affected agents of a finding that are still in the panel.
+pub(crate) fn agents_of(view: &View, finding: &Finding) -> Set {
+    view.named(finding.agents.iter())
+}
+
+/// Returns the agents of a verdict that was restored without its finding.
+fn inherited(view: &View, symptom: Symptom) -> Set {
+    if !view.findings.is_empty()
+        || !view.current.is_about_paths()
+        || view.current.cause() != Some(symptom.cause())
+    {
+        return 0;
+    }
+    let named = view.named(view.current.evidence.failing.iter().map(|it| &it.agent));
+    named & with(view, measure(symptom), Trend::Fading)
+}
+
+/// Returns the most sensitive measure of a symptom.
+const fn measure(symptom: Symptom) -> Measure {
+    match symptom {
+        Symptom::Loss => Measure::Loss,
+        Symptom::SlowNetwork => Measure::SharedRoundTrip,
+        Symptom::SlowServer => Measure::ServerTime,
+        Symptom::OverLimit => Measure::OverLimit,
+    }
+}
+
+pub(crate) fn with(view: &View, measure: Measure, least: Trend) -> Set {
+    view.paths_where(|it| it.trend(measure) >= least)
+}
+
+/// Returns the agents whose own measurements establish a symptom.
+fn newly_affected(view: &View, symptom: Symptom, explained: Set) -> Set {
+    if view.in_maintenance || view.current.verdict == Verdict::Outage {
+        return 0;
+    }
+    let live = live(view, symptom);
+    let established = live & with(view, measure(symptom), Trend::Established);
+    // Some evidence counts only against an agent without the symptom, because the server can cause it too.
+    // That agent's probe must be the earlier one, or it may just be the first to see the server recover.
+    let others = view.panel.members(live & normal(view, measure(symptom)));
+    let normal_at = others
+        .filter_map(|(index, _)| view.ballots.began(index))
+        .min();
+    let contrasted = established
+        & view.set_of(|index| normal_at.is_some() && view.ballots.began(index) >= normal_at);
+    let lossy = with(view, Measure::Loss, Trend::Rising);
+    match symptom {
+        Symptom::Loss => {
+            let by_timeouts = if view.current.is_faultless() {
+                contrasted
+            } else {
+                0
+            };
+            by_timeouts | established & view.paths_where(Path::loses_packets_in_successes)
+        }
+        Symptom::SlowNetwork => {
+            live & with(view, Measure::RoundTrip, Trend::Established)
+                | contrasted & neighbours(view, contrasted)
+        }
+        // The wait for a lost packet looks like the server's own time.
+        Symptom::SlowServer => contrasted & !lossy,
+        Symptom::OverLimit => {
+            let rising = live & with(view, Measure::SharedRoundTrip, Trend::Rising);
+            contrasted & !explained & !lossy & !(rising & neighbours(view, rising))
+        }
+    }
+}
+
+/// Returns the agents that will probably establish a symptom soon after `affected`. Agents probe at
+/// different times, and each would otherwise change the place.
+fn likely(view: &View, symptom: Symptom, affected: Set) -> Set {
+    let rising = |measure| {
+        with(view, measure, Trend::Rising) & !view.paths_where(|it| it.is_easing(measure))
+    };
+    let (anywhere, nearby) = match symptom {
+        Symptom::Loss => (rising(Measure::Loss), !normal(view, Measure::Loss)),
+        Symptom::SlowNetwork => (rising(Measure::RoundTrip), rising(Measure::SharedRoundTrip)),
+        Symptom::SlowServer | Symptom::OverLimit => (0, rising(measure(symptom))),
+    };
+    live(view, symptom) & (anywhere | nearby & neighbours(view, affected | anywhere))
+}
+
+/// Returns whether no agent that measures its path is outside `agents`.
+fn is_everywhere(view: &View, symptom: Symptom, agents: Set) -> bool {
+    let measuring = view.paths_where(|it| it.round_trip.latest > 0);
+    let others = present(view) & measuring | live(view, symptom) & normal(view, measure(symptom));
+    symptom.is_in_transit() && others & !agents == 0
+}
+
+fn is_harmful(view: &View, symptom: Symptom, agents: Set) -> bool {
+    let has_failed = symptom == Symptom::Loss && view.paths_of(agents).any(|it| it.failures != 0);
+    has_failed || agents & with(view, Measure::OverLimit, Trend::Fading) != 0
+}
+
+/// Returns when the first affected probe of the agents began.
+fn onset(view: &View, symptom: Symptom, agents: Set) -> Ms {
+    let starts = view.panel.members(agents).filter_map(|(index, _)| {
+        let age = view
+            .paths
+            .get(index)?
+            .age(measure(symptom), view.policy.interval);
+        Some(view.ballots.began(index)?.saturating_sub(age))
+    });
+    starts.min().unwrap_or(view.now)
+}
+
+/// Returns the agents whose latest measurements of a symptom are recent and can be trusted.
+fn live(view: &View, symptom: Symptom) -> Set {
+    let is_live = |index: usize| {
+        let fault = view.mesh.fault(&view.panel.witnesses()[index].agent);
+        let is_trusted = fault.is_none() || fault == Some(Fault::Lag) && symptom.is_in_transit();
+        is_trusted
+            && view
+                .ballots
+                .began(index)
+                .is_some_and(|at| view.now < at + view.policy.ttl())
+    };
+    view.set_of(is_live) & !view.witnesses.blocked
+}
+
+/// Returns the agents that report, or may be about to after a restart or an edit.
+fn present(view: &View) -> Set {
+    view.set_of(|index| {
+        let due = view
+            .ballots
+            .began(index)
+            .map_or(view.witnesses.backlog_until, |at| {
+                view.witnesses.backlog_until.max(at + view.policy.ttl())
+            });
+        view.now < due + SILENCE_TIMEOUT
+    })
+}
+
+/// Returns the agents without a symptom. One that measures no phases is judged by its total time.
+fn normal(view: &View, measure: Measure) -> Set {
+    view.set_of(|index| {
+        view.paths.get(index).is_some_and(|path| match measure {
+            Measure::Loss => path.marks.count_ones() <= 1,
+            Measure::OverLimit => path.trend(measure) == Trend::Normal,
+            _ if path.round_trip.latest == 0 => !view.ballots[index].latency.is_slow(),
+            _ => path.trend(measure) == Trend::Normal,
+        })
+    })
+}
+
+/// Returns the agents that share a region or a provider with another agent in `set`.
+fn neighbours(view: &View, set: Set) -> Set {
+    view.set_of(|index| {
+        view.panel
+            .members(set & !(1 << index))
+            .any(|(other, _)| view.panel.matched(1 << index | 1 << other) == 1)
+    })
+}

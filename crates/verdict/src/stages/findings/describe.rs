@@ -1,0 +1,174 @@
+//! States a finding's place and figures.
+
+use std::collections::BTreeSet;
+
+use super::{agents_of, with};
+use crate::Ms;
+use crate::finding::{EVERYWHERE, Finding, Symptom};
+use crate::stages::evidence::{Gauge, Measure, Path, Trend};
+use crate::stages::view::View;
+use crate::witness::fault_place::Sides;
+use crate::witness::{Set, told};
+
+/// Describes a symptom of `agents` with their latest measurements.
+pub(super) fn describe(
+    view: &View,
+    symptom: Symptom,
+    agents: Set,
+    is_everywhere: bool,
+    since: Ms,
+) -> Finding {
+    let served = view.set_of(|index| {
+        let vote = view.ballots.vote(index, 0, view.policy.ttl(), view.now);
+        vote.is_some_and(|it| it.observation.is_ok())
+    });
+    let measures = [
+        Measure::Loss,
+        Measure::SharedRoundTrip,
+        Measure::ServerTime,
+        Measure::OverLimit,
+    ];
+    let unaffected = measures.into_iter().fold(served & !agents, |set, measure| {
+        set & !with(view, measure, Trend::Rising)
+    });
+    let names = |set| Vec::from_iter(view.panel.members(set).map(|(_, it)| it.agent.clone()));
+    let mut finding = Finding {
+        symptom,
+        since,
+        place: EVERYWHERE.to_owned(),
+        scope: None,
+        agents: names(agents),
+        unaffected: names(unaffected),
+        independent: [view.panel.all(), agents, unaffected].map(|set| view.panel.independent(set)),
+        is_harmful: false,
+        current_ms: None,
+        usual_ms: None,
+        affected_share: None,
+        summary: String::new(),
+    };
+    if !is_everywhere {
+        finding.place = Sides::of_sets(view.panel, agents, unaffected)
+            .label()
+            .unwrap_or_default();
+        finding.scope =
+            Some(told(&view.panel.explanations(agents)).unwrap_or_else(|| places(view, agents)));
+    }
+    with_present_figures(view, finding)
+}
+
+/// Replaces a finding's measurements and summary with the latest ones.
+pub(crate) fn with_present_figures(view: &View, mut finding: Finding) -> Finding {
+    let agents = agents_of(view, &finding);
+    let from = places(view, agents);
+    let mut sentences = Vec::new();
+    match finding.symptom {
+        Symptom::Loss => {
+            let sum = |count: fn(&Path) -> u32| view.paths_of(agents).map(count).sum::<u32>();
+            let (lossy, probes) = (
+                sum(|it| (it.marks | it.failures).count_ones()),
+                sum(|it| it.probes.into()),
+            );
+            let failed = sum(|it| it.failures.count_ones());
+            finding.affected_share = Some(f64::from(lossy) / f64::from(probes.max(1)));
+            sentences.push(format!(
+                "{lossy} of the last {probes} probes from {from} lost packets, and {failed} failed"
+            ));
+        }
+        Symptom::SlowNetwork => {
+            sentences.extend(state_rise(
+                view,
+                &mut finding,
+                "The round trip from",
+                |it| it.round_trip,
+            ));
+            if agents & with(view, Measure::ServerTime, Trend::Unclear) == 0
+                && let Some(ms) = view.paths_of(agents).map(|it| it.server.latest).max()
+            {
+                sentences.push(format!("The server's own time is normal, at {ms} ms"));
+            }
+        }
+        Symptom::SlowServer => sentences.extend(state_rise(
+            view,
+            &mut finding,
+            "The server's own time for",
+            |it| it.server,
+        )),
+        Symptom::OverLimit => {}
+    }
+    let over = agents & with(view, Measure::OverLimit, Trend::Rising);
+    if over != 0 {
+        sentences.push(format!(
+            "Probes from {} take longer than the monitor's max_total",
+            places(view, over)
+        ));
+    }
+    let troubled = view
+        .findings
+        .iter()
+        .fold(0, |set, it| set | agents_of(view, it));
+    let failing = view.set_of(|index| view.ballots[index].is_failing);
+    let unaffected = view.named(finding.unaffected.iter()) & !troubled & !failing;
+    if finding.scope.is_none() && view.panel.matched(agents) > 1 {
+        sentences.push(
+            "Every agent is affected, so the fault is probably in the server's network".to_owned(),
+        );
+    } else if finding.scope.is_none() {
+        sentences.push(
+            "No independent agent measures this server, so the fault may be at either end"
+                .to_owned(),
+        );
+    } else if unaffected != 0 {
+        sentences.push(format!(
+            "Probes from {} are normal",
+            places(view, unaffected)
+        ));
+    }
+    finding.summary = sentences.join(". ");
+    finding
+}
+
+/// Gives a finding the durations of the agent whose `gauge` has risen most, and returns their sentence.
+fn state_rise(
+    view: &View,
+    finding: &mut Finding,
+    subject: &str,
+    gauge: fn(&Path) -> Gauge,
+) -> Option<String> {
+    let agents = agents_of(view, finding);
+    let gauges = view
+        .panel
+        .members(agents)
+        .filter_map(|(index, witness)| Some((gauge(view.paths.get(index)?), witness)));
+    let (worst, witness) = gauges.max_by_key(|(it, _)| it.latest.saturating_sub(it.usual))?;
+    finding.current_ms = Some(worst.latest.into());
+    finding.usual_ms = Some(worst.usual.into());
+    // Other regions have other usual durations.
+    let region = view.set_of(|index| view.panel.witnesses()[index].region == witness.region);
+    let mut sentence = format!(
+        "{subject} {} is {} ms, and is usually {} ms",
+        places(view, agents & region),
+        worst.latest,
+        worst.usual
+    );
+    if agents & !region != 0 {
+        sentence += &format!(". It has also risen for {}", places(view, agents & !region));
+    }
+    Some(sentence)
+}
+
+/// Lists the regions of `set`. Where it has only a part of a region, it names the agents.
+fn places(view: &View, set: Set) -> String {
+    let rest = view.panel.all() & !set;
+    let names = view.panel.members(set).map(|(_, it)| {
+        let is_split = view
+            .panel
+            .members(rest)
+            .any(|(_, other)| other.region == it.region);
+        if is_split {
+            it.agent.as_str()
+        } else {
+            it.region.as_str()
+        }
+    });
+    Vec::from_iter(BTreeSet::from_iter(names)).join(", ")
+}
