@@ -24,7 +24,7 @@ async fn post(
 }
 
 /// Returns a tool's structured content, or its error.
-async fn call(
+pub(crate) async fn call(
     coordinator: &Coordinator,
     key: &str,
     name: &str,

@@ -8,6 +8,7 @@ mod contract;
 mod forms;
 mod invitations;
 mod monitors;
+mod network_findings;
 mod phases;
 mod resources;
 mod sessions;

@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyper_util::rt::TokioIo;
 use rpc::v1;
 use rpc::v1::evidence_service_client::EvidenceServiceClient;
+use rpc::v1::schedule_service_client::ScheduleServiceClient;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -69,6 +70,68 @@ impl Member {
         Self {
             channel: channel(to, chain, key),
         }
+    }
+
+    /// Opens a schedule stream, so that monitors are assigned to this agent.
+    ///
+    /// # Panics
+    /// If the coordinator rejects the stream.
+    pub async fn connect(&self) -> (mpsc::Sender<v1::WatchRequest>, Streaming<v1::WatchResponse>) {
+        let (requests, sent) = mpsc::channel(1);
+        let hello = v1::WatchHello {
+            protocol_version: rpc::PROTOCOL_VERSION,
+            boot_id: "member".to_owned(),
+            ..Default::default()
+        };
+        let message = Some(v1::watch_request::Message::Hello(hello));
+        requests.send(v1::WatchRequest { message }).await.unwrap();
+        let mut client = ScheduleServiceClient::new(self.channel.clone());
+        let responses = client.watch(ReceiverStream::new(sent)).await.unwrap();
+        (requests, responses.into_inner())
+    }
+
+    /// Uploads records on a new stream, including the fields that [`v1`] lacks.
+    ///
+    /// # Panics
+    /// If the coordinator does not acknowledge them.
+    pub async fn upload(&self, slice: rpc::internal::v1::Slice, sent_at_us: u64) {
+        use rpc::internal::v1::evidence_service_client::EvidenceServiceClient;
+        use rpc::internal::v1::report_request::Message;
+        use rpc::internal::v1::{EvidenceFrame, ReportHello, ReportRequest, report_response};
+
+        let (requests, sent) = mpsc::channel(1);
+        let send = |message| {
+            requests.send(ReportRequest {
+                message: Some(message),
+            })
+        };
+        let hello = ReportHello {
+            protocol_version: rpc::PROTOCOL_VERSION,
+            boot_id: "member".to_owned(),
+            ..Default::default()
+        };
+        send(Message::Hello(hello)).await.unwrap();
+        let mut client = EvidenceServiceClient::new(self.channel.clone());
+        let mut responses = client
+            .report(ReceiverStream::new(sent))
+            .await
+            .unwrap()
+            .into_inner();
+        let opened = responses.message().await.unwrap().unwrap().message;
+        let Some(report_response::Message::Opened(opened)) = opened else {
+            panic!("{opened:?}");
+        };
+        let frame = EvidenceFrame {
+            session: opened.session,
+            slices: vec![slice],
+            sent_at_us,
+        };
+        send(Message::Frame(frame)).await.unwrap();
+        let response = responses.message().await.unwrap().unwrap().message;
+        assert!(
+            matches!(response, Some(report_response::Message::Ack(_))),
+            "{response:?}"
+        );
     }
 
     /// Opens a report stream and sends the hello message.

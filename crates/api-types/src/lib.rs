@@ -48,6 +48,7 @@ mod local_time;
 pub mod maintenance;
 pub mod member_facts;
 pub mod monitors;
+pub mod network_findings;
 mod notes;
 pub mod peers;
 mod phases;

@@ -7,6 +7,7 @@ use model::verdict::Verdict;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::network_findings::NetworkFinding;
 use crate::status::{RegionStatus, Status};
 use crate::{Lenient, Time};
 
@@ -63,8 +64,12 @@ pub struct ListedStatus<Detail = Status> {
     pub suspected_since: Option<Time>,
     /// State of the target in each region.
     pub regions: Vec<ListedRegion>,
+    /// The open network findings, without addresses and with the measurements from when their agents
+    /// last changed. `detail` has the latest ones.
+    #[serde(default)]
+    pub network_findings: Vec<NetworkFinding>,
     /// Whether the cluster's replica that evaluates the monitor did not respond. The verdict is then
-    /// the last one reported or `unknown`, and there are no regions and no `detail`.
+    /// the last one reported or `unknown`, and there are no regions, findings or `detail`.
     pub stale: bool,
     /// The full status. Present only with `detail=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -87,6 +92,7 @@ impl<Detail> ListedStatus<Detail> {
             since,
             suspected_since: None,
             regions: Vec::new(),
+            network_findings: Vec::new(),
             stale: false,
             detail: None,
         }

@@ -15,6 +15,7 @@ use api_types::incidents::Incident;
 use api_types::internal::REGION_PHASES;
 use api_types::maintenance::MaintenancePeriod;
 use api_types::monitors::Monitor;
+use api_types::network_findings::NetworkFinding;
 use api_types::recipients::{Recipient, Recipients};
 use api_types::slos::SloStatus;
 use api_types::status::Status;
@@ -153,6 +154,8 @@ pub struct MonitorView<'a> {
     pub reviews: &'a [&'a ToolReview],
     /// The monitor's active and future maintenance.
     pub maintenance: &'a [MaintenancePeriod],
+    /// The open network findings.
+    pub network_findings: &'a [NetworkFinding],
 }
 
 impl<'a> std::ops::Deref for MonitorView<'a> {
@@ -169,6 +172,10 @@ impl MonitorView<'_> {
         let mut recent = self.probes.unwrap_or_default().recent.iter();
         let period = self.period.from..=self.period.to;
         self.history.points.is_empty() && recent.any(|probe| period.contains(&probe.record.at))
+    }
+
+    fn paths(&self) -> Option<Paths<'_>> {
+        Paths::of_status(self.status, self.network_findings)
     }
 
     fn region_chart(&self) -> Option<Chart> {
@@ -199,6 +206,7 @@ impl MonitorPage<'_> {
         let period = Period::last(self.range.as_str(), self.frame.now);
         MonitorView {
             maintenance: &[],
+            network_findings: &[],
             tab: None,
             page: *self,
             period: period.unwrap_or_default(),
@@ -300,10 +308,6 @@ impl MonitorPage<'_> {
         servers.sort();
         servers.dedup();
         servers
-    }
-
-    fn paths(&self) -> Option<Paths<'_>> {
-        Paths::of_status(self.status)
     }
 
     /// Returns the name and description of the first 200 pinned tools.

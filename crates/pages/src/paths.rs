@@ -6,6 +6,7 @@ mod tests;
 
 use api_types::incidents::{Incident, IncidentWitness, WitnessState};
 use api_types::internal::{Delay, main_delay};
+use api_types::network_findings::NetworkFinding;
 use api_types::status::{Status, TraceComparison};
 use askama::Template;
 use askama::filters::HtmlSafe;
@@ -36,7 +37,16 @@ fn affected_state(reason: Option<&str>) -> State {
     path_state(reason).unwrap_or_else(|| WitnessState::Failing.shown())
 }
 
-/// Returns whether an incident affects only some agents.
+/// Returns the state of the agents that a finding names.
+pub(crate) fn finding_state(finding: &NetworkFinding) -> State {
+    match finding.symptom.as_str() {
+        "loss" => Tone::Warn.named("Lossy"),
+        "slow_network" | "slow_server" | "over_limit" => Tone::Degraded.named("Slow"),
+        _ => Tone::Warn.named("Affected"),
+    }
+}
+
+/// Returns whether an incident affects only some agents, or the network paths of all.
 pub(crate) fn is_regional(incident: &Incident) -> bool {
     let verdict = incident.evidence.as_ref().and_then(|it| it.verdict.known());
     matches!(verdict, Some(Verdict::Regional | Verdict::Partial))
@@ -53,6 +63,8 @@ struct Path<'a> {
     trace: Option<&'a Trace>,
     /// Whether the agent had the fault when it ran the trace.
     is_affected: bool,
+    /// The network finding that gives the agent its state.
+    cause: Option<&'a NetworkFinding>,
     delay: Option<Delay>,
 }
 
@@ -65,6 +77,7 @@ impl<'a> Path<'a> {
             state,
             trace: None,
             is_affected: false,
+            cause: None,
             delay: None,
         }
     }
@@ -134,15 +147,21 @@ impl<'a> Paths<'a> {
             .then(|| Self::new(monitor, rows.collect(), traces, reason))?
     }
 
-    /// Returns the paths of a monitor that has a regional fault or traces.
-    pub(crate) fn of_status(status: &'a Status) -> Option<Self> {
+    /// Returns the paths of a monitor that has a regional fault, network findings or traces.
+    pub(crate) fn of_status(status: &'a Status, findings: &'a [NetworkFinding]) -> Option<Self> {
         let (votes, reason) = (&status.witnesses, status.reason.as_deref());
-        if status.trace.is_none() && place(status).is_none() {
+        if status.trace.is_none() && place(status).is_none() && findings.is_empty() {
             return None;
         }
-        let failing = votes.failing.iter();
-        let failing = failing
-            .map(|it| Path::new(&it.agent, &it.region, &it.provider, affected_state(reason)));
+        let is_degraded = status.verdict == Verdict::Degraded;
+        let failing = votes.failing.iter().map(|vote| {
+            let state = if is_degraded {
+                status.shown()
+            } else {
+                WitnessState::Failing.shown()
+            };
+            Path::new(&vote.agent, &vote.region, &vote.provider, state)
+        });
         let mut rows = Vec::from_iter(failing);
         for region in &status.regions {
             for probe in &region.agents {
@@ -163,6 +182,24 @@ impl<'a> Paths<'a> {
                 None => rows.push(Path::new(&abstention.agent, "", "", state)),
             }
         }
+        // A failure matters more than a finding, and an earlier finding more than a later one.
+        let fails =
+            |agent: &str| !is_degraded && votes.failing.iter().any(|vote| vote.agent == agent);
+        for finding in findings.iter().rev() {
+            for agent in finding.agents.iter().filter(|agent| !fails(agent)) {
+                let (state, cause) = (finding_state(finding), Some(finding));
+                match rows.iter_mut().find(|row| row.agent == agent) {
+                    Some(row) => {
+                        row.state = state;
+                        row.cause = cause;
+                    }
+                    None => rows.push(Path {
+                        cause,
+                        ..Path::new(agent, "", "", state)
+                    }),
+                }
+            }
+        }
         Self::new(&status.monitor, rows, status.trace.as_ref(), reason)
     }
 
@@ -173,18 +210,21 @@ impl<'a> Paths<'a> {
         reason: Option<&str>,
     ) -> Option<Self> {
         for traced in comparison.iter().flat_map(|it| &it.agents) {
-            let state = match rows.iter().position(|it| it.agent == traced.agent) {
-                Some(index) => rows.remove(index).state,
-                None if traced.failing => affected_state(reason),
-                None => WitnessState::Ok.shown(),
+            let index = rows.iter().position(|it| it.agent == traced.agent);
+            let (state, cause) = match index.map(|index| rows.remove(index)) {
+                Some(row) => (row.state, row.cause),
+                None if traced.failing => (affected_state(reason), None),
+                None => (WitnessState::Ok.shown(), None),
             };
-            let (trace, is_slow) = (
-                traced.trace.known(),
-                traced.failing && reason == Some("latency"),
-            );
+            let trace = traced.trace.known();
+            let is_slow = traced.failing
+                && cause.map_or(reason == Some("latency"), |finding| {
+                    finding.symptom == "slow_network"
+                });
             rows.push(Path {
                 trace,
                 is_affected: traced.failing,
+                cause,
                 delay: trace.filter(|_| is_slow).and_then(main_delay),
                 ..Path::new(&traced.agent, &traced.region, &traced.provider, state)
             });

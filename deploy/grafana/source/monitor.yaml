@@ -79,10 +79,21 @@ panels:
       - { state: parallax_monitor_state, where: 'monitor=~"$monitor"', legend: verdict }
       - { state: parallax_monitor_region_state, where: 'monitor=~"$monitor",region=~"$region"', by: [region], legend: "{{region}}" }
 
+  - title: Network findings
+    description: Each row is a symptom and the place from which agents see it. A monitor can have several findings at once, whatever its verdict is.
+    kind: timeline
+    at: [0, 12, 24, 6]
+    unit: count
+    words: [[0, no finding, green], [1, open, orange]]
+    queries:
+      - expr: 'max by (finding) (label_join(parallax_monitor_network_finding{monitor=~"$monitor"}, "finding", " ", "symptom", "place"))'
+        but: 'or on () label_replace(0 * max(parallax_monitor_state{monitor=~"$monitor"}), "finding", "all paths", "", "")'
+        legend: "{{finding}}"
+
   - title: Probe failures by reason
     description: Probes with an outcome other than ok, per 5 minutes. Inconclusive probes indicate a problem with the agent, not the server.
     kind: columns
-    at: [0, 12, 12, 8]
+    at: [0, 18, 12, 8]
     unit: count
     every: 5m
     queries:
@@ -93,7 +104,7 @@ panels:
   - title: Error budget burn rate
     description: At a rate of 1, the budget lasts exactly one month. A rate above 14.4 over 1 hour or above 6 over 6 hours pages, unless an outage caused it. Requires the rules in deploy/prometheus.
     kind: lines
-    at: [12, 12, 12, 8]
+    at: [12, 18, 12, 8]
     unit: times
     queries:
       - { expr: 'max(monitor:parallax_error_budget:burn_rate1h{monitor=~"$monitor"})', legend: 1 hour }
@@ -103,7 +114,7 @@ panels:
   - title: Probe duration
     description: Total duration of probes that were ok or degraded. Agents upload latencies every 5 minutes, so each point covers 15 minutes.
     kind: lines
-    at: [0, 20, 12, 8]
+    at: [0, 26, 12, 8]
     unit: seconds
     queries:
       - { quantile: 0.5, of: parallax_probe_duration_seconds, where: 'monitor=~"$monitor",region=~"$region"', legend: p50 }
@@ -112,7 +123,7 @@ panels:
   - title: Probe duration by region (p95)
     description: 95th percentile of the total probe duration in each region.
     kind: lines
-    at: [12, 20, 12, 8]
+    at: [12, 26, 12, 8]
     unit: seconds
     queries:
       - { quantile: 0.95, of: parallax_probe_duration_seconds, where: 'monitor=~"$monitor",region=~"$region"', by: [region], legend: "{{region}}" }
@@ -120,7 +131,7 @@ panels:
   - title: Time by region and phase
     description: DNS, connect and TLS time of a probe's first connection, and network and server time of all its requests. Median of the successful probes over 5 minutes.
     kind: bars
-    at: [0, 28, 8, 8]
+    at: [0, 34, 8, 8]
     unit: seconds
     rows: region
     columns: phase
@@ -129,35 +140,35 @@ panels:
   - title: DNS time by region
     description: Time to resolve the server's name for a probe's first connection. Median of the successful probes over 5 minutes.
     kind: lines
-    at: [8, 28, 8, 8]
+    at: [8, 34, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="dns"})', legend: "{{region}}" }
   - title: Connect time by region
     description: Time to open a probe's first connection, which is about one round trip. Median of the successful probes over 5 minutes.
     kind: lines
-    at: [16, 28, 8, 8]
+    at: [16, 34, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="connect"})', legend: "{{region}}" }
   - title: TLS time by region
     description: Duration of the TLS handshake of a probe's first connection. Median of the successful probes over 5 minutes.
     kind: lines
-    at: [0, 36, 8, 8]
+    at: [0, 42, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="tls"})', legend: "{{region}}" }
   - title: Network time by region
     description: One round trip for each request of a probe. Median of the successful probes over 5 minutes.
     kind: lines
-    at: [8, 36, 8, 8]
+    at: [8, 42, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="network"})', legend: "{{region}}" }
   - title: Server time by region
     description: Time that a probe waits for responses, without the network time. Median of the successful probes over 5 minutes.
     kind: lines
-    at: [16, 36, 8, 8]
+    at: [16, 42, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="server"})', legend: "{{region}}" }
@@ -165,7 +176,7 @@ panels:
   - title: Duration by step and phase
     description: Mean time spent in each phase of each step. The bars add up to the duration of a probe. Steps require the full detail level. Otherwise one bar shows the mean of the regions' medians.
     kind: bars
-    at: [0, 44, 12, 9]
+    at: [0, 50, 12, 9]
     unit: seconds
     rows: step
     columns: phase
@@ -177,7 +188,7 @@ panels:
   - title: Slowest phases
     description: The 8 phases of steps with the highest 95th percentile, which is accurate only with native histograms. `wait` includes both a network round trip and the server's time. Steps require the full detail level. Otherwise the lines show each phase's median in its slowest region.
     kind: lines
-    at: [12, 44, 12, 9]
+    at: [12, 50, 12, 9]
     unit: seconds
     queries:
       - quantile: 0.95

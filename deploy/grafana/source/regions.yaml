@@ -46,10 +46,21 @@ panels:
     queries:
       - { expr: '1 - avg by (peer) (parallax_peer_connected{peer_region=~"$region"})', legend: "{{peer}}" }
 
+  - title: Network findings
+    description: Each row is a symptom that at least one monitor has from a place. The region filter does not apply, because a place can also be a provider, an agent or everywhere.
+    kind: timeline
+    at: [0, 26, 24, 6]
+    unit: count
+    words: [[0, no finding, green], [1, open, orange]]
+    queries:
+      - expr: 'max by (finding) (label_join(parallax_monitor_network_finding, "finding", " ", "symptom", "place"))'
+        but: 'or on () label_replace(0 * max(parallax_monitor_state), "finding", "all paths", "", "")'
+        legend: "{{finding}}"
+
   - title: Time by region and phase
     description: DNS, connect and TLS time of a probe's first connection, and network and server time of all its requests. Mean of the 5-minute medians of the region's monitors.
     kind: bars
-    at: [0, 26, 8, 8]
+    at: [0, 32, 8, 8]
     unit: seconds
     rows: region
     columns: phase
@@ -58,35 +69,35 @@ panels:
   - title: DNS time by region
     description: Time to resolve the server's name for a probe's first connection. Mean of the 5-minute medians of the region's monitors.
     kind: lines
-    at: [8, 26, 8, 8]
+    at: [8, 32, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="dns"})', legend: "{{region}}" }
   - title: Connect time by region
     description: Time to open a probe's first connection, which is about one round trip. Mean of the 5-minute medians of the region's monitors.
     kind: lines
-    at: [16, 26, 8, 8]
+    at: [16, 32, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="connect"})', legend: "{{region}}" }
   - title: TLS time by region
     description: Duration of the TLS handshake of a probe's first connection. Mean of the 5-minute medians of the region's monitors.
     kind: lines
-    at: [0, 34, 8, 8]
+    at: [0, 40, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="tls"})', legend: "{{region}}" }
   - title: Network time by region
     description: One round trip for each request of a probe. Mean of the 5-minute medians of the region's monitors.
     kind: lines
-    at: [8, 34, 8, 8]
+    at: [8, 40, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="network"})', legend: "{{region}}" }
   - title: Server time by region
     description: Time that a probe waits for responses, without the network time. Mean of the 5-minute medians of the region's monitors.
     kind: lines
-    at: [16, 34, 8, 8]
+    at: [16, 40, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="server"})', legend: "{{region}}" }

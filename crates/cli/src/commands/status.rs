@@ -1,11 +1,13 @@
 //! `parallax status`: shows the current verdicts of monitors, once or continuously.
 
+mod findings;
 mod phases;
 
 use std::time::Duration;
 
 use api_types::Lenient;
 use api_types::contract::Contract;
+use api_types::network_findings::StatusFindings;
 use api_types::status::{RegionStatus, Status};
 use api_types::transitions::{Transition, TransitionList};
 use clap::Args;
@@ -100,6 +102,7 @@ pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Erro
     let status: Status = response.parse()?;
     let mut text = render_details(&status);
     if !status.paused {
+        text += &findings::render(&response.parse()?);
         text += &phases::render(&response.parse()?);
     }
     if status.contract_drift.is_some() {
@@ -137,8 +140,10 @@ async fn all_monitors(args: &StatusArgs) -> Result<(String, bool), Error> {
     let head = ["MONITOR", "VERDICT", "SCOPE", "SINCE", "URL", "WHY"];
     let (mut rows, mut uncovered) = (vec![head.map(str::to_owned)], Vec::new());
     for status in list {
-        let status = Status::deserialize(Value::Object(status));
-        let status = status.map_err(|_| Error::UnexpectedResponse("valid status"))?;
+        let json = Value::Object(status);
+        let invalid = |_| Error::UnexpectedResponse("valid status");
+        let mut status = Status::deserialize(&json).map_err(invalid)?;
+        status.why += &findings::note(&StatusFindings::deserialize(&json).map_err(invalid)?);
         rows.push(row(&status));
         if status.warnings.iter().any(is_uncovered) {
             uncovered.push(status.monitor);

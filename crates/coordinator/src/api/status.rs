@@ -3,6 +3,7 @@
 use api_types::Time;
 use api_types::internal::RegionWithPhases;
 use api_types::maintenance::Maintenance;
+use api_types::network_findings::NetworkFinding;
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, Witnesses};
 use axum::Json;
 use axum::extract::State;
@@ -44,6 +45,8 @@ pub(super) struct FullStatus {
     /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     place: Option<String>,
+    /// The problems on the paths to the target, whatever the verdict is. Each symptom appears at most once.
+    network_findings: Vec<NetworkFinding>,
 }
 
 fn without_regions<S: Serializer>(status: &Status, out: S) -> Result<S::Ok, S::Error> {
@@ -178,6 +181,7 @@ pub(super) async fn build(
         regions: regions.collect(),
         failing_share: view.share,
         place: view.place,
+        network_findings: view.network_findings,
     })
 }
 

@@ -198,6 +198,7 @@ impl Selection {
         if let Some(view) = view {
             item.scope.clone_from(&view.verdict.scope);
             item.place.clone_from(&view.place);
+            item.network_findings.clone_from(&view.network_findings);
             item.reason.clone_from(&view.verdict.reason);
             item.suspected_since = view.suspicion.map(|(since, _)| Time::from_unix_ms(since));
             let regions = view.regions.iter();

@@ -127,6 +127,9 @@ pub(super) fn monitor() -> anyhow::Result<MonitorRow> {
         name: DOCS.to_owned(),
         verdict: Some(VerdictRow {
             place: Some("region:eu".to_owned()),
+            network_findings: verdict::internal::Symptom::ALL
+                .map(|symptom| (symptom, "region:eu".to_owned()))
+                .into(),
             verdict: Verdict::Up,
             is_paused: false,
             is_tool_outage: false,

@@ -195,6 +195,7 @@ fn large_monitor() -> MonitorRow {
     monitor.size.regions = 4;
     let verdict = monitor.verdict.as_mut().unwrap();
     (verdict.failing_share, verdict.place) = (None, None);
+    verdict.network_findings.clear();
     monitor
 }
 

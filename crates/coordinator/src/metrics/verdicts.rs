@@ -26,6 +26,12 @@ const PLACE: Family = Family {
     name: "parallax_monitor_fault_place",
     help: "Always 1. The label names the regions, providers or agents from which the monitor fails, is slow or loses packets. Present only while a fault affects some of its agents.",
 };
+const NETWORK_FINDING: Family = Family {
+    level: Minimal,
+    kind: Kind::Gauge,
+    name: "parallax_monitor_network_finding",
+    help: "Always 1. One series for each open network finding of the monitor, whatever its verdict is. The place names regions, providers or agents, or is everywhere.",
+};
 const FAILING_SHARE: Family = Family {
     level: Minimal,
     kind: Kind::Gauge,
@@ -113,6 +119,15 @@ impl Page<'_> {
         for (monitor, row, _) in active(PLACE.level) {
             if let Some(place) = &row.place {
                 out.integer(&[monitor, ("place", place)], 1)?;
+            }
+        }
+        out.begin(&NETWORK_FINDING)?;
+        for (monitor, row, _) in active(NETWORK_FINDING.level) {
+            for (symptom, place) in &row.network_findings {
+                out.integer(
+                    &[monitor, ("symptom", symptom.as_str()), ("place", place)],
+                    1,
+                )?;
             }
         }
         out.begin(&FAILING_SHARE)?;

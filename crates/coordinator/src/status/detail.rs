@@ -3,15 +3,17 @@
 
 pub(crate) mod encoding;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use api_types::Time;
 use api_types::internal::{PhasePercentiles, RegionPhases};
+use api_types::network_findings::NetworkFinding;
 use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
 use model::{MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use verdict::evaluator::CurrentVerdict;
+use verdict::internal::Finding;
 use verdict::transition::Share;
 use verdict::{Ms, Witness};
 
@@ -48,6 +50,9 @@ pub(crate) struct MonitorDetail {
     /// Where a regional fault is. Replicas up to release 0.4.0 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) place: Option<String>,
+    /// Replicas up to release 0.5.0 do not send them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) network_findings: Vec<NetworkFinding>,
     /// Since when a failure is suspected, and how many independent witnesses see it.
     pub(crate) suspicion: Option<(Ms, u32)>,
     pub(crate) independent: u32,
@@ -149,16 +154,22 @@ impl MonitorDetail {
         let twin = twin.map(|twin| states.twin(twin, &view.verdict, now));
         states.clock.export_verdict(&mut view.verdict);
         let regions = view.regions.iter_mut().flat_map(|it| &mut it.since);
-        for at in regions.chain(&mut view.as_twin.answered_at) {
+        let starts = view.findings.iter_mut().map(|finding| &mut finding.since);
+        for at in regions.chain(starts).chain(&mut view.as_twin.answered_at) {
             *at = states.clock.wall(*at);
         }
         let probes = view.regions.iter().flat_map(|region| &region.last_probes);
         let mut probes: Vec<_> = probes.collect();
         // An agent that was enrolled again in another region also has an older probe.
         probes.sort_by_key(|(_, probe)| probe.observed);
-        let probes = probes.into_iter();
+        let probes = BTreeMap::from_iter(probes.into_iter().map(|(agent, probe)| (agent, probe)));
+        let findings = view.findings.into_iter();
         let mut detail = Self {
+            network_findings: findings
+                .map(|finding| network_finding(finding, &probes))
+                .collect(),
             last_probes: probes
+                .into_iter()
                 .map(|(agent, probe)| (agent.clone(), LatestProbe::of(probe)))
                 .collect(),
             witnesses: Vec::new(),
@@ -225,6 +236,24 @@ impl LatestProbe {
             None => legacy::probe_facts(&self.outcome, self.detail.as_deref().unwrap_or_default()),
         }
     }
+}
+
+/// Converts a finding for the API, and adds the addresses from its agents' latest probes.
+fn network_finding(finding: Finding, probes: &BTreeMap<&String, &LastProbe>) -> NetworkFinding {
+    let address = |agent: &String| probes.get(agent)?.responder.as_ref()?.address;
+    let addresses = BTreeSet::from_iter(finding.agents.iter().filter_map(address));
+    let mut listed = NetworkFinding::new(
+        finding.symptom.as_str().to_owned(),
+        Time::from_unix_ms(finding.since),
+        finding.place,
+        finding.summary,
+    );
+    listed.agents = finding.agents;
+    listed.addresses = addresses.into_iter().collect();
+    listed.current_ms = finding.current_ms;
+    listed.usual_ms = finding.usual_ms;
+    listed.affected_share = finding.affected_share;
+    listed
 }
 
 fn region(view: RegionView) -> RegionStatus {

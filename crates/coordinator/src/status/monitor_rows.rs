@@ -7,6 +7,7 @@ use model::contract::ChangeClass;
 use model::verdict::Verdict;
 use model::{Phase, RegionState, Step};
 use verdict::Ms;
+use verdict::internal::Symptom;
 use window::Buckets;
 
 use super::monitor_states::{Exemplars, ProbeCounter, Region, ServerProtocol};
@@ -54,6 +55,8 @@ pub(crate) struct VerdictRow {
     pub(crate) reason: Option<String>,
     /// Where the fault is, if it affects only some agents.
     pub(crate) place: Option<String>,
+    /// The symptom and the place of each open network finding.
+    pub(crate) network_findings: Vec<(Symptom, String)>,
     /// Number of independent witnesses that see a suspected failure, if there is one.
     pub(crate) suspecting: Option<u32>,
     /// The share of probes that fail, if the verdict is about a target that fails only some.

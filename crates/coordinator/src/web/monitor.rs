@@ -9,6 +9,7 @@ use api_types::incidents::IncidentList;
 use api_types::internal::{ReviewedContract, StatusPhases};
 use api_types::maintenance::MaintenanceList;
 use api_types::monitors::Monitor;
+use api_types::network_findings::StatusFindings;
 use api_types::probes::{MonitorProbe, RegionalProbe};
 use api_types::recipients::Recipients;
 use api_types::slos::{SloStatus, SloStatusList};
@@ -45,6 +46,7 @@ async fn page(visit: Visit, name: &str) -> Page {
     let monitor: Monitor = api.get(&path).await?;
     let status: Value = api.get(&format!("{path}/status")).await?;
     let current = StatusPhases::deserialize(&status).map_err(Failure::internal)?;
+    let findings = StatusFindings::deserialize(&status).map_err(Failure::internal)?;
     let status = status_with_place(status)?;
     let period = period(&visit).await?;
     let tab = Tab::select(|name| visit.query.get(name)).map_err(Failure::bad_request)?;
@@ -86,6 +88,7 @@ async fn page(visit: Visit, name: &str) -> Page {
     let maintenance: MaintenanceList = api.get(&format!("/maintenance?monitor={id}")).await?;
     visit.render(&MonitorView {
         maintenance: &maintenance.periods,
+        network_findings: &findings.network_findings,
         page,
         reviews: &reviews,
         tab: Some(tab),

@@ -1,6 +1,6 @@
 use super::graph::Line;
 use super::*;
-use crate::tests::sample::comparison;
+use crate::tests::sample::{self, comparison};
 
 fn draw<'a>(traces: &'a TraceComparison, reason: &str) -> Paths<'a> {
     Paths::new("docs", Vec::new(), Some(traces), Some(reason)).unwrap()
@@ -51,4 +51,45 @@ fn each_address_of_the_target_has_a_node() {
     let mut both = traces("203.0.113.80", "refused", "", "");
     both.agents[1] = traces("203.0.113.81", "refused", "", "").agents.remove(1);
     assert_eq!(draw(&both, "tcp_refused").graph.count(Kind::Target), 2);
+}
+
+#[test]
+fn each_agent_has_the_state_of_its_own_failure_or_finding() {
+    let (slow, lossy) = ("slow_network", "loss");
+    for (verdict, symptoms, expected) in [
+        (
+            "regional",
+            [(lossy, "eu"), (slow, "ap")],
+            ["Failing", "Slow", "OK"],
+        ),
+        (
+            "degraded",
+            [(lossy, "eu"), (slow, "ap")],
+            ["Lossy", "Slow", "OK"],
+        ),
+        (
+            "degraded",
+            [(lossy, "eu"), (slow, "eu")],
+            ["Lossy", "OK", "OK"],
+        ),
+        (
+            "degraded",
+            [(slow, "ap"), ("added_later", "us")],
+            ["Degraded", "Slow", "Affected"],
+        ),
+    ] {
+        let mut status = sample::status("docs", verdict, 60);
+        status["witnesses"]["failing"] = serde_json::json!([{
+            "agent": "eu-1", "region": "eu", "provider": "a", "probe_at": status["since"], "in_a_row": 2,
+        }]);
+        let status = serde_json::from_value(status).unwrap();
+        let findings = symptoms.map(|(symptom, region)| {
+            serde_json::from_value(sample::network_finding(symptom, region)).unwrap()
+        });
+        let rows = Paths::of_status(&status, &findings).unwrap().rows;
+        for (agent, word) in ["eu-1", "ap-1", "us-1"].into_iter().zip(expected) {
+            let row = rows.iter().find(|row| row.agent == agent).unwrap();
+            assert_eq!(row.state.word, word, "{agent}: {verdict} {symptoms:?}");
+        }
+    }
 }

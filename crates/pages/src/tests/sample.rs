@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub(super) use history::{histograms, history};
-pub(super) use monitors::*;
+pub(crate) use monitors::*;
 pub(crate) use paths::comparison;
 pub(super) use probes::{phases, probes, regions};
 pub(super) use records::*;

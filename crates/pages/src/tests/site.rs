@@ -204,6 +204,10 @@ impl Site {
             sample::regions(self.decoder, page.histograms),
         );
         let (current, history) = sample::phases(page.status, &regions);
+        let finding = (file == "monitor-regional").then(|| {
+            self.decoder
+                .decode(sample::network_finding("slow_network", "ap"))
+        });
         let view = internal::MonitorView {
             region_phases: Some(internal::Phases {
                 current: &current,
@@ -211,6 +215,7 @@ impl Site {
                 chosen: None,
             }),
             maintenance: &[],
+            network_findings: finding.as_slice(),
             reviews: &[],
             tab: None,
             page,

@@ -33,7 +33,8 @@ const TOOLS: [(&str, &str, &str); 6] = [
         "get_status",
         "getStatus",
         "Explain one monitor's current verdict: the cause, the failing agents, and each region's \
-         latest probes and latency, with its DNS, connect, TLS, network and server time.",
+         latest probes and latency, with its DNS, connect, TLS, network and server time. \
+         `network_findings` lists the places from which the server is slow or loses packets.",
     ),
     (
         "get_history",

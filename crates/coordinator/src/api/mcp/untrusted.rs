@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 /// listed, because it can name an instance or a version of the server.
 const TRUSTED: &str = "agent channel check checks class event fingerprint flags kind \
     labels monitor monitors next_cursor ok outcome owner phase provider reason region regions runbook \
-    severity side state step url verdict worst worst_verdict";
+    severity side state step symptom url verdict worst worst_verdict";
 
 /// The objects whose keys come from the server.
 const UNTRUSTED_MAPS: [&str; 1] = ["headers"];

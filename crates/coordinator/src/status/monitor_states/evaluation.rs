@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use model::{MonitorSpec, RegionState};
 use verdict::evaluator::CurrentVerdict;
-use verdict::internal::Baselines;
+use verdict::internal::{Baselines, Finding, finding_list, network_findings};
 use verdict::transition::Share;
 use verdict::{AgentChange, Ask, Call, Ms, Policy, Suspicion, Witness};
 
@@ -22,6 +22,7 @@ pub(crate) struct MonitorView {
     pub(crate) verdict: CurrentVerdict,
     pub(crate) share: Option<Share>,
     pub(crate) place: Option<String>,
+    pub(crate) findings: Vec<Finding>,
     pub(crate) suspicion: Option<Suspicion>,
     pub(crate) regions: Vec<RegionView>,
     pub(crate) independent: u32,
@@ -144,7 +145,7 @@ impl MonitorStates {
     }
 
     /// Returns a snapshot of a monitor, or `None` if it does not exist. A brief one has no latencies
-    /// or probes, and its evidence is that of the last transition.
+    /// or probes, and its evidence and findings are as they were when they last changed.
     pub(crate) fn snapshot(
         &self,
         monitor: &str,
@@ -183,6 +184,11 @@ impl MonitorStates {
                 evaluator.standing().clone()
             } else {
                 evaluator.view(&state.mesh, at)
+            },
+            findings: match finding_list(evaluator) {
+                None => Vec::new(),
+                Some(list) if is_brief => list.open.clone(),
+                Some(_) => network_findings(evaluator, &state.mesh, at),
             },
             share: evaluator.failing_share(),
             suspicion: evaluator.suspicion(),

@@ -22,7 +22,7 @@ pub(crate) struct Responder {
     pub(crate) instance: Option<String>,
     pub(crate) edge: Option<Edge>,
     /// The IP address. It identifies the edge if the point of presence is unknown.
-    address: Option<IpAddr>,
+    pub(crate) address: Option<IpAddr>,
     pub(crate) transport: Option<Transport>,
     /// The earliest expiry among the certificates that a client depends on.
     pub(crate) certificate_expires_at: Option<jiff::Timestamp>,

@@ -119,6 +119,8 @@ impl MonitorEntry {
             verdict::internal::lacks_quorum(&standing.evidence)
                 || standing.flags.contains(&Flag::WeaklyAttested)
         };
+        let list = verdict::internal::finding_list(&self.evaluator);
+        let findings = list.into_iter().flat_map(|list| &list.open);
         VerdictRow {
             verdict: standing.verdict,
             is_paused: self.is_paused,
@@ -126,6 +128,9 @@ impl MonitorEntry {
             is_weak_outage: is_outage && is_weak(),
             reason: standing.reason.clone(),
             place: verdict::internal::current_place(&self.evaluator),
+            network_findings: findings
+                .map(|finding| (finding.symptom, finding.place.clone()))
+                .collect(),
             suspecting: self
                 .evaluator
                 .suspicion()

@@ -33,7 +33,7 @@ pub(in crate::tests) fn monitor(name: &str, team: &str) -> Value {
     }})
 }
 
-pub(in crate::tests) fn status(name: &str, verdict: &str, age: i64) -> Value {
+pub(crate) fn status(name: &str, verdict: &str, age: i64) -> Value {
     let (why, reason, ok) = match verdict {
         "outage" => (OUTAGE, Some("server_5xx"), 0),
         "regional" => (REGIONAL, Some("tls_timeout"), 3),
@@ -73,6 +73,15 @@ pub(in crate::tests) fn status(name: &str, verdict: &str, age: i64) -> Value {
         "load": {"requests_per_minute": 128.0, "agents": 8, "requests_per_probe": 4, "origin_requests_per_minute": 128.0, "cap": 600},
         "scope": (verdict == "regional").then_some("region:eu"),
         "trace": (verdict == "regional").then(trace), "regions": regions.collect::<Value>(),
+    })
+}
+
+pub(crate) fn network_finding(symptom: &str, region: &str) -> Value {
+    let agents = AGENTS.iter().filter(|agent| agent.1 == region);
+    json!({
+        "symptom": symptom, "since": ago(1500), "place": format!("region:{region}"),
+        "agents": Vec::from_iter(agents.map(|agent| agent.0)), "addresses": ["203.0.113.80"],
+        "summary": format!("The round trip from {region} is 420 ms, and is usually 20 ms"),
     })
 }
 

@@ -1,0 +1,193 @@
+//! Network findings, from the agents' results to every place that shows them.
+
+use model::MonitorId;
+use rpc::internal::v1;
+use serde_json::{Value, json};
+use support::member::Member;
+use support::mesh::Coordinator;
+use support::process::binary;
+use support::wait;
+
+use super::{Browser, read};
+
+const MINUTE_US: u64 = 60_000_000;
+
+/// Uploads 16 minutes of probes. Only the last 8 have the given round trip and retransmissions.
+async fn upload(member: &Member, generation: u64, address: &str, fault: (u32, u32)) {
+    let records = (1..=16).map(|minute| {
+        let (round_trip_ms, retransmits) = if minute > 8 { fault } else { (20, 0) };
+        let mut outcome = v1::ProbeOutcome {
+            monitor_id: "docs".into(),
+            generation,
+            slot: minute,
+            started_at_us: minute * MINUTE_US,
+            kind: v1::OutcomeKind::Ok.into(),
+            total_us: 900_000,
+            ..Default::default()
+        };
+        outcome.answerer.get_or_insert_default().address = address.into();
+        let timing = outcome.timing.get_or_insert_default();
+        timing.round_trip_us = Some(round_trip_ms * 1000);
+        timing.retransmits = Some(retransmits);
+        v1::Record {
+            kind: Some(v1::record::Kind::Outcome(outcome)),
+            ..Default::default()
+        }
+    });
+    let slice = v1::Slice {
+        lane: "docs".parse::<MonitorId>().unwrap().lane().into(),
+        first_seq: 0,
+        records: records.collect(),
+    };
+    member.upload(slice, 16 * MINUTE_US + 1_000_000).await;
+}
+
+/// Returns the output of `parallax status`.
+async fn print_status(coordinator: &Coordinator, args: &[&str]) -> String {
+    let key = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&key, &coordinator.key).unwrap();
+    let mut command = tokio::process::Command::new(binary("parallax"));
+    command.args([
+        "status",
+        "--api",
+        &format!("http://{}", coordinator.bound.http),
+    ]);
+    command.arg("--api-key-file").arg(key.path()).args(args);
+    let output = command.output().await.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Returns one field of each finding in a status.
+fn column(status: &Value, pointer: &str) -> Value {
+    let findings = status["network_findings"].as_array().unwrap().iter();
+    findings
+        .map(|finding| finding.pointer(pointer).unwrap().clone())
+        .collect()
+}
+
+/// Starts a coordinator whose monitor `docs` is slow from eu and lossy from ap, and returns its status.
+async fn slow_and_lossy() -> (Coordinator, Value) {
+    let (coordinator, folder) = (Coordinator::start().await, tempfile::tempdir().unwrap());
+    let (mut members, mut streams) = (Vec::new(), Vec::new());
+    for region in ["us", "eu", "ap"] {
+        let token = coordinator
+            .token_at(&format!("{region}-1"), region, region)
+            .await;
+        let member =
+            Member::enrol(coordinator.bound.grpc, &token, &folder.path().join(region)).await;
+        streams.push(member.connect().await);
+        members.push(member);
+    }
+    let spec = json!({ "url": "http://127.0.0.1:9/mcp", "interval": "1m" });
+    coordinator.put("docs", &spec).await;
+    let status = async || coordinator.status("docs").await;
+    let is_assigned = |status: &Value| status["witnesses"]["assigned"] == 3;
+    let healthy = wait::value(30, "three agents", status, is_assigned).await;
+    assert_eq!(healthy["network_findings"], json!([]));
+    assert_eq!(
+        read(&coordinator, "statuses").await["statuses"][0]["network_findings"],
+        json!([])
+    );
+    // A new monitor cannot have a backlog of results, but one from before a restart can.
+    streams.clear();
+    let coordinator = coordinator.stop().await.start().await;
+    for member in &members {
+        streams.push(member.connect().await);
+    }
+    let status = async || coordinator.status("docs").await;
+    wait::value(30, "three agents again", status, is_assigned).await;
+    let generation = healthy["generation"].as_u64().unwrap();
+    upload(&members[0], generation, "127.0.1.1", (20, 0)).await;
+    upload(&members[1], generation, "127.0.1.2", (420, 0)).await;
+    upload(&members[2], generation, "127.0.1.3", (20, 3)).await;
+    let found = wait::value(30, "two findings", status, |status: &Value| {
+        status["network_findings"][1].is_object()
+    })
+    .await;
+    drop(streams);
+    (coordinator, found)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn api_mcp_metrics_cli_and_page_agree_on_two_findings() {
+    let (coordinator, status) = slow_and_lossy().await;
+    for (pointer, expected) in [
+        ("/symptom", json!(["loss", "slow_network"])),
+        ("/place", json!(["region:ap", "region:eu"])),
+        ("/agents", json!([["ap-1"], ["eu-1"]])),
+        ("/addresses", json!([["127.0.1.3"], ["127.0.1.2"]])),
+        ("/current_ms", json!([null, 420])),
+        ("/usual_ms", json!([null, 20])),
+        ("/affected_share", json!([0.5, null])),
+    ] {
+        assert_eq!(column(&status, pointer), expected, "{status:#}");
+    }
+    let seconds = |time: &Value| {
+        time.as_str()
+            .unwrap()
+            .parse::<jiff::Timestamp>()
+            .unwrap()
+            .as_second()
+    };
+    for since in column(&status, "/since").as_array().unwrap() {
+        assert!(
+            (300..600).contains(&(seconds(&status["as_of"]) - seconds(since))),
+            "{status:#}"
+        );
+    }
+
+    let listed = read(&coordinator, "statuses").await;
+    let tool = crate::mcp::call(
+        &coordinator,
+        &coordinator.key,
+        "get_status",
+        json!({ "monitor": "docs" }),
+    );
+    let tool = tool.await.unwrap();
+    for (pointer, in_tool) in [
+        ("/symptom", "/symptom"),
+        ("/since", "/since"),
+        ("/place", "/untrusted/place"),
+    ] {
+        assert_eq!(
+            column(&listed["statuses"][0], pointer),
+            column(&status, pointer)
+        );
+        assert_eq!(column(&tool, in_tool), column(&status, pointer));
+    }
+
+    let metrics = coordinator.call("GET", "/metrics", "").await.body;
+    let series = metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("parallax_monitor_network_finding"));
+    assert_eq!(
+        Vec::from_iter(series),
+        [
+            r#"{monitor="docs",symptom="loss",place="region:ap"} 1"#,
+            r#"{monitor="docs",symptom="slow_network",place="region:eu"} 1"#,
+        ]
+    );
+
+    let printed: Value = print_status(&coordinator, &["docs", "--output", "json"])
+        .await
+        .parse()
+        .unwrap();
+    assert_eq!(printed["network_findings"], status["network_findings"]);
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    let page = browser.page("/ui/monitors/docs").await;
+    assert!(
+        page.contains(">Lossy</tspan>") && page.contains(">Slow</tspan>"),
+        "{page}"
+    );
+    for text in [
+        page.to_lowercase(),
+        print_status(&coordinator, &["docs"]).await,
+        print_status(&coordinator, &[]).await,
+    ] {
+        for title in ["packet loss from region ap", "slow network from region eu"] {
+            assert!(text.contains(title), "{text}");
+        }
+    }
+    coordinator.stop().await;
+}
