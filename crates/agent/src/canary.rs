@@ -13,11 +13,13 @@ use std::time::Duration;
 use dial::{Alpn, Dialer, Endpoint, Origin};
 use futures_util::FutureExt as _;
 use model::TargetUrl;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// A canary that has not responded within this time has failed. Allows for one lost packet.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
-/// A lookup that takes longer is slow.
+/// A lookup that ends within this time never costs the agent its vote.
+const TOLERATED_LOOKUP: Duration = Duration::from_millis(1800);
+/// The connection does not wait for a lookup that takes longer.
 const SLOW_LOOKUP: Duration = Duration::from_secs(1);
 /// A lookup that takes longer has failed. This is glibc's timeout for a name server.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -89,18 +91,19 @@ async fn connect(
     dialer: Dialer,
     canary: String,
     known: Vec<IpAddr>,
-    lookup: impl Future<Output = Lookup> + Unpin,
+    lookup: impl Future<Output = Lookup> + Unpin + Clone,
 ) -> Result<Reached, String> {
     let endpoint = parse(&canary)?;
-    let mut addresses = lookup.map(|lookup| match lookup {
+    let deadline = Instant::now() + TOLERATED_LOOKUP;
+    let mut addresses = lookup.clone().map(|lookup| match lookup {
         Lookup::Skipped => Ok(Vec::new()),
         Lookup::Resolved(addresses, _) => Ok(addresses),
         Lookup::Failed(problem) => Err(problem),
     });
-    let (addresses, reached) = match timeout(SLOW_LOOKUP, &mut addresses).await {
-        Ok(addresses) => (addresses?, Reached::Normally),
-        Err(_) if known.is_empty() => (addresses.await?, Reached::DespiteSlowLookup),
-        Err(_) => (known, Reached::DespiteSlowLookup),
+    let addresses = match timeout(SLOW_LOOKUP, &mut addresses).await {
+        Ok(addresses) => addresses?,
+        Err(_) if known.is_empty() => addresses.await?,
+        Err(_) => known,
     };
     // Canaries come from the operator's own settings, so private addresses are allowed.
     match dialer
@@ -113,7 +116,10 @@ async fn connect(
         )
         .await
     {
-        Ok(_) => Ok(reached),
+        Ok(_) => Ok(match timeout_at(deadline, lookup).await {
+            Ok(Lookup::Skipped | Lookup::Resolved(..)) => Reached::Normally,
+            Ok(Lookup::Failed(_)) | Err(_) => Reached::DespiteSlowLookup,
+        }),
         Err(error) => Err(format!("{}: {}", error.reason, error.detail)),
     }
 }

@@ -11,7 +11,7 @@ use assessment::internal::{Assessment, Cause, Closure, is_path, place_name, side
 use incident::internal::{
     edit_window, failing_details, finding_subject, incident_of, offer_facts, record_closure,
 };
-use incident::{Condition, Group, Observation, Signal, Subject};
+use incident::{Condition, Details, Group, Observation, Signal, Subject};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use verdict::internal::{EVERYWHERE, Finding, FindingList, Symptom};
@@ -51,24 +51,18 @@ impl Tracker {
             for symptom in Symptom::ALL {
                 let subject = finding_subject(symptom, name);
                 match state.findings.get(symptom) {
-                    None => self.end_finding(
-                        facts,
-                        subject,
-                        state.findings.recovered.contains(&symptom),
-                    ),
+                    None => self.end_finding(facts, subject, closure(&state.findings, symptom)),
                     Some(_) if monitor.verdict == Verdict::Maintenance => {
                         self.engine.handle_observation(
                             Observation::new(subject, Signal::Muted, facts.now()),
                             facts.now(),
                         );
                     }
-                    Some(_)
-                        if self.path_warning(name) == Some(symptom.reason())
-                            && incident_of(&self.engine, &subject).is_none() => {}
                     Some(finding) => open.push(Warning::new(facts, name, finding)),
                 }
             }
         }
+        open.retain(|it| !self.is_reported_by_verdict(it));
         let changed = open.iter().filter(|it| self.has_changed(it));
         let agents = BTreeSet::from_iter(changed.filter_map(Warning::only_agent));
         let remarks = BTreeMap::from_iter(
@@ -97,17 +91,24 @@ impl Tracker {
         Ok(())
     }
 
-    /// Returns the reason of a warning about paths that a verdict has opened, as up to release 0.5.0.
+    /// Returns a warning about paths that a verdict has opened, as up to release 0.5.0.
     /// Verdicts continue that warning until it ends.
-    pub(crate) fn path_warning(&self, monitor: &str) -> Option<&str> {
+    pub(crate) fn path_warning(&self, monitor: &str) -> Option<&Details> {
         let details = failing_details(
             &self.engine,
             &Subject::new(IncidentKind::Availability, monitor),
         )?;
-        details
-            .reason
-            .as_deref()
-            .filter(|reason| is_path(Some(reason), details.scope.as_deref()))
+        is_path(details.reason.as_deref(), details.scope.as_deref()).then_some(details)
+    }
+
+    fn is_reported_by_verdict(&self, warning: &Warning) -> bool {
+        let new = &warning.condition.details;
+        let is_same = |old: &Details| {
+            old.reason == new.reason && old.regions.iter().any(|it| new.regions.contains(it))
+        };
+        self.path_warning(&warning.evidence.monitor)
+            .is_some_and(is_same)
+            && incident_of(&self.engine, &warning.subject).is_none()
     }
 
     fn has_changed(&self, warning: &Warning) -> bool {
@@ -145,7 +146,12 @@ impl Tracker {
         Ok(())
     }
 
-    fn end_finding<E>(&mut self, facts: &impl Facts<E>, subject: Subject, has_recovered: bool) {
+    fn end_finding<E>(
+        &mut self,
+        facts: &impl Facts<E>,
+        subject: Subject,
+        closure: Option<Closure>,
+    ) {
         if !self.engine.is_news(&subject, &Signal::Clear) {
             return;
         }
@@ -157,14 +163,22 @@ impl Tracker {
         let mut seen = Observation::new(subject.clone(), Signal::Clear, now);
         // Any other verdict belongs to another incident.
         seen.verdict = verdict.filter(|it| *it == Verdict::Up);
-        if !has_recovered {
-            seen.text = format!("No recovery was seen: {}", Closure::NewBaseline.text());
+        if let Some(closure) = closure {
+            seen.text = format!("No recovery was seen: {}", closure.text());
         }
         self.engine.handle_observation(seen, now);
-        if !has_recovered {
-            record_closure(&mut self.engine, &subject.name, Closure::NewBaseline, now);
+        if let Some(closure) = closure {
+            record_closure(&mut self.engine, &subject.name, closure, now);
         }
     }
+}
+
+/// Returns why a finding has ended, unless that is a recovery.
+fn closure(list: &FindingList, symptom: Symptom) -> Option<Closure> {
+    if list.edited.contains(&symptom) {
+        return Some(Closure::Edited);
+    }
+    (!list.recovered.contains(&symptom)).then_some(Closure::NewBaseline)
 }
 
 /// Returns a sentence that blames an agent's own network, if most of its monitors have the symptom for it alone.

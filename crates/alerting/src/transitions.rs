@@ -220,11 +220,14 @@ impl Tracker {
         let mut member = member_facts(&change, &assessment, issuer_error);
         let [mut availability, mesh] = observations(change, &assessment, issuer_error);
         // The verdict only summarises findings, which have their own warnings.
-        if is_path_finding(&transition.evidence)
-            && facts.lists_findings(name)
-            && self.path_warning(name).is_none()
-        {
-            availability.signal = Signal::Clear;
+        if is_path_finding(&transition.evidence) && facts.lists_findings(name) {
+            match self.path_warning(name) {
+                None => availability.signal = Signal::Clear,
+                Some(old) if old.reason != transition.reason => {
+                    availability.signal = Signal::Unknown
+                }
+                Some(_) => {}
+            }
         }
         if let Some(condition) = availability.condition() {
             let since = condition.since;

@@ -98,6 +98,8 @@ pub struct FindingList {
     pub open: Vec<Finding>,
     /// The symptoms whose latest finding ended with normal measurements. Any other may merely have become usual.
     pub recovered: Vec<Symptom>,
+    /// The symptoms whose latest finding ended with the first probes after an edit.
+    pub edited: Vec<Symptom>,
 }
 
 impl FindingList {

@@ -206,6 +206,7 @@ fn each_finding_has_a_warning_that_ends_on_its_own() {
     *world.list("a") = FindingList {
         open: Vec::new(),
         recovered: vec![Loss],
+        edited: Vec::new(),
     };
     world.wait(2 * MINUTE);
     assert_eq!(world.open(), ["a is failing from ap"]);

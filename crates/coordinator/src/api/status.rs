@@ -122,15 +122,13 @@ pub(super) async fn build(
     explanation.why += &probe_note(&view);
     let current = view.verdict;
     let evidence = current.evidence;
-    let mut flags = current.flags;
-    let is_by_quorum = monitor.spec.policy.rule == OutageRule::Quorum;
-    if view.quorum == 2 && is_by_quorum && !flags.contains(&Flag::WeakQuorum) {
-        flags.push(Flag::WeakQuorum);
-    }
     let contract_drift = view.contract.as_ref().and_then(contract::drift);
-    if contract_drift.is_some() {
-        flags.push(Flag::ContractDrift);
-    }
+    let flags = present_flags(
+        current.flags,
+        monitor,
+        view.quorum,
+        contract_drift.is_some(),
+    );
     let wall = telemetry::clock::wall();
     let credentials = &state.monitors.credentials;
     let status = Status {
@@ -183,6 +181,23 @@ pub(super) async fn build(
         place: view.place,
         network_findings: view.network_findings,
     })
+}
+
+/// Adds the flags that can change without a transition.
+fn present_flags(
+    mut flags: Vec<Flag>,
+    monitor: &Monitor,
+    quorum: u32,
+    is_drifting: bool,
+) -> Vec<Flag> {
+    let is_by_quorum = monitor.spec.policy.rule == OutageRule::Quorum;
+    if quorum == 2 && is_by_quorum && !flags.contains(&Flag::WeakQuorum) {
+        flags.push(Flag::WeakQuorum);
+    }
+    if is_drifting {
+        flags.push(Flag::ContractDrift);
+    }
+    flags
 }
 
 /// The explanation of a verdict, with the maintenance period and twin that it may mention.

@@ -2,8 +2,9 @@
 //! `SYMPTOM MONITOR`. An older release takes that for a deleted monitor, and closes its incident.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
-use assessment::internal::Symptom;
+use assessment::internal::{Part, Symptom};
 use model::Reason;
+use model::verdict::Verdict;
 
 use super::Engine;
 use crate::{Details, MINUTE, Ms, Observation, Subject};
@@ -55,7 +56,7 @@ impl Engine {
     /// Returns whether a verdict warns only of timeouts in regions that have a warning about loss.
     pub(super) fn is_explained_by_loss(&self, seen: &Observation, now: Ms) -> bool {
         let loss = self.member(&finding_subject(Symptom::Loss, &seen.subject.name));
-        let (Some(condition), Some((_, loss))) = (seen.condition(), loss) else {
+        let (Some(condition), Some((id, loss))) = (seen.condition(), loss) else {
             return false;
         };
         let reason = condition
@@ -63,8 +64,18 @@ impl Engine {
             .reason
             .as_deref()
             .and_then(|it| it.parse().ok());
+        // An acknowledgement or a snooze covers only the failures that its author could see.
+        let response = self.header(id).and_then(|it| {
+            it.acknowledged
+                .as_ref()
+                .map(|(at, _)| *at)
+                .or(it.resolved_at)
+        });
+        let is_after_response = response.is_some_and(|at| at < condition.since);
         seen.subject.kind == IncidentKind::Availability
             && condition.severity < IncidentSeverity::Critical
+            && condition.details.assess(Verdict::Degraded).part == Part::Whole
+            && !is_after_response
             && reason.is_some_and(Reason::is_timeout)
             && condition
                 .details

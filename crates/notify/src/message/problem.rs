@@ -27,6 +27,8 @@ const ONE_AGENT: &str = "Other agents in its region succeed, so check the addres
                          resolver returns, its own network, and any firewall rule for its address.";
 const ONE_PROVIDER: &str = "The server works from other providers, so check the route from this provider, \
                             and any firewall rule for its address ranges.";
+const MTU: &str =
+    "The failing agents can connect, so the path may drop only large packets: check its MTU.";
 /// The first step when only some regions or providers are slow or lose packets.
 const PATH: &str = "The server is normal from elsewhere, so check the network path and any CDN or \
                     replica that serves the affected agents.";
@@ -229,6 +231,17 @@ impl<'a> Problem<'a> {
         let advice = code.or(incident.reason.as_deref()).and_then(next_step);
         if let Some(step) = self.regional_step() {
             steps.push(step.to_owned());
+            if matches!(
+                self.reason,
+                Some(
+                    Reason::TlsTimeout
+                        | Reason::HttpTimeoutBody
+                        | Reason::HttpTimeoutHeaders
+                        | Reason::McpSseStalled
+                )
+            ) {
+                steps.push(MTU.to_owned());
+            }
         } else if assessment.part == Part::Login {
             steps.push(login::NEXT_STEP.to_owned());
         } else {

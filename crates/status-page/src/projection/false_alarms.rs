@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use api_types::incidents::{Incident, IncidentKind, MemberState};
+use assessment::internal::is_path;
 use verdict::Ms;
 
 use super::log::{Entry, Service};
@@ -17,6 +18,8 @@ pub fn failing_periods(incident: &Incident) -> BTreeMap<String, Range<Ms>> {
         .members
         .iter()
         .filter(|it| is_measured && it.state != MemberState::Moved);
+    // A real outage can occur during a network finding, and has another incident.
+    let members = members.filter(|it| !is_path(it.reason.as_deref(), it.scope.as_deref()));
     let periods = members.filter_map(|member| {
         // A member's row has only its latest failure.
         let own = incident
@@ -49,5 +52,18 @@ pub(super) fn retract(entries: &mut [Entry], periods: &[Range<Ms>]) {
         {
             entry.service = Service::Unseen;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_false_slow_path_retracts_no_outage() {
+        let mut incident = incident::example();
+        incident.resolved_at = Some(incident.opened_at);
+        assert_eq!(super::failing_periods(&incident).len(), 1);
+        incident.members[0].reason = Some("latency".into());
+        incident.members[0].scope = Some("region:eu".into());
+        assert!(super::failing_periods(&incident).is_empty());
     }
 }

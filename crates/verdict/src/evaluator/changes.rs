@@ -228,4 +228,7 @@ impl Evaluator {
 pub fn handle_probe_edit(evaluator: &mut Evaluator) {
     evaluator.memory.unserved = Unserved::default();
     evaluator.memory.episode.handle_edit();
+    if let Some(findings) = &mut evaluator.findings {
+        findings.edited_at = Some(evaluator.timer.evaluated_at);
+    }
 }

@@ -39,7 +39,7 @@ pub(crate) use classify::classify;
 pub(crate) use edge::Edges;
 pub(crate) use latency::Latency;
 pub use path::Timing;
-pub(crate) use path::{AddressHistory, Gauge, MIN_DURATION, Measure, Path, Trend};
+pub(crate) use path::{AddressHistory, Gauge, MIN_DURATION, MIN_LOSS_WINDOW, Measure, Path, Trend};
 pub(crate) use rollout::ServerVersions;
 pub(crate) use samples::{Sample, Samples};
 pub(crate) use sequential::Weight;

@@ -4,7 +4,7 @@ pub(crate) mod describe;
 
 use model::verdict::{Fault, Verdict};
 
-use super::evidence::{MIN_DURATION, Measure, Path, Trend};
+use super::evidence::{MIN_DURATION, MIN_LOSS_WINDOW, Measure, Path, Trend};
 use super::view::View;
 use crate::Ms;
 use crate::finding::{Finding, FindingList, Symptom};
@@ -20,6 +20,8 @@ const SHRINK_DELAY: Ms = 300_000;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Findings {
     pub(crate) list: FindingList,
+    /// When an edit last changed the probes.
+    pub(crate) edited_at: Option<Ms>,
     /// Since when each symptom's finding has listed an agent that no longer has it.
     shrinking_since: [Option<Ms>; Symptom::ALL.len()],
 }
@@ -45,6 +47,16 @@ impl Findings {
             explained |= finding.as_ref().map_or(0, |it| agents_of(view, it));
             open.extend(finding);
         }
+        let proof =
+            (2 * MIN_DURATION).max(MIN_LOSS_WINDOW * view.policy.interval) + view.policy.ttl();
+        let before = self.list.open.iter().filter(|it| {
+            self.edited_at
+                .is_some_and(|at| it.since < at && view.now < at + proof)
+        });
+        self.list.edited.extend(before.map(|it| it.symptom));
+        self.list
+            .edited
+            .retain(|symptom| open.iter().all(|it| it.symptom != *symptom));
         self.list.open = open;
     }
 
@@ -90,7 +102,8 @@ impl Findings {
                 if symptom == Symptom::Loss
                     && known == 0
                     && undecided != 0
-                    && view.now < since + MIN_DURATION
+                    && view.now
+                        < since + MIN_DURATION.min(MIN_LOSS_WINDOW * 3 / 4 * view.policy.interval)
                 {
                     return None;
                 }
@@ -230,7 +243,7 @@ fn live(view: &View, symptom: Symptom) -> Set {
     view.set_of(is_live) & !view.witnesses.blocked
 }
 
-/// Returns the agents that report, or may be about to after a restart or an edit.
+/// Returns the agents that report, or may be about to after a restart or an edit. One that a firewall blocks measures nothing.
 fn present(view: &View) -> Set {
     view.set_of(|index| {
         let due = view
@@ -240,6 +253,9 @@ fn present(view: &View) -> Set {
                 view.witnesses.backlog_until.max(at + view.policy.ttl())
             });
         view.now < due + SILENCE_TIMEOUT
+    }) & !view.set_of(|index| {
+        view.witnesses.blocked >> index & 1 == 1
+            && view.ballots.votes(index)[0].observation.is_denied()
     })
 }
 
@@ -250,7 +266,9 @@ fn normal(view: &View, measure: Measure) -> Set {
             Measure::Loss => path.marks.count_ones() <= 1,
             Measure::OverLimit => path.trend(measure) == Trend::Normal,
             _ if path.round_trip.latest == 0 => !view.ballots[index].latency.is_slow(),
-            _ => path.trend(measure) == Trend::Normal,
+            Measure::RoundTrip | Measure::SharedRoundTrip | Measure::ServerTime => {
+                path.trend(measure) == Trend::Normal
+            }
         })
     })
 }

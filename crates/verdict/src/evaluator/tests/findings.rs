@@ -305,3 +305,27 @@ fn an_agent_in_a_new_region_starts_silently() {
     world.evaluator.assign(witnesses, world.now);
     assert_eq!(appearances(&mut world, FAULT.end), []);
 }
+
+#[test]
+fn loss_outlasts_an_outage() {
+    let mut world = ring(8, |_, now| {
+        if now < 15 * MINUTE {
+            (timing(20, 3), Behavior::Healthy)
+        } else {
+            (Timing::default(), Behavior::Refused)
+        }
+    });
+    world.run(FAULT.end);
+    assert_eq!((findings(&world).len(), world.pages()), (1, 1));
+}
+
+#[test]
+fn only_an_edit_shortly_before_its_end_closes_a_finding() {
+    for (edited_at, expected) in [(FAULT.end, &[SlowNetwork][..]), (17 * MINUTE, &[])] {
+        let mut world = ring(8, |_, _| slow());
+        world.run(edited_at);
+        crate::internal::handle_probe_edit(&mut world.evaluator);
+        world.run(45 * MINUTE);
+        assert_eq!(finding_list(&world.evaluator).unwrap().edited, expected);
+    }
+}

@@ -26,7 +26,8 @@ const SERVER_MARGIN: Margin = (0.5, 500.0);
 const MIN_MARKS: u32 = 5;
 const MIN_LOSS_SPAN: Ms = 120_000;
 /// The number of those probes. Short intervals need more to cover the span.
-const LOSS_WINDOW: std::ops::RangeInclusive<Ms> = 20..=32;
+pub(crate) const MIN_LOSS_WINDOW: Ms = 20;
+const MAX_LOSS_WINDOW: Ms = 32;
 /// A probe is marked as lossy with this many signs of loss. One is common on a healthy path.
 const MIN_SIGNS: u32 = 2;
 /// Linux waits at least this long before it sends a packet again.
@@ -299,11 +300,15 @@ impl Path {
         let reason = outcome.reason();
         let is_timeout = reason.is_some_and(|it| it.is_timeout() && it.class() == Class::Network);
         let is_hit = is_timeout || signs >= MIN_SIGNS;
+        // A probe that fails early sends too few packets to show that the loss has ended.
+        if self.is_lossy && !is_hit && reason.is_some_and(|it| it.class() == Class::Network) {
+            return;
+        }
         let has_failed =
             is_hit && reason.is_some_and(|it| it.is_timeout() || it.class() == Class::Network);
         // Consecutive failures are one break in the path.
         let is_repeat = has_failed && self.failures & 1 == 1;
-        let window = (2 * MIN_LOSS_SPAN / interval).clamp(*LOSS_WINDOW.start(), *LOSS_WINDOW.end());
+        let window = (2 * MIN_LOSS_SPAN / interval).clamp(MIN_LOSS_WINDOW, MAX_LOSS_WINDOW);
         let push = |bits: u32, is_set| (bits << 1 | u32::from(is_set)) & u32::MAX >> (32 - window);
         (self.marks, self.failures) = (
             push(self.marks, is_hit && !is_repeat),

@@ -41,9 +41,14 @@ pub(crate) fn summarise(view: &View, tally: &Tally) -> Option<Proposal> {
 
 /// Returns the agents whose slow probes a finding explains.
 pub(super) fn explained(view: &View) -> Set {
-    let sets = view.findings.iter().map(|finding| match finding.symptom {
-        Symptom::SlowServer => agents_of(view, finding),
-        _ => agents_of(view, finding) & !with(view, Measure::ServerTime, Trend::Fading),
+    let slow_server = with(view, Measure::ServerTime, Trend::Fading);
+    let sets = view.findings.iter().map(|finding| {
+        let agents = agents_of(view, finding);
+        if finding.symptom == Symptom::SlowServer {
+            agents
+        } else {
+            agents & !slow_server
+        }
     });
     sets.fold(0, |all, set| all | set)
 }
