@@ -10,12 +10,14 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 16] = [
+const ADDED: [(&str, &str); 19] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("Heartbeat", "dns_us"),
+    ("ProbeOutcome", "address_checks"),
     ("ProbeOutcome", "breaks_modern_era"),
     ("ProbeOutcome", "certificate_lifetime_seconds"),
+    ("ProbeOutcome", "dns_facts"),
     ("ProbeOutcome", "failing_check"),
     ("ProbeOutcome", "failing_issuer"),
     ("ProbeOutcome", "has_token_worked"),
@@ -23,13 +25,20 @@ const ADDED: [(&str, &str); 16] = [
     ("ProbeOutcome", "states_quota"),
     ("ProbeOutcome", "timing"),
     ("ProbeSpec", "options_json"),
+    ("ProbeSpec", "skips_address_checks"),
     ("ProbeSpec", "uses_oauth"),
     ("ScheduleItem", "deploy_mark"),
     ("ScheduleItem", "is_gated"),
     ("WatchHello", "probe_options"),
 ];
 /// The messages that only those fields use. Each follows the released messages of its file.
-const ADDED_MESSAGES: [&str; 3] = ["FailingCheck", "ProbeTiming", "StatedQuota"];
+const ADDED_MESSAGES: [&str; 5] = [
+    "AddressCheck",
+    "DnsFacts",
+    "FailingCheck",
+    "ProbeTiming",
+    "StatedQuota",
+];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?).join("../../proto");

@@ -1,6 +1,7 @@
 //! The agent's core: a single task that owns all state and reacts to timers, probe results, the
 //! link and the disk.
 
+mod address_checks;
 mod attestation;
 mod auth_check;
 mod backoff;
@@ -41,7 +42,7 @@ use crate::disk::{Disk, DiskEvent, OpenError};
 use crate::frames::Frames;
 use crate::identity::Identity;
 use crate::item::Items;
-use crate::lag::{LATE_THRESHOLD, Lag};
+use crate::lag::Lag;
 use crate::link::{Link, LinkEvent, Route, SpoolClaim};
 use crate::metrics::Metrics;
 use crate::origins::Origins;
@@ -146,6 +147,7 @@ struct Core {
     other_monitors: OtherMonitors,
     /// Hourly checks of how targets treat unauthenticated clients.
     auth_checks: AuthChecks,
+    address_checks: address_checks::AddressChecks,
     tool_lists: ToolLists,
     lag: Lag,
     confirmation_limit: ConfirmationLimit,
@@ -304,6 +306,7 @@ impl Core {
             peers: outputs.peers,
             other_monitors: OtherMonitors::default(),
             auth_checks: AuthChecks::default(),
+            address_checks: address_checks::AddressChecks::default(),
             tool_lists: ToolLists::default(),
             lag: Lag::new(boot),
             confirmation_limit: ConfirmationLimit::default(),
@@ -338,6 +341,7 @@ impl Core {
             Some(done) = self.probes.join_next_with_id() => self.handle_done(done),
             Some(answer) = self.canary_checks.join_next() => self.handle_canary_result(answer),
             Some(check) = self.auth_checks.running.join_next() => self.handle_auth_check(check),
+            Some(done) = self.address_checks.running.join_next() => self.handle_address_check(done),
             Some(ended) = self.on_demand.join_next() => self.handle_on_demand(ended),
             Some(ended) = self.traces.join_next() => self.handle_trace(ended),
             () = tokio::time::sleep_until(wake_at.into()) => {}
@@ -356,22 +360,13 @@ impl Core {
             self.windows.poll_timeout(),
             self.self_test.poll_timeout(),
             self.poll_slow(),
+            self.address_checks.poll_timeout(),
             frame,
         ];
         deadlines
             .into_iter()
             .flatten()
             .fold(self.next_heartbeat, Instant::min)
-    }
-
-    fn start_due(&mut self, at: Instant) {
-        while let Some(due) = self.timetable.poll_due(at) {
-            self.lag.handle_slot(due.lag, at);
-            if due.lag >= LATE_THRESHOLD {
-                self.metrics.record_late_probe();
-            }
-            self.start(&due.monitor, due.slot);
-        }
     }
 
     fn handle_time(&mut self) {
@@ -385,6 +380,7 @@ impl Core {
         self.spool_windows();
         self.run_self_test(at);
         self.report_slow(at);
+        self.start_address_checks(at);
         if self.next_heartbeat <= at {
             self.next_heartbeat = at + limits::HEARTBEAT;
             self.send_heartbeat(at);

@@ -37,6 +37,7 @@
 //! - The result of a `/probe` request goes only to its client. It does not use a slot, is not
 //!   spooled and does not count towards windows or votes.
 
+mod address_checks;
 mod builder;
 mod canary;
 mod config;

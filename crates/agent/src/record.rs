@@ -15,6 +15,7 @@ use window::{Closed, Latencies, Series};
 
 use crate::item::Item;
 use crate::self_test::{Failure, Masks};
+pub(crate) use timing::octets;
 
 /// The reason why a probe ran.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +39,7 @@ pub(crate) fn outcome(
     trace: Option<TraceId>,
     report: &Report,
     answerer: Option<v1::Answerer>,
-    readings: Readings,
+    readings: &Readings,
 ) -> v1::Record {
     let (slot, confirmation_id, confirmed_calls) = match cause {
         Cause::Slot(slot) => (slot, String::new(), false),
@@ -63,7 +64,12 @@ pub(crate) fn outcome(
             .map(|v| v.to_string())
             .unwrap_or_default(),
         answerer,
-        timing: timing::of(report, readings.out_of_order),
+        timing: timing::with_failing_address(report, readings),
+        dns_facts: readings.addresses.dns_facts.map(|facts| v1::DnsFacts {
+            has_public_ipv4: facts.has_public_ipv4,
+            has_public_ipv6: facts.has_public_ipv6,
+            private_address: facts.private_address.map(octets).unwrap_or_default(),
+        }),
         quota: readings.quota.map(|it| v1::StatedQuota {
             remaining: it.remaining,
             reset_seconds: it.reset_seconds,

@@ -18,7 +18,7 @@ use crate::fallback::Fallback;
 use crate::io::Io;
 use crate::options::{DialerOptions, Family, SetupError};
 use crate::rebinding::RebindingGuard;
-use crate::resolve::{NameResolver, Resolution, Wait};
+use crate::resolve::{NameResolver, Resolution, Wait, is_localhost};
 use crate::resume::Session;
 use crate::roots::Roots;
 use crate::share::{ByteBudget, ByteShare};
@@ -285,7 +285,12 @@ impl Dialer {
             Host::Ipv6(ip) => (vec![IpAddr::V6(*ip)], None),
             Host::Domain(_) if !known.is_empty() => (known.to_vec(), None),
             Host::Domain(name) => {
-                let found = self.names.resolve(name, wait).await;
+                let recorder = if endpoint.is_own_host() {
+                    self.recorder(endpoint)
+                } else {
+                    None
+                };
+                let found = self.names.resolve(name, wait, recorder).await;
                 let found = found.map_err(|error| attribute_to_hop(endpoint, error))?;
                 (found.addresses.clone(), Some(found))
             }
@@ -302,6 +307,15 @@ impl Dialer {
         Ok((allowed, resolution))
     }
 
+    /// Returns `None` for a proxy and for `localhost`, which have no DNS records of the target.
+    fn recorder(&self, endpoint: &Endpoint) -> Option<&Fallback> {
+        let is_local = matches!(endpoint.hop().0, Host::Domain(name) if is_localhost(name));
+        if is_local || endpoint.proxy().is_some() {
+            return None;
+        }
+        self.fallback.as_ref()
+    }
+
     async fn open(
         &self,
         allowed: &[IpAddr],
@@ -309,15 +323,8 @@ impl Dialer {
         mode: HandshakeMode<'_>,
         watch: Watch<'_>,
     ) -> Result<Connection, DialError> {
-        let (host, port) = endpoint.hop();
-        // Neither a proxy nor `localhost` has DNS records of the target.
-        let has_records = endpoint.proxy().is_none()
-            && !matches!(host, Host::Domain(name) if name == "localhost");
-        let connected = match self
-            .fallback
-            .as_ref()
-            .filter(|_| has_records && allowed.len() > 1)
-        {
+        let (_, port) = endpoint.hop();
+        let connected = match self.recorder(endpoint) {
             Some(fallback) => Box::pin(fallback.race(allowed, port)).await,
             None => connect::race(allowed, port).await,
         };

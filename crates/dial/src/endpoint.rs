@@ -130,6 +130,11 @@ impl Endpoint {
         }
     }
 
+    /// Returns whether the first hop is the URL's own host.
+    pub(crate) fn is_own_host(&self) -> bool {
+        self.proxy.is_none() && *self.destination().0 == self.host
+    }
+
     /// Returns `host:port` for a `CONNECT` request.
     pub(crate) fn authority(&self) -> String {
         let (host, port) = self.destination();

@@ -69,8 +69,9 @@ pub use tls::Alpn;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::dialer::policy::{NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
-    pub use crate::fallback::Fallback;
+    pub use crate::fallback::{AddressLog, Fallback};
     pub use crate::io::TcpStats;
     pub use crate::rebinding::RebindingGuard;
+    pub use crate::resolve::facts::{DnsFacts, dns_facts};
     pub use crate::verify::Deviation;
 }

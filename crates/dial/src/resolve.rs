@@ -1,6 +1,7 @@
 //! Resolves names without a cache, because a cached result would hide a broken resolver or a target
 //! that has moved.
 
+pub(crate) mod facts;
 mod servers;
 mod sources;
 
@@ -16,8 +17,10 @@ use hickory_resolver::proto::rr::{Name, RecordType};
 use model::Reason;
 
 use crate::error::DialError;
+use crate::fallback::Fallback;
 use crate::options::{Family, SetupError};
 use crate::route::has_route;
+use facts::{Answers, DnsFacts};
 use servers::NameServers;
 use sources::Sources;
 
@@ -42,6 +45,8 @@ struct Resolved {
     addresses: Vec<IpAddr>,
     /// The smallest TTL of the records in seconds.
     ttl: u32,
+    /// Describes the answer to a single query.
+    facts: DnsFacts,
 }
 
 /// How long to wait for the second address family after the first has a result (RFC 8305 §3).
@@ -108,13 +113,18 @@ impl NameResolver {
         }
     }
 
-    /// Returns the addresses of `name`.
+    /// Returns the addresses of `name`, and passes the DNS answers to `recorder`.
     ///
     /// A name with three or more labels is treated as absolute, so that the search list cannot turn
     /// a deleted public name into a private one that resolves. The search list applies to shorter
     /// names and to Kubernetes services (`.svc`, which is not a public suffix). `ndots` decides
     /// whether it is tried first.
-    pub(crate) async fn resolve(&self, name: &str, wait: Wait) -> Result<Resolution, DialError> {
+    pub(crate) async fn resolve(
+        &self,
+        name: &str,
+        wait: Wait,
+        recorder: Option<&Fallback>,
+    ) -> Result<Resolution, DialError> {
         let listed = self.lookup_hosts_file(name);
         if !listed.is_empty() {
             return Ok(Resolution {
@@ -124,7 +134,7 @@ impl NameResolver {
             });
         }
         let servers = self.sources.servers();
-        let resolved = self.find(&servers, name, wait).await?;
+        let resolved = self.find(&servers, name, wait, recorder).await?;
         let (ttl, resolver) = if is_localhost(name) {
             (None, vec!["this host".to_owned()])
         } else {
@@ -165,9 +175,10 @@ impl NameResolver {
     /// Tries the name and its forms with the search list. Reports the failure of the name itself.
     async fn find(
         &self,
-        servers: &NameServers,
+        servers: &Arc<NameServers>,
         name: &str,
         wait: Wait,
+        recorder: Option<&Fallback>,
     ) -> Result<Resolved, DialError> {
         // URLs have already converted the name to ASCII. hickory's parser for Unicode names would
         // reject an underscore, which other clients accept.
@@ -185,7 +196,10 @@ impl NameResolver {
         candidates.insert(own, absolute);
         let mut failures = Vec::new();
         for (n, candidate) in candidates.iter().enumerate() {
-            match self.lookup_both_families(servers, candidate, wait).await {
+            match self
+                .lookup_both_families(servers, candidate, wait, recorder)
+                .await
+            {
                 // Only a name that does not exist may lead on to the search list.
                 Err(error) if n == own && error.reason == Reason::DnsServfail => return Err(error),
                 Err(error) if error.reason != Reason::DnsTimeout => failures.push(error),
@@ -198,12 +212,25 @@ impl NameResolver {
     /// Queries both address families concurrently.
     async fn lookup_both_families(
         &self,
-        servers: &NameServers,
+        servers: &Arc<NameServers>,
         name: &Name,
         wait: Wait,
+        recorder: Option<&Fallback>,
     ) -> Result<Resolved, DialError> {
-        let v4 = servers.lookup(name, RecordType::A);
-        let v6 = servers.lookup(name, RecordType::AAAA);
+        let answers = Answers::default();
+        if let Some(recorder) = recorder {
+            recorder.record_answers(answers.clone());
+            if self.has_v4 != self.has_v6 {
+                let unused = if self.has_v4 {
+                    RecordType::AAAA
+                } else {
+                    RecordType::A
+                };
+                answers.spawn_lookup(servers, name, unused);
+            }
+        }
+        let v4 = answers.lookup(servers, name, RecordType::A);
+        let v6 = answers.lookup(servers, name, RecordType::AAAA);
         match (self.has_v4, self.has_v6) {
             (true, false) => return v4.await,
             (false, true) => return v6.await,
@@ -222,7 +249,7 @@ impl NameResolver {
 }
 
 /// Returns `true` for a name that is resolved without a name server (RFC 6761 §6.3).
-fn is_localhost(name: &str) -> bool {
+pub(crate) fn is_localhost(name: &str) -> bool {
     let name = name.trim_end_matches('.');
     name == "localhost" || name.ends_with(".localhost")
 }

@@ -137,6 +137,8 @@ pub(crate) async fn run(
     if request.method == Method::DELETE {
         // Allow the session to be closed even if the server has used up the probe's read limit.
         link.meter.grant(CLOSE_BYTES);
+        // A new connection for this request must not be blamed for an earlier failure.
+        link.fallback.freeze();
     }
     if let Err(fault) = perform(&link, &request, &headers, &sink).await {
         let at = now();

@@ -10,6 +10,7 @@
 //! response heads by the HTTP client's limits, and everything else by the plan's timeouts.
 
 mod access;
+mod address_check;
 mod addresses;
 mod alt_svc;
 mod body;
@@ -47,6 +48,7 @@ mod unauthenticated;
 pub mod internal {
     pub use auth::internal::{LoginCheck, LoginMemory};
 
+    pub use crate::address_check::{handshake_at, probe_at};
     pub use crate::job::Extras;
     pub use crate::login::survey_with_extras;
     pub use crate::other_era::{OtherEra, check_other_era, may_be_modern_fault, survey_both_eras};

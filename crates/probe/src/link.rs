@@ -65,7 +65,7 @@ pub(crate) struct Link {
     alpn: Alpn,
     host: Option<HostHeader>,
     deviation: Deviation,
-    fallback: Fallback,
+    pub(crate) fallback: Fallback,
     /// Whether each request of a session gets a new connection.
     pub(crate) spreads_session: bool,
     /// Counts and limits the bytes read across all connections.
@@ -184,6 +184,7 @@ impl Link {
         Facts {
             deviation: self.deviation.description(),
             fallback: self.fallback.description().map(str::to_owned),
+            addresses: self.fallback.log(),
             ..self.state().observer.facts()
         }
     }

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use dial::internal::AddressLog;
 use dial::tcp_info::TcpInfo;
 use dial::{DialError, Endpoint, Resolution, Session};
 use http::{HeaderMap, HeaderName};
@@ -30,6 +31,7 @@ pub(crate) struct Facts {
     pub(crate) deviation: Option<(model::Severity, String)>,
     /// The addresses that failed before another one accepted a connection.
     pub(crate) fallback: Option<String>,
+    pub(crate) addresses: AddressLog,
     /// The number of packets that arrived after a gap, on all direct TCP connections.
     pub(crate) out_of_order: Option<u32>,
 }
@@ -256,6 +258,7 @@ impl NetworkObserver {
             alt_svc: std::mem::take(&mut self.alt_svc),
             deviation: None,
             fallback: None,
+            addresses: AddressLog::default(),
             out_of_order,
         }
     }

@@ -39,13 +39,15 @@ pub struct Survey {
 }
 
 /// The measurements that a [`Report`] cannot hold.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Readings {
     /// The quota that the server stated.
     pub quota: Option<Quota>,
     /// The number of TCP packets that arrived after a gap, if the kernel counts them.
     pub out_of_order: Option<u32>,
+    /// The addresses that the probe resolved and tried.
+    pub addresses: dial::internal::AddressLog,
 }
 
 /// A survey, the response that failed it, and its other measurements.
@@ -138,14 +140,14 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let readings = Readings {
         quota: mcp::internal::stated_quota(&findings),
         out_of_order: facts.out_of_order,
+        addresses: facts.addresses,
     };
     let checks = findings.examined(&plan.severities);
     let era = era_of(&findings, &checks);
     let total_us: u64 = findings.steps.iter().map(|step| step.total_us).sum();
     let elapsed_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
-    let from_health = health
-        .as_ref()
-        .and_then(|result| health_retry_after(result, &plan));
+    let retry_after = |result| health_retry_after(result, &plan);
+    let from_health = health.as_ref().and_then(retry_after);
     let mut instances = instances(facts.instances, findings.instances, health.as_ref()).into_iter();
     let report = Report {
         schema_version: SCHEMA_VERSION,

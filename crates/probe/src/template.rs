@@ -41,6 +41,8 @@ pub struct Template {
     pub is_traced: bool,
     /// What a job cannot hold. Its login check has a memory of its own, and uses no cache.
     pub extras: Extras,
+    /// A hash of the settings that affect a handshake. `None` if addresses are not checked.
+    pub address_check_settings: Option<u64>,
     alpn: Alpn,
     family: Family,
     roots: Option<Roots>,
@@ -72,6 +74,7 @@ impl Template {
                 login: definition.options.login_check.then(|| login_check(spec)),
                 reads: Read::all(&definition.options),
             },
+            address_check_settings: address_check_settings(definition),
             alpn: alpn(spec.http)?,
             family: match spec.family {
                 AddressFamily::Any => Family::Any,
@@ -169,6 +172,18 @@ fn plan(spec: &MonitorSpec, usage: Usage) -> Plan {
         severities: spec.severities.clone(),
         ..Plan::new(spec.url.clone(), ClientInfo::parallax())
     }
+}
+
+fn address_check_settings(definition: &MonitorDefinition) -> Option<u64> {
+    let spec = definition.spec();
+    if !definition.options.checks_addresses() || spec.http == HttpVersions::Http3 {
+        return None;
+    }
+    let mut settings = DefaultHasher::new();
+    let rules = Vec::from_iter(spec.connect_to.iter().map(ToString::to_string));
+    (rules, &spec.sni, spec.family.as_str()).hash(&mut settings);
+    (&spec.ca, &spec.client_cert, spec.http.as_str()).hash(&mut settings);
+    Some(settings.finish())
 }
 
 fn login_check(spec: &MonitorSpec) -> LoginCheck {

@@ -4,6 +4,7 @@
 
 use std::time::Instant;
 
+use dial::internal::{AddressLog, Fallback};
 use futures_util::FutureExt as _;
 use model::Report;
 use tokio::task::JoinError;
@@ -28,7 +29,8 @@ pub(super) struct CanaryResult {
 
 enum Part {
     Lookup(Lookup),
-    Connection(Result<Reached, String>),
+    /// The result, the addresses that were tried, and when the check started.
+    Connection(Result<Reached, String>, AddressLog, Instant),
 }
 
 impl Core {
@@ -91,12 +93,15 @@ impl Core {
     fn check_canaries(&mut self, round: RoundId) {
         for (bit, name) in self.config.canaries.iter().enumerate() {
             let known = self.self_test.addresses(bit);
-            let (check, lookup) = canary::check(self.dialer.clone(), name.clone(), known);
+            let mut dialer = self.dialer.clone();
+            let fallback = Fallback::watch(&mut dialer);
+            let started = now();
+            let connection = move |reached| Part::Connection(reached, fallback.log(), started);
+            let (check, lookup) = canary::check(dialer, name.clone(), known);
             let result = move |part| CanaryResult { round, bit, part };
             self.canary_checks
                 .spawn(lookup.map(Part::Lookup).map(result));
-            self.canary_checks
-                .spawn(check.map(Part::Connection).map(result));
+            self.canary_checks.spawn(check.map(connection).map(result));
         }
     }
 
@@ -110,8 +115,10 @@ impl Core {
             Ok(CanaryResult {
                 round,
                 bit,
-                part: Part::Connection(result),
+                part: Part::Connection(result, log, started),
             }) => {
+                self.address_checks
+                    .handle_canary(&log, result.is_ok(), started);
                 if let Err(problem) = &result {
                     let canary = self.config.canaries.get(bit);
                     if round == FIRST_ROUND {

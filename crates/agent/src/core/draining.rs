@@ -33,6 +33,7 @@ impl Core {
                 || !self.on_demand.is_idle()
                 || self.self_test.is_waiting()
                 || !self.auth_checks.running.is_empty()
+                || !self.address_checks.running.is_empty()
             {
                 self.run_self_test(now());
                 self.persist();

@@ -3,18 +3,21 @@
 //! A confirmation is an extra probe that the coordinator requests after an agent saw a failure. It
 //! does not affect the monitor's slots.
 
+mod eras;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mcp::{EraCache, EraRecord, Plan};
+use mcp::{EraRecord, Plan};
 use model::internal::response::Captured;
-use model::{Era, EraPolicy, Outcome, Reason, Report, TraceId};
+use model::{Outcome, Report, TraceId};
 use probe::internal::{OtherEra, Readings, survey_with_extras};
 use rpc::internal::v1;
 use tokio::task::{Id, JoinError};
 
 use super::{Core, now};
 use crate::item::Item;
+use crate::lag::LATE_THRESHOLD;
 use crate::metrics::ProbeCause;
 use crate::record::{self, Cause};
 use crate::self_test::Failure;
@@ -26,8 +29,6 @@ const CONFIRMATION_RESERVE: usize = 16;
 /// A probe that started less than this long ago serves as the confirmation. An older one may be
 /// hanging, and the verdict needs several results sooner than its timeout would allow.
 const FRESH_PROBE: Duration = Duration::from_millis(500);
-/// An era that was detected this recently does not explain a server error.
-const FRESH_ERA: Duration = Duration::from_secs(30);
 /// Probes of one monitor that may run at once.
 const MAX_OVERLAPPING: usize = 12;
 /// Maximum length of a confirmation ID.
@@ -70,6 +71,16 @@ impl RunningProbe {
 }
 
 impl Core {
+    pub(super) fn start_due(&mut self, at: Instant) {
+        while let Some(due) = self.timetable.poll_due(at) {
+            self.lag.handle_slot(due.lag, at);
+            if due.lag >= LATE_THRESHOLD {
+                self.metrics.record_late_probe();
+            }
+            self.start(&due.monitor, due.slot);
+        }
+    }
+
     /// Starts the probe for a slot. Records a missed slot if the monitor is paused or no permit is
     /// free.
     pub(super) fn start(&mut self, monitor: &str, slot: u64) {
@@ -114,6 +125,9 @@ impl Core {
     /// Starts a confirmation. A refusal is not reported: the coordinator asks another agent when it
     /// gets no result.
     pub(super) fn confirm(&mut self, request: v1::ConfirmationRequest) {
+        self.address_checks
+            .scheduler
+            .handle_confirmation(&request.monitor_id, now());
         let item = match self.may_confirm(&request) {
             Ok(item) => Arc::clone(item),
             Err(why) => {
@@ -282,7 +296,8 @@ impl Core {
         let is_failure = matches!(report.outcome, Outcome::Failed(_));
         let age = started.saturating_duration_since(self.boot);
         let answerer = self.answerer(&item, &report);
-        let mut outcome = record::outcome(&item, cause, age, trace, &report, answerer, readings);
+        let mut outcome = record::outcome(&item, cause, age, trace, &report, answerer, &readings);
+        self.attach_address_checks(&mut outcome, &item, &report, &readings.addresses, started);
         let response = response.filter(|_| is_failure && self.items.contains(&item.monitor));
         self.responses
             .attach(&mut outcome, response.map(|it| *it), now());
@@ -331,64 +346,6 @@ impl Core {
             self.responders.remove(&item.monitor);
         }
         should_report.then_some(answerer)
-    }
-
-    /// Records the probe's check of the other era, and adds any known fault of that era to its report.
-    fn apply_other_era(&mut self, done: &mut FinishedProbe) {
-        let (item, report) = (&done.item, &mut done.report);
-        let current = self.items.get(&item.monitor);
-        if current.is_none_or(|current| current.generation != item.generation) {
-            return;
-        }
-        if let Some((found, requests)) = done.other_era.take() {
-            if report.era == Some(Era::Legacy) && found == OtherEra::Works {
-                // The server has gained the modern era, which the next probe will negotiate.
-                self.eras
-                    .failed(item.url.as_url().as_str(), Reason::McpVersionUnsupported);
-            }
-            let own = report.steps.iter().map(|step| step.exchanges).sum();
-            self.era_checks
-                .handle_check(&item.monitor, found, requests, own);
-        }
-        if matches!(done.cause, Cause::Slot(_)) && report.outcome.reason().is_none() {
-            self.era_checks.handle_success(&item.monitor, report);
-        }
-        if let Some(fault) = self.era_checks.fault(&item.monitor)
-            && report.outcome.reason().is_none()
-        {
-            fault.add_to(report, &item.spec.template.plan);
-        }
-    }
-
-    /// Caches the protocol era that a probe detected, or invalidates it after a failure.
-    fn update_era_cache(&mut self, done: &FinishedProbe) {
-        let endpoint = done.item.url.as_url().as_str();
-        // Cache only auto-detected eras. A server that supports both eras accepts a forced one,
-        // which says nothing about what detection would find.
-        let era = done
-            .era
-            .filter(|_| done.item.spec.template.plan.era == EraPolicy::Auto);
-        let is_confirmation = matches!(done.cause, Cause::Confirmation { .. });
-        let is_fresh = || {
-            self.eras
-                .lookup(endpoint, now() + (EraCache::TTL - FRESH_ERA))
-                .is_some()
-        };
-        match (&done.report.outcome, era) {
-            (Outcome::Ok | Outcome::Degraded { .. }, Some(era)) => {
-                self.eras.record(endpoint, era, now());
-            }
-            // Keep the cached era after a confirmation times out. Detecting it again would make each
-            // probe of a hanging server wait twice.
-            (Outcome::Failed(failure), _) if is_confirmation && failure.reason.is_timeout() => {}
-            // Detection gives a probe a second attempt, which would understate the share that fails.
-            (Outcome::Failed(failure), _)
-                if is_confirmation
-                    && is_fresh()
-                    && matches!(failure.reason, Reason::Server5xx | Reason::Upstream5xx) => {}
-            (Outcome::Failed(failure), _) => self.eras.failed(endpoint, failure.reason),
-            (Outcome::Ok | Outcome::Degraded { .. } | Outcome::Inconclusive { .. }, _) => {}
-        }
     }
 }
 

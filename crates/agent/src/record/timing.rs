@@ -4,14 +4,30 @@ use std::net::{IpAddr, SocketAddr};
 
 use model::internal::round_trip_us;
 use model::report::{Connection, StepReport};
-use model::{Phase, Report, Step, Transport};
+use model::{Outcome, Phase, Report, Step, Transport};
+use probe::internal::Readings;
 use rpc::internal::v1::ProbeTiming;
 
 /// What a server sends before it waits for an acknowledgement (RFC 6928). Each round trip doubles it.
 const INITIAL_WINDOW_BYTES: u64 = 14_600;
 
+/// Like [`of`], but a failed probe has the address of the connection that failed.
+pub(super) fn with_failing_address(report: &Report, readings: &Readings) -> Option<ProbeTiming> {
+    let mut timing = of(report, readings.out_of_order)?;
+    if let Outcome::Failed(failure) = &report.outcome
+        && let Some(address) = readings.addresses.connected
+    {
+        timing.address = if failure.phase == Phase::Connect {
+            Vec::new()
+        } else {
+            octets(address)
+        };
+    }
+    Some(timing)
+}
+
 /// Returns the timing of a probe, or `None` if it did not reach the network.
-pub(super) fn of(report: &Report, out_of_order: Option<u32>) -> Option<ProbeTiming> {
+fn of(report: &Report, out_of_order: Option<u32>) -> Option<ProbeTiming> {
     let connection = report.connection.as_ref()?;
     let first = target_steps(report).find(|step| !step.warm)?;
     let connections = connections_of(first, report);
@@ -41,10 +57,15 @@ fn target_address(connection: &Connection) -> Option<Vec<u8>> {
         return None;
     }
     let address: SocketAddr = connection.address.parse().ok()?;
-    Some(match address.ip().to_canonical() {
+    Some(octets(address.ip()))
+}
+
+/// Returns an address as 4 or 16 bytes.
+pub(crate) fn octets(address: IpAddr) -> Vec<u8> {
+    match address.to_canonical() {
         IpAddr::V4(ip) => ip.octets().into(),
         IpAddr::V6(ip) => ip.octets().into(),
-    })
+    }
 }
 
 /// Omits the token request, which goes to another server.

@@ -18,7 +18,7 @@ use hickory_resolver::proto::rr::{Name, RecordType};
 use hickory_resolver::{Resolver, TokioResolver};
 use model::Reason;
 
-use super::{MAX_ADDRESSES, Resolved, more_informative};
+use super::{DnsFacts, MAX_ADDRESSES, Resolved, more_informative};
 use crate::error::DialError;
 
 /// The timeout of each of the two attempts at a name server. Both values are glibc's defaults.
@@ -138,13 +138,19 @@ async fn query(
     let ttl = answers.iter().map(|record| record.ttl).min().unwrap_or(0);
     let of_kind = answers.iter().filter(|record| record.record_type() == kind);
     let addresses = of_kind.filter_map(|record| record.data.ip_addr());
-    let mut addresses: Vec<IpAddr> = addresses.take(MAX_ADDRESSES).collect();
+    let mut addresses: Vec<IpAddr> = addresses.collect();
+    let facts = DnsFacts::of(&addresses);
+    addresses.truncate(MAX_ADDRESSES);
     addresses.dedup();
     if addresses.is_empty() {
         let detail = format!("{} has no address", shown(name));
         return Err(DialError::new(Reason::DnsNoData, detail));
     }
-    Ok(Resolved { addresses, ttl })
+    Ok(Resolved {
+        addresses,
+        ttl,
+        facts,
+    })
 }
 
 fn shown(name: &Name) -> String {

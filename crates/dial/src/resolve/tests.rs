@@ -36,7 +36,7 @@ async fn server(delay_ms: u64, code: fn(&str) -> ResponseCode) -> SocketAddr {
 
 async fn resolve(servers: &[SocketAddr], name: &str) -> Result<Vec<IpAddr>, Reason> {
     let names = NameResolver::new(servers, Family::Any).unwrap();
-    let found = names.resolve(name, Wait::Both).await;
+    let found = names.resolve(name, Wait::Both, None).await;
     found
         .map(|found| found.addresses)
         .map_err(|error| error.reason)
@@ -120,11 +120,18 @@ async fn the_search_list_continues_after_a_failure() {
     servers.search = ["a.example", "b.example"]
         .map(|d| d.parse().unwrap())
         .into();
+    let servers = Arc::new(servers);
     let names = NameResolver::new(&[address], Family::Any).unwrap();
-    let found = names.find(&servers, "my_app", Wait::Both).await.unwrap();
+    let found = names
+        .find(&servers, "my_app", Wait::Both, None)
+        .await
+        .unwrap();
     assert_eq!(found.addresses, [IpAddr::from(ADDRESS)]);
     for name in ["other", "my_app."] {
-        let error = names.find(&servers, name, Wait::Both).await.unwrap_err();
+        let error = names
+            .find(&servers, name, Wait::Both, None)
+            .await
+            .unwrap_err();
         let name = name.trim_end_matches('.');
         assert_eq!(error.detail, format!("{name} does not exist"));
     }
@@ -142,7 +149,7 @@ async fn changed_files_are_reloaded() {
         ("192.0.2.22 my_app\n", "192.0.2.22"),
     ] {
         write("hosts", file);
-        let found = names.resolve("my_app", Wait::Both).await.unwrap();
+        let found = names.resolve("my_app", Wait::Both, None).await.unwrap();
         assert_eq!(found.addresses, [address.parse::<IpAddr>().unwrap()]);
     }
     assert_eq!(names.current_servers(), ["127.0.0.2:53"]);
@@ -159,6 +166,7 @@ async fn waits_for_the_other_family_if_the_first_has_no_route() {
     let resolved = |address: &str| Resolved {
         addresses: vec![address.parse().unwrap()],
         ttl: 1,
+        facts: DnsFacts::default(),
     };
     for (first, expected) in [("fe80::1", 2), ("127.0.0.2", 1)] {
         let other = async {
@@ -189,7 +197,7 @@ async fn a_name_in_the_hosts_file_resolves_only_to_its_listed_addresses() {
         ("both.example", &["2001:db8::2", "192.0.2.2"]),
         ("box", &["127.0.1.1"]),
     ] {
-        let found = names.resolve(name, Wait::Both).await.unwrap();
+        let found = names.resolve(name, Wait::Both, None).await.unwrap();
         let addresses: Vec<String> = found.addresses.iter().map(IpAddr::to_string).collect();
         assert_eq!(addresses, expected, "{name}");
         assert_eq!(found.resolver, ["hosts file"], "{name}");
@@ -199,4 +207,56 @@ async fn a_name_in_the_hosts_file_resolves_only_to_its_listed_addresses() {
     let names = names.of(Family::V6);
     assert!(names.lookup_hosts_file("pinned.example").is_empty());
     assert_eq!(names.lookup_hosts_file("both.example").len(), 1);
+}
+
+/// Starts a name server with 17 A records, of which only the last is private.
+async fn server_with_many_addresses(aaaa_code: ResponseCode) -> SocketAddr {
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let address = socket.local_addr().unwrap();
+    tokio::spawn(async move {
+        let mut buffer = [0; 512];
+        while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
+            let request = Message::from_vec(&buffer[..length]).unwrap();
+            let query = request.queries[0].clone();
+            let mut response =
+                Message::error_msg(request.metadata.id, request.metadata.op_code, aaaa_code);
+            if query.query_type == RecordType::A {
+                response.metadata.response_code = ResponseCode::NoError;
+                for first in (10..27).rev() {
+                    let data = RData::A(A::new(first, 0, 0, 1));
+                    response
+                        .answers
+                        .push(Record::from_rdata(query.name.clone(), 60, data));
+                }
+            }
+            response.queries.push(query);
+            let _ = socket.send_to(&response.to_vec().unwrap(), from).await;
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn facts_ignore_the_family_and_the_limit_but_need_both_answers() {
+    let complete = DnsFacts {
+        has_public_ipv4: true,
+        has_public_ipv6: false,
+        private_address: Some([10, 0, 0, 1].into()),
+    };
+    for (code, expected) in [
+        (ResponseCode::NoError, Some(complete)),
+        (ResponseCode::ServFail, None),
+    ] {
+        let options = crate::DialerOptions {
+            name_servers: vec![server_with_many_addresses(code).await],
+            family: Family::V6,
+            ..Default::default()
+        };
+        let dialer = crate::Dialer::new(options).unwrap();
+        let (name, recorder) = ("mcp.example.com", Fallback::default());
+        let found = dialer.names.resolve(name, Wait::First, Some(&recorder));
+        assert!(found.await.is_err());
+        assert_eq!(facts::dns_facts(&dialer, name).await, expected);
+        assert_eq!(recorder.log().dns_facts, expected);
+    }
 }
