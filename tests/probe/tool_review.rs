@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use support::process::binary;
 use support::real::{installed, installed_for_long_tests, node};
+use testbed::dns::NameServer;
 use testbed::server::{Dialect, Options, Server};
 use tokio::process::Command;
 
@@ -88,5 +89,26 @@ async fn token_estimates_are_within_a_tenth_of_js_tiktoken() {
             (estimate / exact - 1.0).abs() < 0.1,
             "{estimate} for {exact}"
         );
+    }
+}
+
+#[tokio::test]
+async fn private_host_is_only_a_note_for_claude() {
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let dns = NameServer::start(&[("mcp.corp.test", &[[127, 0, 0, 1].into()])], 60)
+        .await
+        .unwrap();
+    let resolver = format!("--resolver={}", dns.address());
+    for (host, note) in [
+        ("mcp.corp.test", "Claude Code can use it"),
+        ("127.0.0.1", "connectors were not checked"),
+    ] {
+        let url = server.url().replace("127.0.0.1", host);
+        for client in ["claude", "vscode"] {
+            let report = probe(&url, &[&resolver, "--require-client", client]).await;
+            assert_eq!(report["outcome"]["kind"], "ok", "{}", report["summary"]);
+            let has_note = report["checks"].to_string().contains(note);
+            assert_eq!(has_note, client == "claude", "{url}: {}", report["checks"]);
+        }
     }
 }

@@ -11,8 +11,8 @@ use crate::Time;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct NetworkFinding {
-    /// What is wrong: `loss`, `slow_network`, `slow_server` or `over_limit`. Later releases can add
-    /// symptoms.
+    /// What is wrong: `loss`, `slow_network`, `slow_server`, `over_limit`, `bad_address`,
+    /// `ipv4_broken`, `ipv6_broken`, `no_ipv4` or `private_address`. Later releases can add symptoms.
     pub symptom: String,
     /// When the first affected probe began.
     pub since: Time,
@@ -21,7 +21,7 @@ pub struct NetworkFinding {
     pub place: String,
     /// The affected agents.
     pub agents: Vec<String>,
-    /// The target's addresses that these agents last reached, where known.
+    /// The addresses at fault, or else those that these agents last reached, where known.
     pub addresses: Vec<IpAddr>,
     /// The round trip or the server's own time for the agent with the largest rise, in milliseconds.
     /// Null if the symptom has no such duration.
@@ -51,9 +51,30 @@ impl NetworkFinding {
         }
     }
 
+    /// Returns whether the fault is in the target's addresses. Its agents then only observe it.
+    #[must_use]
+    pub fn is_about_addresses(&self) -> bool {
+        self.address_title().is_some()
+    }
+
+    fn address_title(&self) -> Option<&'static str> {
+        match self.symptom.as_str() {
+            "bad_address" => Some("failing address"),
+            "ipv4_broken" => Some("IPv4 does not work"),
+            "ipv6_broken" => Some("IPv6 does not work"),
+            "no_ipv4" => Some("no public IPv4 address"),
+            "private_address" => Some("private address in DNS"),
+            _ => None,
+        }
+    }
+
     /// Returns the symptom and the place in words, such as `packet loss from region eu`.
+    /// A finding about addresses names no place.
     #[must_use]
     pub fn title(&self) -> String {
+        if let Some(title) = self.address_title() {
+            return title.to_owned();
+        }
         let symptom = match self.symptom.as_str() {
             "loss" => "packet loss".to_owned(),
             "over_limit" => "over the time limit".to_owned(),
@@ -67,11 +88,47 @@ impl NetworkFinding {
     }
 }
 
-/// Reads the findings from the JSON of a status. [`Status`](crate::status::Status) does not have them.
+/// The state of one of a target's IP addresses.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct AddressStatus {
+    /// The IP address.
+    pub address: IpAddr,
+    /// `ok`, `suspect` (its failure is not confirmed) or `bad`. Later releases can add states.
+    pub state: String,
+    /// Why the address fails, such as `tcp_timeout`. Null if it works.
+    pub reason: Option<String>,
+    /// When the address began to fail. Null if it works.
+    pub since: Option<Time>,
+    /// The agents for which the address works.
+    pub ok: Vec<String>,
+    /// The agents for which the address fails.
+    pub failing: Vec<String>,
+}
+
+impl AddressStatus {
+    /// Creates a status without a failure or agents.
+    #[must_use]
+    pub const fn new(address: IpAddr, state: String) -> Self {
+        Self {
+            address,
+            state,
+            reason: None,
+            since: None,
+            ok: Vec::new(),
+            failing: Vec::new(),
+        }
+    }
+}
+
+/// Reads the findings and addresses from the JSON of a status. [`Status`](crate::status::Status) does not have them.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[non_exhaustive]
 pub struct StatusFindings {
     /// The open findings. Coordinators up to release 0.5.0 report none.
     #[serde(default)]
     pub network_findings: Vec<NetworkFinding>,
+    /// The target's addresses. Coordinators up to release 0.5.0 report none.
+    #[serde(default)]
+    pub addresses: Vec<AddressStatus>,
 }

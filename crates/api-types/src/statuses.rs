@@ -64,8 +64,8 @@ pub struct ListedStatus<Detail = Status> {
     pub suspected_since: Option<Time>,
     /// State of the target in each region.
     pub regions: Vec<ListedRegion>,
-    /// The open network findings, without addresses and with the measurements from when their agents
-    /// last changed. `detail` has the latest ones.
+    /// The open network findings, with only the addresses at fault and the measurements from when
+    /// their agents last changed. `detail` has the latest ones.
     #[serde(default)]
     pub network_findings: Vec<NetworkFinding>,
     /// Whether the cluster's replica that evaluates the monitor did not respond. The verdict is then

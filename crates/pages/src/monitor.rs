@@ -15,7 +15,7 @@ use api_types::incidents::Incident;
 use api_types::internal::REGION_PHASES;
 use api_types::maintenance::MaintenancePeriod;
 use api_types::monitors::Monitor;
-use api_types::network_findings::NetworkFinding;
+use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::recipients::{Recipient, Recipients};
 use api_types::slos::SloStatus;
 use api_types::status::Status;
@@ -156,6 +156,8 @@ pub struct MonitorView<'a> {
     pub maintenance: &'a [MaintenancePeriod],
     /// The open network findings.
     pub network_findings: &'a [NetworkFinding],
+    /// The target's addresses.
+    pub addresses: &'a [AddressStatus],
 }
 
 impl<'a> std::ops::Deref for MonitorView<'a> {
@@ -207,6 +209,7 @@ impl MonitorPage<'_> {
         MonitorView {
             maintenance: &[],
             network_findings: &[],
+            addresses: &[],
             tab: None,
             page: *self,
             period: period.unwrap_or_default(),

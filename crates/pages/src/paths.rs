@@ -6,7 +6,7 @@ mod tests;
 
 use api_types::incidents::{Incident, IncidentWitness, WitnessState};
 use api_types::internal::{Delay, main_delay};
-use api_types::network_findings::NetworkFinding;
+use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::status::{Status, TraceComparison};
 use askama::Template;
 use askama::filters::HtmlSafe;
@@ -37,11 +37,23 @@ fn affected_state(reason: Option<&str>) -> State {
     path_state(reason).unwrap_or_else(|| WitnessState::Failing.shown())
 }
 
-/// Returns the state of the agents that a finding names.
+/// Returns the state of one of the target's addresses.
+pub(crate) fn address_state(address: &AddressStatus) -> State {
+    match address.state.as_str() {
+        "ok" => WitnessState::Ok.shown(),
+        "suspect" => Tone::Warn.named("Suspect"),
+        "bad" => Tone::Down.named("Bad"),
+        _ => Tone::Unknown.named("Unknown"),
+    }
+}
+
+/// Returns the state of the agents or addresses that a finding names.
 pub(crate) fn finding_state(finding: &NetworkFinding) -> State {
     match finding.symptom.as_str() {
         "loss" => Tone::Warn.named("Lossy"),
         "slow_network" | "slow_server" | "over_limit" => Tone::Degraded.named("Slow"),
+        "bad_address" | "ipv4_broken" | "ipv6_broken" => Tone::Warn.named("Failing"),
+        "no_ipv4" | "private_address" => Tone::Warn.named("DNS"),
         _ => Tone::Warn.named("Affected"),
     }
 }
@@ -150,6 +162,11 @@ impl<'a> Paths<'a> {
     /// Returns the paths of a monitor that has a regional fault, network findings or traces.
     pub(crate) fn of_status(status: &'a Status, findings: &'a [NetworkFinding]) -> Option<Self> {
         let (votes, reason) = (&status.witnesses, status.reason.as_deref());
+        let findings = Vec::from_iter(
+            findings
+                .iter()
+                .filter(|finding| !finding.is_about_addresses()),
+        );
         if status.trace.is_none() && place(status).is_none() && findings.is_empty() {
             return None;
         }
@@ -185,7 +202,7 @@ impl<'a> Paths<'a> {
         // A failure matters more than a finding, and an earlier finding more than a later one.
         let fails =
             |agent: &str| !is_degraded && votes.failing.iter().any(|vote| vote.agent == agent);
-        for finding in findings.iter().rev() {
+        for finding in findings.into_iter().rev() {
             for agent in finding.agents.iter().filter(|agent| !fails(agent)) {
                 let (state, cause) = (finding_state(finding), Some(finding));
                 match rows.iter_mut().find(|row| row.agent == agent) {

@@ -60,6 +60,7 @@ pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
         client_certificate: encode_client_certificate(spec),
         options_json: json_unless_default(&definition.options.for_probe()),
         uses_oauth: spec.authorization.is_some(),
+        skips_address_checks: !definition.options.checks_addresses(),
     }
 }
 
@@ -155,6 +156,7 @@ pub fn decode_probe(sent: &v1::ProbeSpec) -> Result<MonitorDefinition, ConvertEr
         spec.client_key = Some(Secret::new(String::from_utf8_lossy(&client.key_pem)));
     }
     definition.options = json("options_json", &sent.options_json)?;
+    definition.options.address_checks = !sent.skips_address_checks;
     // A 401 must not count as a success only because the monitor's token is missing.
     definition.options.login_check &= !(sent.uses_oauth && sent.access_token.is_empty());
     Ok(definition)

@@ -59,7 +59,7 @@ fn every_field(ca: &Ca) -> Fields {
     let others = json!({
         "regions": ["eu"], "agent_labels": { "tier": "test" }, "max_requests_per_minute": 500,
         "interval": "15s", "max_agents": 2, "credential_expires_at": "2099-01-01T00:00:00Z",
-        "confirm_calls": false, "accept_weak": true, "policy": { "preset": "cautious" },
+        "confirm_calls": false, "accept_weak": true, "address_checks": false, "policy": { "preset": "cautious" },
         "maintenance": [{ "cron": "0 0 29 2 *", "for": "1m" }], "twin": "inside",
         "hosting": "loopback", "labels": { "team": "search" }, "paused": true, "owner": "search",
         "runbook": "https://wiki.example.com/search", "gate": { "for": "10m" },
@@ -306,7 +306,9 @@ fn every_field_that_affects_a_result_reaches_the_agent_and_its_job() {
         let mut without = all.clone();
         without.remove(field);
         let is_applied = received(&without) != received(&all);
-        assert_eq!(is_applied, affects_result(field), "{field}");
+        // The agent applies `address_checks` between probes.
+        let is_needed = affects_result(field) || field == "address_checks";
+        assert_eq!(is_applied, is_needed, "{field}");
     }
 }
 
@@ -333,4 +335,20 @@ async fn trial_probe_skips_and_reports_calls_that_are_not_idempotent() {
         "{requests}"
     );
     coordinator.stop().await;
+}
+
+#[test]
+fn address_options_need_no_support_from_an_agent() {
+    for is_on in [true, false] {
+        let fields =
+            json!({ "url": ORIGIN, "address_checks": is_on, "required_clients": ["claude"] });
+        let monitor = definition(fields.as_object().unwrap());
+        assert_eq!(monitor.written().contains_key("address_checks"), !is_on);
+        let sent = encode_probe(&monitor);
+        assert_eq!(sent.options_json, "");
+        assert_eq!(
+            decode_probe(&sent).unwrap().options.checks_addresses(),
+            is_on
+        );
+    }
 }

@@ -26,8 +26,19 @@ async fn upload(member: &Member, generation: u64, address: &str, fault: (u32, u3
             ..Default::default()
         };
         outcome.answerer.get_or_insert_default().address = address.into();
+        // These matter only to a monitor that requires Claude.
+        outcome.dns_facts = Some(v1::DnsFacts {
+            has_public_ipv4: true,
+            has_public_ipv6: false,
+            private_address: vec![127, 0, 1, 9],
+        });
         let timing = outcome.timing.get_or_insert_default();
         timing.round_trip_us = Some(round_trip_ms * 1000);
+        timing.address = address
+            .parse::<std::net::Ipv4Addr>()
+            .unwrap()
+            .octets()
+            .into();
         timing.retransmits = Some(retransmits);
         v1::Record {
             kind: Some(v1::record::Kind::Outcome(outcome)),
@@ -58,6 +69,11 @@ async fn print_status(coordinator: &Coordinator, args: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+fn seconds(time: &Value) -> i64 {
+    let time: jiff::Timestamp = time.as_str().unwrap().parse().unwrap();
+    time.as_second()
+}
+
 /// Returns one field of each finding in a status.
 fn column(status: &Value, pointer: &str) -> Value {
     let findings = status["network_findings"].as_array().unwrap().iter();
@@ -67,7 +83,7 @@ fn column(status: &Value, pointer: &str) -> Value {
 }
 
 /// Starts a coordinator whose monitor `docs` is slow from eu and lossy from ap, and returns its status.
-async fn slow_and_lossy() -> (Coordinator, Value) {
+async fn slow_and_lossy(clients: &[&str]) -> (Coordinator, Value) {
     let (coordinator, folder) = (Coordinator::start().await, tempfile::tempdir().unwrap());
     let (mut members, mut streams) = (Vec::new(), Vec::new());
     for region in ["us", "eu", "ap"] {
@@ -79,7 +95,8 @@ async fn slow_and_lossy() -> (Coordinator, Value) {
         streams.push(member.connect().await);
         members.push(member);
     }
-    let spec = json!({ "url": "http://127.0.0.1:9/mcp", "interval": "1m" });
+    let spec =
+        json!({ "url": "http://127.0.0.1:9/mcp", "interval": "1m", "required_clients": clients });
     coordinator.put("docs", &spec).await;
     let status = async || coordinator.status("docs").await;
     let is_assigned = |status: &Value| status["witnesses"]["assigned"] == 3;
@@ -101,8 +118,8 @@ async fn slow_and_lossy() -> (Coordinator, Value) {
     upload(&members[0], generation, "127.0.1.1", (20, 0)).await;
     upload(&members[1], generation, "127.0.1.2", (420, 0)).await;
     upload(&members[2], generation, "127.0.1.3", (20, 3)).await;
-    let found = wait::value(30, "two findings", status, |status: &Value| {
-        status["network_findings"][1].is_object()
+    let found = wait::value(30, "all findings", status, |status: &Value| {
+        status["network_findings"][1 + clients.len()].is_object()
     })
     .await;
     drop(streams);
@@ -111,7 +128,7 @@ async fn slow_and_lossy() -> (Coordinator, Value) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn api_mcp_metrics_cli_and_page_agree_on_two_findings() {
-    let (coordinator, status) = slow_and_lossy().await;
+    let (coordinator, status) = slow_and_lossy(&[]).await;
     for (pointer, expected) in [
         ("/symptom", json!(["loss", "slow_network"])),
         ("/place", json!(["region:ap", "region:eu"])),
@@ -123,13 +140,6 @@ async fn api_mcp_metrics_cli_and_page_agree_on_two_findings() {
     ] {
         assert_eq!(column(&status, pointer), expected, "{status:#}");
     }
-    let seconds = |time: &Value| {
-        time.as_str()
-            .unwrap()
-            .parse::<jiff::Timestamp>()
-            .unwrap()
-            .as_second()
-    };
     for since in column(&status, "/since").as_array().unwrap() {
         assert!(
             (300..600).contains(&(seconds(&status["as_of"]) - seconds(since))),
@@ -189,5 +199,54 @@ async fn api_mcp_metrics_cli_and_page_agree_on_two_findings() {
             assert!(text.contains(title), "{text}");
         }
     }
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn addresses_are_listed_and_the_rules_of_claude_follow_a_restart_and_an_edit() {
+    let (coordinator, status) = slow_and_lossy(&["claude"]).await;
+    let private = |status: &Value| {
+        let mut findings = status["network_findings"].as_array().unwrap().iter();
+        findings
+            .find(|finding| finding["symptom"] == "private_address")
+            .map(|finding| finding["addresses"].clone())
+    };
+    for status in [
+        &status,
+        &read(&coordinator, "statuses").await["statuses"][0],
+    ] {
+        assert_eq!(private(status), Some(json!(["127.0.1.9"])), "{status:#}");
+    }
+    let healthy = json!({
+        "address": "127.0.1.1", "state": "ok", "reason": null, "since": null, "ok": ["us-1"], "failing": [],
+    });
+    assert!(
+        status["addresses"].as_array().unwrap().contains(&healthy),
+        "{status:#}"
+    );
+    let tool = crate::mcp::call(
+        &coordinator,
+        &coordinator.key,
+        "get_status",
+        json!({ "monitor": "docs" }),
+    );
+    assert_eq!(tool.await.unwrap()["addresses"][0]["state"], "ok");
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    for text in [
+        browser.page("/ui/monitors/docs").await,
+        print_status(&coordinator, &["docs"]).await,
+    ] {
+        for words in ["private address in dns", "works from", "127.0.1.1"] {
+            assert!(text.to_lowercase().contains(words), "{words}: {text}");
+        }
+    }
+
+    let spec = json!({ "url": "http://127.0.0.1:9/mcp", "interval": "1m" });
+    coordinator.put("docs", &spec).await;
+    let status = async || coordinator.status("docs").await;
+    wait::value(30, "the finding to end", status, |status: &Value| {
+        private(status).is_none()
+    })
+    .await;
     coordinator.stop().await;
 }

@@ -2,6 +2,7 @@
 
 mod args;
 mod baseline;
+mod claude;
 pub(crate) mod credential;
 mod expectations;
 mod headers;
@@ -200,6 +201,7 @@ pub(crate) struct Prober {
     /// it.
     baseline: Arc<Mutex<baseline::Baseline>>,
     extras: Extras,
+    claude_rules: Option<claude::NetworkRules>,
     fail_on_degraded: bool,
 }
 
@@ -215,7 +217,8 @@ impl Prober {
             return Err(UsageError::AddressesBehindProxy.into());
         }
         args.check_http3(&target, proxy.is_some())?;
-        let mut template = Template::new(&definition(args, target)?, Usage::Local)?;
+        let definition = definition(args, target)?;
+        let mut template = Template::new(&definition, Usage::Local)?;
         let plan = &mut template.plan;
         if headers.contains_key(http::header::ORIGIN) && !plan.expect.origin.is_empty() {
             return Err(UsageError::Origin.into());
@@ -230,7 +233,8 @@ impl Prober {
         (plan.calls_read_only, plan.keep_listing) = (args.call_read_only, true);
         template.network.tls_resumption = args.network.tls_resumption;
         template.network.all_addresses = args.network.all_addresses;
-        let dialer = template.dialer(&dialer(args)?);
+        let shared = dialer(args)?;
+        let dialer = template.dialer(&shared);
         let (way, user_agent) = (template.network.way(), args.contact.user_agent());
         let token = args
             .credential
@@ -255,13 +259,21 @@ impl Prober {
             job,
             baseline: Arc::new(Mutex::new(baseline)),
             extras: template.extras,
+            claude_rules: claude::NetworkRules::of(&definition, &shared)?,
             fail_on_degraded: args.fail_on.is_some(),
         })
     }
 
     /// Runs one probe on new connections, and checks both eras unless the user chose one.
     pub(crate) async fn once(&self, cancel: &CancellationToken) -> Report {
-        self.compare(survey_both_eras(&self.dialer, self.job(), &self.extras, cancel).await)
+        let survey = survey_both_eras(&self.dialer, self.job(), &self.extras, cancel).await;
+        let mut report = self.compare(survey);
+        if let Some(rules) = &self.claude_rules {
+            cancel
+                .run_until_cancelled(rules.apply(&self.job, &mut report))
+                .await;
+        }
+        report
     }
 
     /// Runs one probe in one era, as a client does.

@@ -3,7 +3,7 @@
 use api_types::Time;
 use api_types::internal::RegionWithPhases;
 use api_types::maintenance::Maintenance;
-use api_types::network_findings::NetworkFinding;
+use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, Witnesses};
 use axum::Json;
 use axum::extract::State;
@@ -47,6 +47,8 @@ pub(super) struct FullStatus {
     place: Option<String>,
     /// The problems on the paths to the target, whatever the verdict is. Each symptom appears at most once.
     network_findings: Vec<NetworkFinding>,
+    /// The target's IP addresses that agents have tried recently, with the state of each.
+    addresses: Vec<AddressStatus>,
 }
 
 fn without_regions<S: Serializer>(status: &Status, out: S) -> Result<S::Ok, S::Error> {
@@ -180,6 +182,7 @@ pub(super) async fn build(
         failing_share: view.share,
         place: view.place,
         network_findings: view.network_findings,
+        addresses: view.addresses,
     })
 }
 

@@ -149,7 +149,8 @@ impl Owners {
 
 impl RemoteOwners for Owners {
     fn send(&self, update: Update) {
-        if let Update::Spec(monitor) = &update {
+        if let Update::Spec(placed) = &update {
+            let monitor = &placed.monitor;
             self.summaries
                 .declare(monitor, self.clock.wall_at(Instant::now().into_std()));
         } else if let Update::Remove(monitor) = &update {

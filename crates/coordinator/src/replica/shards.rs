@@ -248,7 +248,8 @@ impl Shards {
         let Some(shard) = shard.filter(|it| it.phase.is_subscribed()) else {
             return;
         };
-        if let Update::Spec(monitor) = &update {
+        if let Update::Spec(placed) = &update {
+            let monitor = &placed.monitor;
             self.maintenance.set(monitor);
             if let Phase::Subscribing(_, received) = &mut shard.phase {
                 received.insert(id);

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorId, MonitorOptions, MonitorSpec};
 use parking_lot::Mutex;
 use rpc::v1;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use store::{DynStore, StoreError};
 use verdict::internal::MAX_DEPLOY_DURATION;
 use verdict::{Ms, Witness};
@@ -22,7 +22,7 @@ use crate::status::monitor_states::MonitorStates;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Update {
     /// A monitor was created or changed. Its secrets are redacted when it is serialised.
-    Spec(#[serde(deserialize_with = "deserialize_monitor")] Box<Monitor>),
+    Spec(Box<PlacedMonitor>),
     /// The agents that were ever sent the monitor, and its earlier interval. It precedes
     /// [`Self::Agents`] when a monitor is loaded, so that the results that these agents still have
     /// buffered are accepted.
@@ -70,10 +70,18 @@ pub(crate) enum Update {
 }
 
 impl Update {
+    /// Creates the update for a monitor that was created or changed.
+    pub(crate) fn spec(monitor: Monitor, options: &MonitorOptions) -> Self {
+        Self::Spec(Box::new(PlacedMonitor {
+            monitor,
+            requires_public_ipv4: options.requires_public_ipv4(),
+        }))
+    }
+
     /// Returns the monitor that the update is about, or `None` if it applies to all monitors.
     pub(crate) fn monitor(&self) -> Option<&MonitorId> {
         match self {
-            Self::Spec(monitor) => Some(&monitor.id),
+            Self::Spec(placed) => Some(&placed.monitor.id),
             Self::History { id, .. }
             | Self::Agents { id, .. }
             | Self::Interval { id, .. }
@@ -87,23 +95,36 @@ impl Update {
     }
 }
 
-fn deserialize_monitor<'de, D: Deserializer<'de>>(input: D) -> Result<Box<Monitor>, D::Error> {
-    #[derive(Deserialize)]
-    struct Fields {
-        id: MonitorId,
-        generation: u64,
-        spec: MonitorSpec,
+/// A monitor, with the options that its evaluator needs.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(from = "PlacedFields")]
+pub(crate) struct PlacedMonitor {
+    #[serde(flatten)]
+    pub(crate) monitor: Monitor,
+    requires_public_ipv4: bool,
+}
+
+#[derive(Deserialize)]
+struct PlacedFields {
+    id: MonitorId,
+    generation: u64,
+    spec: MonitorSpec,
+    /// Replicas up to release 0.5.0 do not send it.
+    #[serde(default)]
+    requires_public_ipv4: bool,
+}
+
+impl From<PlacedFields> for PlacedMonitor {
+    fn from(fields: PlacedFields) -> Self {
+        Self {
+            monitor: Monitor {
+                id: fields.id,
+                generation: fields.generation,
+                spec: fields.spec,
+            },
+            requires_public_ipv4: fields.requires_public_ipv4,
+        }
     }
-    let Fields {
-        id,
-        generation,
-        spec,
-    } = Fields::deserialize(input)?;
-    Ok(Box::new(Monitor {
-        id,
-        generation,
-        spec,
-    }))
 }
 
 /// The replicas of a cluster, which apply the updates of the shards that they own.
@@ -165,7 +186,8 @@ impl Placement {
         }
         let mut deploys = self.deploys.lock();
         let mut deploy = None;
-        if let Update::Spec(monitor) = &update {
+        if let Update::Spec(placed) = &update {
+            let monitor = &placed.monitor;
             deploy = deploys.get(&monitor.id).map(|since| Update::Deploy {
                 id: monitor.id.clone(),
                 running_since: Some(*since),
@@ -220,7 +242,10 @@ impl Placement {
         let now = tokio::time::Instant::now().into_std();
         let now_ms = states.clock.ms(now);
         match update {
-            Update::Spec(monitor) => states.set(&monitor, now),
+            Update::Spec(placed) => {
+                states.set(&placed.monitor, now);
+                states.require_public_ipv4(placed.monitor.id.as_str(), placed.requires_public_ipv4);
+            }
             Update::History {
                 id,
                 interval,
@@ -300,6 +325,35 @@ impl Placement {
                 unstored.remove(&id);
                 self.admission.mark_persisted(&id);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn spec_adds_the_network_requirement_to_the_released_message() {
+        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        let monitor = Monitor {
+            id: "docs".parse().unwrap(),
+            generation: 3,
+            spec,
+        };
+        let is_required = |sent: &serde_json::Value| {
+            let received = serde_json::from_str(&sent.to_string()).unwrap();
+            matches!(received, Update::Spec(placed) if placed.requires_public_ipv4)
+        };
+        let mut sent = json!({ "Spec": monitor });
+        assert!(!is_required(&sent));
+        for (client, expected) in [("claude", true), ("vscode", false)] {
+            let options = serde_json::from_value(json!({ "required_clients": [client] })).unwrap();
+            sent["Spec"]["requires_public_ipv4"] = json!(expected);
+            assert_eq!(json!(Update::spec(monitor.clone(), &options)), sent);
+            assert_eq!(is_required(&sent), expected);
         }
     }
 }

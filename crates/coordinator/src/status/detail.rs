@@ -8,12 +8,12 @@ use std::time::Instant;
 
 use api_types::Time;
 use api_types::internal::{PhasePercentiles, RegionPhases};
-use api_types::network_findings::NetworkFinding;
+use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
 use model::{MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use verdict::evaluator::CurrentVerdict;
-use verdict::internal::Finding;
+use verdict::internal::{AddressView, Finding};
 use verdict::transition::Share;
 use verdict::{Ms, Witness};
 
@@ -53,6 +53,9 @@ pub(crate) struct MonitorDetail {
     /// Replicas up to release 0.5.0 do not send them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) network_findings: Vec<NetworkFinding>,
+    /// Empty in a brief detail. Replicas up to release 0.5.0 do not send them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) addresses: Vec<AddressStatus>,
     /// Since when a failure is suspected, and how many independent witnesses see it.
     pub(crate) suspicion: Option<(Ms, u32)>,
     pub(crate) independent: u32,
@@ -155,6 +158,11 @@ impl MonitorDetail {
         states.clock.export_verdict(&mut view.verdict);
         let regions = view.regions.iter_mut().flat_map(|it| &mut it.since);
         let starts = view.findings.iter_mut().map(|finding| &mut finding.since);
+        let starts = starts.chain(
+            view.addresses
+                .iter_mut()
+                .flat_map(|address| &mut address.since),
+        );
         for at in regions.chain(starts).chain(&mut view.as_twin.answered_at) {
             *at = states.clock.wall(*at);
         }
@@ -168,6 +176,7 @@ impl MonitorDetail {
             network_findings: findings
                 .map(|finding| network_finding(finding, &probes))
                 .collect(),
+            addresses: view.addresses.into_iter().map(address_status).collect(),
             last_probes: probes
                 .into_iter()
                 .map(|(agent, probe)| (agent.clone(), LatestProbe::of(probe)))
@@ -238,7 +247,16 @@ impl LatestProbe {
     }
 }
 
-/// Converts a finding for the API, and adds the addresses from its agents' latest probes.
+fn address_status(view: AddressView) -> AddressStatus {
+    let mut status = AddressStatus::new(view.address, view.state.as_str().to_owned());
+    status.reason = view.reason.map(|reason| reason.to_string());
+    status.since = view.since.map(Time::from_unix_ms);
+    status.ok = view.ok;
+    status.failing = view.failing;
+    status
+}
+
+/// Converts a finding for the API. One about paths gets the addresses from its agents' latest probes.
 fn network_finding(finding: Finding, probes: &BTreeMap<&String, &LastProbe>) -> NetworkFinding {
     let address = |agent: &String| probes.get(agent)?.responder.as_ref()?.address;
     let addresses = BTreeSet::from_iter(finding.agents.iter().filter_map(address));
@@ -249,7 +267,10 @@ fn network_finding(finding: Finding, probes: &BTreeMap<&String, &LastProbe>) -> 
         finding.summary,
     );
     listed.agents = finding.agents;
-    listed.addresses = addresses.into_iter().collect();
+    listed.addresses = finding.addresses;
+    if listed.addresses.is_empty() && !finding.symptom.is_about_addresses() {
+        listed.addresses.extend(addresses);
+    }
     listed.current_ms = finding.current_ms;
     listed.usual_ms = finding.usual_ms;
     listed.affected_share = finding.affected_share;

@@ -1,6 +1,7 @@
 //! The counters, latest probes and verdict of every monitor, by region. The ledger writes this
 //! state, and the API and metrics read it.
 
+mod address_report;
 mod backlog;
 mod backoff;
 mod checkpoint;
@@ -180,10 +181,7 @@ impl MonitorStates {
         let is_edited = entry.generation != monitor.generation;
         if is_edited {
             // Results for an earlier generation of the monitor do not apply to this one.
-            entry
-                .regions
-                .values_mut()
-                .for_each(Region::clear_last_probes);
+            entry.clear_last_probes();
             entry.evaluator.handle_policy(policy, at);
         }
         if std::mem::replace(&mut entry.probe_hash, probe_hash) != probe_hash {

@@ -89,6 +89,7 @@ async fn page(visit: Visit, name: &str) -> Page {
     visit.render(&MonitorView {
         maintenance: &maintenance.periods,
         network_findings: &findings.network_findings,
+        addresses: &findings.addresses,
         page,
         reviews: &reviews,
         tab: Some(tab),

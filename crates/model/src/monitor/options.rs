@@ -19,7 +19,7 @@ const MAX_NAME_BYTES: usize = 2048;
 ///
 /// None is a secret. A field with its default is not serialized, so older releases can read every
 /// monitor that does not use it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MonitorOptions {
@@ -35,7 +35,7 @@ pub struct MonitorOptions {
     #[serde(skip_serializing_if = "Not::not")]
     pub page_on_refusal: bool,
     /// Applications that must accept the tool list. A known problem in one of them, or hidden text,
-    /// degrades the monitor.
+    /// degrades the monitor. `claude` also applies the network rules of Claude's connectors.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub required_clients: BTreeSet<Application>,
     /// The monitor is degraded if its tools are estimated to take more tokens than this.
@@ -47,6 +47,24 @@ pub struct MonitorOptions {
     /// Prompts that every probe gets, at most 8.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub get_prompts: Vec<PromptSpec>,
+    /// Whether agents also check the target's addresses that probes do not use. Default: true.
+    #[serde(skip_serializing_if = "bool::clone")]
+    pub address_checks: bool,
+}
+
+impl Default for MonitorOptions {
+    fn default() -> Self {
+        Self {
+            display_name: None,
+            login_check: false,
+            page_on_refusal: false,
+            required_clients: BTreeSet::new(),
+            max_tool_tokens: None,
+            read_resources: Vec::new(),
+            get_prompts: Vec::new(),
+            address_checks: true,
+        }
+    }
 }
 
 /// A prompt to get.
@@ -71,7 +89,20 @@ impl MonitorOptions {
         "max_tool_tokens",
         "read_resources",
         "get_prompts",
+        "address_checks",
     ];
+
+    /// Returns whether agents check the target's addresses that probes do not use.
+    #[must_use]
+    pub const fn checks_addresses(&self) -> bool {
+        self.address_checks
+    }
+
+    /// Returns whether a required client connects only to public IPv4 addresses.
+    #[must_use]
+    pub fn requires_public_ipv4(&self) -> bool {
+        self.required_clients.contains(&Application::Claude)
+    }
 
     /// Returns whether a finding about the tool list can degrade the monitor.
     #[must_use]

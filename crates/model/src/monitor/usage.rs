@@ -69,6 +69,8 @@ const FIELDS: &[(&str, Role, &[Usage])] = &[
     ("regions", Bookkeeping, &[OnDemand]),
     ("agent_labels", Bookkeeping, &[OnDemand]),
     ("max_requests_per_minute", Bookkeeping, &[Exporter]),
+    // Address checks do not change a probe, so an agent that cannot run them is still assigned.
+    ("address_checks", Bookkeeping, &[]),
     ("interval", Bookkeeping, &[]),
     ("max_agents", Bookkeeping, &[]),
     ("credential_expires_at", Bookkeeping, &[]),

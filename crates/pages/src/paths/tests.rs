@@ -93,3 +93,23 @@ fn each_agent_has_the_state_of_its_own_failure_or_finding() {
         }
     }
 }
+
+#[test]
+fn finding_about_addresses_marks_no_agent() {
+    let status = serde_json::from_value(sample::status("docs", "up", 60)).unwrap();
+    let finding =
+        |symptom, region| serde_json::from_value(sample::network_finding(symptom, region)).unwrap();
+    for symptom in [
+        "bad_address",
+        "ipv4_broken",
+        "ipv6_broken",
+        "no_ipv4",
+        "private_address",
+    ] {
+        let findings = [finding(symptom, "us"), finding("loss", "ap")];
+        assert!(Paths::of_status(&status, &findings[..1]).is_none());
+        let rows = Paths::of_status(&status, &findings).unwrap().rows;
+        let row = rows.iter().find(|row| row.agent == "us-1").unwrap();
+        assert_eq!(row.state.word, "OK", "{symptom}");
+    }
+}

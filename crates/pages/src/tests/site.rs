@@ -208,6 +208,9 @@ impl Site {
             self.decoder
                 .decode(sample::network_finding("slow_network", "ap"))
         });
+        let addresses: Option<Vec<_>> = finding
+            .is_some()
+            .then(|| self.decoder.decode(sample::addresses()));
         let view = internal::MonitorView {
             region_phases: Some(internal::Phases {
                 current: &current,
@@ -216,6 +219,7 @@ impl Site {
             }),
             maintenance: &[],
             network_findings: finding.as_slice(),
+            addresses: addresses.as_deref().unwrap_or_default(),
             reviews: &[],
             tab: None,
             page,

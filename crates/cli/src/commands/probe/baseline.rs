@@ -316,7 +316,7 @@ fn record_check(report: &mut Report, id: CheckId, severity: Severity, detail: Op
 }
 
 /// Records a violation, and changes the outcome as its severity requires.
-fn record_violation(
+pub(super) fn record_violation(
     report: &mut Report,
     id: CheckId,
     severity: Severity,
@@ -332,6 +332,7 @@ fn record_violation(
         (Severity::Degrade, Outcome::Degraded { checks }) => {
             checks.push(id);
             checks.sort_unstable();
+            checks.dedup();
         }
         (Severity::Note, _) | (_, Outcome::Failed(_) | Outcome::Inconclusive { .. }) => {}
     }

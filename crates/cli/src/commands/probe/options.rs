@@ -12,7 +12,8 @@ pub(crate) struct OptionArgs {
     #[arg(long, help_heading = "Expectations")]
     login_check: bool,
     /// Report the server as degraded if this application has a known problem with its tools: claude,
-    /// gemini, openai or vscode. Repeatable
+    /// gemini, openai or vscode. With claude, a public name must also work over IPv4 and have no private
+    /// address. Repeatable
     #[arg(
         long,
         value_name = "NAME",

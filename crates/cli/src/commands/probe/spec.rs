@@ -7,6 +7,8 @@ use probe::Contact;
 use probe::internal::Template;
 use tokio_util::sync::CancellationToken;
 
+use super::claude::NetworkRules;
+
 /// The result of a trial probe.
 pub(crate) struct Trial {
     pub(crate) report: Report,
@@ -40,14 +42,18 @@ pub(crate) async fn try_monitor(mut definition: MonitorDefinition) -> Result<Tri
     let template = Template::new(&definition, Usage::Local).map_err(|error| error.to_string())?;
     let dialer = Dialer::new(DialerOptions::default()).map_err(|error| error.to_string())?;
     let job = template.job(template.plan.clone(), &contact()?, telemetry::clock::wall());
-    let report = probe::internal::survey_both_eras(
+    let rules = NetworkRules::of(&definition, &dialer).map_err(|error| error.to_string())?;
+    let mut report = probe::internal::survey_both_eras(
         &template.dialer(&dialer),
-        job,
+        job.clone(),
         &template.extras,
         &CancellationToken::new(),
     )
     .await
     .report;
+    if let Some(rules) = rules {
+        rules.apply(&job, &mut report).await;
+    }
     Ok(Trial { report, omitted })
 }
 

@@ -1,10 +1,10 @@
-//! A monitor's network findings.
+//! A monitor's network findings and addresses.
 
-use api_types::network_findings::{NetworkFinding, StatusFindings};
+use api_types::network_findings::{AddressStatus, NetworkFinding, StatusFindings};
 
-use crate::table::{join, prose, seconds, text};
+use crate::table::{join, optional, prose, seconds, table, text};
 
-/// Returns a paragraph for each finding.
+/// Returns a paragraph for each finding, and a table of the addresses.
 pub(super) fn render(status: &StatusFindings) -> String {
     let mut lines = String::new();
     for finding in &status.network_findings {
@@ -19,7 +19,32 @@ pub(super) fn render(status: &StatusFindings) -> String {
             lines += &format!("  addresses: {}\n", join(&finding.addresses, ", "));
         }
     }
+    if !status.addresses.is_empty() {
+        let header = [
+            "ADDRESS",
+            "STATE",
+            "REASON",
+            "SINCE",
+            "WORKS FROM",
+            "FAILS FROM",
+        ];
+        let mut rows = vec![header.map(str::to_owned)];
+        rows.extend(status.addresses.iter().map(address_row));
+        lines += &format!("\n{}", table(&rows));
+    }
     lines
+}
+
+fn address_row(status: &AddressStatus) -> [String; 6] {
+    let agents = |names: &[String]| optional((!names.is_empty()).then(|| names.join(", ")));
+    [
+        text(status.address),
+        text(&status.state),
+        optional(status.reason.as_ref()),
+        optional(status.since.map(seconds)),
+        agents(&status.ok),
+        agents(&status.failing),
+    ]
 }
 
 /// Returns the text that follows the verdict's explanation in the list of monitors.
@@ -55,6 +80,23 @@ network finding: added later from region eu and agent us-1, since 2026-01-01T00:
   a\u{1b}[2J
   agents: eu-1, us-1
   addresses: 192.0.2.1
+";
+        assert_eq!(render(&status), expected);
+    }
+
+    #[test]
+    fn lists_each_address_with_its_state() {
+        let status = parse(&json!({ "addresses": [
+            { "address": "192.0.2.1", "state": "ok", "ok": ["a", "b"], "failing": [] },
+            {
+                "address": "192.0.2.2", "state": "bad", "reason": "tcp_timeout",
+                "since": "2026-01-01T00:00:00Z", "ok": [], "failing": ["a"],
+            },
+        ] }));
+        let expected = "
+ADDRESS    STATE  REASON       SINCE                 WORKS FROM  FAILS FROM
+192.0.2.1  ok     -            -                     a, b        -
+192.0.2.2  bad    tcp_timeout  2026-01-01T00:00:00Z  -           a
 ";
         assert_eq!(render(&status), expected);
     }

@@ -34,7 +34,8 @@ const TOOLS: [(&str, &str, &str); 6] = [
         "getStatus",
         "Explain one monitor's current verdict: the cause, the failing agents, and each region's \
          latest probes and latency, with its DNS, connect, TLS, network and server time. \
-         `network_findings` lists the places from which the server is slow or loses packets.",
+         `network_findings` lists the places from which the server is slow or loses packets. \
+         `addresses` shows which of its IP addresses work.",
     ),
     (
         "get_history",

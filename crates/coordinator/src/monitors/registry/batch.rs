@@ -121,9 +121,10 @@ impl Registry {
 
     /// Passes a stored monitor to the components that hold a part of its spec.
     pub(crate) fn publish(&self, monitor: &Monitor) {
+        let options = self.assigner.assignments.options.get(monitor.id.as_str());
         self.assigner
             .placement
-            .send(Update::Spec(Box::new(monitor.clone())));
+            .send(Update::spec(monitor.clone(), &options));
         self.credentials.set(monitor);
         self.maintenance.schedule.set(monitor);
     }

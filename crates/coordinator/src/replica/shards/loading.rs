@@ -195,7 +195,8 @@ impl Shards {
 
     fn apply_stored(&self, update: Update) {
         let now = Instant::now().into_std();
-        if let Update::Spec(monitor) = &update {
+        if let Update::Spec(placed) = &update {
+            let monitor = &placed.monitor;
             let id = monitor.id.clone();
             self.maintenance.set(monitor);
             self.placement.apply(update);

@@ -154,7 +154,8 @@ impl Assigner {
                 continue;
             };
             let (id, configured) = (&monitor.id, monitor.spec.interval.duration());
-            self.placement.send(Update::Spec(Box::new(monitor.clone())));
+            let options = self.assignments.options.get(id.as_str());
+            self.placement.send(Update::spec(monitor.clone(), &options));
             self.send_history(monitor, &ordinals, previous);
             let agents = self.assignments.watchers(id).unwrap_or_default();
             self.placement.send(Update::Agents {

@@ -92,7 +92,7 @@ impl StoredPlacement {
             };
             let witnesses = self.members.witnesses(&agents);
             updates.push([
-                Update::Spec(Box::new(monitor)),
+                Update::spec(monitor, &definition.options),
                 Update::History {
                     id: id.clone(),
                     interval,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use model::{MonitorSpec, RegionState};
 use verdict::evaluator::CurrentVerdict;
-use verdict::internal::{Baselines, Finding, finding_list, network_findings};
+use verdict::internal::{AddressView, Baselines, Finding, finding_list, network_findings};
 use verdict::transition::Share;
 use verdict::{AgentChange, Ask, Call, Ms, Policy, Suspicion, Witness};
 
@@ -23,6 +23,7 @@ pub(crate) struct MonitorView {
     pub(crate) share: Option<Share>,
     pub(crate) place: Option<String>,
     pub(crate) findings: Vec<Finding>,
+    pub(crate) addresses: Vec<AddressView>,
     pub(crate) suspicion: Option<Suspicion>,
     pub(crate) regions: Vec<RegionView>,
     pub(crate) independent: u32,
@@ -109,6 +110,16 @@ impl MonitorStates {
         }
     }
 
+    /// Sets whether a monitor's required clients connect only to public IPv4 addresses.
+    pub(crate) fn require_public_ipv4(&self, monitor: &str, is_required: bool) {
+        let mut state = self.lock();
+        if let Some(entry) = state.monitors.get_mut(monitor) {
+            verdict::internal::require_public_ipv4(&mut entry.evaluator, is_required);
+            state.collect_output(monitor);
+            self.unlock_and_wake(state);
+        }
+    }
+
     /// Sets the agents that are assigned to a monitor.
     pub(crate) fn assign(&self, monitor: &str, witnesses: Vec<Witness>, now: Instant) {
         let at = self.clock.ms(now);
@@ -144,8 +155,8 @@ impl MonitorStates {
         self.snapshot(monitor, false, now)
     }
 
-    /// Returns a snapshot of a monitor, or `None` if it does not exist. A brief one has no latencies
-    /// or probes, and its evidence and findings are as they were when they last changed.
+    /// Returns a snapshot of a monitor, or `None` if it does not exist. A brief one has no latencies,
+    /// addresses or probes, and its evidence and findings are as they were when they last changed.
     pub(crate) fn snapshot(
         &self,
         monitor: &str,
@@ -159,7 +170,7 @@ impl MonitorStates {
         let mut views = evaluator.regions(&state.mesh, at);
         let as_twin = TwinState::of(evaluator, &views);
         for region in entry.regions.keys() {
-            if !views.iter().any(|view| *view.region == **region) {
+            if !views.iter().any(|view| *view.region == **region) && !entry.is_vacated(region) {
                 views.push(verdict::RegionView {
                     region: region.to_string(),
                     state: RegionState::Unknown,
@@ -189,6 +200,11 @@ impl MonitorStates {
                 None => Vec::new(),
                 Some(list) if is_brief => list.open.clone(),
                 Some(_) => network_findings(evaluator, &state.mesh, at),
+            },
+            addresses: if is_brief {
+                Vec::new()
+            } else {
+                verdict::internal::addresses(evaluator)
             },
             share: evaluator.failing_share(),
             suspicion: evaluator.suspicion(),

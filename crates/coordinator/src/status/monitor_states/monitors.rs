@@ -101,6 +101,37 @@ impl MonitorEntry {
         Some(self.regions.at(position))
     }
 
+    /// Returns whether all agents that reported from a region have moved to other regions. A region
+    /// that the monitor names is never vacated.
+    pub(super) fn is_vacated(&self, name: &str) -> bool {
+        let witnesses = self.evaluator.panel().witnesses();
+        let is_expected = witnesses.iter().any(|witness| witness.region == name)
+            || self
+                .allowed_regions
+                .named()
+                .iter()
+                .any(|named| named == name);
+        let mut agents = self
+            .regions
+            .get(name)
+            .into_iter()
+            .flat_map(Region::agents)
+            .peekable();
+        !is_expected
+            && agents.peek().is_some()
+            && agents.all(|agent| witnesses.iter().any(|witness| witness.agent == agent))
+    }
+
+    /// Deletes the latest probes, and the regions that those probes show to be vacated.
+    pub(super) fn clear_last_probes(&mut self) {
+        let vacated = self.regions.keys().filter(|name| self.is_vacated(name));
+        let vacated = Vec::from_iter(vacated.cloned());
+        self.regions.retain(|name| !vacated.contains(name));
+        self.regions
+            .values_mut()
+            .for_each(Region::clear_last_probes);
+    }
+
     /// Deletes the regions that `allowed` excludes, and creates those that it names.
     pub(super) fn allow_regions(
         &mut self,

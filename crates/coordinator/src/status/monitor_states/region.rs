@@ -117,6 +117,11 @@ impl Region {
         probes.any(|probe| *probe.agent == *agent && probe.is_since(boot_id, started_us))
     }
 
+    /// Returns the agents that have a latest probe.
+    pub(super) fn agents(&self) -> impl Iterator<Item = &str> {
+        self.probes.iter().map(|probe| &*probe.agent)
+    }
+
     /// Returns the name of each agent and a copy of its latest probe.
     pub(crate) fn last_probes(&self) -> impl Iterator<Item = (String, LastProbe)> {
         let probes = self.probes.iter();

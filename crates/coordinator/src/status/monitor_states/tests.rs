@@ -535,3 +535,29 @@ fn vote_lifetime_follows_the_effective_interval() {
     fixture.states.set(&monitor, fixture.now);
     assert_eq!(ttl(&fixture), 160_000);
 }
+
+#[test]
+fn region_is_unlisted_if_its_agent_moved_but_not_if_it_is_gone() {
+    for (agent, expected) in [("a", &["jp"][..]), ("c", &["eu", "jp"])] {
+        let mut fixture = fixture();
+        fixture.reports("a", &Outcome::Ok);
+        let witness = Witness {
+            agent: agent.to_owned(),
+            region: "jp".to_owned(),
+            ..Witness::default()
+        };
+        fixture.states.assign("docs", vec![witness], fixture.now);
+        let listed = || {
+            let regions = fixture.states.view("docs", fixture.now).unwrap().regions;
+            Vec::from_iter(regions.into_iter().map(|view| view.name))
+        };
+        assert_eq!(listed(), expected);
+        let edited = Monitor {
+            id: "docs".parse().unwrap(),
+            generation: 4,
+            spec: MonitorSpec::new("https://b/mcp".parse().unwrap()),
+        };
+        fixture.states.set(&edited, fixture.now);
+        assert_eq!(listed(), expected);
+    }
+}

@@ -76,6 +76,16 @@ pub(crate) fn status(name: &str, verdict: &str, age: i64) -> Value {
     })
 }
 
+pub(in crate::tests) fn addresses() -> Value {
+    json!([
+        { "address": "203.0.113.80", "state": "ok", "ok": ["ap-1", "us-1"], "failing": [] },
+        {
+            "address": "2001:db8::80", "state": "suspect", "reason": "tcp_timeout", "since": ago(40),
+            "ok": [], "failing": ["us-1"],
+        },
+    ])
+}
+
 pub(crate) fn network_finding(symptom: &str, region: &str) -> Value {
     let agents = AGENTS.iter().filter(|agent| agent.1 == region);
     json!({

@@ -75,9 +75,10 @@ impl Fixture {
     async fn put(&self, name: &str, spec: MonitorSpec) {
         let id = name.parse().unwrap();
         let monitor = self.memory.put_monitor(&id, spec).await.unwrap().monitor;
-        self.assigner
-            .placement
-            .send(Update::Spec(Box::new(monitor.clone())));
+        self.assigner.placement.send(Update::spec(
+            monitor.clone(),
+            &model::MonitorOptions::default(),
+        ));
         self.credentials.set(&monitor);
         self.assigner.assign(&[monitor]).await.unwrap();
     }
