@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use dial::{Alpn, Dialer, Endpoint, Origin};
 use futures_util::FutureExt as _;
-use model::TargetUrl;
+use model::{Reason, TargetUrl};
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// A canary that has not responded within this time has failed. Allows for one lost packet.
@@ -59,6 +59,19 @@ pub(crate) fn check(
         result.map_err(|_| format!("no response within {TIMEOUT:?}"))?
     };
     (check, lookup)
+}
+
+/// Connects to one address of a canary. Returns the reason if that fails.
+pub(crate) async fn try_address(dialer: Dialer, canary: String, address: IpAddr) -> Option<Reason> {
+    let Ok(endpoint) = parse(&canary) else {
+        return Some(Reason::ProberInternal);
+    };
+    let endpoint = endpoint.pinned(address);
+    let dialing = dialer.dial(&endpoint, Origin::Operator, Alpn::Http1, &[], &|_| {});
+    match timeout(TIMEOUT, Box::pin(dialing)).await {
+        Ok(result) => result.err().map(|error| error.reason),
+        Err(_) => Some(Reason::TcpTimeout),
+    }
 }
 
 fn parse(canary: &str) -> Result<Endpoint, String> {

@@ -6,8 +6,12 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::Time;
-use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentWitness, WitnessState};
-use assessment::internal::{Assessment, Cause, Closure, is_path, place_name, sides};
+use api_types::incidents::{
+    IncidentEvidence, IncidentKind, IncidentSeverity, IncidentWitness, WitnessState,
+};
+use assessment::internal::{
+    Assessment, Cause, Closure, finding_headline, is_path, place_name, sides,
+};
 use incident::internal::{
     edit_window, failing_details, finding_subject, incident_of, offer_facts, record_closure,
 };
@@ -114,6 +118,21 @@ impl Tracker {
     fn has_changed(&self, warning: &Warning) -> bool {
         let new = &warning.condition.details;
         failing_details(&self.engine, &warning.subject).is_none_or(|old| {
+            if warning.finding.symptom.is_about_addresses() {
+                // Addresses recover one by one, which is no news.
+                let is_named = |part| {
+                    old.scope
+                        .iter()
+                        .flat_map(|it| it.split(" + "))
+                        .any(|it| it == part)
+                };
+                let has_grown = !new
+                    .scope
+                    .iter()
+                    .flat_map(|it| it.split(" + "))
+                    .all(is_named);
+                return has_grown || old.scope == new.scope && old.headline != new.headline;
+            }
             old.scope != new.scope || new.regions.iter().any(|it| !old.regions.contains(it))
         })
     }
@@ -231,13 +250,16 @@ impl<'a> Warning<'a> {
             evidence(facts, monitor, finding),
         );
         let sides = sides(&evidence);
+        let edges =
+            Vec::from_iter(finding.addresses.iter().map(|it| format!("edge:{it}"))).join(" + ");
         let (scope, place) = match &finding.scope {
+            None if finding.symptom == Symptom::BadAddress => (edges.as_str(), String::new()),
             Some(scope) => (scope.as_str(), place_name(&sides)),
             None => (EVERYWHERE, EVERYWHERE.to_owned()),
         };
         let mut condition = warning(
             finding.symptom.reason(),
-            assessment.headline(&place),
+            finding_headline(finding, &place),
             finding.summary.clone(),
             finding.since,
         );
@@ -246,6 +268,12 @@ impl<'a> Warning<'a> {
         condition.details.regions = Vec::from_iter(BTreeSet::from_iter(
             sides.affected.iter().map(|it| it.region.to_owned()),
         ));
+        if finding.symptom.is_about_addresses() {
+            condition.details.regions.clear();
+        }
+        if finding.is_critical {
+            condition.severity = IncidentSeverity::Critical;
+        }
         Self {
             subject: finding_subject(finding.symptom, monitor),
             finding,

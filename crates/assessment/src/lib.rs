@@ -26,8 +26,10 @@ pub mod internal {
     pub use crate::impact::{Alert, Impact, Response, Service};
     pub use crate::place::{affected_places, place_name, regional_sides, sides, unaffected_places};
     pub use crate::release::{Downtime, excluded_agents};
-    pub use crate::state::{Assessment, Cause, Part, Place, RENEWAL_LIMITED, WHOLE_MESH, is_path};
-    pub use crate::title::{UNACCEPTED, names};
+    pub use crate::state::{
+        Assessment, Cause, Part, Place, RENEWAL_LIMITED, WHOLE_MESH, address_symptom, is_path,
+    };
+    pub use crate::title::{UNACCEPTED, finding_headline, names};
     pub use crate::usual::{access, first_denial, needs_history, shows_success};
     pub use verdict::internal::{
         Area, CONTRACT_SCOPE, DEPARTURE_TIMEOUT, EVERYWHERE, Harm, MAX_DEPLOY_DURATION, Symptom,

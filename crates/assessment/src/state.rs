@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::verdict::{Flag, Verdict};
 use model::{Class, Era, Reason};
 use verdict::internal::{
-    Cause as Label, Finding, Harm, RuleId, Weakness, is_path_finding, recorded_share,
+    Cause as Label, Finding, Harm, RuleId, Symptom, Weakness, is_path_finding, recorded_share,
 };
 use verdict::transition::Share;
 use verdict::{Ms, Transition};
@@ -24,6 +24,9 @@ pub const RENEWAL_LIMITED: &str = "renewal_limited";
 /// How long a known harm must last to warn. With the 30 s for which channels hold a warning, it allows
 /// one more probe at the default interval.
 const HARM_DELAY: Ms = 45_000;
+
+/// How long a verdict that blames an address waits for that address's own warning.
+const ADDRESS_DELAY: Ms = 3 * MINUTE;
 
 /// What a monitor's state means.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,6 +81,8 @@ pub enum Cause {
     LossyPath,
     /// Most paths of one agent are slow or lose packets.
     AgentNetwork,
+    /// Some of the server's addresses cannot be used.
+    Addresses,
     /// Checks fail.
     Checks,
     /// Checks show that some users are not served, or that the server is unprotected.
@@ -160,6 +165,9 @@ impl Assessment {
             .iter()
             .map(|it| it.region.clone())
             .collect();
+        if RuleId::BadAddress.decided(evidence) {
+            it.cause = Cause::Addresses;
+        }
         it.place.agents = evidence.failing.len();
         it.share = recorded_share(evidence);
         it.weakness = Weakness::of(transition);
@@ -182,6 +190,7 @@ impl Assessment {
             it.impact = Impact::Slow;
         }
         it.since = finding.since;
+        it.is_urgent = finding.is_critical;
         it
     }
 
@@ -213,7 +222,10 @@ impl Assessment {
                 (Impact::NoUsers, Cause::Failures)
             }
             (Verdict::Regional | Verdict::Partial, _) => (Impact::Unseen, Cause::Failures),
-            (Verdict::Degraded, _) => degradation(label, scope),
+            (Verdict::Degraded, _) => match address_symptom(reason) {
+                Some(_) => (Impact::SomeClients, Cause::Addresses),
+                None => degradation(label, scope),
+            },
             (Verdict::AuthWalled, _) if reason == Some(RENEWAL_LIMITED) => {
                 (Impact::Unseen, Cause::RenewalLimited)
             }
@@ -259,6 +271,8 @@ impl Assessment {
             row.delay = MINUTE;
         } else if matches!(self.cause, Cause::Harm(_)) {
             row.delay = HARM_DELAY;
+        } else if self.verdict == Verdict::Partial && self.cause == Cause::Addresses {
+            row.delay = ADDRESS_DELAY;
         } else if !self.may_pass() {
             row.delay = 0;
         }
@@ -311,4 +325,10 @@ pub fn is_path(reason: Option<&str>, scope: Option<&str>) -> bool {
             Label::of(reason),
             Some(Label::Latency | Label::Loss | Label::NewBaseline)
         )
+}
+
+/// Returns the symptom if an incident's reason is that of a finding about addresses.
+#[must_use]
+pub fn address_symptom(reason: Option<&str>) -> Option<Symptom> {
+    Symptom::parse(reason?).filter(|it| it.is_about_addresses())
 }

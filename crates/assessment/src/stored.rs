@@ -49,6 +49,7 @@ codes! { Cause {
     SlowPath = "slow_path",
     LossyPath = "lossy_path",
     AgentNetwork = "agent_network",
+    Addresses = "addresses",
     Checks = "checks",
     MixedRollout = "mixed_rollout",
     Refusal = "refusal",

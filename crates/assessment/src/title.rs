@@ -2,7 +2,7 @@
 
 use model::Era;
 use model::verdict::Verdict;
-use verdict::internal::Harm;
+use verdict::internal::{Finding, Harm, Symptom};
 
 use crate::access::Lockout;
 use crate::impact::Impact;
@@ -40,6 +40,7 @@ impl Assessment {
             Cause::SlowPath => format!("is slow{from}"),
             Cause::LossyPath => format!("is losing packets{from}"),
             Cause::AgentNetwork => format!("has a poor network path{from}"),
+            Cause::Addresses => "is failing at some of its addresses".into(),
             Cause::Checks if self.impact == Impact::NoUsers => {
                 "is working, but failing checks".into()
             }
@@ -94,6 +95,27 @@ impl Assessment {
             }
             _ => return None,
         })
+    }
+}
+
+/// Returns the headline of a finding. `place` names the affected agents.
+#[must_use]
+pub fn finding_headline(finding: &Finding, place: &str) -> String {
+    match finding.symptom {
+        Symptom::Loss | Symptom::SlowNetwork | Symptom::SlowServer | Symptom::OverLimit => {
+            Assessment::of_finding(finding).headline(place)
+        }
+        Symptom::BadAddress => {
+            let addresses = Vec::from_iter(finding.addresses.iter().map(ToString::to_string));
+            format!("is failing at {}", names(&addresses, "addresses"))
+        }
+        Symptom::Ipv4Broken if finding.is_critical => {
+            "is failing over IPv4, which Claude needs".into()
+        }
+        Symptom::Ipv4Broken => "is failing over IPv4".into(),
+        Symptom::Ipv6Broken => "is failing over IPv6".into(),
+        Symptom::NoIpv4 => "has no IPv4 address, which Claude needs".into(),
+        Symptom::PrivateAddress => "has a private address, which Claude rejects".into(),
     }
 }
 

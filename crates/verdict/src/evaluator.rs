@@ -51,7 +51,12 @@ macro_rules! view {
             edges: &$it.results.edges,
             server_versions: &$it.results.server_versions,
             paths: &$it.results.paths,
-            findings: $it.findings.as_ref().map_or(&[], |it| &it.list.open),
+            findings: $it
+                .findings
+                .as_ref()
+                .map_or(&[], |it| it.list.about_paths()),
+            addresses: &$it.results.by_address,
+            dns: $it.results.dns.as_deref(),
             hang_time: $it.results.hang_time,
             witnesses: &$it.witnesses,
             panel: &$it.witnesses.panel,
@@ -65,6 +70,7 @@ macro_rules! view {
     };
 }
 
+pub(crate) mod addresses;
 pub(crate) mod baselines;
 pub(crate) mod changes;
 mod decide;

@@ -1,9 +1,13 @@
 //! A problem on the paths from some or all agents to a target, which is reported beside its verdict.
 
+use std::net::IpAddr;
+
+use model::Reason;
 use serde::{Deserialize, Serialize};
 
-use crate::Ms;
 use crate::labels::Cause;
+use crate::witness::Set;
+use crate::{Ms, Panel};
 
 /// The place of a finding that every measuring agent has.
 pub const EVERYWHERE: &str = "everywhere";
@@ -20,16 +24,43 @@ pub enum Symptom {
     SlowServer,
     /// Some agents' probes take longer than the monitor's `max_total`, for no other symptom.
     OverLimit,
+    /// An address fails while another works.
+    BadAddress,
+    /// Every IPv4 address fails while IPv6 works.
+    Ipv4Broken,
+    /// Every IPv6 address fails while IPv4 works.
+    Ipv6Broken,
+    /// A required client needs IPv4, and the name has only public IPv6 addresses.
+    NoIpv4,
+    /// A required client rejects the name, because it has both public and private addresses.
+    PrivateAddress,
 }
 
 impl Symptom {
     /// All symptoms, in order.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 9] = [
         Self::Loss,
         Self::SlowNetwork,
         Self::SlowServer,
         Self::OverLimit,
+        Self::BadAddress,
+        Self::Ipv4Broken,
+        Self::Ipv6Broken,
+        Self::NoIpv4,
+        Self::PrivateAddress,
     ];
+
+    /// Reads the result of [`Self::as_str`].
+    #[must_use]
+    pub fn parse(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.as_str() == word)
+    }
+
+    /// Returns whether the symptom is one of the target's addresses, rather than of some agents' paths.
+    #[must_use]
+    pub fn is_about_addresses(self) -> bool {
+        self >= Self::BadAddress
+    }
 
     /// Returns the word in the API and the metrics.
     #[must_use]
@@ -39,13 +70,22 @@ impl Symptom {
             Self::SlowNetwork => "slow_network",
             Self::SlowServer => "slow_server",
             Self::OverLimit => "over_limit",
+            Self::BadAddress => "bad_address",
+            Self::Ipv4Broken => "ipv4_broken",
+            Self::Ipv6Broken => "ipv6_broken",
+            Self::NoIpv4 => "no_ipv4",
+            Self::PrivateAddress => "private_address",
         }
     }
 
     /// Returns the `reason` of a region or an incident with this symptom.
     #[must_use]
     pub fn reason(self) -> &'static str {
-        self.cause().label()
+        if self.is_about_addresses() {
+            self.as_str()
+        } else {
+            self.cause().label()
+        }
     }
 
     /// Returns whether the kernel measures it, so that neither the server's load nor the agent's can cause it.
@@ -54,10 +94,12 @@ impl Symptom {
         matches!(self, Self::Loss | Self::SlowNetwork)
     }
 
-    pub(crate) const fn cause(self) -> Cause {
-        match self {
-            Self::Loss => Cause::Loss,
-            Self::SlowNetwork | Self::SlowServer | Self::OverLimit => Cause::Latency,
+    /// Returns the reason of a verdict that summarises a finding about paths.
+    pub(crate) fn cause(self) -> Cause {
+        if self == Self::Loss {
+            Cause::Loss
+        } else {
+            Cause::Latency
         }
     }
 }
@@ -79,6 +121,12 @@ pub struct Finding {
     pub unaffected: Vec<String>,
     /// The number of independent witnesses among all agents, the affected ones and the unaffected ones.
     pub independent: [u32; 3],
+    /// The addresses at fault, if the finding is about addresses.
+    pub addresses: Vec<IpAddr>,
+    /// How they fail.
+    pub error: Option<Reason>,
+    /// Whether a required client has lost its access to the target.
+    pub is_critical: bool,
     /// Whether probes have failed or exceeded their limit.
     pub is_harmful: bool,
     /// The latest duration for the agent with the largest rise.
@@ -89,6 +137,35 @@ pub struct Finding {
     pub affected_share: Option<f64>,
     /// The figures in words.
     pub summary: String,
+}
+
+impl Finding {
+    /// Returns a finding from everywhere, without figures.
+    pub(crate) fn new(
+        symptom: Symptom,
+        since: Ms,
+        panel: &Panel,
+        agents: Set,
+        unaffected: Set,
+    ) -> Self {
+        Self {
+            symptom,
+            since,
+            place: EVERYWHERE.to_owned(),
+            scope: None,
+            agents: panel.names(agents),
+            unaffected: panel.names(unaffected),
+            independent: [panel.all(), agents, unaffected].map(|set| panel.independent(set)),
+            addresses: Vec::new(),
+            error: None,
+            is_critical: false,
+            is_harmful: false,
+            current_ms: None,
+            usual_ms: None,
+            affected_share: None,
+            summary: String::new(),
+        }
+    }
 }
 
 /// A monitor's findings as they were when each last changed.
@@ -103,6 +180,12 @@ pub struct FindingList {
 }
 
 impl FindingList {
+    pub(crate) fn about_paths(&self) -> &[Finding] {
+        &self.open[..self
+            .open
+            .partition_point(|it| !it.symptom.is_about_addresses())]
+    }
+
     /// Returns the open finding with a symptom.
     #[must_use]
     pub fn get(&self, symptom: Symptom) -> Option<&Finding> {

@@ -52,6 +52,7 @@ labelled! {
         UnsteadyChallenge = "3c",
         Persistent = "4",
         TotalLimit = "4b",
+        BadAddress = "4c",
         Degraded = "5",
         Unnoticed = "5b",
         SlowPath = "5c",

@@ -18,6 +18,7 @@
 //! monotonic clock. No result depends on randomness or on hash order.
 
 mod access;
+mod address;
 mod current;
 pub mod evaluator;
 mod finding;
@@ -44,6 +45,10 @@ pub use witness::{Panel, Place, Witness};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::access::AccessHistory;
+    pub use crate::address::{AddressState, AddressView, Attempt, AttemptKind, DnsFacts};
+    pub use crate::evaluator::addresses::{
+        AddressReport, addresses, handle_addresses, require_public_ipv4,
+    };
     pub use crate::evaluator::baselines::Baselines;
     pub use crate::evaluator::changes::handle_probe_edit;
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};

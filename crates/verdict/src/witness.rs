@@ -120,6 +120,10 @@ struct SharedDomain {
 }
 
 impl Panel {
+    pub(crate) fn names(&self, set: Set) -> Vec<String> {
+        self.members(set).map(|(_, it)| it.agent.clone()).collect()
+    }
+
     /// Creates a panel. Agents beyond [`MAX_WITNESSES`] are ignored.
     #[must_use]
     pub fn new<W: Into<Arc<Witness>>>(witnesses: Vec<W>) -> Self {

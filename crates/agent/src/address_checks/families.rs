@@ -71,6 +71,20 @@ impl Families {
         }
     }
 
+    /// Selects one of the canaries' addresses for each family that has been silent. It prefers one that is not silent itself.
+    pub(crate) fn select_references(
+        &self,
+        mut known: Vec<(usize, IpAddr)>,
+        now: Instant,
+    ) -> Vec<(usize, IpAddr)> {
+        known.retain(|(_, address)| self.silent(*address, now).next().is_some());
+        known.sort_by_key(|(_, address)| {
+            (index(*address), self.0[index(*address)].silent.get(address))
+        });
+        known.dedup_by_key(|(_, address)| index(*address));
+        known
+    }
+
     /// Returns when the family of `address` last worked, if that was recently.
     pub(super) fn reached_at(&self, address: IpAddr, now: Instant) -> Option<Instant> {
         self.0[index(address)]
@@ -84,5 +98,30 @@ impl Families {
         silent
             .filter(move |(_, at)| now < **at + MAX_AGE)
             .map(|(address, _)| address)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn canaries_are_tried_in_turn_over_a_silent_family_until_one_responds() {
+        let [target, first, second, six] =
+            ["192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1"].map(|it| it.parse().unwrap());
+        let (mut families, now) = (Families::default(), tokio::time::Instant::now().into_std());
+        let timeout = Some(Reason::TcpTimeout);
+        for (address, failure, expected) in [
+            (six, None, vec![]),
+            (target, timeout, vec![(0, first)]),
+            (first, timeout, vec![(1, second)]),
+            (second, None, vec![]),
+        ] {
+            families.record(address, failure, now);
+            assert_eq!(
+                families.select_references(vec![(0, six), (0, first), (1, second)], now),
+                expected
+            );
+        }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! An attestation is a record of whether the agent's own network worked when the probe failed.
 
+use std::net::IpAddr;
 use std::time::Instant;
 
 use dial::internal::{AddressLog, Fallback};
@@ -28,6 +29,8 @@ pub(super) struct CanaryResult {
 }
 
 enum Part {
+    /// A connection to one address, which is no part of the self-test.
+    Family(IpAddr, Option<model::Reason>, Instant),
     Lookup(Lookup),
     /// The result, the addresses that were tried, and when the check started.
     Connection(Result<Reached, String>, AddressLog, Instant),
@@ -91,6 +94,7 @@ impl Core {
 
     /// Checks all canaries concurrently, so a round takes as long as the slowest one.
     fn check_canaries(&mut self, round: RoundId) {
+        self.check_silent_families(round);
         for (bit, name) in self.config.canaries.iter().enumerate() {
             let known = self.self_test.addresses(bit);
             let mut dialer = self.dialer.clone();
@@ -105,6 +109,33 @@ impl Core {
         }
     }
 
+    /// Tries one canary over each address family in which a target does not respond. A canary's own check
+    /// may use the other family, so several targets that lose IPv4 together would look like the agent's fault.
+    fn check_silent_families(&mut self, round: RoundId) {
+        let canaries = &self.config.canaries;
+        let known = (0..canaries.len()).flat_map(|bit| {
+            self.self_test
+                .addresses(bit)
+                .into_iter()
+                .map(move |address| (bit, address))
+        });
+        let started = now();
+        for (bit, address) in self
+            .address_checks
+            .scheduler
+            .families
+            .select_references(known.collect(), started)
+        {
+            let check = canary::try_address(self.dialer.clone(), canaries[bit].clone(), address);
+            self.canary_checks
+                .spawn(check.map(move |failure| CanaryResult {
+                    round,
+                    bit,
+                    part: Part::Family(address, failure, started),
+                }));
+        }
+    }
+
     pub(super) fn handle_canary_result(&mut self, result: Result<CanaryResult, JoinError>) {
         match result {
             Ok(CanaryResult {
@@ -112,6 +143,14 @@ impl Core {
                 bit,
                 part: Part::Lookup(lookup),
             }) => self.self_test.handle_lookup(round, bit, lookup, now()),
+            Ok(CanaryResult {
+                part: Part::Family(address, failure, started),
+                ..
+            }) => self
+                .address_checks
+                .scheduler
+                .families
+                .record(address, failure, started),
             Ok(CanaryResult {
                 round,
                 bit,

@@ -110,6 +110,9 @@ impl World {
             unaffected: vec!["sa".into()],
             independent: [2, 1, 1],
             is_harmful: false,
+            addresses: Vec::new(),
+            error: None,
+            is_critical: false,
             current_ms: None,
             usual_ms: None,
             affected_share: None,
@@ -296,4 +299,34 @@ fn maintenance_mutes_a_warning_until_it_ends() {
         world.wait(MINUTE);
         assert_eq!(world.incidents()[0].muted, is_muted);
     }
+}
+
+#[test]
+fn a_verdict_that_blames_an_address_warns_only_if_no_finding_follows() {
+    for (has_finding, title) in [
+        (true, "a is failing over IPv4"),
+        (false, "a is failing at some of its addresses"),
+    ] {
+        let mut world = World::new();
+        world.judge(Verdict::Partial, "4c", "tcp_timeout", "eu");
+        world.wait(2 * MINUTE);
+        if has_finding {
+            world.find("a", Symptom::Ipv4Broken, "eu");
+        }
+        world.wait(10 * MINUTE);
+        assert_eq!(world.open(), [title]);
+    }
+}
+
+#[test]
+fn ipv4_that_claude_needs_pages_and_blames_no_region() {
+    let mut world = World::new();
+    world.find("a", Symptom::Ipv4Broken, "eu");
+    world.list("a").open[0].is_critical = true;
+    world.wait(2000);
+    let [incident] = &world.incidents()[..] else {
+        panic!("expected one incident")
+    };
+    assert_eq!(incident.severity, IncidentSeverity::Critical);
+    assert!(incident.raised_at > incident.opened_at && incident.regions.is_empty());
 }

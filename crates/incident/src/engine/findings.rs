@@ -2,7 +2,7 @@
 //! `SYMPTOM MONITOR`. An older release takes that for a deleted monitor, and closes its incident.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
-use assessment::internal::{Part, Symptom};
+use assessment::internal::{Cause, Part, Symptom};
 use model::Reason;
 use model::verdict::Verdict;
 
@@ -27,10 +27,7 @@ pub fn finding_subject(symptom: Symptom, monitor: &str) -> Subject {
 #[must_use]
 pub fn finding_in(name: &str) -> Option<(Symptom, &str)> {
     let (word, monitor) = name.split_once(' ')?;
-    Some((
-        Symptom::ALL.into_iter().find(|it| it.as_str() == word)?,
-        monitor,
-    ))
+    Some((Symptom::parse(word)?, monitor))
 }
 
 /// Returns the name that users see for a subject's name.
@@ -53,6 +50,31 @@ impl Subject {
 }
 
 impl Engine {
+    /// Returns whether a delayed `partial` verdict, which blames addresses, has a warning about them.
+    pub(super) fn is_explained_by_address(&self, seen: &Observation, now: Ms) -> bool {
+        let symptoms = [
+            Symptom::BadAddress,
+            Symptom::Ipv4Broken,
+            Symptom::Ipv6Broken,
+        ]
+        .into_iter();
+        let mut members = symptoms
+            .filter_map(|symptom| self.member(&finding_subject(symptom, &seen.subject.name)));
+        let is_blaming = self
+            .offered_facts
+            .get(&seen.subject)
+            .is_none_or(|(details, facts)| {
+                details
+                    .assess(Verdict::Partial)
+                    .with_stored(Some(facts))
+                    .cause
+                    == Cause::Addresses
+            });
+        seen.verdict == Some(Verdict::Partial)
+            && is_blaming
+            && members.any(|(_, it)| it.until.is_none_or(|end| now < end + SHARE_LAG))
+    }
+
     /// Returns whether a verdict warns only of timeouts in regions that have a warning about loss.
     pub(super) fn is_explained_by_loss(&self, seen: &Observation, now: Ms) -> bool {
         let loss = self.member(&finding_subject(Symptom::Loss, &seen.subject.name));

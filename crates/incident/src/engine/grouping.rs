@@ -67,7 +67,7 @@ impl Engine {
         let needs_page = severity == IncidentSeverity::Critical
             && chosen.is_none_or(|it| it.severity < severity);
         let [own, chosen] = [own, chosen].map(|header| header.map(|it| it.id));
-        if needs_page && let Some(storm) = self.place_in_storm(seen.subject.kind, &team, now) {
+        if needs_page && let Some(storm) = self.place_in_storm(&seen.subject, &team, now) {
             return storm;
         }
         let (id, event) = match chosen {

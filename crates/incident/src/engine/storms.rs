@@ -7,9 +7,10 @@ use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
 use serde::{Deserialize, Serialize};
 
 use super::Engine;
+use super::findings::finding_in;
 use super::teams::Team;
 use super::timers::Timer;
-use crate::{Entry, Header, MINUTE, Ms};
+use crate::{Entry, Header, MINUTE, Ms, Subject};
 
 /// A storm begins after this many critical incidents of a team have alerted within [`WINDOW`].
 const THRESHOLD: usize = 10;
@@ -73,10 +74,15 @@ impl Engine {
     /// team is in a storm.
     pub(super) fn place_in_storm(
         &mut self,
-        kind: IncidentKind,
+        subject: &Subject,
         team: &Team,
         now: Ms,
     ) -> Option<(u64, TimelineEvent)> {
+        // Findings with one symptom already share an incident, and a storm has one row for each monitor.
+        if finding_in(&subject.name).is_some() {
+            return None;
+        }
+        let kind = subject.kind;
         if !self.storms.applies_to(team) || kind != KIND {
             return None;
         }

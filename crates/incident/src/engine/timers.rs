@@ -90,6 +90,7 @@ impl Engine {
                 && gap.is_some_and(|(_, it)| it.is_active())
                 || observation.verdict == Some(Verdict::Degraded)
                     && self.is_explained_by_loss(&observation, now)
+                || self.is_explained_by_address(&observation, now)
                 || self.is_covered_by_change(&observation, now);
             if let Some(condition) = observation.condition().filter(|_| is_covered) {
                 let due = now + condition.delay.max(MINUTE);

@@ -5,7 +5,9 @@ use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
 use api_types::internal::facts_in;
 use api_types::member_facts::{MemberFacts, MonitorEdit};
-use assessment::internal::{Area, Assessment, Cause, EVERYWHERE, Part, regional_sides};
+use assessment::internal::{
+    Area, Assessment, Cause, EVERYWHERE, Part, Symptom, address_symptom, regional_sides,
+};
 use model::Reason;
 use model::internal::{login, next_step, phrase};
 use model::verdict::Verdict;
@@ -103,6 +105,7 @@ impl<'a> Problem<'a> {
                 assess(incident, &facts).cause,
                 Cause::Latency
                     | Cause::Checks
+                    | Cause::Addresses
                     | Cause::Harm(_)
                     | Cause::AgentsBlocked
                     | Cause::RenewalLimited
@@ -212,6 +215,10 @@ impl<'a> Problem<'a> {
         let assessment = assess(incident, &self.facts);
         if assessment.cause == Cause::AgentsBlocked {
             return BLOCKED.to_owned();
+        }
+        if assessment.cause == Cause::Addresses {
+            let step = address_step(incident);
+            return format!("{step} To list the addresses: parallax status {monitor}");
         }
         let mut steps = Vec::new();
         let deploy = incident.deploy.as_ref();
@@ -323,5 +330,16 @@ impl<'a> Problem<'a> {
             parts.extend(self.facts.weak_evidence.clone());
         }
         parts.join(". ")
+    }
+}
+
+/// Returns the first step for a problem of the server's addresses.
+fn address_step(incident: &Incident) -> &'static str {
+    match address_symptom(incident.reason.as_deref()) {
+        Some(Symptom::NoIpv4) => "Add an A record with a public address.",
+        Some(Symptom::PrivateAddress) => "Remove the private address from public DNS.",
+        _ => {
+            "Check the server, load balancer and firewall behind each failing address, or correct its DNS record."
+        }
     }
 }

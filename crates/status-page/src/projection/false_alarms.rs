@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use api_types::incidents::{Incident, IncidentKind, MemberState};
-use assessment::internal::is_path;
+use assessment::internal::{address_symptom, is_path};
 use verdict::Ms;
 
 use super::log::{Entry, Service};
@@ -19,7 +19,10 @@ pub fn failing_periods(incident: &Incident) -> BTreeMap<String, Range<Ms>> {
         .iter()
         .filter(|it| is_measured && it.state != MemberState::Moved);
     // A real outage can occur during a network finding, and has another incident.
-    let members = members.filter(|it| !is_path(it.reason.as_deref(), it.scope.as_deref()));
+    let members = members.filter(|it| {
+        address_symptom(it.reason.as_deref()).is_none()
+            && !is_path(it.reason.as_deref(), it.scope.as_deref())
+    });
     let periods = members.filter_map(|member| {
         // A member's row has only its latest failure.
         let own = incident

@@ -22,6 +22,8 @@ pub struct Baselines {
     flaps: Vec<(Ms, Ms, bool)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     findings: Option<Box<FindingList>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_ipv4_worked: bool,
 }
 
 impl Baselines {
@@ -40,6 +42,7 @@ impl Baselines {
         let flaps = evaluator.flaps();
         Self {
             agents: agents.collect(),
+            has_ipv4_worked: results.dns.as_ref().is_some_and(|it| it.has_ipv4_worked),
             addresses: results.addresses.clone(),
             findings: finding_list(evaluator)
                 .map(|list| Box::new(list.clone().with_times(&to_wall))),
@@ -75,6 +78,23 @@ impl Baselines {
         evaluator.findings = self
             .findings
             .map(|list| Box::new(Findings::new(list.with_times(|at| from_wall(at).min(now)))));
+        for finding in evaluator.findings.iter().flat_map(|it| &it.list.open) {
+            let Some(error) = finding.error else {
+                continue;
+            };
+            for address in &finding.addresses {
+                let agents = finding
+                    .agents
+                    .iter()
+                    .filter_map(|name| evaluator.witnesses.panel.find(name));
+                results
+                    .by_address
+                    .restore(*address, error, finding.since, agents, now);
+            }
+        }
+        if let Some(dns) = &mut results.dns {
+            dns.has_ipv4_worked |= self.has_ipv4_worked;
+        }
         let flaps = self.flaps.into_iter().map(|(from, to, was_outage)| Flap {
             from: from_wall(from),
             to: from_wall(to),

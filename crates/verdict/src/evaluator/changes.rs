@@ -46,6 +46,7 @@ impl Evaluator {
     /// Ends the replay and restores the verdict from `past`, the stored transitions, newest first.
     pub fn end_replay(&mut self, past: &[Transition], now: Ms) {
         self.is_replaying = false;
+        self.results.by_address.resume(now);
         if let Some(last) = past.first() {
             self.current = CurrentVerdict::after(last);
             // The clock may have been ahead when the transition was stored.
@@ -228,7 +229,9 @@ impl Evaluator {
 pub fn handle_probe_edit(evaluator: &mut Evaluator) {
     evaluator.memory.unserved = Unserved::default();
     evaluator.memory.episode.handle_edit();
-    if let Some(findings) = &mut evaluator.findings {
-        findings.edited_at = Some(evaluator.timer.evaluated_at);
+    evaluator.note_edit_in_findings();
+    // The edit may name another host.
+    if let Some(dns) = &mut evaluator.results.dns {
+        **dns = Default::default();
     }
 }

@@ -9,10 +9,16 @@ use crate::{Mesh, Ms};
 impl Evaluator {
     pub(super) fn update_findings(&mut self, mesh: &Mesh, now: Ms) {
         let view = view!(self, mesh, now);
-        if Findings::is_needed(&view) {
+        if self.has_findings() || Findings::has_candidates(&view) {
             let mut findings = self.findings.clone().unwrap_or_default();
             findings.update(&view);
-            self.findings = Some(findings);
+            self.findings = (findings.list != FindingList::default()).then_some(findings);
+        }
+    }
+
+    pub(super) fn note_edit_in_findings(&mut self) {
+        if let Some(findings) = &mut self.findings {
+            findings.edited_at = Some(self.timer.evaluated_at);
         }
     }
 
@@ -23,6 +29,7 @@ impl Evaluator {
     /// Discards the findings and the measurements behind them.
     pub(crate) fn discard_findings(&mut self) {
         self.findings = None;
+        self.results.by_address = Default::default();
         self.results.paths = Vec::new();
     }
 }
@@ -37,7 +44,8 @@ pub fn finding_list(evaluator: &Evaluator) -> Option<&FindingList> {
 #[must_use]
 pub fn network_findings(evaluator: &Evaluator, mesh: &Mesh, now: Ms) -> Vec<Finding> {
     let view = view!(evaluator, mesh, now);
-    view.findings
+    finding_list(evaluator)
+        .map_or(&[][..], |list| &list.open)
         .iter()
         .map(|it| with_present_figures(&view, it.clone()))
         .collect()

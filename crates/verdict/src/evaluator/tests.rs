@@ -7,12 +7,14 @@ use model::{Failure, Outcome, Phase, Reason, RegionState, Step};
 use proptest::prelude::*;
 
 use super::*;
+use crate::internal::{AddressReport, handle_addresses};
 use crate::mesh::{Agreement, Attested, SelfTest};
 use crate::stages::evidence::{Ballot, Observation, SELF_TEST_TIMEOUT, Timing, Vote};
 use crate::stages::view::{LevelTally, Onset, Tally};
 use crate::types::MAX_PAUSE;
 use crate::witness::{Set, Witness};
 
+mod addresses;
 mod background_faults;
 mod backoff;
 mod causes;
@@ -101,6 +103,7 @@ struct World {
     /// When confirmations were requested.
     asked: Vec<Ms>,
     /// Returns what an agent measures in a probe at a time.
+    addresses: AddressPlan,
     timing: Box<dyn Fn(usize, Ms) -> Timing>,
     /// The scheduler lag of all agents.
     lag: Ms,
@@ -170,6 +173,7 @@ impl World {
             retry_after: None,
             backoffs: Vec::new(),
             asked: Vec::new(),
+            addresses: Box::new(|_, _| AddressReport::default()),
             timing: Box::new(|_, _| Timing::default()),
             lag: 0,
             edge: |_| None,
@@ -295,6 +299,15 @@ impl World {
                 if self.fails_elsewhere && matches!(seen.outcome, Outcome::Failed(_)) {
                     self.mesh.handle_failure(&agent, "elsewhere", self.now);
                 }
+                let report = (self.addresses)(index, &seen);
+                handle_addresses(
+                    &mut self.evaluator,
+                    &agent,
+                    &seen,
+                    report,
+                    &self.mesh,
+                    self.now,
+                );
                 if seen.confirms.is_none() {
                     let timing = (self.timing)(index, seen.began);
                     input::handle_timing(&mut self.evaluator, &agent, &seen, timing, &self.mesh);
@@ -412,3 +425,6 @@ fn scenario_plan(
         }
     }
 }
+
+/// What each result of an agent says about addresses.
+type AddressPlan = Box<dyn FnMut(usize, &Seen) -> AddressReport>;

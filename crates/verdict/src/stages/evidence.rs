@@ -19,8 +19,10 @@ macro_rules! stored_as_tuple {
     };
 }
 
+mod addresses;
 mod ballot;
 mod classify;
+mod dns;
 mod edge;
 mod latency;
 mod path;
@@ -34,8 +36,10 @@ use model::Reason;
 use crate::labels::Cause;
 use crate::witness::Set;
 use crate::{Attested, Ms, Policy, Seen};
+pub(crate) use addresses::{AddressResults, Addresses};
 pub(crate) use ballot::{Ballot, Ballots, Observations, Pending};
 pub(crate) use classify::classify;
+pub(crate) use dns::DnsAnswers;
 pub(crate) use edge::Edges;
 pub(crate) use latency::Latency;
 pub use path::Timing;
@@ -66,6 +70,9 @@ pub(crate) struct Results {
     pub(crate) paths: Vec<Path>,
     /// The addresses of those paths, in the same order.
     pub(crate) addresses: Vec<AddressHistory>,
+    pub(crate) by_address: Addresses,
+    /// `None` unless the monitor requires public IPv4.
+    pub(crate) dns: Option<Box<DnsAnswers>>,
     /// How long the latest probe that timed out took.
     pub(crate) hang_time: Ms,
 }
@@ -199,6 +206,7 @@ impl Results {
     pub(crate) fn reindex(&mut self, before: &[Option<usize>], levels: usize) {
         self.ballots.reindex(before, levels);
         self.edges.reindex(before);
+        self.by_address.reindex(before);
         if !self.paths.is_empty() {
             let old = |it: &Option<usize>| it.map(|it| self.paths[it]).unwrap_or_default();
             self.paths = before.iter().map(old).collect();

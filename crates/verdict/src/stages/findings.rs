@@ -1,5 +1,6 @@
 //! Decides which agents have each network symptom, whatever the verdict is.
 
+mod addresses;
 pub(crate) mod describe;
 
 use model::verdict::{Fault, Verdict};
@@ -16,6 +17,14 @@ const SILENCE_TIMEOUT: Ms = 300_000;
 /// How long a finding keeps agents that have recovered. They recover one by one, and each would change the place.
 const SHRINK_DELAY: Ms = 300_000;
 
+/// The symptoms of paths, each with its most sensitive measure.
+const PATH_SYMPTOMS: [(Symptom, Measure); 4] = [
+    (Symptom::Loss, Measure::Loss),
+    (Symptom::SlowNetwork, Measure::SharedRoundTrip),
+    (Symptom::SlowServer, Measure::ServerTime),
+    (Symptom::OverLimit, Measure::OverLimit),
+];
+
 /// The state of a monitor that has had a finding.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Findings {
@@ -23,7 +32,7 @@ pub(crate) struct Findings {
     /// When an edit last changed the probes.
     pub(crate) edited_at: Option<Ms>,
     /// Since when each symptom's finding has listed an agent that no longer has it.
-    shrinking_since: [Option<Ms>; Symptom::ALL.len()],
+    shrinking_since: [Option<Ms>; PATH_SYMPTOMS.len()],
 }
 
 impl Findings {
@@ -34,19 +43,33 @@ impl Findings {
         }
     }
 
-    /// Returns whether [`Self::update`] could change anything.
-    pub(crate) fn is_needed(view: &View) -> bool {
-        !view.findings.is_empty() || view.paths.iter().any(Path::has_symptom)
+    /// Returns whether [`Self::update`] could start a finding.
+    pub(crate) fn has_candidates(view: &View) -> bool {
+        view.dns.is_some()
+            || view.addresses.has_trouble()
+            || view.paths.iter().any(Path::has_symptom)
     }
 
     /// Starts, changes and ends findings.
     pub(crate) fn update(&mut self, view: &View) {
         let (mut open, mut explained) = (Vec::new(), 0);
-        for symptom in Symptom::ALL {
+        for (symptom, _) in PATH_SYMPTOMS {
             let finding = self.next(view, symptom, explained);
             explained |= finding.as_ref().map_or(0, |it| agents_of(view, it));
             open.extend(finding);
         }
+        open.extend(addresses::next(view, &self.list));
+        // An address cannot become usual, so its finding ends only if it works or has left DNS.
+        let former = self
+            .list
+            .open
+            .iter()
+            .map(|it| it.symptom)
+            .filter(|it| it.is_about_addresses());
+        self.list.recovered.extend(former);
+        self.list
+            .recovered
+            .retain(|symptom| open.iter().all(|it| it.symptom != *symptom));
         let proof =
             (2 * MIN_DURATION).max(MIN_LOSS_WINDOW * view.policy.interval) + view.policy.ttl();
         let before = self.list.open.iter().filter(|it| {
@@ -117,7 +140,6 @@ impl Findings {
             }
         };
         finding.is_harmful = is_harmful;
-        self.list.recovered.retain(|it| *it != symptom);
         Some(finding)
     }
 }
@@ -139,14 +161,12 @@ fn inherited(view: &View, symptom: Symptom) -> Set {
     named & with(view, measure(symptom), Trend::Fading)
 }
 
-/// Returns the most sensitive measure of a symptom.
 const fn measure(symptom: Symptom) -> Measure {
-    match symptom {
-        Symptom::Loss => Measure::Loss,
-        Symptom::SlowNetwork => Measure::SharedRoundTrip,
-        Symptom::SlowServer => Measure::ServerTime,
-        Symptom::OverLimit => Measure::OverLimit,
-    }
+    PATH_SYMPTOMS[symptom as usize].1
+}
+
+fn may_start(view: &View) -> bool {
+    !view.in_maintenance && view.current.verdict != Verdict::Outage
 }
 
 pub(crate) fn with(view: &View, measure: Measure, least: Trend) -> Set {
@@ -155,7 +175,7 @@ pub(crate) fn with(view: &View, measure: Measure, least: Trend) -> Set {
 
 /// Returns the agents whose own measurements establish a symptom.
 fn newly_affected(view: &View, symptom: Symptom, explained: Set) -> Set {
-    if view.in_maintenance || view.current.verdict == Verdict::Outage {
+    if !may_start(view) {
         return 0;
     }
     let live = live(view, symptom);
@@ -169,22 +189,24 @@ fn newly_affected(view: &View, symptom: Symptom, explained: Set) -> Set {
     let contrasted = established
         & view.set_of(|index| normal_at.is_some() && view.ballots.began(index) >= normal_at);
     let lossy = with(view, Measure::Loss, Trend::Rising);
-    match symptom {
-        Symptom::Loss => {
-            let by_timeouts = if view.current.is_faultless() {
+    match measure(symptom) {
+        Measure::Loss => {
+            let by_timeouts = if view.current.is_faultless()
+                && !view.addresses.all.iter().any(|it| it.is_blamed())
+            {
                 contrasted
             } else {
                 0
             };
             by_timeouts | established & view.paths_where(Path::loses_packets_in_successes)
         }
-        Symptom::SlowNetwork => {
+        Measure::RoundTrip | Measure::SharedRoundTrip => {
             live & with(view, Measure::RoundTrip, Trend::Established)
                 | contrasted & neighbours(view, contrasted)
         }
         // The wait for a lost packet looks like the server's own time.
-        Symptom::SlowServer => contrasted & !lossy,
-        Symptom::OverLimit => {
+        Measure::ServerTime => contrasted & !lossy,
+        Measure::OverLimit => {
             let rising = live & with(view, Measure::SharedRoundTrip, Trend::Rising);
             contrasted & !explained & !lossy & !(rising & neighbours(view, rising))
         }
@@ -197,10 +219,12 @@ fn likely(view: &View, symptom: Symptom, affected: Set) -> Set {
     let rising = |measure| {
         with(view, measure, Trend::Rising) & !view.paths_where(|it| it.is_easing(measure))
     };
-    let (anywhere, nearby) = match symptom {
-        Symptom::Loss => (rising(Measure::Loss), !normal(view, Measure::Loss)),
-        Symptom::SlowNetwork => (rising(Measure::RoundTrip), rising(Measure::SharedRoundTrip)),
-        Symptom::SlowServer | Symptom::OverLimit => (0, rising(measure(symptom))),
+    let (anywhere, nearby) = match measure(symptom) {
+        Measure::Loss => (rising(Measure::Loss), !normal(view, Measure::Loss)),
+        Measure::RoundTrip | Measure::SharedRoundTrip => {
+            (rising(Measure::RoundTrip), rising(Measure::SharedRoundTrip))
+        }
+        Measure::ServerTime | Measure::OverLimit => (0, rising(measure(symptom))),
     };
     live(view, symptom) & (anywhere | nearby & neighbours(view, affected | anywhere))
 }

@@ -5,8 +5,9 @@
 //! in `transition/explanation.rs`. What it must remember between evaluations goes into [`Memory`].
 //!
 //! Mind what surrounds the list. `Evaluator::can_skip_evaluation` skips it for a plain success,
-//! `require_recovery` can override it, and `has_same_meaning` decides whether a new reason is a transition.
+//! `address::refine` and `require_recovery` can override it, and `has_same_meaning` decides whether a new reason is a transition.
 
+mod address;
 pub(crate) mod alternative;
 pub(crate) mod backstop;
 mod block;
@@ -77,7 +78,8 @@ pub(crate) fn propose(view: &View, tally: &Tally, memory: &Memory) -> Option<Pro
         Try(rule) => rule(view, tally, memory).map(Some),
         Final(applies, rule) => applies(view, memory).then(|| rule(view, tally, memory)),
     });
-    recovery::require_recovery(view, decision.flatten()?, tally, memory)
+    let proposal = address::refine(view, decision.flatten()?)?;
+    recovery::require_recovery(view, proposal, tally, memory)
 }
 
 /// What the rules remember between evaluations.

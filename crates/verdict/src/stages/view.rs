@@ -6,7 +6,7 @@ use model::internal::login;
 use model::verdict::Verdict;
 use model::{Reason, Step};
 
-use super::evidence::{Ballots, Edges, Path, Samples, ServerVersions, Vote};
+use super::evidence::{Addresses, Ballots, DnsAnswers, Edges, Path, Samples, ServerVersions, Vote};
 use super::witnesses::Witnesses;
 use crate::current::{CurrentVerdict, Unrecovered};
 use crate::finding::Finding;
@@ -45,6 +45,9 @@ pub(crate) struct View<'a> {
     pub(crate) edges: &'a Edges,
     pub(crate) server_versions: &'a ServerVersions,
     pub(crate) paths: &'a [Path],
+    pub(crate) addresses: &'a Addresses,
+    pub(crate) dns: Option<&'a DnsAnswers>,
+    /// The findings about paths.
     pub(crate) findings: &'a [Finding],
     pub(crate) hang_time: Ms,
     pub(crate) witnesses: &'a Witnesses,

@@ -145,6 +145,9 @@ fn explain_partial_failure(current: &CurrentVerdict) -> String {
              Users see intermittent failures"
         );
     }
+    if evidence.is_by(RuleId::BadAddress) {
+        return format!("Probes that use {scope} fail ({error}), while other addresses work");
+    }
     if let Some(Scope::Edges(_)) = current.scope() {
         return format!(
             "Requests served by {scope} are failing for {agents} ({error}), \

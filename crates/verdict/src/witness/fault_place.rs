@@ -8,6 +8,7 @@ use std::fmt;
 
 use super::{Panel, Set};
 use crate::current::is_partial;
+use crate::labels::RuleId;
 use crate::{Evaluator, Evidence};
 
 /// An agent and its location.
@@ -177,6 +178,9 @@ impl<'a> Sides<'a> {
 #[must_use]
 pub fn current_place(evaluator: &Evaluator) -> Option<String> {
     let current = evaluator.standing();
+    if current.evidence.is_by(RuleId::BadAddress) {
+        return None;
+    }
     (is_partial(current.verdict) || current.is_about_paths() && current.scope.is_some())
         .then(|| Sides::of(&current.evidence, evaluator.panel()).label())?
 }

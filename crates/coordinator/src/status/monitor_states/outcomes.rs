@@ -1,19 +1,18 @@
 //! Applies probe outcomes. This runs for every result, so it looks the monitor up once, and does no
 //! more than count and vote for one more success of a healthy target.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::Outcome;
 use rpc::internal::convert::{self, ConvertError};
 use rpc::internal::v1;
-use verdict::internal::{Timing, handle_timing};
+use verdict::internal::{Timing, handle_addresses, handle_timing};
 use verdict::{Ms, Seen};
 
 use super::probes::{Report, Shared};
 use super::responder::Responder;
-use super::{MonitorEntry, MonitorStates, RecordContext, monitor_name};
+use super::{MonitorEntry, MonitorStates, RecordContext, address_report, monitor_name};
 use crate::base::clock::unix_ms;
 use crate::base::gate_slots;
 use crate::base::latencies::phase_times;
@@ -74,6 +73,14 @@ impl MonitorStates {
             let hosting = &evaluator.policy().hosting;
             state.mesh.handle_failure(agent, hosting, now);
         }
+        handle_addresses(
+            evaluator,
+            agent,
+            &seen,
+            address_report::of(record, &seen),
+            &state.mesh,
+            now,
+        );
         if seen.confirms.is_none() && !gate_slots::is_extra(record.slot) {
             handle_timing(evaluator, agent, &seen, timing(record), &state.mesh);
         }
@@ -231,10 +238,7 @@ fn timing(record: &v1::ProbeOutcome) -> Timing {
             retransmits: it.retransmits,
             out_of_order: it.out_of_order,
             network_us: it.network_us,
-            address: <[u8; 4]>::try_from(&it.address[..])
-                .map(IpAddr::from)
-                .or(<[u8; 16]>::try_from(&it.address[..]).map(IpAddr::from))
-                .ok(),
+            address: address_report::ip(&it.address),
             handshake_us: it
                 .connect_us
                 .map(|us| us.saturating_add(it.tls_us.unwrap_or(0))),

@@ -5,8 +5,8 @@ use super::*;
 use crate::internal::Symptom::{self, Loss, SlowNetwork};
 use crate::internal::{Finding, finding_list, network_findings};
 
-const MINUTE: Ms = 60 * SECOND;
-const FAULT: std::ops::Range<Ms> = 10 * MINUTE..30 * MINUTE;
+pub(super) const MINUTE: Ms = 60 * SECOND;
+pub(super) const FAULT: std::ops::Range<Ms> = 10 * MINUTE..30 * MINUTE;
 
 fn timing(round_trip_ms: u32, retransmits: u32) -> Timing {
     Timing {
@@ -42,12 +42,12 @@ fn slow() -> (Timing, Behavior) {
     (timing(420, 0), Behavior::Takes(2500))
 }
 
-fn findings(world: &World) -> Vec<Finding> {
+pub(super) fn findings(world: &World) -> Vec<Finding> {
     network_findings(&world.evaluator, &world.mesh, world.now)
 }
 
 /// Runs until `end`, and returns each symptom and place that appears, once for each time that it does.
-fn appearances(world: &mut World, end: Ms) -> Vec<(Symptom, String)> {
+pub(super) fn appearances(world: &mut World, end: Ms) -> Vec<(Symptom, String)> {
     let places = |world: &World| {
         Vec::from_iter(findings(world).into_iter().map(|it| (it.symptom, it.place)))
     };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{agents_of, with};
 use crate::Ms;
-use crate::finding::{EVERYWHERE, Finding, Symptom};
+use crate::finding::{Finding, Symptom};
 use crate::stages::evidence::{Gauge, Measure, Path, Trend};
 use crate::stages::view::View;
 use crate::witness::fault_place::Sides;
@@ -31,21 +31,7 @@ pub(super) fn describe(
     let unaffected = measures.into_iter().fold(served & !agents, |set, measure| {
         set & !with(view, measure, Trend::Rising)
     });
-    let names = |set| Vec::from_iter(view.panel.members(set).map(|(_, it)| it.agent.clone()));
-    let mut finding = Finding {
-        symptom,
-        since,
-        place: EVERYWHERE.to_owned(),
-        scope: None,
-        agents: names(agents),
-        unaffected: names(unaffected),
-        independent: [view.panel.all(), agents, unaffected].map(|set| view.panel.independent(set)),
-        is_harmful: false,
-        current_ms: None,
-        usual_ms: None,
-        affected_share: None,
-        summary: String::new(),
-    };
+    let mut finding = Finding::new(symptom, since, view.panel, agents, unaffected);
     if !is_everywhere {
         finding.place = Sides::of_sets(view.panel, agents, unaffected)
             .label()
@@ -94,6 +80,11 @@ pub(crate) fn with_present_figures(view: &View, mut finding: Finding) -> Finding
             |it| it.server,
         )),
         Symptom::OverLimit => {}
+        Symptom::BadAddress
+        | Symptom::Ipv4Broken
+        | Symptom::Ipv6Broken
+        | Symptom::NoIpv4
+        | Symptom::PrivateAddress => return finding,
     }
     let over = agents & with(view, Measure::OverLimit, Trend::Rising);
     if over != 0 {
@@ -102,29 +93,28 @@ pub(crate) fn with_present_figures(view: &View, mut finding: Finding) -> Finding
             places(view, over)
         ));
     }
+    sentences.extend(compare(view, &finding));
+    finding.summary = sentences.join(". ");
+    finding
+}
+
+/// Returns what the other agents show about the place of the fault.
+fn compare(view: &View, finding: &Finding) -> Option<String> {
+    if finding.scope.is_none() {
+        let sentence = if view.panel.matched(agents_of(view, finding)) > 1 {
+            "Every agent is affected, so the fault is probably in the server's network"
+        } else {
+            "No independent agent measures this server, so the fault may be at either end"
+        };
+        return Some(sentence.to_owned());
+    }
     let troubled = view
         .findings
         .iter()
         .fold(0, |set, it| set | agents_of(view, it));
     let failing = view.set_of(|index| view.ballots[index].is_failing);
     let unaffected = view.named(finding.unaffected.iter()) & !troubled & !failing;
-    if finding.scope.is_none() && view.panel.matched(agents) > 1 {
-        sentences.push(
-            "Every agent is affected, so the fault is probably in the server's network".to_owned(),
-        );
-    } else if finding.scope.is_none() {
-        sentences.push(
-            "No independent agent measures this server, so the fault may be at either end"
-                .to_owned(),
-        );
-    } else if unaffected != 0 {
-        sentences.push(format!(
-            "Probes from {} are normal",
-            places(view, unaffected)
-        ));
-    }
-    finding.summary = sentences.join(". ");
-    finding
+    (unaffected != 0).then(|| format!("Probes from {} are normal", places(view, unaffected)))
 }
 
 /// Gives a finding the durations of the agent whose `gauge` has risen most, and returns their sentence.

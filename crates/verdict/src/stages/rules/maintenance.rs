@@ -30,7 +30,10 @@ impl Repair {
             self.with_relapses(change.previous == change.verdict && change.reason.is_none())
         } else if change.verdict == Verdict::Up {
             Self::NoFault
-        } else if change.evidence.is_by(RuleId::Persistent) || is_path_finding(&change.evidence) {
+        } else if change.evidence.is_by(RuleId::Persistent)
+            || change.evidence.is_by(RuleId::BadAddress)
+            || is_path_finding(&change.evidence)
+        {
             Self::AllPaths
         } else {
             Self::OneSuccessEach.with_relapses(change.evidence.is_unsteady())

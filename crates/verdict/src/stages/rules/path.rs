@@ -50,7 +50,14 @@ pub(super) fn explained(view: &View) -> Set {
             agents & !slow_server
         }
     });
-    sets.fold(0, |all, set| all | set)
+    // A probe waits for a dead address before it tries the next one.
+    let dead = view
+        .addresses
+        .all
+        .iter()
+        .filter(|it| it.is_blamed())
+        .filter_map(|it| Some(it.trouble.as_ref()?.failing() & !slow_server));
+    sets.chain(dead).fold(0, |all, set| all | set)
 }
 
 /// Returns whether the current proposal about slow paths would end without a recovery.

@@ -1,0 +1,169 @@
+//! Receives the results at each address, and returns the state of each.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use model::verdict::Verdict;
+use model::{Class, Outcome, Reason};
+
+use super::Evaluator;
+use crate::address::{AddressState, AddressView, Attempt, AttemptKind, DnsFacts};
+use crate::witness::Set;
+use crate::{Mesh, Ms, Seen};
+
+/// What a result says about addresses.
+#[derive(Debug, Clone, Default)]
+pub struct AddressReport {
+    /// The address that the probe connected to.
+    pub address: Option<IpAddr>,
+    /// The checks since the agent's previous result, and the addresses that the probe could not connect to.
+    pub attempts: Vec<Attempt>,
+    /// The probe's DNS answer.
+    pub dns: Option<DnsFacts>,
+}
+
+/// Records a result's addresses. Call this before the evaluator gets its timing or the result itself.
+pub fn handle_addresses(
+    evaluator: &mut Evaluator,
+    agent: &str,
+    seen: &Seen,
+    report: AddressReport,
+    mesh: &Mesh,
+    now: Ms,
+) {
+    let Some(index) = evaluator.witnesses.panel.find(agent) else {
+        return;
+    };
+    let results = &mut evaluator.results;
+    let is_listed = report
+        .attempts
+        .iter()
+        .any(|it| it.kind == AttemptKind::Probe);
+    let own = report.address.map(|address| Attempt {
+        address,
+        kind: AttemptKind::Probe,
+        error: seen.outcome.reason(),
+        began: seen.began,
+    });
+    if let Some(dns) = &mut results.dns {
+        dns.has_ipv4_worked |= report
+            .attempts
+            .iter()
+            .copied()
+            .chain(own)
+            .filter_map(about_address)
+            .any(|it| it.address.is_ipv4() && it.error.is_none());
+        if let Some(facts) = report.dns {
+            dns.record(agent, facts, seen.began);
+            evaluator.timer.healthy_until = 0;
+        }
+    }
+    let has_failed = matches!(seen.outcome, Outcome::Failed(_));
+    let table = &mut results.by_address;
+    // A healthy target with one address needs no table.
+    if table.all.is_empty()
+        && report.attempts.is_empty()
+        && own
+            .and_then(about_address)
+            .is_none_or(|it| it.error.is_none())
+        || now > seen.began + evaluator.policy.ttl()
+    {
+        return;
+    }
+    let had_trouble = table.has_trouble();
+    if has_failed {
+        table.begin_failed_probe(index);
+    }
+    let mut attempts = report.attempts;
+    if !is_listed {
+        attempts.extend(own);
+    }
+    attempts.sort_by_key(|it| it.began);
+
+    for attempt in attempts.into_iter().filter_map(about_address) {
+        table.record(index, attempt, now);
+    }
+    match seen.outcome.reason() {
+        // Agents run no checks during a pause.
+        Some(reason) if reason == Reason::RateLimited || reason.class() == Class::Ours => {
+            table.resume(now)
+        }
+        Some(reason) if reason.class() == Class::Network => {}
+        Some(_) | None => table.expire(evaluator.policy.interval, now),
+    }
+    if had_trouble || table.has_trouble() {
+        let voters = evaluator.witnesses.panel.all() & !evaluator.witnesses.faulty(mesh);
+        table.judge(&evaluator.witnesses.panel, voters, now);
+        evaluator.timer.healthy_until = 0;
+    } else if table.all.len() == 1 && evaluator.current.verdict == Verdict::Up {
+        *table = Default::default();
+    }
+}
+
+/// Returns an attempt without an error that is not the address's, or `None` if it shows nothing.
+fn about_address(attempt: Attempt) -> Option<Attempt> {
+    match attempt.error.map(|it| it.class()) {
+        None | Some(Class::Network | Class::Http | Class::Protocol) => Some(attempt),
+        Some(Class::Tool | Class::Contract | Class::Refused) => Some(Attempt {
+            error: None,
+            ..attempt
+        }),
+        Some(Class::Ours) => None,
+    }
+}
+
+/// Sets whether a client that the monitor requires needs public IPv4, and a name without other addresses.
+pub fn require_public_ipv4(evaluator: &mut Evaluator, is_required: bool) {
+    let dns = &mut evaluator.results.dns;
+    if dns.is_some() != is_required {
+        *dns = is_required.then(Box::default);
+        evaluator.timer.healthy_until = 0;
+        evaluator.note_edit_in_findings();
+    }
+}
+
+/// Returns the state of each address that agents have recently tried.
+#[must_use]
+pub fn addresses(evaluator: &Evaluator) -> Vec<AddressView> {
+    let (results, panel) = (&evaluator.results, evaluator.panel());
+    if results.by_address.all.is_empty() {
+        return probed_addresses(evaluator);
+    }
+    let views = results.by_address.all.iter().map(|entry| {
+        let trouble = entry.trouble.as_deref();
+        AddressView {
+            address: entry.address,
+            state: match trouble {
+                None => AddressState::Ok,
+                Some(trouble) if trouble.is_bad => AddressState::Bad,
+                Some(_) => AddressState::Suspect,
+            },
+            reason: trouble.map(|it| it.error),
+            since: trouble.map(|it| it.since),
+            ok: panel.names(entry.ok),
+            failing: panel.names(trouble.map_or(0, |it| it.failing())),
+        }
+    });
+    views.collect()
+}
+
+/// Returns the addresses of the agents' latest probes that succeeded.
+fn probed_addresses(evaluator: &Evaluator) -> Vec<AddressView> {
+    let mut agents = BTreeMap::<IpAddr, Set>::new();
+    for index in 0..evaluator.results.paths.len() {
+        if let Some(address) = evaluator.results.addresses[index].current
+            && !evaluator.results.ballots[index].is_failing
+        {
+            *agents.entry(address).or_default() |= 1 << index;
+        }
+    }
+    let view = |(address, ok)| AddressView {
+        address,
+        state: AddressState::Ok,
+        reason: None,
+        since: None,
+        ok: evaluator.panel().names(ok),
+        failing: Vec::new(),
+    };
+    agents.into_iter().map(view).collect()
+}

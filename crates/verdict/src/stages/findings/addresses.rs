@@ -1,0 +1,205 @@
+//! The findings about a target's addresses. They name no region.
+
+use std::net::IpAddr;
+
+use model::internal::phrase;
+
+use super::{agents_of, may_start};
+use crate::Ms;
+use crate::address::DnsFacts;
+use crate::finding::{Finding, FindingList, Symptom};
+use crate::stages::evidence::{AddressResults, DnsAnswers};
+use crate::stages::view::View;
+use crate::witness::Set;
+
+/// How long a DNS answer must last to start a finding.
+const MIN_ANSWER_AGE: Ms = 60_000;
+
+/// Returns the findings that follow those in `before`.
+pub(super) fn next(view: &View, before: &FindingList) -> Vec<Finding> {
+    let mut rest = Vec::from_iter(view.addresses.all.iter().filter(|it| it.is_bad()));
+    let mut findings = Vec::new();
+    for symptom in [Symptom::Ipv4Broken, Symptom::Ipv6Broken] {
+        let is_in_family =
+            |it: &AddressResults| it.address.is_ipv4() == (symptom == Symptom::Ipv4Broken);
+        let bad = Vec::from_iter(rest.iter().copied().filter(|it| is_in_family(it)));
+        if is_family_broken(view, &bad, is_in_family, before.get(symptom).is_some()) {
+            // An address that already has a warning keeps it until it works.
+            let named = before
+                .get(Symptom::BadAddress)
+                .map_or(&[][..], |it| &it.addresses);
+            rest.retain(|it| !is_in_family(it) || named.contains(&it.address));
+            findings.extend(of_bad_addresses(view, symptom, &bad, before.get(symptom)));
+        }
+    }
+    findings.extend(of_bad_addresses(
+        view,
+        Symptom::BadAddress,
+        &rest,
+        before.get(Symptom::BadAddress),
+    ));
+    if let Some(answers) = view.dns {
+        for symptom in [Symptom::NoIpv4, Symptom::PrivateAddress] {
+            findings.extend(of_dns(view, answers, symptom, before.get(symptom)));
+        }
+    }
+    findings.retain(|it| may_start(view) || before.get(it.symptom).is_some());
+    findings.sort_by_key(|it| it.symptom);
+    findings
+}
+
+/// Returns whether only the other family has worked since the `bad` addresses of one began to fail.
+fn is_family_broken(
+    view: &View,
+    bad: &[&AddressResults],
+    is_in_family: impl Fn(&AddressResults) -> bool,
+    was_broken: bool,
+) -> bool {
+    let troubles = || bad.iter().filter_map(|it| it.trouble.as_deref());
+    let since = troubles().map(|it| it.since).max();
+    let works =
+        |it: &&AddressResults| !it.is_bad() && it.unopposed().is_none() && it.succeeded_at > since;
+    let (own, other): (Vec<_>, Vec<_>) = view
+        .addresses
+        .all
+        .iter()
+        .filter(works)
+        .partition(|it| is_in_family(it));
+    if was_broken {
+        // Addresses recover one by one, and a replaced one takes minutes to expire.
+        let back_at = own.iter().filter_map(|it| it.working_since).min();
+        back_at.is_none_or(|at| troubles().all(|it| !it.has_outlasted(at)))
+    } else {
+        own.is_empty() && !other.is_empty()
+    }
+}
+
+fn of_bad_addresses(
+    view: &View,
+    symptom: Symptom,
+    bad: &[&AddressResults],
+    before: Option<&Finding>,
+) -> Option<Finding> {
+    let troubles = || bad.iter().filter_map(|it| it.trouble.as_deref());
+    let first = troubles().min_by_key(|it| it.since)?;
+    let agents = troubles().fold(0, |set, it| set | it.failing());
+    let is_critical = symptom == Symptom::Ipv4Broken && locks_clients_out(view, agents)
+        || view.dns.is_some() && before.is_some_and(|it| it.is_critical);
+    let addresses = Vec::from_iter(bad.iter().map(|it| it.address));
+    let is_same = |it: &&Finding| {
+        it.addresses == addresses
+            && it.is_critical == is_critical
+            && agents & !agents_of(view, it) == 0
+    };
+    if let Some(same) = before.filter(is_same) {
+        return Some(same.clone());
+    }
+    let working = view
+        .addresses
+        .all
+        .iter()
+        .filter(|it| it.trouble.is_none() && it.succeeded_at > Some(first.since));
+    let working = Vec::from_iter(working.map(|it| it.address));
+    let mut finding = Finding::new(
+        symptom,
+        before.map_or(first.since, |it| it.since),
+        view.panel,
+        agents | before.map_or(0, |it| agents_of(view, it)),
+        0,
+    );
+    finding.summary = format!(
+        "The server fails at {} ({})",
+        list(&addresses),
+        phrase(first.error, None)
+    );
+    if !working.is_empty() {
+        finding.summary += &format!(", but works at {}", list(&working));
+    }
+    if symptom == Symptom::Ipv4Broken {
+        finding.summary += ". Clients without IPv6, such as Claude's connectors, cannot reach it";
+    }
+    Some(Finding {
+        addresses,
+        error: Some(first.error),
+        is_critical,
+        ..finding
+    })
+}
+
+/// Returns whether `agents` show that a required client has lost the public IPv4 which it could use before.
+fn locks_clients_out(view: &View, agents: Set) -> bool {
+    let voters = view.panel.all() & !view.faulty();
+    let is_quorum = agents & voters != 0
+        && view.panel.independent(agents & voters)
+            >= view.quorum().min(view.panel.independent(voters));
+    is_quorum
+        && view.dns.is_some_and(|dns| {
+            dns.has_ipv4_worked && dns.by_agent.values().any(|it| it.facts.has_public_ipv4)
+        })
+}
+
+fn has_symptom(facts: DnsFacts, symptom: Symptom) -> bool {
+    // Claude Code can use an entirely private name.
+    match facts.private_address {
+        Some(_) => {
+            symptom == Symptom::PrivateAddress && (facts.has_public_ipv4 || facts.has_public_ipv6)
+        }
+        None => symptom == Symptom::NoIpv4 && facts.has_public_ipv6 && !facts.has_public_ipv4,
+    }
+}
+
+fn of_dns(
+    view: &View,
+    answers: &DnsAnswers,
+    symptom: Symptom,
+    before: Option<&Finding>,
+) -> Option<Finding> {
+    let answer = |index: usize| {
+        answers
+            .by_agent
+            .get(&view.panel.witnesses()[index].agent)
+            .filter(|it| view.now < it.latest + view.policy.ttl())
+    };
+    let answered = view.set_of(|index| answer(index).is_some());
+    let affected =
+        view.set_of(|index| answer(index).is_some_and(|it| has_symptom(it.facts, symptom)));
+    let settled =
+        view.set_of(|index| answer(index).is_some_and(|it| it.latest >= it.since + MIN_ANSWER_AGE));
+    // One agent's resolver may have answers of its own.
+    let is_agreed = |agents| agents == answered || view.panel.matched(agents) >= 2;
+    if let Some(before) = before {
+        // After an edit, probes may succeed without resolving the name.
+        if answers.by_agent.is_empty()
+            && !view.awaits_results()
+            && view.ballots.any_vote(|it| it.observation.is_ok())
+        {
+            return None;
+        }
+        let has_ended = settled & !affected & agents_of(view, before) != 0
+            || answered != 0 && affected == 0 && settled == answered;
+        return (!has_ended || is_agreed(affected)).then(|| before.clone());
+    }
+    if affected & settled == 0 || !is_agreed(affected) {
+        return None;
+    }
+    let first = view
+        .panel
+        .members(affected)
+        .filter_map(|(index, _)| answer(index))
+        .min_by_key(|it| it.since)?;
+    Some(Finding {
+        addresses: Vec::from_iter(first.facts.private_address),
+        summary: match first.facts.private_address {
+            Some(address) => format!(
+                "The host name also resolves to {address}, and Claude's connectors reject a name with any address that is not public"
+            ),
+            None => "The host name has only IPv6 addresses, and Claude's connectors use only IPv4"
+                .to_owned(),
+        },
+        ..Finding::new(symptom, first.since, view.panel, affected, 0)
+    })
+}
+
+fn list(addresses: &[IpAddr]) -> String {
+    Vec::from_iter(addresses.iter().map(IpAddr::to_string)).join(", ")
+}
