@@ -87,7 +87,13 @@ impl Findings {
     fn next(&mut self, view: &View, symptom: Symptom, explained: Set) -> Option<Finding> {
         let before = self.list.get(symptom);
         let known = before.map_or_else(|| inherited(view, symptom), |it| agents_of(view, it));
-        let staying = known & present(view) & with(view, measure(symptom), Trend::Rising);
+        // Loss spares many probes, so an agent leaves only when it is clearly normal.
+        let abnormal = if symptom == Symptom::Loss {
+            with(view, Measure::Loss, Trend::Fading) | !normal(view, Measure::Loss)
+        } else {
+            with(view, measure(symptom), Trend::Rising)
+        };
+        let staying = known & present(view) & abnormal;
         let shrinking_since = self.shrinking_since[symptom as usize].take();
         let new = newly_affected(view, symptom, explained) & !known;
         let agents = if new != 0 {
@@ -97,7 +103,9 @@ impl Findings {
         } else if staying & with(view, measure(symptom), Trend::Fading) != 0 {
             let since = (staying != known).then(|| shrinking_since.unwrap_or(view.now));
             self.shrinking_since[symptom as usize] = since;
-            if since.is_some_and(|since| view.now >= since + SHRINK_DELAY) {
+            // A smaller place is no news while the remaining agents recover too.
+            let continues = staying & with(view, measure(symptom), Trend::Established) != 0;
+            if continues && since.is_some_and(|since| view.now >= since + SHRINK_DELAY) {
                 staying
             } else {
                 known

@@ -329,3 +329,37 @@ fn only_an_edit_shortly_before_its_end_closes_a_finding() {
         assert_eq!(finding_list(&world.evaluator).unwrap().edited, expected);
     }
 }
+
+#[test]
+fn the_first_probe_alone_sets_no_baseline() {
+    let mut world = routed(1, |now| (1, if now < 30 * SECOND { 20 } else { 220 }));
+    assert_eq!(appearances(&mut world, 20 * MINUTE), []);
+}
+
+#[test]
+fn a_place_does_not_shrink_while_its_last_agent_recovers() {
+    let mut world = ring(8, |agent, now| {
+        (
+            timing(
+                20,
+                3 * u32::from(agent == 0 || agent == 1 && now < 20 * MINUTE),
+            ),
+            Behavior::Healthy,
+        )
+    });
+    assert_found(&mut world, &[(Loss, "region:eu")]);
+}
+
+#[test]
+fn gaps_do_not_become_usual_during_loss() {
+    let mut world = ring(1, |_, now| {
+        (
+            Timing {
+                out_of_order: Some(1),
+                ..timing(20, (now / (30 * SECOND) % 2) as u32)
+            },
+            Behavior::Healthy,
+        )
+    });
+    assert_found(&mut world, &[(Loss, "everywhere")]);
+}

@@ -139,10 +139,15 @@ pub(crate) struct Gauge {
 
 impl Gauge {
     fn record(&mut self, us: u32, margin: Margin, interval: Ms) {
+        let is_first = self.latest == 0 && us > 0 && self.samples == 0;
         self.latest = u16::try_from(us.div_ceil(1000)).unwrap_or(u16::MAX);
         let ms = f32::from(self.latest);
         if self.samples == 0 {
             self.baseline = ms;
+        }
+        // A monitor's first probe often runs while its server or route is still being set up.
+        if is_first {
+            return;
         }
         let is_high = self.exceeds(self.baseline, margin, self.state.is_on);
         if is_high && self.state.trend() == Trend::Normal {
@@ -201,6 +206,8 @@ pub(crate) struct Path {
     pub(crate) has_recovered: bool,
     /// One bit for each of the latest probes without another sign of loss: those that had a gap.
     gaps: u8,
+    /// One bit for each of the latest probes: those with a retransmission or a stall.
+    repeats: u8,
     /// How much of the latest probe's duration a farther address explains.
     pub(crate) detour_ms: u16,
 }
@@ -224,7 +231,7 @@ stored_as_tuple!(Path {
     is_lossy,
     is_in_doubt,
     has_recovered
-} without gaps, detour_ms);
+} without gaps, repeats, detour_ms);
 
 impl Path {
     /// Records a scheduled probe. If `is_strained`, the agent's own load may explain its duration.
@@ -290,7 +297,9 @@ impl Path {
             .unwrap_or(0)
             .max((has_stalled && !is_strained).into());
         let has_gap = timing.out_of_order > Some(0);
-        if repeats == 0 && timing.out_of_order.is_some() {
+        self.repeats = self.repeats << 1 | u8::from(repeats > 0);
+        // The gaps that loss causes must not become usual.
+        if repeats == 0 && self.repeats.count_ones() <= 1 && timing.out_of_order.is_some() {
             self.gaps = self.gaps << 1 | u8::from(has_gap);
         }
         repeats.saturating_add((has_gap && self.gaps.count_ones() < USUAL_GAPS).into())
