@@ -10,7 +10,7 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 19] = [
+const ADDED: [(&str, &str); 21] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("Heartbeat", "dns_us"),
@@ -29,13 +29,16 @@ const ADDED: [(&str, &str); 19] = [
     ("ProbeSpec", "uses_oauth"),
     ("ScheduleItem", "deploy_mark"),
     ("ScheduleItem", "is_gated"),
+    ("TraceRequest", "address"),
+    ("TraceResult", "names"),
     ("WatchHello", "probe_options"),
 ];
 /// The messages that only those fields use. Each follows the released messages of its file.
-const ADDED_MESSAGES: [&str; 5] = [
+const ADDED_MESSAGES: [&str; 6] = [
     "AddressCheck",
     "DnsFacts",
     "FailingCheck",
+    "HopName",
     "ProbeTiming",
     "StatedQuota",
 ];

@@ -10,6 +10,7 @@ mod login;
 mod pause;
 mod setup;
 mod statuses;
+mod traces;
 
 use std::path::PathBuf;
 

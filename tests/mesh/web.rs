@@ -48,7 +48,7 @@ const RECORDS: [&str; 13] = [
     "/ui/slos/docs/report.csv",
 ];
 /// The actions of all forms that need a scope.
-const FORMS: [&str; 40] = [
+const FORMS: [&str; 41] = [
     "/ui/monitors/docs/clone",
     "/ui/incidents/new",
     "/ui/incidents/1/false-alarm",
@@ -81,6 +81,7 @@ const FORMS: [&str; 40] = [
     "/ui/agents/new",
     "/ui/monitors/docs/pause",
     "/ui/monitors/docs/resume",
+    "/ui/monitors/docs/traces",
     "/ui/monitors/docs/approve",
     "/ui/monitors/docs/probe",
     "/ui/incidents/1/ack",

@@ -77,11 +77,22 @@ impl Member {
     /// # Panics
     /// If the coordinator rejects the stream.
     pub async fn connect(&self) -> (mpsc::Sender<v1::WatchRequest>, Streaming<v1::WatchResponse>) {
+        self.connect_with(v1::WatchHello::default()).await
+    }
+
+    /// Like [`Self::connect`], and announces the capabilities in `hello`.
+    ///
+    /// # Panics
+    /// If the coordinator rejects the stream.
+    pub async fn connect_with(
+        &self,
+        hello: v1::WatchHello,
+    ) -> (mpsc::Sender<v1::WatchRequest>, Streaming<v1::WatchResponse>) {
         let (requests, sent) = mpsc::channel(1);
         let hello = v1::WatchHello {
             protocol_version: rpc::PROTOCOL_VERSION,
             boot_id: "member".to_owned(),
-            ..Default::default()
+            ..hello
         };
         let message = Some(v1::watch_request::Message::Hello(hello));
         requests.send(v1::WatchRequest { message }).await.unwrap();

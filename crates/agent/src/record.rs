@@ -84,7 +84,10 @@ pub(crate) fn outcome(
     rpc::internal::attach_quota(&mut record, report);
     rpc::internal::attach_failing_part(&mut record, report);
     if report.outcome != Outcome::Ok {
-        record.detail = Some(detail(report));
+        let detail = record.detail.insert(detail(report));
+        if let Some(address) = timing::unreachable_address(report, readings) {
+            detail.address = address.to_string();
+        }
     } else if trace.is_some() {
         record.detail = Some(v1::OutcomeDetail {
             steps: timings(report),

@@ -1,6 +1,6 @@
 //! Finds the part of a traced path that adds the most delay.
 
-use model::trace::Trace;
+use model::trace::{Hop, Trace};
 
 /// A smaller rise is within the noise of three packets.
 const MIN_RISE_US: u64 = 50_000;
@@ -14,6 +14,33 @@ pub struct Delay {
     pub at: u8,
     /// The rise, in microseconds.
     pub us: u64,
+}
+
+/// Returns the [`main_delay`] that remains after subtracting each hop's usual round trip, so that a
+/// link that is always long is not blamed.
+#[must_use]
+pub fn added_delay(trace: &Trace, usual: Option<&Trace>) -> Option<Delay> {
+    let usual = usual.map_or(&[][..], |it| &it.hops);
+    let fastest_us = |hops: &[Hop]| {
+        hops.iter()
+            .flat_map(|it| &it.answers)
+            .map(|it| it.rtt_us)
+            .min()
+    };
+    let total = fastest_us(&usual[usual.len().saturating_sub(1)..]);
+    let mut excess = trace.clone();
+    for (index, hop) in excess.hops.iter_mut().enumerate() {
+        let so_far = usual.get(index..).and_then(fastest_us).or(total);
+        for answer in &mut hop.answers {
+            let usual_us = if answer.address == trace.target.ip() {
+                total
+            } else {
+                so_far
+            };
+            answer.rtt_us = answer.rtt_us.saturating_sub(usual_us.unwrap_or(0));
+        }
+    }
+    main_delay(&excess)
 }
 
 /// Returns the part that adds at least half of the round trip to the target. Routers answer traces

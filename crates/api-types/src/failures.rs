@@ -85,6 +85,9 @@ pub struct IncidentFailure {
     /// Name of the agent that ran the probe.
     #[serde(default)]
     pub agent: String,
+    /// The address that the probe connected to, or tried to. Absent if it is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<std::net::IpAddr>,
     /// The regions from which the monitor failed in this way, sorted.
     #[serde(default)]
     pub regions: Vec<String>,
@@ -131,6 +134,7 @@ impl IncidentFailure {
             monitor: monitor.into(),
             at,
             agent: String::new(),
+            address: None,
             regions: Vec::new(),
             reason: reason.into(),
             step: step.into(),

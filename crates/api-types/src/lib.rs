@@ -57,6 +57,7 @@ mod problem;
 pub mod recipients;
 pub mod resources;
 mod reviews;
+pub mod routes;
 pub mod sessions;
 pub mod slos;
 pub mod status;
@@ -73,7 +74,7 @@ pub mod internal {
     pub use crate::closure::{
         ended_at, has_ended_without_recovery, is_closed_without_recovery, is_ended_by_edit,
     };
-    pub use crate::delay::{Delay, main_delay};
+    pub use crate::delay::{Delay, added_delay, main_delay};
     pub use crate::dependents::Dependents;
     pub use crate::installer::{Installer, PEER_HINT};
     pub use crate::legacy::{EDIT_NOTE, facts_in, has_edit_note};

@@ -52,6 +52,7 @@ mod status;
 mod status_pages;
 mod statuses;
 mod summary;
+mod traces;
 mod transitions;
 mod trust;
 mod unknown_monitor;

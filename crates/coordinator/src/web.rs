@@ -24,6 +24,7 @@ mod overview;
 mod phases;
 mod probes;
 mod responses;
+mod round_trips;
 mod sealed;
 mod session;
 mod setup;
@@ -110,6 +111,7 @@ fn session_routes() -> Router<Arc<Web>> {
         .route("/ui/monitors/{name}/resume", post(monitor::resume))
         .route("/ui/monitors/{name}/approve", post(monitor::approve))
         .route("/ui/monitors/{name}/probe", post(monitor::probe))
+        .route("/ui/monitors/{name}/traces", post(monitor::trace))
         .route("/ui/incidents", get(incidents::list))
         .route("/ui/incidents/{id}", get(incidents::show))
         .route("/ui/incidents/{id}/ack", post(incidents::acknowledge))

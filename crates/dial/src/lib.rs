@@ -73,5 +73,6 @@ pub mod internal {
     pub use crate::io::TcpStats;
     pub use crate::rebinding::RebindingGuard;
     pub use crate::resolve::facts::{DnsFacts, dns_facts};
+    pub use crate::resolve::reverse_name;
     pub use crate::verify::Deviation;
 }

@@ -248,6 +248,15 @@ impl NameResolver {
     }
 }
 
+/// Returns the reverse DNS name of an address, which is untrusted. A loopback address has none.
+/// The caller must limit the time.
+pub async fn reverse_name(dialer: &crate::Dialer, address: IpAddr) -> Option<String> {
+    if address.to_canonical().is_loopback() {
+        return None;
+    }
+    dialer.names.sources.servers().reverse(address).await
+}
+
 /// Returns `true` for a name that is resolved without a name server (RFC 6761 §6.3).
 pub(crate) fn is_localhost(name: &str) -> bool {
     let name = name.trim_end_matches('.');

@@ -111,7 +111,9 @@ impl Context {
             }
         }
         let mut kinds = BTreeSet::new();
-        failures.retain(|it| kinds.insert(kind(it)));
+        // A regional alert names the address of each monitor.
+        let is_regional = assessment::internal::regional_sides(seen).is_some();
+        failures.retain(|it| kinds.insert((kind(it), is_regional.then_some(it.address))));
         Self {
             failures: failures.into_iter().take(MAX_FAILURES).cloned().collect(),
             trace,

@@ -6,7 +6,9 @@
 mod days;
 mod latency;
 mod regions;
+mod round_trips;
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use api_types::Time;
@@ -18,6 +20,7 @@ use crate::state::Tone;
 pub(crate) use days::Days;
 pub use latency::Histogram;
 pub use regions::RegionHistory;
+pub use round_trips::{RoundTripHistory, RoundTripPoint};
 
 const SIDE: f64 = 1000.0;
 const DAY: i64 = 86_400;
@@ -124,7 +127,7 @@ struct Row {
 #[template(path = "charts/chart.html")]
 pub(crate) struct Chart {
     /// Text alternative of the picture.
-    title: &'static str,
+    title: Cow<'static, str>,
     axis: TimeAxis,
     is_short: bool,
     y_ticks: Vec<Tick>,
@@ -133,6 +136,8 @@ pub(crate) struct Chart {
     shades: Vec<(f64, String)>,
     /// Path of the bars for failed probes.
     failures: String,
+    /// Positions of the crosses for lost packets.
+    losses: Vec<(f64, f64)>,
     bands: Vec<Band>,
     markers: Vec<Marker>,
     columns: Vec<String>,
@@ -168,7 +173,7 @@ impl Chart {
             }
         };
         let mut chart = Self {
-            title: "Error budget left over time",
+            title: "Error budget left over time".into(),
             axis,
             columns: vec!["Budget left".to_owned()],
             ..Self::default()

@@ -36,7 +36,7 @@ mod tests;
 pub mod internal {
     pub use crate::access::{AuditPage, KeysPage};
     pub use crate::ack::AckPage;
-    pub use crate::charts::RegionHistory;
+    pub use crate::charts::{RegionHistory, RoundTripHistory, RoundTripPoint};
     pub use crate::form::{Field, FormContent, FormPage, Input, Item};
     pub use crate::incidents::IncidentDetailPage;
     pub use crate::login::{InvitationPage, SsoLoginPage};

@@ -17,6 +17,7 @@ use api_types::maintenance::MaintenancePeriod;
 use api_types::monitors::Monitor;
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::recipients::{Recipient, Recipients};
+use api_types::routes::Routes;
 use api_types::slos::SloStatus;
 use api_types::status::Status;
 use api_types::transitions::Transition;
@@ -24,7 +25,7 @@ use askama::Template;
 use model::MonitorDefinition;
 use model::internal::ToolReview;
 
-use crate::charts::{Chart, Histogram, RegionHistory};
+use crate::charts::{Chart, Histogram, RegionHistory, RoundTripHistory};
 use crate::deploys::Named as _;
 use crate::format::{MISSING, Moment as _, Number as _, Text as _, encode};
 use crate::paths::Paths;
@@ -92,7 +93,7 @@ impl Range {
 ///
 /// | Form under `/ui/monitors/{name}` | Fields | Scope |
 /// |---|---|---|
-/// | `/pause`, `/resume` | | `write` |
+/// | `/pause`, `/resume`, `/traces` | | `write` |
 /// | `/probe`, answered with a [`ProbePage`](crate::ProbePage) or this page | | `probe` |
 /// | `/approve` | `fingerprint`, `comment`, `all` | `write` |
 #[derive(Debug, Clone, Copy, Template)]
@@ -158,6 +159,8 @@ pub struct MonitorView<'a> {
     pub network_findings: &'a [NetworkFinding],
     /// The target's addresses.
     pub addresses: &'a [AddressStatus],
+    /// The latest and the usual routes.
+    pub routes: Option<&'a Routes>,
 }
 
 impl<'a> std::ops::Deref for MonitorView<'a> {
@@ -177,7 +180,28 @@ impl MonitorView<'_> {
     }
 
     fn paths(&self) -> Option<Paths<'_>> {
-        Paths::of_status(self.status, self.network_findings)
+        let mut paths = Paths::of_status(self.status, self.network_findings);
+        if let Some(routes) = self.routes {
+            paths.add_routes(routes, self.status, self.network_findings, self.frame);
+        }
+        paths.has_content().then_some(paths)
+    }
+
+    fn round_trips(&self) -> Vec<&RoundTripHistory> {
+        let all = self
+            .region_phases
+            .map(|phases| &phases.history.round_trips[..]);
+        RoundTripHistory::drawn(all.unwrap_or_default(), |agent| {
+            self.status
+                .witnesses
+                .failing
+                .iter()
+                .any(|vote| vote.agent == *agent)
+                || self
+                    .network_findings
+                    .iter()
+                    .any(|finding| finding.agents.contains(agent))
+        })
     }
 
     fn region_chart(&self) -> Option<Chart> {
@@ -210,6 +234,7 @@ impl MonitorPage<'_> {
             maintenance: &[],
             network_findings: &[],
             addresses: &[],
+            routes: None,
             tab: None,
             page: *self,
             period: period.unwrap_or_default(),

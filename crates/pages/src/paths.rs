@@ -1,19 +1,23 @@
 //! The network paths from a monitor's agents to its target, as a picture and as a table.
 
 mod graph;
+mod routes;
 #[cfg(test)]
 mod tests;
 
+use api_types::Time;
 use api_types::incidents::{Incident, IncidentWitness, WitnessState};
-use api_types::internal::{Delay, main_delay};
+use api_types::internal::{Delay, added_delay};
 use api_types::network_findings::{AddressStatus, NetworkFinding};
+use api_types::routes::Routes;
 use api_types::status::{Status, TraceComparison};
 use askama::Template;
 use askama::filters::HtmlSafe;
 use model::trace::{Hop, Trace, TraceEnd};
 use model::verdict::Verdict;
 
-use crate::format::{Number as _, Text as _};
+use crate::Frame;
+use crate::format::{Moment as _, Number as _, Text as _};
 use crate::state::{State, Stateful as _, Tone};
 use graph::{Graph, Kind};
 
@@ -78,6 +82,13 @@ struct Path<'a> {
     /// The network finding that gives the agent its state.
     cause: Option<&'a NetworkFinding>,
     delay: Option<Delay>,
+    /// When `trace` ran, if that is known.
+    at: Option<Time>,
+    usual: Option<(Time, &'a Trace)>,
+    /// The first hop at which `trace` leaves the usual route.
+    changed_hop: Option<u8>,
+    /// Whether this row only draws the usual route of the agent above it.
+    is_usual: bool,
 }
 
 impl<'a> Path<'a> {
@@ -91,7 +102,25 @@ impl<'a> Path<'a> {
             is_affected: false,
             cause: None,
             delay: None,
+            at: None,
+            usual: None,
+            changed_hop: None,
+            is_usual: false,
         }
+    }
+
+    /// Sets the trace, and finds its slow part if the agent's network is slow.
+    fn set_trace(&mut self, trace: Option<&'a Trace>, is_affected: bool, reason: Option<&str>) {
+        let is_slow = self.cause.map_or(reason == Some("latency"), |finding| {
+            finding.symptom == "slow_network"
+        });
+        self.trace = trace;
+        self.is_affected = is_affected;
+        self.delay = if is_affected && is_slow {
+            trace.and_then(|trace| added_delay(trace, self.usual.map(|(_, usual)| usual)))
+        } else {
+            None
+        };
     }
 
     /// Returns what the trace found, in a few words.
@@ -139,13 +168,16 @@ pub(crate) struct Paths<'a> {
     /// Traced paths come first, and then the most urgent.
     rows: Vec<Path<'a>>,
     graph: Graph,
+    /// Only a monitor's page has the routes and a session.
+    routes: Option<&'a Routes>,
+    frame: Frame<'a>,
     comparison: Option<&'a TraceComparison>,
 }
 
 impl HtmlSafe for Paths<'_> {}
 
 impl<'a> Paths<'a> {
-    /// Returns the paths of an incident that is regional or has traces.
+    /// Returns the paths of an incident that has traces.
     pub(crate) fn of_incident(
         incident: &'a Incident,
         traces: Option<&'a TraceComparison>,
@@ -155,21 +187,17 @@ impl<'a> Paths<'a> {
         let rows =
             witnesses.map(|it| Path::new(&it.agent, &it.region, &it.provider, vote(it, reason)));
         let monitor = evidence.map_or("", |it| &it.monitor);
-        (traces.is_some() || is_regional(incident))
-            .then(|| Self::new(monitor, rows.collect(), traces, reason))?
+        Some(Self::new(monitor, rows.collect(), traces, reason)).filter(Self::has_content)
     }
 
-    /// Returns the paths of a monitor that has a regional fault, network findings or traces.
-    pub(crate) fn of_status(status: &'a Status, findings: &'a [NetworkFinding]) -> Option<Self> {
+    /// Returns the paths of a monitor's agents, with the traces of its verdict.
+    pub(crate) fn of_status(status: &'a Status, findings: &'a [NetworkFinding]) -> Self {
         let (votes, reason) = (&status.witnesses, status.reason.as_deref());
         let findings = Vec::from_iter(
             findings
                 .iter()
                 .filter(|finding| !finding.is_about_addresses()),
         );
-        if status.trace.is_none() && place(status).is_none() && findings.is_empty() {
-            return None;
-        }
         let is_degraded = status.verdict == Verdict::Degraded;
         let failing = votes.failing.iter().map(|vote| {
             let state = if is_degraded {
@@ -225,7 +253,7 @@ impl<'a> Paths<'a> {
         mut rows: Vec<Path<'a>>,
         comparison: Option<&'a TraceComparison>,
         reason: Option<&str>,
-    ) -> Option<Self> {
+    ) -> Self {
         for traced in comparison.iter().flat_map(|it| &it.agents) {
             let index = rows.iter().position(|it| it.agent == traced.agent);
             let (state, cause) = match index.map(|index| rows.remove(index)) {
@@ -233,25 +261,43 @@ impl<'a> Paths<'a> {
                 None if traced.failing => (affected_state(reason), None),
                 None => (WitnessState::Ok.shown(), None),
             };
-            let trace = traced.trace.known();
-            let is_slow = traced.failing
-                && cause.map_or(reason == Some("latency"), |finding| {
-                    finding.symptom == "slow_network"
-                });
-            rows.push(Path {
-                trace,
-                is_affected: traced.failing,
-                cause,
-                delay: trace.filter(|_| is_slow).and_then(main_delay),
-                ..Path::new(&traced.agent, &traced.region, &traced.provider, state)
-            });
+            let mut row = Path::new(&traced.agent, &traced.region, &traced.provider, state);
+            row.cause = cause;
+            row.set_trace(traced.trace.known(), traced.failing, reason);
+            rows.push(row);
         }
-        rows.sort_by_key(|it| (it.trace.is_none(), it.state.tone, it.region, it.agent));
-        (!rows.is_empty()).then(|| Self {
-            graph: Graph::new(monitor, &rows),
-            rows,
+        let mut paths = Self {
+            rows: Vec::new(),
+            graph: Graph::default(),
+            routes: None,
+            frame: Frame::default(),
             comparison,
-        })
+        };
+        paths.lay_out(monitor, rows);
+        paths
+    }
+
+    fn lay_out(&mut self, monitor: &str, mut agents: Vec<Path<'a>>) {
+        agents.sort_by_key(|it| (it.trace.is_none(), it.state.tone, it.region, it.agent));
+        let rows = agents.into_iter().flat_map(|row| {
+            let usual = row.usual_row();
+            std::iter::once(row).chain(usual)
+        });
+        self.rows = rows.collect();
+        self.graph = Graph::new(monitor, &self.rows);
+    }
+
+    /// Returns whether the card has a route to draw, or will soon have one.
+    pub(crate) fn has_content(&self) -> bool {
+        self.has_picture() || self.is_pending()
+    }
+
+    fn has_picture(&self) -> bool {
+        self.rows.iter().any(|row| row.trace.is_some())
+    }
+
+    fn agents(&self) -> impl Iterator<Item = &Path<'a>> {
+        self.rows.iter().filter(|row| !row.is_usual)
     }
 
     fn is_last_common(&self, hop: &Hop) -> bool {

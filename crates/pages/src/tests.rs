@@ -136,7 +136,7 @@ fn each_scope_shows_only_its_own_actions() {
                 write: true,
                 ..none
             },
-            "add approve bulk pause",
+            "add approve bulk pause traces",
         ),
         (
             Scopes {
@@ -222,7 +222,6 @@ fn pages_state_the_essential_facts() {
         ("incident-regional", "parallax monitor probe tickets"),
         ("paths-12", "No response after hop 3"),
         ("paths-30-hops", "Routing loop"),
-        ("paths-untraced", "link untraced down"),
         ("add-rejected", "aria-invalid"),
         (
             "incident",
@@ -246,6 +245,20 @@ fn pages_state_the_essential_facts() {
         assert!(site.page(page).contains(fact), "{page} lacks {fact}");
     }
     assert!(!site.page("slo").contains("Next month"));
+}
+
+#[test]
+fn round_trips_mark_each_interval_with_loss_and_empty_cards_are_hidden() {
+    let site = Site::new(ALL_SCOPES, "");
+    let html = site.page("routes-2-latency");
+    assert!(html.contains("usually 20 ms · loss in 18 of 240 probes"));
+    // The legend has one of each.
+    assert_eq!(html.matches(r#"class="lost""#).count(), 1 + 9);
+    assert_eq!(html.matches("series usual").count(), 1 + 2);
+    assert!(!site.page("monitor").contains("Round trip by agent"));
+    for page in ["monitor", "paths-untraced"] {
+        assert!(!site.page(page).contains("Network paths"), "{page}");
+    }
 }
 
 /// Renders the list of SLOs and the page of one SLO.

@@ -80,3 +80,14 @@ pub struct AddressView {
     /// The agents whose latest attempt failed.
     pub failing: Vec<String>,
 }
+
+/// Where an agent's probes last reached the target.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct ProbedPath {
+    /// The agent's name.
+    pub agent: String,
+    /// The address.
+    pub address: IpAddr,
+    /// The usual round trip. `None` while it rises, or while probes fail or lose packets.
+    pub steady_ms: Option<u16>,
+}

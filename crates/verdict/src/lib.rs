@@ -45,14 +45,16 @@ pub use witness::{Panel, Place, Witness};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::access::AccessHistory;
-    pub use crate::address::{AddressState, AddressView, Attempt, AttemptKind, DnsFacts};
+    pub use crate::address::{
+        AddressState, AddressView, Attempt, AttemptKind, DnsFacts, ProbedPath,
+    };
     pub use crate::evaluator::addresses::{
-        AddressReport, addresses, handle_addresses, require_public_ipv4,
+        AddressReport, addresses, handle_addresses, probed_paths, require_public_ipv4,
     };
     pub use crate::evaluator::baselines::Baselines;
     pub use crate::evaluator::changes::handle_probe_edit;
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
-    pub use crate::evaluator::findings::{finding_list, network_findings};
+    pub use crate::evaluator::findings::{finding_list, network_findings, usual_round_trips};
     pub use crate::evaluator::input::handle_timing;
     pub use crate::evaluator::overdue::overdue_evidence;
     pub use crate::finding::{EVERYWHERE, Finding, FindingList, Symptom};

@@ -4,9 +4,10 @@ use model::MonitorId;
 use rpc::internal::v1;
 use serde_json::{Value, json};
 use support::member::Member;
-use support::mesh::Coordinator;
+use support::mesh::{Agent, Coordinator};
 use support::process::binary;
 use support::wait;
+use testbed::server::{Dialect, Options, Server};
 
 use super::{Browser, read};
 
@@ -186,10 +187,7 @@ async fn api_mcp_metrics_cli_and_page_agree_on_two_findings() {
     assert_eq!(printed["network_findings"], status["network_findings"]);
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;
     let page = browser.page("/ui/monitors/docs").await;
-    assert!(
-        page.contains(">Lossy</tspan>") && page.contains(">Slow</tspan>"),
-        "{page}"
-    );
+    assert!(!page.contains("Show the paths"), "no agent has a trace");
     for text in [
         page.to_lowercase(),
         print_status(&coordinator, &["docs"]).await,
@@ -248,5 +246,54 @@ async fn addresses_are_listed_and_the_rules_of_claude_follow_a_restart_and_an_ed
         private(status).is_none()
     })
     .await;
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn round_trip_charts_agree_with_the_findings() {
+    let (coordinator, _) = slow_and_lossy(&[]).await;
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    for (agent, caption) in [
+        ("eu-1", "last 420 ms · usually 20 ms"),
+        (
+            "ap-1",
+            "last 20 ms · usually 20 ms · loss in 8 of 16 probes",
+        ),
+        ("us-1", "last 20 ms · usually 20 ms"),
+    ] {
+        let heading = format!(r#"{agent} <span class="sub">{caption}</span>"#);
+        browser
+            .until("/ui/monitors/docs?tab=latency", &heading)
+            .await;
+    }
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn form_traces_the_routes_and_explains_its_rate_limit() {
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let coordinator = Coordinator::start().await;
+    let agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    let spec = json!({ "url": server.url(), "interval": "10s", "total_timeout": "5s" });
+    coordinator.put("docs", &spec).await;
+    coordinator.until_verdict("docs", "up").await;
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    let (path, form) = ("/ui/monitors/docs", "/ui/monitors/docs/traces");
+    assert!(!browser.page(path).await.contains("Network paths"));
+    assert!(
+        browser
+            .submit(form, &[])
+            .await
+            .contains("New traces were requested")
+    );
+    let page = browser.until(path, "Trace again").await;
+    assert!(
+        page.contains(&format!("Route to {}", server.address())),
+        "{page}"
+    );
+    let limited = browser.post(form, &[]).await;
+    assert_eq!(limited.status, 429);
+    assert!(limited.body.contains("try again in"), "{}", limited.body);
+    agent.stop().await;
     coordinator.stop().await;
 }

@@ -102,6 +102,10 @@ async fn regional_verdict_gets_a_trace_from_each_side() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert_eq!(incident["trace"], *trace, "{incident:#}");
+    assert_eq!(
+        incident["failures"][0]["address"],
+        target.address().ip().to_string()
+    );
     assert_eq!([&status["place"], &incident["place"]], ["region:eu"; 2]);
     let place = "parallax_monitor_fault_place{monitor=\"docs\",place=\"region:eu\"}";
     assert_eq!(coordinator.metric(place).await, Some(1.0));

@@ -69,6 +69,7 @@ impl Core {
         if !self.is_current(item) || matches!(report.outcome, Outcome::Inconclusive { .. }) {
             return;
         }
+        self.traces.record_resolved(item, &log.allowed);
         let has_several = log.allowed.len() > 1;
         let mut usable = log.allowed.clone();
         if has_several {

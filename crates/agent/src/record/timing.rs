@@ -26,6 +26,20 @@ pub(super) fn with_failing_address(report: &Report, readings: &Readings) -> Opti
     Some(timing)
 }
 
+/// Returns the address that a probe failed to connect to.
+pub(super) fn unreachable_address(report: &Report, readings: &Readings) -> Option<IpAddr> {
+    let Outcome::Failed(failure) = &report.outcome else {
+        return None;
+    };
+    if failure.phase != Phase::Connect || failure.step == Step::Authorize {
+        return None;
+    }
+    let attempts = readings.addresses.failed.iter();
+    let (address, _) =
+        attempts.min_by_key(|(ip, reason)| (*reason != failure.reason, !dial::has_route(*ip)))?;
+    Some(address.to_canonical())
+}
+
 /// Returns the timing of a probe, or `None` if it did not reach the network.
 fn of(report: &Report, out_of_order: Option<u32>) -> Option<ProbeTiming> {
     let connection = report.connection.as_ref()?;
@@ -149,6 +163,22 @@ mod tests {
             ],
         });
         serde_json::from_value(report).unwrap()
+    }
+
+    #[test]
+    fn a_connect_timeout_names_the_address_that_timed_out() {
+        use model::Reason::{TcpTimeout, TcpUnreachable};
+        let (mut report, mut readings) = (report(1), Readings::default());
+        let [other, stale] = [1, 2].map(|host| IpAddr::from([127, 0, 0, host]));
+        readings.addresses.failed = vec![(other, TcpUnreachable), (stale, TcpTimeout)];
+        for (step, expected) in [(Step::Initialize, Some(stale)), (Step::Authorize, None)] {
+            report.outcome = Outcome::Failed(model::Failure {
+                step,
+                phase: Phase::Connect,
+                reason: TcpTimeout,
+            });
+            assert_eq!(unreachable_address(&report, &readings), expected);
+        }
     }
 
     #[test]

@@ -66,6 +66,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(results());
     all.extend(maintenance::operations());
     all.extend([probe(), monitor_probe(), monitor_reports()]);
+    all.extend(super::traces::operations());
     all.extend(contracts());
     all.extend(resources::operations());
     all.extend(incidents::operations());

@@ -116,7 +116,7 @@ pub(super) async fn build(
     monitor: &Monitor,
     view: MonitorDetail,
 ) -> Result<FullStatus, Problem> {
-    let trace = traceroute::current_comparison(&state.store, &monitor.id, &view.verdict).await?;
+    let trace = traceroute::current_comparison(&state.store, &monitor.id, &view).await?;
     let warnings = from_detail(state, monitor, &view);
     let mut explanation = explain_verdict(state, monitor, &view, &warnings);
     explanation.why += &failed_checks(&view);

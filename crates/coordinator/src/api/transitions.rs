@@ -1,14 +1,11 @@
 //! The handler that lists the changes of a monitor's verdict.
 
-use std::collections::BTreeMap;
-
 use api_types::Time;
 use api_types::status::TraceComparison;
 use api_types::transitions::{Evidence, EvidenceGroup, FailingVote, Transition, TransitionList};
 use axum::Json;
 use axum::extract::State;
 use store::Store as _;
-use verdict::Ms;
 
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
@@ -29,11 +26,13 @@ pub(super) async fn list(
     let limit = query?.limit()?.unwrap_or(DEFAULT_LIMIT);
     let mut recent = transitions::recent(&state.store, &monitor, limit).await?;
     recent.reverse();
-    let traces = traceroute::load(&state.store, &monitor).await?.into_iter();
-    let mut traces: BTreeMap<Ms, TraceComparison> =
-        traces.map(|pair| (pair.at, pair.into())).collect();
+    let traces = traceroute::load(&state.store, &monitor).await?;
     let transitions = recent.into_iter().map(|(seq, change)| {
-        let trace = traces.remove(&change.at);
+        let trace = traces
+            .iter()
+            .find(|it| it.belongs_to(&change))
+            .cloned()
+            .map(TraceComparison::from);
         Transition {
             seq,
             at: Time::from_unix_ms(change.at),

@@ -190,4 +190,7 @@ fn spawn_agent_tasks(state: &AppState, tasks: &mut TaskGroup) {
         roster_changes: state.agents.roster_changes.clone(),
     });
     tasks.spawn("peering", peers.run());
+    let tracer = &state.diagnostics.tracer;
+    tasks.spawn("finding-traces", tracer.clone().watch_findings());
+    tasks.spawn("usual-traces", tracer.clone().refresh_usual());
 }

@@ -336,6 +336,7 @@ impl<'a> Wiring<'a> {
             shutdown: self.shutdown.clone(),
         };
         let tracer = Arc::new(Tracer {
+            assignments: self.assignments.clone(),
             store: self.store.clone(),
             traceroutes: traceroutes.clone(),
             on_demand: on_demand.clone(),

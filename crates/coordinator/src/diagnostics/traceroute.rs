@@ -1,15 +1,21 @@
-//! Runs traceroutes to targets that agents disagree about.
+//! Runs traceroutes for faults, on request, and to learn the usual routes.
 //!
 //! When a target fails for some agents and works for others, one agent from each group traces its
 //! network path to the target. The traces are shown with the verdict, which neither waits for them
 //! nor depends on them.
 
+mod change;
 mod compare;
-mod quota;
+mod faults;
+mod queue;
+mod rounds;
+mod routes;
 mod selection;
 mod storage;
+mod usual;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,37 +25,42 @@ use model::MonitorId;
 use model::trace::Trace;
 use model::verdict::Verdict;
 use parking_lot::{Mutex, MutexGuard};
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, StoreError};
-use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::CancellationToken;
-use verdict::Transition;
-use verdict::evaluator::CurrentVerdict;
-use verdict::internal::{Cause, is_path_finding};
+use verdict::Ms;
+use verdict::internal::{Symptom, is_path_finding};
 
 pub(crate) use self::selection::may_be_network_problem;
 use crate::base::sync::WriteLock;
 use crate::diagnostics::on_demand::OnDemand;
 use crate::fleet::commands::Commands;
 use crate::fleet::connections::{Fleet, Identity};
+use crate::scheduling::assignment::Assignments;
 use crate::scheduling::request_budget::RequestBudgets;
+use crate::status::detail::MonitorDetail;
 use crate::status::reader::StatusReader;
-use quota::Quota;
+use queue::{Queue, Round};
+pub(crate) use rounds::Refusal;
+use rounds::Ticket;
 pub(crate) use storage::{TransitionTraces, load};
 
-/// How long to wait for an agent's trace: 10 s for the trace, 3 s for DNS and 2 s for delivery.
-const TRACE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long to wait for an agent's trace: 10 s for the trace, 4 s for DNS and 2 s for delivery.
+const TRACE_TIMEOUT: Duration = Duration::from_secs(16);
+/// The maximum length of a DNS name.
+const MAX_NAME_BYTES: usize = 253;
 
 model::closed_words! {
-    /// The result of an attempt to trace after a transition.
+    /// The result of an attempt to trace a fault.
     pub enum TraceAttempt ("trace attempt result") {
         /// Traces were attached to the transition.
         Attached = "attached",
         /// Skipped because the target asked for a pause.
         Paused = "held",
-        /// Skipped because an hourly quota or a limit on concurrent traces was reached.
+        /// Skipped because an hourly quota or a limit of the queue was reached.
         QuotaExceeded = "spent",
         /// Skipped because none of the failing agents can run a trace now.
         NoAgent = "no_agent",
@@ -67,21 +78,37 @@ pub(crate) struct AgentTrace {
     /// Whether this agent's probes of the target are failing.
     pub(crate) failing: bool,
     pub(crate) trace: Trace,
+    /// When the trace finished. Releases up to 0.5.0 did not store it.
+    #[serde(default)]
+    at: Ms,
+    /// The reverse DNS names of the hops.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    names: BTreeMap<IpAddr, String>,
+    /// The usual trace at that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    usual: Option<Box<Self>>,
 }
 
 impl From<TransitionTraces> for TraceComparison {
     fn from(pair: TransitionTraces) -> Self {
         let is_reached = pair.seen.iter().all(|it| it.trace.end.is_there());
-        let summary = match compare::delay(&pair.seen).filter(|_| pair.is_slow) {
-            Some(delay) => delay,
-            None if pair.verdict == Verdict::Degraded && is_reached => {
+        let is_about_path = pair.verdict == Verdict::Degraded
+            && !pair.symptom.is_some_and(Symptom::is_about_addresses);
+        let mut parts = pair.seen.first().map(change::describe).unwrap_or_default();
+        if pair.is_slow
+            && let Some(delay) = compare::delay(&pair.seen)
+        {
+            parts.push(delay);
+        } else if !is_about_path || !is_reached {
+            parts.push(compare::summary(&pair.seen, pair.is_stalled));
+        } else if parts.is_empty() {
+            parts.push(
                 "packets reach the target, and the trace does not show which hop has the problem"
-                    .to_owned()
-            }
-            None => compare::summary(&pair.seen, pair.is_stalled),
-        };
+                    .to_owned(),
+            );
+        }
         Self {
-            summary,
+            summary: parts.join("; "),
             last_common_hop: compare::last_common_hop(&pair.seen),
             agents: pair.seen.into_iter().map(wire::AgentTrace::from).collect(),
         }
@@ -104,8 +131,9 @@ impl From<AgentTrace> for wire::AgentTrace {
 pub(crate) async fn current_comparison(
     store: &DynStore,
     monitor: &MonitorId,
-    standing: &CurrentVerdict,
+    detail: &MonitorDetail,
 ) -> Result<Option<TraceComparison>, StoreError> {
+    let standing = &detail.verdict;
     if !matches!(
         standing.verdict,
         Verdict::Regional | Verdict::Partial | Verdict::Outage
@@ -113,9 +141,18 @@ pub(crate) async fn current_comparison(
     {
         return Ok(None);
     }
-    let is_match =
-        |pair: &TransitionTraces| pair.at >= standing.since && pair.verdict == standing.verdict;
-    let last = load(store, monitor).await?.pop().filter(is_match);
+    let is_match = |pair: &TransitionTraces| match pair.symptom {
+        None => pair.at >= standing.since && pair.verdict == standing.verdict,
+        // The verdict summarises the first finding.
+        Some(symptom) => {
+            pair.is_on_path_of(&standing.evidence)
+                && detail.network_findings.first().is_some_and(|finding| {
+                    finding.symptom == symptom.as_str()
+                        && api_types::Time::from_unix_ms(pair.at) >= finding.since
+                })
+        }
+    };
+    let last = load(store, monitor).await?.into_iter().rfind(is_match);
     Ok(last.map(TraceComparison::from))
 }
 
@@ -131,6 +168,8 @@ pub(crate) fn annotate(why: String, trace: Option<&TraceComparison>) -> String {
 #[derive(Debug, Default)]
 pub(crate) struct Traceroutes {
     state: Mutex<State>,
+    /// Signals that a waiting round may be able to start.
+    freed: Notify,
     counts: [AtomicU64; TraceAttempt::ALL.len()],
 }
 
@@ -138,7 +177,7 @@ pub(crate) struct Traceroutes {
 struct State {
     /// Requests that await a response, by agent and trace ID, with the stream each was sent on.
     waiting: BTreeMap<(String, String), (u64, oneshot::Sender<v1::TraceResult>)>,
-    quota: Quota,
+    queue: Queue,
     /// Number of trace IDs issued so far.
     last_trace_id: u64,
 }
@@ -169,6 +208,14 @@ impl Traceroutes {
         labels.zip(self.counts.iter().map(read)).collect()
     }
 
+    /// Returns whether a matching round of a monitor is waiting or running.
+    fn has_round(&self, monitor: &MonitorId, is_match: impl Fn(&Round) -> bool) -> bool {
+        self.lock()
+            .queue
+            .rounds()
+            .any(|it| it.monitor == monitor.as_str() && is_match(it))
+    }
+
     fn count(&self, attempt: TraceAttempt) {
         self.counts[attempt as usize].fetch_add(1, Ordering::Relaxed);
     }
@@ -178,9 +225,10 @@ impl Traceroutes {
     }
 }
 
-/// Requests traceroutes when agents disagree about a target, and stores the results.
+/// Requests traceroutes and stores the results.
 #[derive(Debug)]
 pub(crate) struct Tracer {
+    pub(crate) assignments: Arc<Assignments>,
     pub(crate) store: DynStore,
     pub(crate) traceroutes: Arc<Traceroutes>,
     pub(crate) on_demand: Arc<OnDemand>,
@@ -192,142 +240,12 @@ pub(crate) struct Tracer {
     pub(crate) shutdown: CancellationToken,
 }
 
-impl Tracer {
-    /// Requests traces if a network problem could explain a transition, and stores them with it.
-    /// The traces run in the background.
-    pub(crate) fn handle_transition(self: &Arc<Self>, monitor: &str, change: &Transition) {
-        let Some(monitor) = monitor
-            .parse::<MonitorId>()
-            .ok()
-            .filter(|_| may_be_network_problem(change))
-        else {
-            return;
-        };
-        let selected = match self.select_agents(&monitor, change) {
-            Ok(selected) => selected,
-            Err(attempt) => return self.traceroutes.count(attempt),
-        };
-        let (tracer, at, verdict) = (Arc::clone(self), change.at, change.verdict);
-        let is_slow = Cause::of(change.reason.as_deref()) == Some(Cause::Latency);
-        let is_stalled = selection::is_stalled(&change.evidence, &selected[0].0.agent);
-        tokio::spawn(async move {
-            let traced = async {
-                let seen = selected
-                    .iter()
-                    .map(|identity| tracer.ask(&monitor, identity));
-                let seen = futures_util::future::join_all(seen).await;
-                let seen: Vec<AgentTrace> = seen.into_iter().flatten().collect();
-                if seen
-                    .first()
-                    .is_none_or(|first| first.agent != selected[0].0.agent)
-                {
-                    // The other agent's trace explains nothing without the failing agent's.
-                    return TraceAttempt::NoTrace;
-                }
-                let summary = compare::summary(&seen, is_stalled);
-                match tracer
-                    .attach(
-                        &monitor,
-                        TransitionTraces {
-                            at,
-                            verdict,
-                            seen,
-                            is_slow,
-                            is_stalled,
-                        },
-                    )
-                    .await
-                {
-                    Ok(()) => tracing::info!(%monitor, %summary, "traceroute finished"),
-                    Err(error) => tracing::error!(%monitor, %error, "failed to store a traceroute"),
-                }
-                TraceAttempt::Attached
-            };
-            tokio::select! {
-                // This task holds the tracer, which keeps the store open.
-                () = tracer.shutdown.cancelled() => {}
-                attempt = traced => tracer.traceroutes.count(attempt),
-            }
-        });
-    }
-
-    /// Selects the agents that trace, the failing one first, and counts them against the quota.
-    fn select_agents(
-        &self,
-        monitor: &MonitorId,
-        change: &Transition,
-    ) -> Result<Vec<SelectedAgent>, TraceAttempt> {
-        let now = Instant::now().into_std();
-        let origin = self.budgets.origin(monitor).ok_or(TraceAttempt::NoAgent)?;
-        if self.on_demand.is_paused(&origin, now) {
-            return Err(TraceAttempt::Paused);
-        }
-        let mut state = self.traceroutes.lock();
-        let quota = &mut state.quota;
-        if !quota.may_trace(&origin, now) {
-            return Err(TraceAttempt::QuotaExceeded);
-        }
-        let capable = |agent: &str| {
-            let is_capable =
-                self.commands.supports_traces(agent) && self.fleet.is_alive(agent, now);
-            let identity = self.fleet.identity(agent).filter(|_| is_capable)?;
-            quota.may_ask(agent, now).then_some(identity)
-        };
-        let selected = selection::pair(&change.evidence, capable).ok_or(TraceAttempt::NoAgent)?;
-        let agents = selected
-            .iter()
-            .map(|(identity, _)| identity.agent.clone())
-            .collect();
-        quota.begin(origin, agents, now);
-        Ok(selected)
-    }
-
-    /// Requests a trace from an agent. Returns `None` if the agent does not return a valid one.
-    async fn ask(
-        &self,
-        monitor: &MonitorId,
-        (identity, failing): &SelectedAgent,
-    ) -> Option<AgentTrace> {
-        let (answer, answered) = oneshot::channel();
-        let key = {
-            // Hold the lock while sending, so that the request is registered before its response or
-            // the end of the stream can be handled.
-            let mut state = self.traceroutes.lock();
-            state.last_trace_id += 1;
-            let request = v1::TraceRequest {
-                trace_id: format!("t{}", state.last_trace_id),
-                monitor_id: monitor.to_string(),
-            };
-            let key = (identity.agent.clone(), request.trace_id.clone());
-            let stream = self.commands.request_trace(&identity.agent, request)?;
-            state.waiting.insert(key.clone(), (stream, answer));
-            key
-        };
-        let result = tokio::time::timeout(TRACE_TIMEOUT, answered).await;
-        self.traceroutes.lock().waiting.remove(&key);
-        let trace = read(&result.ok()?.ok()?);
-        let trace = trace.inspect_err(|problem| {
-            tracing::warn!(
-                agent = %identity.agent, %monitor, %problem,
-                "the agent did not return a valid traceroute"
-            );
-        });
-        Some(AgentTrace {
-            agent: identity.agent.clone(),
-            region: identity.region.clone(),
-            provider: identity.provider.clone(),
-            failing: *failing,
-            trace: trace.ok()?,
-        })
-    }
-}
-
 /// A selected agent, and whether its probes are failing.
 type SelectedAgent = (Identity, bool);
 
 /// Validates an agent's response as untrusted input. A trace needs no escaping, because it contains
 /// only addresses, numbers and enum values.
-fn read(result: &v1::TraceResult) -> Result<Trace, String> {
+fn read(requested: Option<IpAddr>, result: &v1::TraceResult) -> Result<Trace, String> {
     if result.trace_json.is_empty() {
         return Err(model::text::line(&result.problem, 200));
     }
@@ -339,8 +257,31 @@ fn read(result: &v1::TraceResult) -> Result<Trace, String> {
     }
     let trace: Trace = serde_json::from_slice(&result.trace_json)
         .map_err(|error| model::text::line(&error.to_string(), 200))?;
+    // Agents up to release 0.5.0 ignore the requested address.
+    if let Some(address) = requested.filter(|it| *it != trace.target.ip()) {
+        return Err(format!(
+            "the trace went to {} instead of {address}; upgrade the agent",
+            trace.target.ip()
+        ));
+    }
     let valid = trace.is_sound().then_some(trace);
     valid.ok_or_else(|| "the trace has too many or misnumbered hops or responses".to_owned())
+}
+
+/// Returns the names that belong to a hop and contain only the characters of a host name.
+fn read_names(result: &v1::TraceResult, trace: &Trace) -> BTreeMap<IpAddr, String> {
+    let names = result.names.iter().take(model::trace::MAX_HOPS.into());
+    let valid = names.filter_map(|hop| {
+        let address = hop.address.parse().ok()?;
+        let is_valid = (trace.passes(address) || address == trace.target.ip())
+            && (1..=MAX_NAME_BYTES).contains(&hop.name.len())
+            && hop
+                .name
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+        is_valid.then(|| (address, hop.name.clone()))
+    });
+    valid.collect()
 }
 
 #[cfg(test)]

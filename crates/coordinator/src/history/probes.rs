@@ -40,6 +40,7 @@ pub(crate) struct StoredProbe<'a> {
     pub(crate) outcome: Outcome,
     pub(crate) total_us: u64,
     pub(crate) phases_us: ByPhase<u64>,
+    pub(crate) timing: Option<&'a v1::ProbeTiming>,
     pub(crate) quota: Option<v1::StatedQuota>,
 }
 
@@ -208,6 +209,7 @@ fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) 
                 outcome,
                 total_us: probe.total_us,
                 phases_us: phase_times(probe),
+                timing: probe.timing.as_ref(),
                 quota: probe.quota,
             }));
         } else if let Some(Kind::Attestation(test)) = &record.kind

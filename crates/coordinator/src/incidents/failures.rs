@@ -60,6 +60,9 @@ fn summarise(affected: &Affected, found: &[Kept]) -> u64 {
             it.is_past,
             &it.failure.regions,
             it.failure.headers.len(),
+            it.failure
+                .address
+                .filter(|_| it.failure.http_status.is_none()),
         )
     });
     (&affected.reason, kinds.collect::<BTreeSet<_>>()).hash(&mut hasher);

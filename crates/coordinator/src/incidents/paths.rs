@@ -6,19 +6,21 @@ use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::Incident;
 use assessment::internal::regional_sides;
-use incident::internal::affected;
+use incident::internal::{affected, finding_in};
+use model::verdict::Verdict;
 use store::{Store as _, StoreError, Transaction};
 use verdict::Ms;
+use verdict::internal::Symptom;
 
 use super::Incidents;
 use crate::diagnostics::traceroute::{self, TransitionTraces};
 
 /// How long after a transition its traces can arrive.
-const ARRIVAL_WINDOW: Ms = 60_000;
+const ARRIVAL_WINDOW: Ms = 360_000;
 /// Maximum number of incidents that one pass examines. The quota allows far fewer traces at once.
 const MAX_INCIDENTS: usize = 256;
 
-/// The time of the latest traces that the notifier has been told about, by incident.
+/// The sum of the times of the traces that the notifier has been told about, by incident.
 pub(super) type Announced = BTreeMap<u64, Ms>;
 
 impl Incidents {
@@ -37,6 +39,19 @@ impl Incidents {
 // The evidence can be that of a member which has recovered before the others.
 && (member.until.is_none() || incident.members.iter().all(|it| it.until.is_some()))
         {
+            let traces = self.traces(&member.monitor).await?;
+            // This takes the lock of the engine, which most incidents of a storm must not wait for.
+            let symptom = if evidence.verdict == Verdict::Degraded && !traces.is_empty() {
+                self.symptom(incident.id).await?
+            } else {
+                None
+            };
+            // A finding can be traced after its evidence was taken.
+            let until = if symptom.is_some() {
+                member.until
+            } else {
+                Some(evidence.at)
+            };
             // The traces of an earlier fault must not pass for those of this one.
             let is_relevant = |it: &TransitionTraces| {
                 let at = Time::from_unix_ms(it.at);
@@ -48,15 +63,12 @@ impl Incidents {
                 };
                 evidence.verdict == it.verdict
                     && at >= incident.since.min(member.since)
-                    && at <= evidence.at
-                    && it.seen.first().is_some_and(|it| is_affected(&it.agent))
+                    && it.symptom == symptom
+                    && until.is_none_or(|until| at <= until)
+                    && (symptom.is_some_and(Symptom::is_about_addresses)
+                        || it.seen.first().is_some_and(|it| is_affected(&it.agent)))
             };
-            detail.trace = self
-                .traces(&member.monitor)
-                .await?
-                .into_iter()
-                .rfind(is_relevant)
-                .map(Into::into);
+            detail.trace = traces.into_iter().rfind(is_relevant).map(Into::into);
         }
         Ok(detail)
     }
@@ -75,9 +87,10 @@ impl Incidents {
         });
         let (mut announced, mut transaction) = (Announced::new(), Transaction::new());
         for lead in recent.take(MAX_INCIDENTS) {
-            if let Some(latest) = self.traces(&lead.monitor).await?.pop() {
-                announced.insert(lead.incident, latest.at);
-                if before.get(&lead.incident) != Some(&latest.at) {
+            let traces = self.traces(&lead.monitor).await?;
+            if let Some(sum) = traces.iter().map(|it| it.at).reduce(Ms::wrapping_add) {
+                announced.insert(lead.incident, sum);
+                if before.get(&lead.incident) != Some(&sum) {
                     transaction = self
                         .sources
                         .notifier
@@ -88,6 +101,16 @@ impl Incidents {
         let is_stored =
             transaction.is_empty() || self.sources.store.commit(transaction).await?.is_committed();
         Ok(if is_stored { announced } else { before.clone() })
+    }
+
+    /// Returns the symptom of an incident about network findings.
+    async fn symptom(&self, id: u64) -> Result<Option<Symptom>, StoreError> {
+        let of = |record: &incident::Record| Some(finding_in(record.members.keys().next()?)?.0);
+        if let Some(symptom) = self.read(|engine| engine.record(id).map(of)).await? {
+            return Ok(symptom);
+        }
+        let stored = super::rows::read_record(&self.sources.store, id).await?;
+        Ok(stored.as_ref().and_then(of))
     }
 
     async fn traces(&self, monitor: &str) -> Result<Vec<TransitionTraces>, StoreError> {

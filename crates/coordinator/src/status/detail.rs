@@ -1,6 +1,7 @@
 //! Everything that the API and the gates read about one monitor, as one value that a replica can
 //! send to another.
 
+mod addresses;
 pub(crate) mod encoding;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +57,12 @@ pub(crate) struct MonitorDetail {
     /// Empty in a brief detail. Replicas up to release 0.5.0 do not send them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) addresses: Vec<AddressStatus>,
+    /// Empty in a brief detail. Replicas up to release 0.5.0 do not send them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) probed_paths: Vec<verdict::internal::ProbedPath>,
+    /// In milliseconds, by agent. Replicas up to release 0.5.0 do not send them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) usual_round_trips: BTreeMap<String, u16>,
     /// Since when a failure is suspected, and how many independent witnesses see it.
     pub(crate) suspicion: Option<(Ms, u32)>,
     pub(crate) independent: u32,
@@ -181,7 +188,9 @@ impl MonitorDetail {
                 .into_iter()
                 .map(|(agent, probe)| (agent.clone(), LatestProbe::of(probe)))
                 .collect(),
+            probed_paths: Vec::new(),
             witnesses: Vec::new(),
+            usual_round_trips: BTreeMap::new(),
             contract: None,
             tool_violation: None,
             twin,
@@ -200,6 +209,8 @@ impl MonitorDetail {
         };
         if !request.is_brief {
             detail.witnesses = states.witnesses(monitor)?;
+            detail.usual_round_trips = states.usual_round_trips(monitor)?;
+            detail.probed_paths = states.probed_paths(monitor)?;
             detail.contract = states.contract(monitor);
             detail.tool_violation = states.tool_violation(monitor);
         }
@@ -373,6 +384,7 @@ mod tests {
             ),
         ] {
             let facts = ProbeFacts {
+                failed_address: None,
                 http_status,
                 failing_check,
             };

@@ -54,6 +54,7 @@ impl Example {
         let status = status.and_then(|status| u16::try_from(status).ok());
         failure.http_status = status.filter(|status| *status > 0);
         failure.agent.clone_from(&context.identity.agent);
+        failure.address = super::probe_facts::failed_address(record);
         failure.tool = Some(text::line(&record.failed_tool, 128)).filter(|it| !it.is_empty());
         if failure.tool.is_some() {
             failure.method = failed.step.method_for_item().map(str::to_owned);

@@ -10,6 +10,7 @@ use super::probe_facts::{FailingCheck, ProbeFacts};
 pub(super) fn probe_facts(outcome: &Outcome, summary: &str) -> ProbeFacts {
     let failure = model::internal::read_summary(summary);
     ProbeFacts {
+        failed_address: None,
         http_status: failure.and_then(|(_, _, status, _)| status),
         failing_check: match outcome {
             Outcome::Degraded { .. } => failing_check(summary),

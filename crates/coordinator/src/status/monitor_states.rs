@@ -1,7 +1,7 @@
 //! The counters, latest probes and verdict of every monitor, by region. The ledger writes this
 //! state, and the API and metrics read it.
 
-mod address_report;
+pub(super) mod address_report;
 mod backlog;
 mod backoff;
 mod checkpoint;

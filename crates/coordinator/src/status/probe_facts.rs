@@ -1,5 +1,7 @@
 //! The facts about a failed or degraded probe that explanations and incidents use.
 
+use std::net::{IpAddr, SocketAddr};
+
 use model::{CheckId, text};
 use rpc::internal::v1;
 use serde::{Deserialize, Serialize};
@@ -15,6 +17,24 @@ pub(crate) struct ProbeFacts {
     /// The status of the failing response, if it is a redirect or an error.
     pub(super) http_status: Option<u16>,
     pub(super) failing_check: Option<FailingCheck>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) failed_address: Option<IpAddr>,
+}
+
+/// Returns the address that a failed probe connected to, or tried to.
+pub(super) fn failed_address(record: &v1::ProbeOutcome) -> Option<IpAddr> {
+    if record.kind() != v1::OutcomeKind::Failed {
+        return None;
+    }
+    let timed = record
+        .timing
+        .as_ref()
+        .and_then(|it| super::monitor_states::address_report::ip(&it.address));
+    let text = &record.detail.as_ref()?.address;
+    let named = text
+        .parse()
+        .or(text.parse::<SocketAddr>().map(|it| it.ip()));
+    Some(timed.or(named.ok())?.to_canonical())
 }
 
 impl ProbeFacts {
@@ -24,6 +44,7 @@ impl ProbeFacts {
         let facts = Self {
             http_status: status.filter(|status| (300..600).contains(status)),
             failing_check: FailingCheck::of(record),
+            failed_address: failed_address(record),
         };
         (facts != Self::default()).then(|| Box::new(facts))
     }

@@ -18,7 +18,7 @@ use verdict::{AgentChange, Ms, Witness};
 
 use super::detail::{self, DetailRequest, MonitorDetail};
 use super::monitor_states::{MonitorStates, TwinState};
-use super::summaries::Summaries;
+use super::summaries::{Changes, Summaries};
 use crate::base::clock::MonotonicClock;
 
 /// The replica that evaluates a monitor did not return its state.
@@ -96,6 +96,11 @@ impl StatusReader {
     /// Returns the rows of all monitors.
     pub(crate) fn summaries(&self) -> &Summaries {
         &self.summaries
+    }
+
+    /// Subscribes to the changes of those rows.
+    pub(crate) fn subscribe(&self) -> Changes {
+        self.summaries.subscribe()
     }
 
     /// Returns the clock that verdicts use.

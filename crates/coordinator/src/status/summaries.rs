@@ -20,6 +20,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use verdict::Ms;
 
+pub(crate) use changes::Changes;
 use table::Table;
 
 /// Number of rows that a pass over the table visits each time it takes the lock.

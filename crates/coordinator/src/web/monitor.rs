@@ -12,6 +12,7 @@ use api_types::monitors::Monitor;
 use api_types::network_findings::StatusFindings;
 use api_types::probes::{MonitorProbe, RegionalProbe};
 use api_types::recipients::Recipients;
+use api_types::routes::Routes;
 use api_types::slos::{SloStatus, SloStatusList};
 use api_types::status::Status;
 use api_types::transitions::TransitionList;
@@ -86,7 +87,9 @@ async fn page(visit: Visit, name: &str) -> Page {
         slos: &slos,
     };
     let maintenance: MaintenanceList = api.get(&format!("/maintenance?monitor={id}")).await?;
+    let routes = routes(&visit, &path, tab).await;
     visit.render(&MonitorView {
+        routes: routes.as_ref(),
         maintenance: &maintenance.periods,
         network_findings: &findings.network_findings,
         addresses: &findings.addresses,
@@ -103,6 +106,14 @@ async fn page(visit: Visit, name: &str) -> Page {
         probes: probes.as_ref().map(probes::Loaded::view),
         recipients: Some(&recipients),
     })
+}
+
+/// Returns the routes for the tab that shows them. The rest of the page works without them.
+async fn routes(visit: &Visit, path: &str, tab: Tab) -> Option<Routes> {
+    if tab != Tab::Summary {
+        return None;
+    }
+    visit.api.get(&format!("{path}/traces")).await.ok()
 }
 
 /// Decodes a status for a page. [`Status`] cannot gain a field, so the place of a regional fault
@@ -166,6 +177,10 @@ pub(super) async fn pause(Extension(visit): Extension<Visit>, Path(name): Path<S
 
 pub(super) async fn resume(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
     act(visit, &name, "resume", json!({}), "resumed").await
+}
+
+pub(super) async fn trace(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    act(visit, &name, "traces", json!({}), "tracing").await
 }
 
 pub(super) async fn approve(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {

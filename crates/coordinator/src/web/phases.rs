@@ -12,6 +12,7 @@ use store::{PIECE_MS, StoreError};
 use window::Fold;
 
 use super::failure::Failure;
+use super::round_trips::RoundTrips;
 use super::visit::Visit;
 use crate::base::clock::unix_ms;
 use crate::base::latencies::has_latency;
@@ -52,7 +53,8 @@ pub(super) fn chosen(visit: &Visit) -> Result<Option<usize>, Failure> {
     Ok(position)
 }
 
-/// Returns the median of each phase and region, with the period and the steps of `history`.
+/// Returns the median of each phase and region, and each agent's round trips, with the period
+/// and the steps of `history`.
 pub(super) async fn load(
     state: &AppState,
     monitor: &MonitorId,
@@ -62,10 +64,12 @@ pub(super) async fn load(
     let oldest = unix_ms(telemetry::clock::wall()).saturating_sub(retention);
     let (from, step) = (unix_ms(history.from.0), history.step_seconds.max(1) * 1000);
     let mut regions = BTreeMap::<String, BTreeMap<u64, Point>>::new();
+    let mut round_trips = RoundTrips::default();
     let add = |probe: StoredProbe<'_>| {
         let points = regions.entry(probe.from.region.clone()).or_default();
         let at = probe.at_ms - (probe.at_ms - from) % step;
         points.entry(at).or_default().add(&probe);
+        round_trips.add(Time::from_unix_ms(at), &probe);
     };
     let range = from.max(oldest)..unix_ms(history.to.0);
     let since = read_newest(&state.store, monitor, range, BUDGET, add).await?;
@@ -82,6 +86,7 @@ pub(super) async fn load(
         }))
     });
     Ok(PhaseHistory {
+        round_trips: round_trips.finish(state, monitor).await,
         since: Time::from_unix_ms(since),
         phases,
     })

@@ -18,7 +18,7 @@ use crate::state::AppState;
 pub(super) type Page = Result<Response, Failure>;
 
 /// The notice for each value of the `done` parameter. A link cannot put other text on a page.
-const NOTICES: [(&str, &str); 23] = [
+const NOTICES: [(&str, &str); 24] = [
     ("opened", "The incident was opened."),
     ("revoked", "The agent was revoked."),
     (
@@ -49,6 +49,10 @@ const NOTICES: [(&str, &str); 23] = [
     (
         "drill",
         "The drill has started. It resolves by itself after 2 minutes.",
+    ),
+    (
+        "tracing",
+        "New traces were requested. They appear under Network paths.",
     ),
     ("added", "The monitor was added."),
     ("paused", "The monitor was paused."),

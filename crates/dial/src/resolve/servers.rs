@@ -14,7 +14,7 @@ use hickory_resolver::config::{
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::ResponseCode;
-use hickory_resolver::proto::rr::{Name, RecordType};
+use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use hickory_resolver::{Resolver, TokioResolver};
 use model::Reason;
 
@@ -76,6 +76,21 @@ impl NameServers {
             search,
             dots: options.ndots,
         })
+    }
+
+    /// Returns the PTR record of an address from the first server that has one.
+    pub(super) async fn reverse(&self, address: IpAddr) -> Option<String> {
+        for server in &self.resolvers {
+            let Ok(found) = server.lookup(Name::from(address), RecordType::PTR).await else {
+                continue;
+            };
+            for record in found.answers() {
+                if let RData::PTR(name) = &record.data {
+                    return Some(name.0.to_ascii().trim_end_matches('.').to_owned());
+                }
+            }
+        }
+        None
     }
 
     /// Returns the A or AAAA records of an absolute name. Servers are queried in order, and the

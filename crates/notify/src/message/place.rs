@@ -14,6 +14,8 @@ use crate::text::list;
 const MAX_EVIDENCE_AGE_SECS: i64 = 120;
 /// Maximum number of places in a fact.
 const MAX_PLACES: usize = 8;
+/// Maximum length of the summary of traces, which can name eight IPv6 addresses.
+const MAX_TRACE: usize = 700;
 
 pub(super) fn describe(message: &mut Message, incident: &Incident, context: &Context, now: Time) {
     // The evidence is that of one member, and others may fail from elsewhere.
@@ -42,12 +44,40 @@ pub(super) fn describe(message: &mut Message, incident: &Incident, context: &Con
         let mut silent = other_regions(incident, WitnessState::Abstaining);
         silent.retain(|region| is_recent && !reached.contains(region));
         message.fact("No result from", &*list(&silent, MAX_PLACES));
+        if sides.is_some() {
+            message.fact("Address", &*addresses(incident, context));
+        }
         message.fact(
             "Phase",
             sides.and(incident.reason.as_deref()).and_then(phase),
         );
     }
-    message.fact("Trace", context.trace.as_deref());
+    message.fact_within(
+        MAX_TRACE,
+        "Trace",
+        context.trace.as_deref().unwrap_or_default(),
+    );
+}
+
+/// Lists the addresses at which probes failed for the incident's reason.
+fn addresses(incident: &Incident, context: &Context) -> String {
+    let has_recovered = |agent: &str| {
+        let mut witnesses = incident.evidence.iter().flat_map(|it| &it.witnesses);
+        witnesses.any(|it| it.agent == agent && it.state == WitnessState::Ok)
+    };
+    let failures = context
+        .failures
+        .iter()
+        .filter(|it| Some(it.reason.to_string()) == incident.reason && !has_recovered(&it.agent));
+    let named = failures.filter_map(|failure| {
+        let (address, agent) = (failure.address?, &failure.agent);
+        Some(if incident.monitors.len() > 1 {
+            format!("{address} ({} from {agent})", failure.monitor)
+        } else {
+            format!("{address} (from {agent})")
+        })
+    });
+    Vec::from_iter(BTreeSet::from_iter(named)).join(", ")
 }
 
 /// Names the phase of a reason that occurs before the first request. Its code starts with its layer.

@@ -158,7 +158,15 @@ fn a_regional_message_names_both_sides_the_phase_and_the_trace() {
             "monitor": "docs", "at": incident.since, "verdict": "regional", "why": "", "independent": 3,
             "independent_failing": 1, "independent_ok": 2, "witnesses": witnesses,
         })).unwrap();
+        let mut failure = IncidentFailure::new(
+            &incident.monitors[0],
+            incident.since,
+            Step::Ping,
+            Reason::TcpTimeout,
+        );
+        failure.address = Some([192, 0, 2, 7].into());
         let context = Context {
+            failures: vec![failure],
             trace: Some("hop 2".to_owned()),
             ..Context::default()
         }
@@ -174,7 +182,10 @@ fn a_regional_message_names_both_sides_the_phase_and_the_trace() {
                 .iter()
                 .map(|(label, text)| format!("{label}: {text}\n")),
         );
-        for part in expected.into_iter().chain(["Phase: TCP", "Trace: hop 2"]) {
+        for part in expected
+            .into_iter()
+            .chain(["Address: 192.0.2.7", "Phase: TCP", "Trace: hop 2"])
+        {
             assert!(text.contains(part), "{part}: {text}");
         }
     }

@@ -64,7 +64,7 @@ impl Chart {
         let width = history.step_seconds as f64 / axis.seconds as f64;
         let columns = ["p50", "p95", "p99", "Probes", "Failed"];
         let mut chart = Self {
-            title: "Latency percentiles and failed probes over time",
+            title: "Latency percentiles and failed probes over time".into(),
             axis,
             columns: columns.map(str::to_owned).into(),
             has_events: true,
@@ -147,7 +147,7 @@ impl Chart {
             is_minor: false,
         };
         let mut chart = Self {
-            title: "Number of probes by latency over time",
+            title: "Number of probes by latency over time".into(),
             axis,
             is_short: true,
             y_ticks: (0..=rows)

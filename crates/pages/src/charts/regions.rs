@@ -57,7 +57,7 @@ impl Chart {
         let x = |at: Time| axis.position(at) + width / 2.0;
         let names = regions.iter().map(|it| it.1.region.clone());
         let mut chart = Self {
-            title,
+            title: title.into(),
             axis,
             is_short: true,
             columns: names.collect(),

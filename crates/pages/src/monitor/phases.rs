@@ -3,7 +3,7 @@
 use api_types::Time;
 use api_types::internal::{REGION_PHASES, RegionWithPhases};
 
-use crate::charts::RegionHistory;
+use crate::charts::{RegionHistory, RoundTripHistory};
 
 /// The heading of each of the [`REGION_PHASES`].
 pub(super) const TITLES: [&str; REGION_PHASES.len()] =
@@ -16,6 +16,8 @@ pub struct PhaseHistory {
     pub since: Time,
     /// The regions, for each of the [`REGION_PHASES`].
     pub phases: [Vec<RegionHistory>; REGION_PHASES.len()],
+    /// The round trips in the same probes, by agent.
+    pub round_trips: Vec<RoundTripHistory>,
 }
 
 /// The phases on a monitor's page.

@@ -36,6 +36,8 @@ pub(super) struct Node {
     pub(super) x: f64,
     pub(super) y: u32,
     pub(super) title: String,
+    /// Whether a route leaves its usual one here.
+    pub(super) is_changed: bool,
     label: String,
     /// The address by which other paths can join this node.
     shared: Option<IpAddr>,
@@ -46,6 +48,7 @@ pub(super) struct Node {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Line {
     Untraced,
+    Usual,
     Traced,
     Slow,
     Broken,
@@ -56,6 +59,7 @@ impl Line {
     pub(super) const fn names(self) -> (&'static str, &'static str) {
         match self {
             Self::Untraced => ("untraced", "Not traced"),
+            Self::Usual => ("usual", "Usual route"),
             Self::Traced => ("traced", "Traced"),
             Self::Slow => ("slow", "Slow part"),
             Self::Broken => ("broken", "Failing part"),
@@ -112,7 +116,7 @@ pub(super) struct Graph {
 }
 
 impl Graph {
-    /// Lays out the paths. Those without a trace end at `monitor`, because their address is unknown.
+    /// Lays out the paths. Those without a trace come last, and end where the path above them does.
     pub(super) fn new(monitor: &str, paths: &[Path]) -> Self {
         let mut graph = Self {
             height: 8,
@@ -128,7 +132,8 @@ impl Graph {
                 graph.add_trace(agent, path, trace);
             } else {
                 let y = graph.nodes[agent].y;
-                let to = graph.target(monitor.cut(28), y);
+                let above = graph.links.last().map(|link| link.to);
+                let to = above.unwrap_or_else(|| graph.target(monitor.cut(28), y));
                 graph.links.push(Link {
                     from: agent,
                     to,
@@ -152,6 +157,7 @@ impl Graph {
             title: label.clone(),
             label,
             shared: None,
+            is_changed: false,
             column: 0,
         });
         self.nodes.len() - 1
@@ -169,6 +175,7 @@ impl Graph {
         let (y, tone, mut from) = (self.nodes[agent].y, path.state.tone, agent);
         let line_to = |hop: u8| match path.delay {
             Some(delay) if delay.after < hop && hop <= delay.at => Line::Slow,
+            _ if path.is_usual => Line::Usual,
             _ => Line::Traced,
         };
         let is_target = |hop: &&Hop| hop.answers.iter().any(|it| it.address == trace.target.ip());
@@ -187,8 +194,10 @@ impl Graph {
                 None if self.nodes[from].kind == Kind::Silent => continue,
                 None => self.add(Kind::Silent, y, "No response".to_owned()),
             };
+            self.nodes[to].is_changed |= path.changes_at(hop);
+            let when = if path.is_usual { " usually" } else { "" };
             self.nodes[to].title +=
-                &format!("\n{}, hop {}: {}", path.agent, hop.hop, hop_text(hop));
+                &format!("\n{}{when}, hop {}: {}", path.agent, hop.hop, hop_text(hop));
             self.links.push(Link {
                 from,
                 to,
@@ -313,6 +322,8 @@ impl Graph {
             });
             routers.extend(ends.map(|it| (it.0, "address")));
         }
+        let changed = self.nodes.iter().filter(|node| node.is_changed);
+        routers.extend(changed.map(|node| (node, "address optional")));
         routers.extend(self.nodes.iter().map(|it| (it, "address optional")));
         for (node, class) in routers.into_iter().filter(|it| it.0.kind == Kind::Router) {
             let new = label(node, node.y + 22, class);
@@ -346,6 +357,10 @@ impl Graph {
 
     pub(super) fn count(&self, kind: Kind) -> usize {
         self.nodes.iter().filter(|it| it.kind == kind).count()
+    }
+
+    pub(super) fn has_change(&self) -> bool {
+        self.nodes.iter().any(|node| node.is_changed)
     }
 
     pub(super) const fn is_dense(&self) -> bool {

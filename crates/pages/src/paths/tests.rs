@@ -3,7 +3,7 @@ use super::*;
 use crate::tests::sample::{self, comparison};
 
 fn draw<'a>(traces: &'a TraceComparison, reason: &str) -> Paths<'a> {
-    Paths::new("docs", Vec::new(), Some(traces), Some(reason)).unwrap()
+    Paths::new("docs", Vec::new(), Some(traces), Some(reason))
 }
 
 fn traces(target: &str, end: &str, affected: &str, other: &str) -> TraceComparison {
@@ -86,7 +86,7 @@ fn each_agent_has_the_state_of_its_own_failure_or_finding() {
         let findings = symptoms.map(|(symptom, region)| {
             serde_json::from_value(sample::network_finding(symptom, region)).unwrap()
         });
-        let rows = Paths::of_status(&status, &findings).unwrap().rows;
+        let rows = Paths::of_status(&status, &findings).rows;
         for (agent, word) in ["eu-1", "ap-1", "us-1"].into_iter().zip(expected) {
             let row = rows.iter().find(|row| row.agent == agent).unwrap();
             assert_eq!(row.state.word, word, "{agent}: {verdict} {symptoms:?}");
@@ -107,9 +107,103 @@ fn finding_about_addresses_marks_no_agent() {
         "private_address",
     ] {
         let findings = [finding(symptom, "us"), finding("loss", "ap")];
-        assert!(Paths::of_status(&status, &findings[..1]).is_none());
-        let rows = Paths::of_status(&status, &findings).unwrap().rows;
+        let rows = Paths::of_status(&status, &findings).rows;
         let row = rows.iter().find(|row| row.agent == "us-1").unwrap();
         assert_eq!(row.state.word, "OK", "{symptom}");
     }
+}
+
+fn with_routes<'a>(
+    status: &'a Status,
+    findings: &'a [NetworkFinding],
+    routes: &'a Routes,
+) -> Paths<'a> {
+    let mut frame = Frame {
+        now: status.as_of,
+        ..Frame::default()
+    };
+    frame.scopes.write = true;
+    let mut paths = Paths::of_status(status, findings);
+    paths.add_routes(routes, status, findings, frame);
+    paths
+}
+
+fn decode<T: serde::de::DeserializeOwned>(json: serde_json::Value) -> T {
+    serde_json::from_value(json).unwrap()
+}
+
+#[test]
+fn trace_is_shown_only_if_it_ran_during_the_present_state() {
+    // The finding is 1,500 s old.
+    for (verdict, verdict_age, has_finding, trace_age, is_shown) in [
+        ("degraded", 60, true, 1400, true),
+        ("degraded", 9000, true, 1600, false),
+        ("regional", 60, false, 50, true),
+        ("regional", 60, false, 70, false),
+        ("up", 60, false, 70, false),
+        ("up", 9000, false, 70, true),
+        ("up", 9000, false, 4000, false),
+    ] {
+        let status = decode(sample::status("docs", verdict, verdict_age));
+        let finding = has_finding.then(|| decode(sample::network_finding("slow_network", "eu")));
+        let routes = decode(sample::routes(&["eu-1", "us-1"], trace_age, ""));
+        let html = with_routes(&status, finding.as_slice(), &routes).to_string();
+        for text in ["198.51.100.77", "leaves its usual route at hop 3"] {
+            assert_eq!(html.contains(text), is_shown, "{verdict} {trace_age}");
+        }
+        assert!(
+            !html.contains("ends after"),
+            "the summary is of another trace"
+        );
+    }
+}
+
+#[test]
+fn card_without_a_trace_is_hidden_unless_one_is_pending() {
+    let status = decode(sample::status("docs", "outage", 60));
+    let mut routes = decode(sample::routes(&["eu-1"], 600, ""));
+    assert!(!with_routes(&status, &[], &routes).has_content());
+    routes.pending = true;
+    let paths = with_routes(&status, &[], &routes);
+    let html = paths.to_string();
+    assert!(paths.has_content() && html.contains("queued or running"));
+    assert!(!html.contains("Trace again") && !html.contains("<svg"));
+}
+
+#[test]
+fn both_routes_are_drawn_and_copied_and_names_stay_text() {
+    let status = decode(sample::status("docs", "degraded", 600));
+    let findings = [decode(sample::network_finding("slow_network", "eu"))];
+    let routes = decode(sample::routes(&["eu-1"], 2, "\n</pre><img>"));
+    let paths = with_routes(&status, &findings, &routes);
+    assert!(paths.rows[1].is_usual && paths.rows[2].trace.is_none());
+    assert_eq!(paths.graph.count(Kind::Target), 1);
+    let changed = paths.graph.nodes.iter().filter(|node| node.is_changed);
+    assert_eq!(
+        Vec::from_iter(changed.filter_map(|node| node.title.lines().next())),
+        ["198.51.100.77"]
+    );
+    assert_eq!(
+        paths.ticket().unwrap(),
+        "\
+From eu-1 (region eu, provider hetzner): Slow. +391 ms after hop 2.
+Since 2026-11-20 13:40:02 UTC: The round trip from eu is 420 ms, and is usually 20 ms
+Route to 203.0.113.80:443 (tcp) at 2026-11-20 14:05:00 UTC
+  1  192.0.2.1  1 ms
+  2  192.0.2.101  3 ms
+  3  ae-7.sin.transit.example </pre><img> (198.51.100.77)  400 ms  [first difference]
+  4  *
+  5  203.0.113.1  419 ms
+  6  203.0.113.80  420 ms
+Usual route to 203.0.113.80:443 (tcp) at 2026-11-17 14:05:02 UTC
+  1  192.0.2.1  1 ms
+  2  192.0.2.101  3 ms
+  3  be-2.fra.peering.example (198.18.0.9)  9 ms  [first difference]
+  4  203.0.113.1  19 ms
+  5  203.0.113.80  20 ms
+"
+    );
+    let html = paths.to_string();
+    assert!(html.contains("&#60;img&#62;") && !html.contains("<img"));
+    assert!(html.contains("Trace again"));
 }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 pub(super) use history::{histograms, history};
 pub(crate) use monitors::*;
-pub(crate) use paths::comparison;
+pub(crate) use paths::{comparison, round_trips, routes};
 pub(super) use probes::{phases, probes, regions};
 pub(super) use records::*;
 

@@ -1,6 +1,7 @@
 //! Renders every page, with sample data and with none.
 
 mod records;
+mod routes;
 
 use api_types::FieldError;
 use api_types::contract::Contract;
@@ -220,6 +221,7 @@ impl Site {
             maintenance: &[],
             network_findings: finding.as_slice(),
             addresses: addresses.as_deref().unwrap_or_default(),
+            routes: None,
             reviews: &[],
             tab: None,
             page,
@@ -237,6 +239,8 @@ impl Site {
         };
         self.add(file, &view);
         if file == "monitor" {
+            self.add_routes(view, &["eu", "us"], 1);
+            self.add_routes(view, &["ap", "eu", "sa", "us", "af", "au"], 2);
             for (tab, name) in internal::Tab::ALL {
                 let tab = Some(tab);
                 self.add(

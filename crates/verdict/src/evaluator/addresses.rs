@@ -7,7 +7,8 @@ use model::verdict::Verdict;
 use model::{Class, Outcome, Reason};
 
 use super::Evaluator;
-use crate::address::{AddressState, AddressView, Attempt, AttemptKind, DnsFacts};
+use crate::address::{AddressState, AddressView, Attempt, AttemptKind, DnsFacts, ProbedPath};
+use crate::stages::evidence::{Measure, Trend};
 use crate::witness::Set;
 use crate::{Mesh, Ms, Seen};
 
@@ -166,4 +167,25 @@ fn probed_addresses(evaluator: &Evaluator) -> Vec<AddressView> {
         failing: Vec::new(),
     };
     agents.into_iter().map(view).collect()
+}
+
+/// Returns the path of each agent that has reported an address.
+#[must_use]
+pub fn probed_paths(evaluator: &Evaluator) -> Vec<ProbedPath> {
+    let results = &evaluator.results;
+    let paths = results
+        .paths
+        .iter()
+        .enumerate()
+        .filter_map(|(index, path)| {
+            let is_steady = !results.ballots[index].is_failing
+                && path.trend(Measure::SharedRoundTrip) == Trend::Normal
+                && path.trend(Measure::Loss) < Trend::Rising;
+            Some(ProbedPath {
+                agent: evaluator.panel().witnesses().get(index)?.agent.clone(),
+                address: results.addresses[index].current?,
+                steady_ms: is_steady.then(|| path.round_trip.normal()),
+            })
+        });
+    paths.collect()
 }

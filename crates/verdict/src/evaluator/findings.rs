@@ -50,3 +50,12 @@ pub fn network_findings(evaluator: &Evaluator, mesh: &Mesh, now: Ms) -> Vec<Find
         .map(|it| with_present_figures(&view, it.clone()))
         .collect()
 }
+
+/// Returns the name and the usual round trip, in milliseconds, of each agent that has measured one.
+pub fn usual_round_trips(evaluator: &Evaluator) -> impl Iterator<Item = (String, u16)> {
+    let witnesses = evaluator.panel().witnesses().iter();
+    witnesses
+        .zip(&evaluator.results.paths)
+        .map(|(witness, path)| (witness.agent.clone(), path.round_trip.normal()))
+        .filter(|(_, ms)| *ms > 0)
+}

@@ -88,8 +88,9 @@ pub(super) fn summary(traces: &[AgentTrace], is_stalled: bool) -> String {
 
 /// Says where the first agent's round trip rises, if one part of its path stands out.
 pub(super) fn delay(traces: &[AgentTrace]) -> Option<String> {
-    let AgentTrace { agent, trace, .. } = traces.first()?;
-    let delay = api_types::internal::main_delay(trace)?;
+    let first @ AgentTrace { agent, trace, .. } = traces.first()?;
+    let usual = first.usual.as_ref().map(|it| &it.trace);
+    let delay = api_types::internal::added_delay(trace, usual)?;
     let name = |number: u8| {
         let hop = trace.hops.iter().find(|it| it.hop == number);
         hop.and_then(|it| it.answers.first()).map_or_else(

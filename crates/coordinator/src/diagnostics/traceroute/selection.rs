@@ -66,14 +66,23 @@ pub(super) fn pair(
         .failing
         .iter()
         .filter(|vote| is_path_finding(evidence) || may_be_network_failure(vote));
-    let mut failing = failing.filter_map(|vote| capable(&vote.agent));
+    // The probes of an agent on a slow path succeed too.
+    let is_affected = |agent: &str| evidence.failing.iter().any(|vote| vote.agent == agent);
+    let reaching = evidence.ok.iter().filter(|agent| !is_affected(agent));
+    pair_of(failing.map(|vote| &vote.agent), reaching, capable)
+}
+
+/// Like [`pair`], for the names of the agents on each side.
+pub(super) fn pair_of<'a>(
+    failing: impl Iterator<Item = &'a String>,
+    reaching: impl Iterator<Item = &'a String>,
+    capable: impl Fn(&str) -> Option<Identity>,
+) -> Option<Vec<SelectedAgent>> {
+    let mut failing = failing.filter_map(|agent| capable(agent));
     let first = failing.next()?;
     let shared = |other: &Identity| {
         usize::from(other.region == first.region) + usize::from(other.provider == first.provider)
     };
-    // The probes of an agent on a slow path succeed too.
-    let is_affected = |agent: &str| evidence.failing.iter().any(|vote| vote.agent == agent);
-    let reaching = evidence.ok.iter().filter(|agent| !is_affected(agent));
     let reaching = reaching.filter_map(|agent| capable(agent));
     let other = match reaching.min_by_key(shared) {
         Some(other) => Some((other, false)),

@@ -1,5 +1,3 @@
-use std::net::IpAddr;
-
 use serde_json::json;
 
 use super::*;
@@ -9,6 +7,7 @@ fn answer(trace: &serde_json::Value) -> v1::TraceResult {
         trace_id: "t1".to_owned(),
         trace_json: serde_json::to_vec(trace).unwrap(),
         problem: String::new(),
+        names: Vec::new(),
     }
 }
 
@@ -17,8 +16,14 @@ fn answer(trace: &serde_json::Value) -> v1::TraceResult {
 fn accepts_only_valid_traces() {
     let hop = |hop: u32, address: &str| json!({ "hop": hop, "answers": [{ "address": address, "rtt_us": 1 }] });
     let trace = |hops: Vec<serde_json::Value>| json!({ "target": "203.0.113.9:443", "protocol": "tcp", "end": "silent", "hops": hops, "elapsed_us": 1 });
-    assert!(read(&answer(&trace(vec![hop(1, "10.0.0.1")]))).is_ok());
-    assert!(read(&answer(&trace((1..=30).map(|n| hop(n, "::1")).collect()))).is_ok());
+    assert!(read(None, &answer(&trace(vec![hop(1, "10.0.0.1")]))).is_ok());
+    assert!(
+        read(
+            None,
+            &answer(&trace((1..=30).map(|n| hop(n, "::1")).collect()))
+        )
+        .is_ok()
+    );
     for bad in [
         trace(vec![hop(1, "<b>router</b>")]),
         trace((1..=31).map(|n| hop(n, "::1")).collect()),
@@ -26,7 +31,7 @@ fn accepts_only_valid_traces() {
         trace((1..=30_000).map(|n| hop(n % 200, "::1")).collect()),
         json!({ "end": "\u{1b}[31m" }),
     ] {
-        let problem = read(&answer(&bad)).unwrap_err();
+        let problem = read(None, &answer(&bad)).unwrap_err();
         assert!(
             problem.len() <= 220 && !problem.contains('\u{1b}'),
             "{problem}"
@@ -36,7 +41,7 @@ fn accepts_only_valid_traces() {
         problem: "a\nb".to_owned(),
         ..v1::TraceResult::default()
     };
-    assert!(!read(&refused).unwrap_err().contains('\n'));
+    assert!(!read(None, &refused).unwrap_err().contains('\n'));
 }
 
 /// The largest valid trace must fit within the size limit of a response.
@@ -62,4 +67,28 @@ fn largest_valid_trace_fits_the_size_limit() {
     };
     assert!(trace.is_sound());
     assert!(serde_json::to_vec(&trace).unwrap().len() <= limits::MAX_TRACE_BYTES);
+}
+
+#[test]
+fn accepts_only_the_requested_address_and_the_host_names_of_its_hops() {
+    let hops = json!([{ "hop": 1, "answers": [{ "address": "10.0.0.1", "rtt_us": 1 }] }]);
+    let mut result = answer(
+        &json!({ "target": "203.0.113.9:443", "protocol": "tcp", "end": "silent", "hops": hops, "elapsed_us": 1 }),
+    );
+    assert!(read(Some([203, 0, 113, 8].into()), &result).is_err());
+    let trace = read(Some([203, 0, 113, 9].into()), &result).unwrap();
+    for (address, name, expected) in [
+        ("10.0.0.1", "ae-1.example.net", 1),
+        ("10.0.0.2", "ae-1.example.net", 0),
+        ("10.0.0.1", "<b>a</b>", 0),
+        ("10.0.0.1", "a\nb", 0),
+        ("10.0.0.1", "", 0),
+        ("10.0.0.1", &"a".repeat(254), 0),
+    ] {
+        result.names = vec![v1::HopName {
+            address: address.into(),
+            name: name.into(),
+        }];
+        assert_eq!(read_names(&result, &trace).len(), expected, "{name}");
+    }
 }

@@ -57,7 +57,11 @@ pub(super) fn merge(row: &mut Vec<Kept>, mut new: Kept, reason: Option<&str>) {
     let explains = |it: &Kept| Some(it.failure.reason.to_string().as_str()) == reason;
     if let Some(known) = row.iter_mut().find(|known| known.key == new.key) {
         known.is_past = new.is_past;
-        if new.has_response && !known.has_response {
+        // A regional alert names the address, so it must be the present one.
+        let has_moved = known.failure.http_status.is_none()
+            && new.failure.address.is_some()
+            && new.failure.address != known.failure.address;
+        if has_moved || new.has_response && !known.has_response {
             std::mem::swap(known, &mut new);
         }
         let regions = &mut known.failure.regions;
@@ -146,5 +150,17 @@ mod tests {
         assert!(serde_json::to_vec(&row).unwrap().len() <= MAX_ROW_BYTES);
         let notes = row.iter().map(|it| it.failure.body_note.as_deref());
         assert!(notes.eq([Some("shortened"); 3]));
+    }
+
+    #[test]
+    fn a_network_failure_follows_its_address() {
+        let mut row = Vec::new();
+        for host in [1, 2] {
+            let mut failed = example(1, "eu", 150, "");
+            failed.failure.address = Some([192, 0, 2, host].into());
+            merge(&mut row, kept(vec![failed]).remove(0), None);
+        }
+        assert_eq!(row.len(), 1);
+        assert_eq!(row[0].failure.address, Some([192, 0, 2, 2].into()));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use model::{Outcome, Step};
+use model::{Outcome, Phase, Step};
 use rpc::internal::{convert, v1};
 use verdict::Seen;
 use verdict::internal::{AddressReport, Attempt, AttemptKind, DnsFacts};
@@ -10,7 +10,7 @@ use verdict::internal::{AddressReport, Attempt, AttemptKind, DnsFacts};
 /// Maximum number of checks that are read from one outcome.
 const MAX_CHECKS: usize = 16;
 
-pub(super) fn ip(bytes: &[u8]) -> Option<IpAddr> {
+pub(crate) fn ip(bytes: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     v4.or(<[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
@@ -57,6 +57,8 @@ fn probed_address(record: &v1::ProbeOutcome, seen: &Seen) -> Option<IpAddr> {
     match &seen.outcome {
         // Checks call no tools and do not log in, so they could not confirm such a failure.
         Outcome::Failed(failure) if seen.tool.is_some() || failure.step == Step::Authorize => None,
+        // The checks list these attempts, unless the name has only one address.
+        Outcome::Failed(failure) if failure.phase == Phase::Connect => timed,
         Outcome::Failed(_) => timed.or_else(|| {
             let text = &record.detail.as_ref()?.address;
             text.parse()

@@ -1,5 +1,6 @@
 //! Applies a monitor's policy and maintenance to its evaluator.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use model::MonitorSpec;
@@ -55,6 +56,20 @@ impl MonitorStates {
         if let Some(entry) = self.lock().monitors.get_mut(monitor) {
             verdict::internal::handle_deploy(&mut entry.evaluator, since, self.clock.ms(now));
         }
+    }
+
+    /// Returns where each agent last reached a monitor's target, or `None` if it does not exist.
+    pub(crate) fn probed_paths(&self, monitor: &str) -> Option<Vec<verdict::internal::ProbedPath>> {
+        Some(verdict::internal::probed_paths(
+            &self.lock().monitors.get(monitor)?.evaluator,
+        ))
+    }
+
+    /// Returns each agent's usual round trip in milliseconds, or `None` if the monitor does not exist.
+    pub(crate) fn usual_round_trips(&self, monitor: &str) -> Option<BTreeMap<String, u16>> {
+        let state = self.lock();
+        let entry = state.monitors.get(monitor)?;
+        Some(verdict::internal::usual_round_trips(&entry.evaluator).collect())
     }
 
     /// Returns the agents that are assigned to a monitor, or `None` if it does not exist.

@@ -1,6 +1,7 @@
 use model::trace::{Hop, HopAnswer, Protocol};
 
 use super::*;
+use crate::diagnostics::traceroute::change;
 
 /// Builds a trace from hop addresses, where `*` is a hop that did not respond.
 fn agent_trace(
@@ -24,6 +25,9 @@ fn agent_trace(
         region: region.to_owned(),
         provider: provider.to_owned(),
         failing: true,
+        at: 0,
+        names: Default::default(),
+        usual: None,
         trace: Trace {
             target: target.parse().unwrap(),
             protocol: Protocol::Tcp,
@@ -158,4 +162,53 @@ fn a_stall_suggests_the_mtu_only_if_the_trace_arrives() {
     let elsewhere = summary(&pair("203.0.113.7:443", TraceEnd::Reached), true);
     assert!(elsewhere.ends_with("the server at 203.0.113.7:443 may be hanging instead"));
     assert!(!summary(&pair(TARGET, TraceEnd::Silent), true).contains("MTU"));
+}
+
+#[test]
+fn hops_differ_from_the_usual_ones_only_by_prefix() {
+    use TraceEnd::{Reached, Silent, Unreachable};
+    for (hops, end, expected) in [
+        ("10.0.0.7 192.0.2.2 203.0.113.2 203.0.113.9", Reached, None),
+        ("10.0.0.1 * 192.0.2.1 * 203.0.113.9", Reached, None),
+        ("10.0.0.1", Silent, None),
+        ("10.0.0.1 192.0.2.1 192.0.2.1", Unreachable, None),
+        ("* 198.51.100.1", Silent, Some(2)),
+        ("10.0.0.1 203.0.113.1 203.0.113.9", Reached, Some(2)),
+    ] {
+        let seen = agent_trace(
+            "us-beta",
+            TARGET,
+            &Vec::from_iter(hops.split(' ')),
+            end,
+            None,
+        );
+        let changed = change::first_changed_hop(&seen.trace, &reaching().trace);
+        assert_eq!(changed.map(|it| it.number), expected, "{hops}");
+    }
+}
+
+#[test]
+fn a_delay_is_stated_against_the_usual_trace() {
+    let timed = |times: [u64; 4]| {
+        let mut seen = reaching();
+        for (hop, ms) in seen.trace.hops.iter_mut().zip(times) {
+            hop.answers[0].rtt_us = ms * 1000;
+        }
+        seen
+    };
+    let mut seen = timed([1, 200, 301, 302]);
+    seen.trace.hops[2].answers[0].address = [198, 51, 100, 1].into();
+    seen.usual = Some(Box::new(timed([1, 200, 201, 202])));
+    assert_eq!(
+        change::describe(&seen),
+        [
+            "the route from us-beta leaves the usual one at hop 3 (198.51.100.1 instead of 203.0.113.1)",
+            "the round trip from us-beta is 302 ms instead of the usual 202 ms",
+        ]
+    );
+    assert!(
+        delay(&[seen])
+            .unwrap()
+            .contains("adds 100 ms between hop 2 (192.0.2.1) and hop 3")
+    );
 }
