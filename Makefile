@@ -156,6 +156,8 @@ TEST_PACKAGES := npm:npm python3:python3 faketime:faketime ps:procps ip:iproute2
   jq:jq openssl:openssl chromium:chromium prometheus:prometheus \
   prometheus-alertmanager:prometheus-alertmanager victoria-metrics:victoria-metrics /usr/sbin/nginx:nginx-light initdb:postgresql \
   pgbouncer:pgbouncer pebble:pebble
+# This package has no command, so it is listed only while its file is missing.
+TEST_PACKAGES += $(if $(wildcard /usr/lib/nginx/modules/ngx_stream_module.so),,ngx_stream_module:libnginx-mod-stream)
 
 prepare-test:
 	@deploy/prepare.sh $(TEST_PACKAGES)

@@ -25,6 +25,7 @@ mod local_agent;
 mod make_run;
 mod monitor_options;
 mod observability;
+mod one_port;
 mod outbox;
 mod paging;
 mod panics;

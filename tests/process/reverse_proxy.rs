@@ -1,4 +1,5 @@
-//! The installation page's nginx example, and the errors for two common mistakes with proxies.
+//! The HTTP part of the installation page's nginx example, and the errors for two common mistakes
+//! with proxies. `one_port` runs the complete examples.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -30,26 +31,41 @@ pub(crate) fn curl(rig: &Rig, roots: &str, args: &[&str]) -> Option<String> {
         .then(|| String::from_utf8(output.stdout).unwrap())
 }
 
-fn start_documented(program: PathBuf, rig: &Rig, front: SocketAddr) -> RealServer {
+/// Returns the installation page's code block in `language` that starts with `start`.
+pub(crate) fn documented(language: &str, start: &str) -> String {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operations/install.md");
+    let page = std::fs::read_to_string(path).unwrap();
+    page.split("```")
+        .filter_map(|block| block.strip_prefix(language))
+        .find(|block| block.trim_start().starts_with(start))
+        .expect(start)
+        .to_owned()
+}
+
+/// Starts the documented site without the `stream` block, so that nginx terminates all TLS.
+fn start_without_passthrough(program: PathBuf, rig: &Rig, front: SocketAddr) -> RealServer {
     write_certificate(rig);
-    let page = std::fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../docs/operations/install.md"
-    ))
-    .unwrap();
-    let server = page
-        .split("```")
-        .find_map(|it| it.strip_prefix("nginx"))
-        .unwrap();
-    let server = server
-        .replace("listen 443", &format!("listen {front}"))
-        .replace("127.0.0.1:7080", &rig.http.to_string())
-        .replace("/etc/nginx/", &rig.path(""));
+    let server = documented("nginx", "server")
+        .replace("127.0.0.1:8443 ssl proxy_protocol", &format!("{front} ssl"))
+        .replace("$proxy_protocol_addr", "$remote_addr")
+        .replace("127.0.0.1:7080", &rig.http.to_string());
+    start_nginx(program, rig, front, "", &server)
+}
+
+/// Starts nginx with `main` in its main context and `server` in its `http` block.
+pub(crate) fn start_nginx(
+    program: PathBuf,
+    rig: &Rig,
+    front: SocketAddr,
+    main: &str,
+    server: &str,
+) -> RealServer {
+    let server = server.replace("/etc/nginx/", &rig.path(""));
     let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         .map(|it| format!("{it}_temp_path .;"))
         .concat();
     let config = format!(
-        "daemon off; master_process off; pid nginx.pid; events {{}} http {{ access_log off; {temporary} {server} }}"
+        "{main} daemon off; master_process off; pid nginx.pid; events {{}} http {{ access_log off; {temporary} {server} }}"
     );
     std::fs::write(rig.path("nginx.conf"), config).unwrap();
     RealServer::start_at(
@@ -75,7 +91,7 @@ async fn documented_nginx_serves_people_and_an_agent_names_it_as_the_cause() {
         &front.to_string(),
     ])
     .await;
-    let _nginx = start_documented(program, &rig, front);
+    let _nginx = start_without_passthrough(program, &rig, front);
     let request = |path: &str, args: &[&str]| {
         let url = format!("{url}{path}");
         curl(

@@ -1,0 +1,287 @@
+//! Agents, people and visitors share port 443, directly or behind the installation page's proxies.
+//!
+//! Each test has its own network and `/etc/hosts`, so the examples keep their names and ports.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Command;
+
+use serde_json::{Value, json};
+use support::process::Daemon;
+use support::real::{installed_for_long_tests, nginx};
+use support::wait;
+
+use crate::reverse_proxy::{curl, documented, start_nginx};
+use crate::rig::{ALLOW, Rig};
+
+const NAMES: [&str; 3] = ["localhost", "mesh.example.com", "status.example.com"];
+const MESH: &str = "https://mesh.example.com";
+const STATUS: &str = "https://status.example.com";
+/// The source address of requests, which differs from that of a proxy.
+const CLIENT: &str = "127.0.0.7";
+
+/// Runs the current test again in new network and mount namespaces. Returns `true` in that run.
+#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
+fn enter_namespace() -> bool {
+    const HOSTS: &str = "TEST_HOSTS_FILE";
+    if std::env::var_os(HOSTS).is_some() {
+        return true;
+    }
+    let is_required = std::env::var("PARALLAX_REQUIRE_REAL").is_ok_and(|value| value == "1");
+    let trial = Command::new("unshare").args(["--net", "true"]).status();
+    if !is_required && !trial.is_ok_and(|status| status.success()) {
+        eprintln!("skipped: network namespaces need root");
+        return false;
+    }
+    let hosts = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&hosts, format!("127.0.0.1 {}\n", NAMES.join(" "))).unwrap();
+    let thread = std::thread::current();
+    let test = thread.name().unwrap();
+    assert!(test.contains("::"), "{test} is not the name of a test");
+    let script = format!(r#"ip link set lo up && mount --bind "${HOSTS}" /etc/hosts && exec "$@""#);
+    let status = Command::new("unshare")
+        .args(["--net", "--mount", "sh", "-c", &script, "sh"])
+        .arg(std::env::current_exe().unwrap())
+        .args(["--nocapture", "--exact", test])
+        .env(HOSTS, hosts.path())
+        .status();
+    assert!(status.unwrap().success());
+    false
+}
+
+/// A mesh that is used only through `https://` URLs on port 443.
+struct Site {
+    rig: Rig,
+    /// The file of the root certificate that clients trust.
+    roots: &'static str,
+}
+
+impl Site {
+    /// Starts the MCP server, and writes `tls.crt` and `tls.key` for all names.
+    async fn new(http_listen: &str, roots: &'static str) -> Self {
+        let mut rig = Rig::with_server().await;
+        rig.http = http_listen.parse().unwrap();
+        rig.grpc.set_port(7443);
+        let pair = rcgen::generate_simple_self_signed(NAMES.map(str::to_owned)).unwrap();
+        std::fs::write(rig.path("tls.crt"), pair.cert.pem()).unwrap();
+        std::fs::write(rig.path("tls.key"), pair.signing_key.serialize_pem()).unwrap();
+        Self { rig, roots }
+    }
+
+    /// Starts or restarts the coordinator with `settings`, and waits until both names respond.
+    async fn start(&mut self, settings: &str) {
+        let file = self.rig.path("coordinator.toml");
+        std::fs::write(&file, settings).unwrap();
+        self.rig.start_coordinator(&["--config", &file]).await;
+        for url in [MESH, STATUS] {
+            wait::until(90, url, async || {
+                curl(&self.rig, self.roots, &[url]).is_some()
+            })
+            .await;
+        }
+    }
+
+    /// Starts a CA that validates on port 443, and writes its root to `root.pem`.
+    async fn start_pebble(&self) -> Daemon {
+        let config = json!({ "pebble": {
+            "listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:15000",
+            "certificate": "tls.crt", "privateKey": "tls.key", "tlsPort": 443,
+        } });
+        std::fs::write(self.rig.path("pebble.json"), config.to_string()).unwrap();
+        let mut command = Command::new("pebble");
+        command
+            .args(["-config", "pebble.json"])
+            .current_dir(&self.rig.folder)
+            .env("PEBBLE_VA_NOSLEEP", "1");
+        let pebble = Daemon::run(command, self.rig.path("pebble.log").as_ref());
+        let root = ["-o", "root.pem", "https://localhost:15000/roots/0"];
+        wait::found(90, "Pebble listens", async || {
+            curl(&self.rig, "tls.crt", &root)
+        })
+        .await;
+        pebble
+    }
+
+    fn request(&self, url: &str, args: &[&str]) -> String {
+        let args = [&["--interface", CLIENT, url], args].concat();
+        curl(&self.rig, self.roots, &args).expect(url)
+    }
+
+    fn call(&self, method: &str, route: &str, body: Option<Value>) -> Value {
+        let key = self.rig.key();
+        let mut args = vec!["-f", "-X", method, "--oauth2-bearer", &key];
+        let body = body.map(|body| body.to_string());
+        if let Some(body) = &body {
+            args.extend(["--json", body]);
+        }
+        serde_json::from_str(&self.request(&format!("{MESH}/api/v1/{route}"), &args)).unwrap()
+    }
+
+    async fn enrol(&self, name: &str) -> Daemon {
+        let request = json!({ "agent": name, "region": name, "provider": name });
+        let token = self.call("POST", "tokens", Some(request));
+        let file = self.rig.path(&format!("{name}.token"));
+        std::fs::write(file, token["token"].as_str().unwrap()).unwrap();
+        self.rig.start_agent(name, &ALLOW).await
+    }
+
+    /// Adds a monitor, and waits until an agent has reported its success.
+    async fn until_reported(&self, monitor: &str) {
+        let spec = json!({ "url": self.rig.url, "interval": "10s" });
+        self.call("PUT", &format!("monitors/{monitor}"), Some(spec));
+        let route = format!("monitors/{monitor}/status");
+        let read = async || self.call("GET", &route, None);
+        wait::value(90, &route, read, |status| status["verdict"] == "up").await;
+    }
+
+    /// Enrols an agent, and publishes a page with a monitor that the agent has probed.
+    async fn set_up(&self) -> Daemon {
+        let agent = self.enrol("eu").await;
+        self.until_reported("docs").await;
+        let page = json!({
+            "title": "Example status", "domain": "status.example.com",
+            "components": [{ "name": "Search", "monitors": ["docs"] }],
+        });
+        self.call("PUT", "status-pages/main", Some(page));
+        agent
+    }
+
+    async fn assert_serves_people_and_visitors(&self) {
+        let key = self.rig.key();
+        let origin = format!("Origin: {MESH}");
+        let form = format!("key={key}");
+        let login = ["-L", "-c", "cookies", "-H", &origin, "-d", &form];
+        let overview = self.request(&format!("{MESH}/ui/login"), &login);
+        assert!(overview.contains("Log out"), "{overview}");
+        let audit = async || self.call("GET", "audit", None).to_string();
+        wait::value(30, CLIENT, audit, |log| log.contains(CLIENT)).await;
+
+        let visit = async || self.request(STATUS, &[]);
+        wait::value(60, STATUS, visit, |page| page.contains("Example status")).await;
+        let args = ["--oauth2-bearer", &key, "-o/dev/null", "-w%{http_code}"];
+        for path in ["/ui/login", "/api/v1/agents", "/metrics"] {
+            let status = self.request(&format!("{STATUS}{path}"), &args);
+            assert_eq!(status, "404", "{path}");
+        }
+    }
+}
+
+/// Asserts that the kernel lists a connection of `agent` to `port`, and none to the other port.
+fn assert_connected_at(agent: &Daemon, port: u16) {
+    for candidate in [443, 7443] {
+        let filter = format!("dport = :{candidate}");
+        let output = Command::new("ss")
+            .args(["-tnp", "state", "established", &filter])
+            .output();
+        let sockets = String::from_utf8(output.unwrap().stdout).unwrap();
+        let is_connected = sockets.contains(&format!("pid={},", agent.pid()));
+        assert_eq!(is_connected, candidate == port, "{filter}: {sockets}");
+    }
+}
+
+#[tokio::test]
+async fn automatic_https_serves_everyone_before_and_after_a_restart() {
+    if !enter_namespace() {
+        return;
+    }
+    let mut site = Site::new("[::]:443", "root.pem").await;
+    let mut pebble = site.start_pebble().await;
+    let settings = format!(
+        "acme-domain = ['mesh.example.com', 'status.example.com']
+         acme-accept-terms = true
+         acme-directory = 'https://localhost:14000/dir'
+         endpoint = 'mesh.example.com:443'
+         extra-roots = ['{}']",
+        site.rig.path("tls.crt")
+    );
+    site.start(&settings).await;
+    let agent = site.set_up().await;
+    assert_connected_at(&agent, 443);
+    site.assert_serves_people_and_visitors().await;
+
+    // Without the CA, the coordinator must use the stored certificates.
+    pebble.kill();
+    site.start(&settings).await;
+    site.assert_serves_people_and_visitors().await;
+    site.until_reported("restarted").await;
+    assert_connected_at(&agent, 443);
+}
+
+#[tokio::test]
+async fn enrolled_agent_keeps_the_grpc_port_until_it_is_moved() {
+    if !enter_namespace() {
+        return;
+    }
+    let mut site = Site::new("[::]:443", "tls.crt").await;
+    let [certificate, key] = ["tls.crt", "tls.key"].map(|name| site.rig.path(name));
+    let settings = |port: u16| {
+        format!(
+            "http-tls-cert = '{certificate}'
+             http-tls-key = '{key}'
+             endpoint = 'mesh.example.com:{port}'"
+        )
+    };
+    site.start(&settings(7443)).await;
+    let agent = site.set_up().await;
+
+    site.start(&settings(443)).await;
+    site.until_reported("restarted").await;
+    assert_connected_at(&agent, 7443);
+    site.assert_serves_people_and_visitors().await;
+
+    assert!(agent.terminate().await.success());
+    let args = [ALLOW, ["--coordinator", "mesh.example.com:443"]].concat();
+    let agent = site.rig.start_agent("eu", &args).await;
+    site.until_reported("moved").await;
+    assert_connected_at(&agent, 443);
+    assert_connected_at(&site.enrol("us").await, 443);
+}
+
+/// Runs a mesh with the documented settings in which agents connect to `port`.
+async fn assert_works_behind_proxy(site: &mut Site, port: u16) {
+    let endpoint = format!("endpoint = \"mesh.example.com:{port}\"");
+    site.start(&documented("toml", &endpoint)).await;
+    let agent = site.set_up().await;
+    assert_connected_at(&agent, port);
+    site.assert_serves_people_and_visitors().await;
+}
+
+#[tokio::test]
+async fn documented_nginx_passes_agents_through() {
+    let Some(program) = nginx() else {
+        return;
+    };
+    if !enter_namespace() {
+        return;
+    }
+    let mut site = Site::new("127.0.0.1:7080", "tls.crt").await;
+    let stream = documented("nginx", "stream");
+    let main = format!("load_module /usr/lib/nginx/modules/ngx_stream_module.so; {stream}");
+    let server = documented("nginx", "server");
+    let front = SocketAddr::from((Ipv4Addr::LOCALHOST, 443));
+    let _nginx = start_nginx(program, &site.rig, front, &main, &server);
+    assert_works_behind_proxy(&mut site, 443).await;
+}
+
+#[tokio::test]
+#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
+async fn documented_caddy_leaves_agents_on_the_grpc_port() {
+    let program = installed_for_long_tests().map(|real| real.join("caddy/bin/caddy"));
+    let Some(program) = program.filter(|program| program.exists()) else {
+        eprintln!("skipped: Caddy is not installed; `make real-long` needs micromamba for it");
+        return;
+    };
+    if !enter_namespace() {
+        return;
+    }
+    let mut site = Site::new("127.0.0.1:7080", "caddy/pki/authorities/local/root.crt").await;
+    // Caddy uses its own CA instead of a public one, and does not add it to the system's roots.
+    let options = "{\nlocal_certs\nskip_install_trust\n}";
+    let config = options.to_owned() + &documented("caddyfile", "mesh.example.com");
+    std::fs::write(site.rig.path("Caddyfile"), config).unwrap();
+    let folder = site.rig.folder.path();
+    let mut command = Command::new(program);
+    command.arg("run").current_dir(folder);
+    command.envs([("XDG_DATA_HOME", folder), ("XDG_CONFIG_HOME", folder)]);
+    let _caddy = Daemon::run(command, &folder.join("caddy.log"));
+    assert_works_behind_proxy(&mut site, 7443).await;
+}
