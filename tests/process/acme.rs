@@ -1,5 +1,7 @@
 //! Automatic HTTPS against Pebble, the test CA of Let's Encrypt, in a network namespace.
 
+mod mock_ca;
+
 use std::process::Command;
 use std::time::Duration;
 
@@ -25,7 +27,7 @@ fn enter_namespace() -> bool {
             "--net",
             "sh",
             "-c",
-            r#"ip link set lo up && exec "$0" --nocapture acme::"#,
+            r#"ip link set lo up && exec "$0" --nocapture acme::certificate_"#,
         ]);
         command.arg(std::env::current_exe().unwrap()).env(MARK, "1");
         assert!(command.status().unwrap().success());
@@ -45,7 +47,7 @@ async fn pebble(rig: &Rig, port: u16) -> Daemon {
     command
         .args([
             "-c",
-            r#"exec pebble -config "$0" >&2"#,
+            r#"exec pebble -config "$0" -dnsserver 127.0.0.1:8053 >&2"#,
             &rig.path("pebble.json"),
         ])
         .env("PEBBLE_VA_NOSLEEP", "1");
@@ -58,19 +60,41 @@ async fn pebble(rig: &Rig, port: u16) -> Daemon {
     pebble
 }
 
-/// Returns the chain at `port`, if curl accepts it.
+/// Starts Pebble's DNS server, which resolves every name to 127.0.0.1 except `moved.test`.
+async fn dns(rig: &Rig) -> Daemon {
+    let mut command = Command::new("pebble-challtestsrv");
+    command.args(["-http01=", "-https01=", "-tlsalpn01=", "-defaultIPv6="]);
+    let dns = Daemon::run(command, rig.path("dns.log").as_ref());
+    let record = json!({ "host": "moved.test", "addresses": ["127.0.0.2"] }).to_string();
+    let add = ["-f", "-d", &record, "http://127.0.0.1:8055/add-a"];
+    wait::until(150, "the DNS server listens", async || {
+        curl(rig, "tls.crt", &add).is_some()
+    })
+    .await;
+    dns
+}
+
+/// Returns the chain for `name` at `port`, if curl accepts it.
+fn chain_of(rig: &Rig, name: &str, port: u16) -> Option<String> {
+    let args =
+        format!("-o /dev/null -w %{{certs}} --connect-to ::127.0.0.1: https://{name}:{port}/");
+    curl(rig, "root.pem", &Vec::from_iter(args.split(' ')))
+}
+
 fn chain(rig: &Rig, port: u16) -> Option<String> {
-    curl(
-        rig,
-        "root.pem",
-        &[
-            "-o",
-            "/dev/null",
-            "-w",
-            "%{certs}",
-            &format!("https://localhost:{port}/"),
-        ],
-    )
+    chain_of(rig, "localhost", port)
+}
+
+/// Waits for a notification that contains all of `texts`.
+async fn until_notified(pager: &Receiver, texts: &[&str]) {
+    wait::until(150, &texts.join(", "), async || {
+        let mut bodies = pager
+            .requests()
+            .into_iter()
+            .map(|it| String::from_utf8(it.body).unwrap());
+        bodies.any(|body| texts.iter().all(|it| body.contains(it)))
+    })
+    .await;
 }
 
 fn call(rig: &Rig, method: &str, route: &str, body: &Value) -> Value {
@@ -114,9 +138,11 @@ async fn certificate_is_obtained_renewed_and_reused_and_alerts_need_no_ca() {
     }
     let (mut rig, pager) = (Rig::with_server().await, Receiver::start().await);
     write_certificate(&rig);
-    rig.http = "[::]:443".parse().unwrap();
+    let _dns = dns(&rig).await;
+    rig.http = "127.0.0.1:443".parse().unwrap();
     let args = format!(
-        "--acme-domain localhost --acme-accept-terms --acme-directory https://localhost:14000/dir \
+        "--acme-domain localhost,moved.test,status.test --acme-accept-terms \
+         --acme-directory https://localhost:14000/dir \
          --public-listen 127.0.0.1:7081 --extra-roots {}",
         rig.path("tls.crt")
     );
@@ -146,32 +172,21 @@ async fn certificate_is_obtained_renewed_and_reused_and_alerts_need_no_ca() {
     assert_eq!(chain(&rig, 443), second);
     assert_eq!(ca.log().matches("accounts in memory").count(), 1);
 
+    let moved = "cannot obtain its HTTPS certificate for moved.test";
+    until_notified(&pager, &[moved, "127.0.0.2"]).await;
+    let status = chain_of(&rig, "status.test", 443).unwrap();
+    assert!(!status.contains("localhost"), "{status}");
+    let incidents = call(&rig, "GET", "incidents", &Value::Null).to_string();
+    assert!(!incidents.contains("for localhost") && !incidents.contains("status.test"));
+
     ca.kill();
     rig.server.kill();
-    let has_received = |texts: &[&str]| {
-        let mut bodies = pager
-            .requests()
-            .into_iter()
-            .map(|it| String::from_utf8(it.body).unwrap());
-        bodies.any(|body| texts.iter().all(|it| body.contains(it)))
-    };
-    wait::until(150, "the outage pages", async || {
-        has_received(&["docs is down"])
-    })
-    .await;
+    until_notified(&pager, &["docs is down"]).await;
     let title = "cannot renew its HTTPS certificate for localhost";
-    wait::until(150, "the renewal warns", async || {
-        has_received(&[title, "warning", "tcp_refused"])
-    })
-    .await;
+    until_notified(&pager, &[title, "warning", "tcp_refused"]).await;
+    assert!(rig.log().contains("port 443 must reach http-listen"));
 
-    ca = pebble(&rig, 444).await;
-    rig.until_logged("port 443 must reach http-listen").await;
-    ca.kill();
     let _ca = pebble(&rig, 7081).await;
-    wait::until(150, "the warning ends", async || {
-        has_received(&[title, "incident.resolved"])
-    })
-    .await;
+    until_notified(&pager, &[title, "incident.resolved"]).await;
     assert!(chain(&rig, 443).is_some());
 }

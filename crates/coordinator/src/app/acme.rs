@@ -1,11 +1,13 @@
 //! The settings of automatic HTTPS.
 
+use std::sync::Arc;
+
 use url::{Host, Url};
 
 use super::config::{Config, Storage};
 use crate::identity::acme::{AcmeHealth, Enrolment};
 
-/// The names for which an ACME certificate authority (RFC 8555) issues the API's certificate.
+/// The names for which an ACME certificate authority (RFC 8555) issues HTTPS certificates.
 #[derive(Debug, Clone)]
 pub struct Acme {
     pub(crate) enrolment: Enrolment,
@@ -54,12 +56,14 @@ impl Acme {
         if config.endpoint.is_none() && config.grpc_listen.ip().is_unspecified() {
             config.endpoint = Some(format!("{host}:{}", config.grpc_listen.port()));
         }
-        let enrolment = Enrolment::new(names, directory, folder);
-        config.http_tls = Some((enrolment.certificate_file(), enrolment.certificate_file()));
-        Ok(Self {
-            enrolment,
-            health: AcmeHealth::default(),
-        })
+        let enrolment = Enrolment::new(names.clone(), directory, folder);
+        let file = enrolment.certificate_file(host);
+        config.http_tls = Some((file.clone(), file));
+        let health = names
+            .into_iter()
+            .map(|name| (name, Arc::default()))
+            .collect();
+        Ok(Self { enrolment, health })
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    /// Examines the agents, the shards, the channels and the API's certificate.
+    /// Examines the agents, the shards, the channels and the HTTPS certificates.
     pub(super) fn scan_mesh(&mut self, sources: &Sources, now: Ms) {
         let Sources { fleet, status, .. } = sources;
         let voters = live_voters(fleet, status);
@@ -60,15 +60,21 @@ impl Scan {
         self.findings.add_agents(agents.collect(), paths.collect());
         self.findings.add_unserved(status.unserved_since(), now);
         self.findings.add_alarms(sources.notifier.alarms(), now);
-        let signal = match sources.acme.as_ref().map(|it| it.lock().clone()) {
-            None | Some(Renewal::Current) => return,
-            Some(Renewal::Undecided) => Signal::Unknown,
-            Some(Renewal::Failing { title, summary }) => {
-                Signal::Failing(warning("acme_failing", title, summary, now))
-            }
-        };
-        self.findings
-            .add(IncidentKind::Mesh, "the HTTPS certificate", signal);
+        for (index, (domain, renewal)) in sources.acme.iter().flatten().enumerate() {
+            let signal = match renewal.lock().clone() {
+                Renewal::Current => continue,
+                Renewal::Undecided => Signal::Unknown,
+                Renewal::Failing { title, summary } => {
+                    Signal::Failing(warning("acme_failing", title, summary, now))
+                }
+            };
+            // The first name has the subject that 0.5.0 stored, so that an open incident continues.
+            let subject = match index {
+                0 => "the HTTPS certificate".to_owned(),
+                _ => format!("the HTTPS certificate for {domain}"),
+            };
+            self.findings.add(IncidentKind::Mesh, subject, signal);
+        }
     }
 
     /// Examines the disks of the agents and of the embedded store. This can block.

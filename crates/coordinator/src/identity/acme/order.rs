@@ -1,20 +1,18 @@
-//! Orders one certificate from the CA.
+//! Orders a certificate from the CA, and asks when to renew it.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use bytes::Bytes;
-use dial::{Dialer, Origin};
-use fetch::{Fetch, fetch};
-use futures_util::TryFutureExt as _;
-use futures_util::future::BoxFuture;
 use instant_acme::{
-    Account, AuthorizationStatus, BodyWrapper, BytesResponse, ChallengeType, Error, HttpClient,
-    Identifier, Key, NewOrder, Order, OrderStatus, RetryPolicy,
+    Account, AuthorizationStatus, CertificateIdentifier, ChallengeType, Error, Identifier, Key,
+    NewOrder, Order, OrderStatus, RetryPolicy,
 };
 
-use super::Enrolment;
+use super::Shared;
 use super::resolver::Resolver;
+use super::schedule::Suggestion;
+use super::transport::Transport;
 
 const POLLING: RetryPolicy = RetryPolicy::new()
     .backoff(1.5)
@@ -22,29 +20,52 @@ const POLLING: RetryPolicy = RetryPolicy::new()
 
 /// Returns a new private key and its certificate chain, as PEM.
 pub(super) async fn obtain(
-    enrolment: &Enrolment,
-    dialer: &Dialer,
-    resolver: &Resolver,
+    shared: &Shared,
+    transport: &Transport,
+    domain: &str,
+    replaces: Option<CertificateIdentifier<'static>>,
 ) -> anyhow::Result<String> {
-    let key = enrolment.account_key().await?;
-    let key = (Key::from_pkcs8_der(key.clone_key())?, key.into());
-    // The CA returns the existing account of a key that it knows (RFC 8555 §7.3.1).
-    let builder = Account::builder_with_http(Box::new(Transport(dialer.clone())));
-    let account = builder
-        .create_from_key(key, enrolment.directory.to_string())
-        .await;
-    let (account, _) = account.context("cannot use the CA at acme-directory")?;
-    let names = Vec::from_iter(enrolment.domains.iter().cloned().map(Identifier::Dns));
-    let mut order = account
-        .new_order(&NewOrder::new(&names))
+    let account = account(shared, transport).await?;
+    let mut order = new_order(&account, transport, domain, replaces)
         .await
         .context("the CA did not accept the order")?;
-    validate(&mut order, resolver).await.context("validation failed; each name must resolve to this host, and port 443 must reach http-listen or public-listen without a proxy that terminates TLS")?;
+    validate(&mut order, &shared.resolver).await.context("validation failed; the name must resolve to this host, and port 443 must reach http-listen or public-listen without a proxy that terminates TLS")?;
     let key = order.finalize().await?;
     Ok(key + &order.poll_certificate(&POLLING).await?)
 }
 
-/// Proves control of each name.
+async fn account(shared: &Shared, transport: &Transport) -> anyhow::Result<Account> {
+    let _guard = shared.account_lock.lock().await;
+    let key = shared.enrolment.account_key().await?;
+    let key = (Key::from_pkcs8_der(key.clone_key())?, key.into());
+    // The CA returns the existing account of a key that it knows (RFC 8555 §7.3.1).
+    let (account, _) = Account::builder_with_http(Box::new(transport.clone()))
+        .create_from_key(key, shared.enrolment.directory.to_string())
+        .await
+        .context("cannot use the CA at acme-directory")?;
+    Ok(account)
+}
+
+/// Creates an order. Naming the former certificate can exempt it from rate limits (RFC 9773 §5).
+async fn new_order(
+    account: &Account,
+    transport: &Transport,
+    domain: &str,
+    replaces: Option<CertificateIdentifier<'static>>,
+) -> Result<Order, Error> {
+    let names = [Identifier::Dns(domain.to_owned())];
+    if let Some(id) = replaces {
+        match account.new_order(&NewOrder::new(&names).replaces(id)).await {
+            Err(Error::Unsupported(_)) => {}
+            // The certificate may belong to another account, or another order may have replaced it.
+            Err(_) if transport.retry_after().is_none() => {}
+            result => return result,
+        }
+    }
+    account.new_order(&NewOrder::new(&names)).await
+}
+
+/// Proves control of the order's name.
 async fn validate(order: &mut Order, resolver: &Resolver) -> anyhow::Result<()> {
     let mut authorizations = order.authorizations();
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
@@ -74,42 +95,25 @@ async fn validate(order: &mut Order, resolver: &Resolver) -> anyhow::Result<()> 
     anyhow::bail!("the CA gave no cause")
 }
 
-/// Sends the library's requests with the coordinator's resolver and trusted roots.
-#[derive(Clone)]
-struct Transport(Dialer);
-
-impl Transport {
-    async fn send(
-        self,
-        request: http::Request<BodyWrapper<Bytes>>,
-    ) -> anyhow::Result<BytesResponse> {
-        let (head, body) = request.into_parts();
-        let url: url::Url = head.uri.to_string().parse()?;
-        anyhow::ensure!(url.scheme() == "https", "the CA named a URL without https");
-        let request = Fetch {
-            headers: head.headers,
-            body: axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await?,
-            ..Fetch::new(head.method, &url)
-        };
-        let answer = fetch(&self.0, Origin::Operator, request).await?;
-        let (mut parts, ()) = http::Response::new(()).into_parts();
-        (parts.status, parts.headers) = (answer.status, answer.headers);
-        Ok(BytesResponse {
-            parts,
-            body: Box::new(answer.body),
-        })
-    }
-}
-
-impl HttpClient for Transport {
-    fn request(
-        &self,
-        request: http::Request<BodyWrapper<Bytes>>,
-    ) -> BoxFuture<'static, Result<BytesResponse, Error>> {
-        Box::pin(
-            self.clone()
-                .send(request)
-                .map_err(|error| Error::Other(error.into())),
+/// Returns the renewal information of a certificate, or [`Error::Unsupported`] if the CA offers none.
+pub(super) async fn suggestion(
+    shared: &Shared,
+    transport: &Transport,
+    id: &CertificateIdentifier<'_>,
+) -> Result<Suggestion, Error> {
+    // The library requires an account, but the request is unauthenticated.
+    let (_, unused_key) = Key::generate_pkcs8()?;
+    let client = Account::builder_with_http(Box::new(transport.clone()))
+        .from_parts(
+            String::new(),
+            unused_key,
+            shared.enrolment.directory.to_string(),
         )
-    }
+        .await?;
+    let (info, _) = client.renewal_info(id).await?;
+    let window = info.suggested_window;
+    Ok(Suggestion {
+        window: window.start.unix_timestamp()..window.end.unix_timestamp(),
+        seed: BuildHasherDefault::<DefaultHasher>::new().hash_one(&id.serial),
+    })
 }

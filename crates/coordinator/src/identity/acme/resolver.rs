@@ -1,10 +1,11 @@
-//! Selects the certificate for a handshake: the API's, or that of a TLS-ALPN-01 challenge (RFC 8737).
+//! Selects the certificate for a handshake: the requested name's, or that of a TLS-ALPN-01 challenge (RFC 8737).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use instant_acme::CertificateIdentifier;
 use parking_lot::RwLock;
 use rcgen::{CertificateParams, CustomExtension, DnType, KeyPair};
 use rustls::ServerConfig;
@@ -54,6 +55,11 @@ impl Issued {
         })
     }
 
+    /// Returns the identifier for renewal information, or `None` without an authority key identifier.
+    pub(super) fn id(&self) -> Option<CertificateIdentifier<'static>> {
+        CertificateIdentifier::try_from(self.key.cert.first()?).ok()
+    }
+
     pub(super) fn covers(&self, domain: &str) -> bool {
         self.names.iter().any(|it| it.eq_ignore_ascii_case(domain))
     }
@@ -61,15 +67,22 @@ impl Issued {
 
 #[derive(Debug)]
 pub(super) struct Resolver {
-    current: RwLock<Arc<CertifiedKey>>,
+    /// The name whose certificate is served if the client requests no name or an unknown one.
+    default: String,
+    current: RwLock<BTreeMap<String, Arc<CertifiedKey>>>,
     challenges: RwLock<BTreeMap<String, Arc<CertifiedKey>>>,
 }
 
 impl Resolver {
-    /// Starts with a self-signed certificate, so that the local health check does not depend on the CA.
+    /// Starts with self-signed certificates, so that the local health check does not depend on the CA.
     pub(super) fn new(domains: &[String]) -> anyhow::Result<Self> {
+        let mut current = BTreeMap::new();
+        for domain in domains {
+            current.insert(domain.clone(), self_signed(domain, None)?);
+        }
         Ok(Self {
-            current: RwLock::new(self_signed(domains, None)?),
+            default: domains.first().context("acme-domain: is not set")?.clone(),
+            current: RwLock::new(current),
             challenges: RwLock::default(),
         })
     }
@@ -91,22 +104,21 @@ impl Resolver {
         Ok(config)
     }
 
-    pub(super) fn serve(&self, issued: Issued) {
-        *self.current.write() = Arc::new(issued.key);
+    pub(super) fn serve(&self, domain: &str, issued: Issued) {
+        self.current
+            .write()
+            .insert(domain.to_owned(), Arc::new(issued.key));
     }
 
     /// `digest` is the SHA-256 of the key authorization.
     pub(super) fn start_challenge(&self, domain: String, digest: &[u8]) -> anyhow::Result<()> {
-        let key = self_signed(
-            std::slice::from_ref(&domain),
-            Some(CustomExtension::new_acme_identifier(digest)),
-        )?;
+        let key = self_signed(&domain, Some(CustomExtension::new_acme_identifier(digest)))?;
         self.challenges.write().insert(domain, key);
         Ok(())
     }
 
-    pub(super) fn end_challenges(&self) {
-        self.challenges.write().clear();
+    pub(super) fn end_challenge(&self, domain: &str) {
+        self.challenges.write().remove(domain);
     }
 }
 
@@ -118,15 +130,22 @@ impl ResolvesServerCert for Resolver {
         {
             return self.challenges.read().get(hello.server_name()?).cloned();
         }
-        Some(Arc::clone(&self.current.read()))
+        let current = self.current.read();
+        let requested = hello
+            .server_name()
+            .and_then(|name| current.get(name.trim_end_matches('.')));
+        requested.or_else(|| current.get(&self.default)).cloned()
     }
 }
 
 fn self_signed(
-    domains: &[String],
+    domain: &str,
     extension: Option<CustomExtension>,
 ) -> anyhow::Result<Arc<CertifiedKey>> {
-    let (key, mut params) = (KeyPair::generate()?, CertificateParams::new(domains)?);
+    let (key, mut params) = (
+        KeyPair::generate()?,
+        CertificateParams::new([domain.to_owned()])?,
+    );
     params.distinguished_name.push(
         DnType::CommonName,
         "Parallax has no certificate yet, see its log",
