@@ -48,7 +48,7 @@ async fn run_until_error(config: agent::Config) -> String {
 }
 
 /// Starts an agent as a process, with its state and log in `folder`.
-fn process(folder: &Path, token: Option<&str>) -> Daemon {
+pub(crate) fn process(folder: &Path, token: Option<&str>) -> Daemon {
     let mut command = Command::new(binary("parallax-agent"));
     command.env_remove("PARALLAX_TOKEN");
     command.envs(token.map(|token| ("PARALLAX_TOKEN", token)));
@@ -252,7 +252,7 @@ async fn agent_works_with_a_clock_offset_of_an_hour() {
 }
 
 /// Reads an agent's certificate chain and key from its state directory.
-fn identity(folder: &Path) -> (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>) {
+pub(crate) fn identity(folder: &Path) -> (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>) {
     let text = std::fs::read_to_string(folder.join("identity.json")).unwrap();
     let row: serde_json::Value = serde_json::from_str(&text).unwrap();
     let chain = row["chain"].as_array().unwrap().iter();
@@ -266,8 +266,8 @@ fn identity(folder: &Path) -> (Vec<CertificateDer<'static>>, PrivateKeyDer<'stat
 
 /// Returns a gRPC channel to the coordinator that trusts `ca` and presents the given client
 /// certificate, if any.
-fn channel(
-    to: &Coordinator,
+pub(crate) fn channel(
+    address: std::net::SocketAddr,
     ca: &CertificateDer<'static>,
     client_identity: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
 ) -> Channel {
@@ -283,7 +283,7 @@ fn channel(
         None => config.with_no_client_auth(),
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
-    let (tls, address) = (TlsConnector::from(Arc::new(config)), to.bound.grpc);
+    let tls = TlsConnector::from(Arc::new(config));
     let connector = tower::service_fn(move |_: Uri| {
         let tls = tls.clone();
         async move {
@@ -297,7 +297,7 @@ fn channel(
 
 /// Calls `Watch`, `Report` and `Renew`, which require an enrolled agent, and returns their status
 /// codes.
-async fn call_agent_rpcs(channel: Channel) -> Vec<Code> {
+pub(crate) async fn call_agent_rpcs(channel: Channel) -> Vec<Code> {
     let protocol_version = rpc::PROTOCOL_VERSION;
     let hello = v1::WatchHello {
         protocol_version,
@@ -358,13 +358,13 @@ async fn agent_port_rejects_unauthenticated_clients() {
     let (ours, (our_chain, our_key)) = members.pop().unwrap();
     let ca = our_chain.last().unwrap().clone();
 
-    let anonymous = channel(&ours, &ca, None);
+    let anonymous = channel(ours.bound.grpc, &ca, None);
     assert_eq!(call_agent_rpcs(anonymous).await, [Code::Unauthenticated; 3]);
-    let foreign = channel(&ours, &ca, Some((their_chain, their_key)));
+    let foreign = channel(ours.bound.grpc, &ca, Some((their_chain, their_key)));
     for code in call_agent_rpcs(foreign).await {
         assert!(matches!(code, Code::Unavailable | Code::Unknown), "{code}");
     }
-    let member = channel(&ours, &ca, Some((our_chain, our_key)));
+    let member = channel(ours.bound.grpc, &ca, Some((our_chain, our_key)));
     let codes = call_agent_rpcs(member).await;
     assert_eq!(codes, [Code::Ok, Code::Ok, Code::PermissionDenied]);
     ours.stop().await;
@@ -380,7 +380,7 @@ async fn member(coordinator: &Coordinator) -> Channel {
     agent.stop().await;
     let (chain, key) = identity(folder.path());
     let ca = chain.last().unwrap().clone();
-    channel(coordinator, &ca, Some((chain, key)))
+    channel(coordinator.bound.grpc, &ca, Some((chain, key)))
 }
 
 /// Opens a watch stream with a protocol version. It stays open until either half is dropped.

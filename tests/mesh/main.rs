@@ -33,6 +33,7 @@ mod real_login;
 mod regions;
 mod resources;
 mod routes;
+mod shared_port;
 mod slos;
 mod status_pages;
 mod target_load;

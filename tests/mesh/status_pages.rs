@@ -364,7 +364,9 @@ async fn page_show_warns_without_a_public_listener() {
         idle_monitor(),
     )
     .await;
-    call(&coordinator, "PUT", "status-pages/main", page()).await;
+    let mut page = page();
+    page.as_object_mut().unwrap().remove("domain");
+    call(&coordinator, "PUT", "status-pages/main", page).await;
     let key = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&key, &coordinator.key).unwrap();
     let output = tokio::process::Command::new(binary("parallax"))

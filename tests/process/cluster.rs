@@ -98,7 +98,8 @@ async fn status_page(cluster: &Cluster, replica: usize) -> Option<Response> {
 
 async fn session_and_status_page_work_everywhere(cluster: &Cluster, monitor: &str) {
     let components = json!([{ "name": "Docs", "monitors": [monitor] }]);
-    let page = json!({ "title": "Example status", "components": components });
+    let page =
+        json!({ "title": "Example status", "components": components, "domain": "status.test" });
     cluster.call(1, "PUT", "status-pages/main", &page).await;
     let login = cluster.request(2, "POST", "/ui/login");
     let login = login.header("content-type", "application/x-www-form-urlencoded");
@@ -125,6 +126,19 @@ async fn session_and_status_page_work_everywhere(cluster: &Cluster, monitor: &st
         let read = async || status_page(cluster, replica).await;
         let page = until_found("the status page is served", read).await;
         assert_eq!(page.header(STALE_HEADER), None);
+        let visit = |path| {
+            Response::fetch(
+                cluster
+                    .request(replica, "GET", path)
+                    .header("host", "status.test"),
+            )
+        };
+        assert!(visit("/").await.body.contains("Example status"));
+        assert_eq!(visit("/api/v1/monitors").await.status, 404);
+        until("the replica knows the domain", async || {
+            visit("/livez").await.status == 404
+        })
+        .await;
     }
 }
 
@@ -239,7 +253,12 @@ async fn every_replica_serves_the_same_product() {
         return;
     };
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = start(folder.path(), &postgres, &[]).await;
+    let mut cluster = start(
+        folder.path(),
+        &postgres,
+        &["--external-url", "http://mesh.test"],
+    )
+    .await;
     let leader = cluster.until_balanced().await;
     let names: Vec<String> = (0..MONITORS).map(|n| format!("m-{n:02}")).collect();
     let mut servers = Vec::new();

@@ -44,7 +44,7 @@ pub struct StatusPageStatus {
     pub title: String,
     /// When the page was built.
     pub as_of: Time,
-    /// URL of the page. Null if the coordinator has no `--public-listen` address.
+    /// URL of the page. Null if neither its `domain` nor `--public-listen` publishes it.
     pub url: Option<String>,
     /// Host name at whose root the page is also served.
     pub domain: Option<String>,

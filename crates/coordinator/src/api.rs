@@ -33,6 +33,7 @@ mod loading;
 mod maintenance;
 mod mcp;
 mod monitors;
+mod names;
 mod oidc;
 mod openapi;
 mod operation;
@@ -137,6 +138,7 @@ pub(crate) async fn serve(
             .merge(downloads::router(Arc::clone(&state))),
         "no such resource; API paths start with /api/v1, and the MCP endpoint is /mcp",
     );
+    let api = names::divide(&state, api);
     let access = &state.clients.access;
     let metrics = async {
         let Some(scrapers) = scrapers else { return };
@@ -199,6 +201,7 @@ async fn serve_listener(
         let (inner, close) = (service.clone(), CancellationToken::new());
         let peer = Peer {
             address: peer,
+            public_name: connection.public_name.clone(),
             close: close.clone(),
         };
         let upstream = front::Upstream::default();

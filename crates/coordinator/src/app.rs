@@ -116,7 +116,8 @@ async fn run_supervised(
         &shutdown,
         &mut listener_tasks,
     )?;
-    let incoming = sockets.accept(&certificates, &shutdown, &mut listener_tasks);
+    let names = state.features.status_pages.public_names();
+    let incoming = sockets.accept(&certificates, names, &shutdown, &mut listener_tasks);
     let omitted = loading::load(&state).await?;
     let mut tasks = supervisor.group();
     features::start_paging(&state, consumers, &mut tasks).await?;

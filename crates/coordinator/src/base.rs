@@ -8,6 +8,7 @@ pub(crate) mod latencies;
 pub(crate) mod limits;
 pub(crate) mod log_cap;
 pub(crate) mod monitor_options;
+pub(crate) mod public_names;
 pub(crate) mod retry;
 pub(crate) mod sync;
 pub(crate) mod table;

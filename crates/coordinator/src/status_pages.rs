@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use url::Url;
 
 use crate::base::clock::unix_ms;
+use crate::base::public_names::{PrivateNames, PublicNames};
 use crate::incidents::{Filter, Incidents};
 use crate::monitors::maintenance::MaintenanceSchedule;
 use crate::resources::Resources;
@@ -44,6 +45,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Maximum number of incidents that are read for a page, including those that it does not publish.
 const MAX_INCIDENTS: usize = 1000;
 
+/// How to publish a page that is not served.
+pub(crate) const HOW_TO_PUBLISH: &str = "give the page a `domain` that differs from the \
+    coordinator's own name, or start the coordinator with --public-listen";
+
 type Spec = Arc<Resource<StatusPageSpec>>;
 type SharedCache = Arc<tokio::sync::Mutex<Cache>>;
 
@@ -59,12 +64,20 @@ pub(crate) struct Sources {
     pub(crate) incidents: Arc<Incidents>,
 }
 
+/// The settings that determine where pages are served.
+#[derive(Debug)]
+pub(crate) struct Addresses {
+    pub(crate) public_url: Option<Url>,
+    pub(crate) external_url: Option<Url>,
+    pub(crate) private_names: PrivateNames,
+}
+
 /// Builds the public status pages on demand.
 #[derive(Debug)]
 pub(crate) struct StatusPages {
     sources: Sources,
     recorder: Recorder,
-    public_url: Option<Url>,
+    addresses: Addresses,
     /// The origin of the public listener, once it is serving.
     listener: OnceLock<String>,
     caches: Mutex<BTreeMap<String, (Spec, SharedCache)>>,
@@ -82,14 +95,11 @@ struct Cache {
 
 impl StatusPages {
     /// Creates the service and loads the recorded history.
-    pub(crate) async fn load(
-        sources: Sources,
-        public_url: Option<Url>,
-    ) -> Result<Self, StoreError> {
+    pub(crate) async fn load(sources: Sources, addresses: Addresses) -> Result<Self, StoreError> {
         Ok(Self {
             recorder: Recorder::load(&sources.store).await?,
             sources,
-            public_url,
+            addresses,
             listener: OnceLock::new(),
             caches: Mutex::default(),
         })
@@ -107,16 +117,47 @@ impl StatusPages {
             .get_or_init(|| format!("{scheme}://{address}"));
     }
 
-    /// Returns the URL of a page for operators, or `None` if there is no public listener.
+    /// Returns the names at which the API's listener serves only status pages.
+    pub(crate) fn public_names(&self) -> PublicNames {
+        PublicNames {
+            private: self.addresses.private_names.clone(),
+            resources: self.sources.resources.subscribe(),
+        }
+    }
+
+    /// Returns the URL of a page on the API's listener, if its domain is a public name.
+    pub(crate) fn shared_url(&self, page: &Spec) -> Option<String> {
+        let domain = page.spec.domain.as_deref()?;
+        if !self.public_names().contains(domain) {
+            return None;
+        }
+        let base = self.addresses.external_url.as_ref();
+        let scheme = base.map_or("https", Url::scheme);
+        Some(match base.and_then(Url::port) {
+            Some(port) => format!("{scheme}://{domain}:{port}/"),
+            None => format!("{scheme}://{domain}/"),
+        })
+    }
+
+    /// Returns the URL of a page for operators, or `None` if the page is not served.
     pub(crate) fn url(&self, name: &str) -> Option<String> {
-        let listener = self.listener.get()?;
-        let base = self.public_url.as_ref().map_or(&**listener, Url::as_str);
+        let Some(listener) = self.listener.get() else {
+            return self.shared_url(&self.named(name)?);
+        };
+        let base = self
+            .addresses
+            .public_url
+            .as_ref()
+            .map_or(&**listener, Url::as_str);
         Some(format!("{}/status/{name}", base.trim_end_matches('/')))
     }
 
     /// Returns the URL that a page publishes. It never contains the listener's own address.
     fn published_url(&self, page: &Spec) -> Option<String> {
-        let base = self.public_url.as_ref();
+        if self.listener.get().is_none() {
+            return self.shared_url(page);
+        }
+        let base = self.addresses.public_url.as_ref();
         match &page.spec.domain {
             Some(domain) => Some(format!("{}://{domain}/", base.map_or("https", Url::scheme))),
             None => base.and_then(|_| self.url(&page.name)),

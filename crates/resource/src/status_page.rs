@@ -29,7 +29,7 @@ pub struct StatusPageSpec {
     /// Number of days of history to show, 1 to 365. Default: 90.
     #[serde(default = "default_days")]
     pub days: u16,
-    /// Host name at whose root the public listener also serves this page. Default: none.
+    /// Host name at whose root this page is published. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
 }

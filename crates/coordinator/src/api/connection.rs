@@ -25,6 +25,8 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 #[derive(Debug, Clone)]
 pub(super) struct Peer {
     pub(super) address: IpAddr,
+    /// The status page's domain, if the client chose it as the TLS name on the shared port.
+    pub(super) public_name: Option<String>,
     /// Closes the connection when cancelled.
     pub(super) close: CancellationToken,
 }

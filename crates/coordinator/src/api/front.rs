@@ -16,9 +16,10 @@ use super::connection::Peer;
 use super::operation::Operation;
 use super::policy::Auth::Public;
 use super::problem::Problem;
-use super::{headers, scraping, serve_listener};
+use super::{headers, names, scraping, serve_listener};
 use crate::access::callers::Access;
 use crate::base::clock::format_time;
+use crate::base::public_names::PublicNames;
 use crate::cluster::peers::{Client, Peers, Port};
 use crate::cluster::proxy::LeaderProxy;
 use crate::cluster::view::View;
@@ -38,6 +39,7 @@ pub(crate) struct Front {
     pub(crate) port: Port,
     /// Whether `/metrics` needs no API key on this listener.
     pub(crate) open_metrics: bool,
+    pub(crate) public_names: PublicNames,
     /// Identifies trusted proxies, which are exempt from the connection limit.
     pub(crate) access: Arc<Access>,
     pub(crate) peers: Arc<Peers>,
@@ -54,6 +56,7 @@ impl Front {
     ) {
         let access = Arc::clone(&self.access);
         let router = Router::new().fallback(handle).with_state(Arc::new(self));
+        let router = router.layer(axum::middleware::from_fn(names::apply_tls_name));
         serve_listener(&access, router, incoming, &shutdown).await;
     }
 
@@ -100,6 +103,9 @@ impl Front {
 async fn handle(State(front): State<Arc<Front>>, request: Request) -> Response {
     let is_read = [Method::GET, Method::HEAD].contains(request.method());
     let result = match (front.port, request.uri().path()) {
+        (Port::Api, _) if names::is_public(&front.public_names, &request) => {
+            front.forward(request).await
+        }
         (Port::Api | Port::Metrics, "/metrics") if is_read => front.metrics(request).await,
         (Port::Api, "/livez") if is_read => Ok(StatusCode::OK.into_response()),
         (Port::Api, "/readyz") if is_read => match front.status.unready_reason() {

@@ -1,4 +1,4 @@
-//! The public listener, which serves only status pages.
+//! Serves status pages, on `public-listen` and at their domains.
 //!
 //! Its handlers have no access to [`AppState`], and its errors repeat nothing from the request.
 
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::connection::Peer;
 use super::headers::{elements, is_not_modified};
-use super::{headers, serve_listener};
+use super::{headers, names, serve_listener};
 use crate::access::callers::{Access, ShedReason};
 use crate::access::response_buffer::ResponseBuffer;
 use crate::identity::tls::Accepted;
@@ -51,6 +51,25 @@ struct Target {
     path: Option<String>,
 }
 
+/// Returns the routes of the status pages.
+pub(super) fn router(state: &AppState) -> Router {
+    let public = Public {
+        pages: Arc::clone(&state.features.status_pages),
+        access: Arc::clone(&state.clients.access),
+        requests: Semaphore::new(MAX_REQUESTS),
+        unread: ResponseBuffer::for_anonymous(),
+    };
+    Router::new()
+        .route("/", get(handle))
+        .route("/{*path}", get(handle))
+        .route("/status/{name}", get(handle))
+        .route("/status/{name}/", get(handle))
+        .route("/status/{name}/{*path}", get(handle))
+        .layer(axum::middleware::from_fn(names::apply_tls_name))
+        .layer(axum::middleware::map_response(headers::add_security))
+        .with_state(Arc::new(public))
+}
+
 /// Serves status pages until `shutdown` is cancelled, then finishes the requests in progress.
 ///
 /// The connections are served on one thread of their own. A flood of requests therefore uses at
@@ -59,20 +78,7 @@ pub(crate) async fn serve(
     state: Arc<AppState>,
     incoming: mpsc::Receiver<Accepted>,
 ) -> anyhow::Result<()> {
-    let public = Public {
-        pages: Arc::clone(&state.features.status_pages),
-        access: Arc::clone(&state.clients.access),
-        requests: Semaphore::new(MAX_REQUESTS),
-        unread: ResponseBuffer::for_anonymous(),
-    };
-    let router = Router::new()
-        .route("/", get(handle))
-        .route("/{*path}", get(handle))
-        .route("/status/{name}", get(handle))
-        .route("/status/{name}/", get(handle))
-        .route("/status/{name}/{*path}", get(handle))
-        .layer(axum::middleware::map_response(headers::add_security))
-        .with_state(Arc::new(public));
+    let router = router(&state);
     let (done, finished) = oneshot::channel();
     let aborted = CancellationToken::new();
     let _abort_on_drop = aborted.clone().drop_guard();
@@ -106,7 +112,10 @@ async fn handle(
         Some(name) => public.pages.named(name),
         None => host(&request).and_then(|host| public.pages.at_domain(host.host())),
     };
-    let Some(page) = page else {
+    // `public-listen` may be private, so the shared port serves only pages that have a public name.
+    let is_shared = request.headers.contains_key(names::SHARED_PORT);
+    let Some(page) = page.filter(|page| !is_shared || public.pages.shared_url(page).is_some())
+    else {
         return not_found();
     };
     let Ok(_permit) = public.requests.try_acquire() else {
@@ -216,7 +225,7 @@ fn not_found() -> Response {
         .into_response()
 }
 
-fn unavailable() -> Response {
+pub(super) fn unavailable() -> Response {
     let text = "The status page is temporarily unavailable. Try again shortly.\n";
     (
         StatusCode::SERVICE_UNAVAILABLE,

@@ -11,6 +11,7 @@ use resource::StatusPageSpec;
 use super::Shared;
 use super::problem::{Id, Problem};
 use crate::state::AppState;
+use crate::status_pages::HOW_TO_PUBLISH;
 
 pub(super) async fn status(
     State(state): Shared,
@@ -53,9 +54,7 @@ pub(super) async fn status(
 fn warnings(state: &AppState, spec: &StatusPageSpec, is_served: bool) -> Vec<String> {
     let mut warnings = Vec::new();
     if !is_served {
-        let text = "the page is not served, because the coordinator has no public listener; start \
-                    it with --public-listen, such as --public-listen 0.0.0.0:7081";
-        warnings.push(text.to_owned());
+        warnings.push(format!("the page is not served; {HOW_TO_PUBLISH}"));
     }
     for component in &spec.components {
         let monitors = component.monitors.iter();
@@ -101,14 +100,15 @@ fn why_unpublished(state: &AppState, incident: &Incident) -> Option<&'static str
 /// Returns why no page shows any of these monitors, if none does.
 pub(super) fn why_not_shown(state: &AppState, names: &[String]) -> Option<&'static str> {
     let resources = state.resources.snapshot();
-    let page = resources.status_pages.values().find(|page| {
+    let pages = resources.status_pages.values().filter(|page| {
         let mut monitors = page.spec.components.iter().flat_map(|it| &it.monitors);
         monitors.any(|id| names.iter().any(|name| name == id.as_str()))
     });
-    match page.map(|page| state.features.status_pages.url(&page.name)) {
+    let is_served = pages.map(|page| state.features.status_pages.url(&page.name).is_some());
+    match is_served.max() {
         None => Some("no page has one of its monitors; add one to a component"),
-        Some(None) => Some("the coordinator has no public listener; start it with --public-listen"),
-        Some(Some(_)) => None,
+        Some(false) => Some("its page is not served; set the page's `domain`, or --public-listen"),
+        Some(true) => None,
     }
 }
 

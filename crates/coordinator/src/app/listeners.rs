@@ -11,9 +11,10 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::app::config::Config;
+use crate::base::public_names::{PrivateNames, PublicNames};
 use crate::base::tasks::TaskGroup;
 use crate::identity::certificates::Certificates;
-use crate::identity::tls;
+use crate::identity::tls::{self, Listener, Service};
 use crate::state::AppState;
 use crate::{api, grpc, web};
 
@@ -61,6 +62,7 @@ impl Listeners {
                 http,
                 metrics,
                 public,
+                trusted_proxies: config.trusted_proxies.clone(),
             },
             addresses,
         })
@@ -80,12 +82,25 @@ pub(super) async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
     bound.with_context(|| format!("cannot listen on {address} (is the port in use?)"))
 }
 
+/// Returns the names at which `http-listen` never serves status pages.
+pub(super) fn private_names(config: &Config) -> PrivateNames {
+    if let Some(url) = &config.external_url {
+        return PrivateNames::Own(url.host_str().map(str::to_owned));
+    }
+    if config.public_listen.is_some() {
+        return PrivateNames::All;
+    }
+    let endpoint = config.endpoint.as_deref().unwrap_or_default();
+    PrivateNames::Own(endpoint.rsplit_once(':').map(|(host, _)| host.to_owned()))
+}
+
 /// Bound sockets. Connections wait in their backlogs until the TLS certificates are ready.
 pub(crate) struct Sockets {
     grpc: TcpListener,
     http: TcpListener,
     metrics: Option<TcpListener>,
     public: Option<(TcpListener, SocketAddr)>,
+    trusted_proxies: Vec<ipnet::IpNet>,
 }
 
 impl Sockets {
@@ -94,32 +109,44 @@ impl Sockets {
         self.public.as_ref().map(|(_, address)| *address)
     }
 
-    /// Accepts connections until `shutdown` is cancelled. Each socket has its own connection limit.
+    /// Accepts connections until `shutdown` is cancelled. Each service has its own connection limit.
+    /// The ports are released once the tasks in `acceptors` have ended.
     pub(crate) fn accept(
         self,
         certificates: &Certificates,
+        public_names: PublicNames,
         shutdown: &CancellationToken,
         acceptors: &mut TaskGroup,
     ) -> Incoming {
-        let mut incoming = |name, socket, tls, for_agents| {
-            tls::incoming(name, socket, tls, for_agents, shutdown.clone(), acceptors)
+        let mut spawn = |name, listener: Listener, socket| {
+            acceptors.spawn(name, listener.run(socket, shutdown.clone()));
         };
-        let grpc = incoming(
-            "grpc-acceptor",
-            self.grpc,
-            Some(certificates.agents.clone()),
-            true,
-        );
-        let mut http = |name, socket| incoming(name, socket, certificates.api.clone(), false);
+        let (agents, grpc) = Service::agents(certificates.agents.clone());
+        let (api, http) = Service::http(certificates.api.clone());
+        let (visitors, connections) = Service::visitors(certificates.api.clone());
+        let public = Public {
+            connections,
+            address: self.public_address(),
+            has_tls: certificates.api.is_some(),
+        };
+        let mut shared =
+            Listener::new(api).shared_with(agents.clone(), visitors.clone(), public_names);
+        shared.trusted_proxies = self.trusted_proxies;
+        spawn("http-acceptor", shared, self.http);
+        spawn("grpc-acceptor", Listener::new(agents), self.grpc);
+        if let Some((socket, _)) = self.public {
+            spawn("public-acceptor", Listener::new(visitors), socket);
+        }
+        let metrics = self.metrics.map(|socket| {
+            let (scrapers, connections) = Service::http(certificates.api.clone());
+            spawn("metrics-acceptor", Listener::new(scrapers), socket);
+            connections
+        });
         Incoming {
             grpc,
-            http: http("http-acceptor", self.http),
-            metrics: self.metrics.map(|socket| http("metrics-acceptor", socket)),
-            public: self.public.map(|(socket, address)| Public {
-                connections: http("public-acceptor", socket),
-                address,
-                has_tls: certificates.api.is_some(),
-            }),
+            http,
+            metrics,
+            public,
         }
     }
 }
@@ -129,13 +156,14 @@ pub(crate) struct Incoming {
     pub(super) grpc: mpsc::Receiver<tls::Accepted>,
     pub(super) http: mpsc::Receiver<tls::Accepted>,
     pub(super) metrics: Option<mpsc::Receiver<tls::Accepted>>,
-    pub(super) public: Option<Public>,
+    pub(super) public: Public,
 }
 
-/// The listener for status pages. Its address is not in [`Bound`], which other crates construct.
+/// The connections to status pages.
 pub(super) struct Public {
     pub(super) connections: mpsc::Receiver<tls::Accepted>,
-    pub(super) address: SocketAddr,
+    /// The address of `public-listen`. It is not in [`Bound`], which other crates construct.
+    pub(super) address: Option<SocketAddr>,
     pub(super) has_tls: bool,
 }
 
@@ -165,15 +193,18 @@ pub(super) fn spawn_servers(
     let shutdown = &state.shutdown;
     let grpc = grpc::serve(Arc::clone(state), incoming.grpc, shutdown.clone());
     servers.spawn_fallible("grpc-server", async { grpc.await.context("serving gRPC") });
-    if let Some(public) = incoming.public {
-        let pages = &state.features.status_pages;
-        pages.set_listener(public.address, public.has_tls);
-        tracing::info!(public = %public.address, "serving status pages");
-        let public = api::public::serve(Arc::clone(state), public.connections);
-        servers.spawn_fallible("public-server", async {
-            public.await.context("public-listen")
-        });
+    let public = incoming.public;
+    if let Some(address) = public.address {
+        state
+            .features
+            .status_pages
+            .set_listener(address, public.has_tls);
+        tracing::info!(public = %address, "serving status pages");
     }
+    let public = api::public::serve(Arc::clone(state), public.connections);
+    servers.spawn_fallible("public-server", async {
+        public.await.context("serving status pages")
+    });
     let http = api::serve(
         Arc::clone(state),
         incoming.http,

@@ -27,6 +27,7 @@ use super::config::Config;
 use super::listeners::{self, Bound, Listeners};
 use crate::base::clock::unix_ms;
 use crate::base::limits::MAX_CLUSTER_MONITORS;
+use crate::base::public_names::PublicNames;
 use crate::base::tasks::{Supervisor, TaskGroup};
 use crate::cluster::peers::{Inbound, Peers, Purpose};
 use crate::cluster::tls::ReplicaTls;
@@ -36,6 +37,7 @@ use crate::identity::ca::CaManager;
 use crate::identity::certificates::Certificates;
 use crate::metrics::push::PushTargets;
 use crate::replica::status::ReplicaStatus;
+use crate::resources::storage::status_pages;
 use leader::Services;
 use settings::Cluster;
 use term::TermEnd;
@@ -55,6 +57,8 @@ struct Process {
     addresses: Bound,
     /// The address of the listener for status pages.
     public: Option<std::net::SocketAddr>,
+    /// Only the status pages, whose domains the listeners need.
+    pages: watch::Sender<Arc<resource::ResourceSet>>,
     peers: Arc<Peers>,
     view: watch::Sender<Arc<View>>,
     status: Arc<ReplicaStatus>,
@@ -65,6 +69,15 @@ struct Process {
     /// The control plane, while this replica is the leader.
     leader: watch::Sender<Option<Arc<Services>>>,
     shutdown: CancellationToken,
+}
+
+impl Process {
+    fn public_names(&self) -> PublicNames {
+        PublicNames {
+            private: listeners::private_names(&self.config),
+            resources: self.pages.subscribe(),
+        }
+    }
 }
 
 /// Runs a replica of `cluster` until `shutdown` is cancelled, and then hands its shards to the
@@ -111,18 +124,19 @@ pub(super) async fn run(
     let ca = Arc::new(ca.context("opening the certificate authority")?);
     let tls = ReplicaTls::open(&shared).await;
     config.check_sso(&shared).await?;
+    let pages = status_pages(&shared)
+        .await
+        .context("reading status pages")?;
     drop(shared);
     let id = format!("{:08x}", fastrand::u32(..));
     let (peers, inbound) = Peers::new(id.clone(), tls.context("setting up TLS between replicas")?);
     let view = watch::Sender::new(Arc::default());
+    let status = ReplicaStatus::new(id.clone(), view.subscribe(), shutdown.clone());
     let process = Arc::new(Process {
-        status: Arc::new(ReplicaStatus::new(
-            id.clone(),
-            view.subscribe(),
-            shutdown.clone(),
-        )),
+        status: Arc::new(status),
         push_targets: super::data_plane::push_targets(&config)?,
         public: sockets.public_address(),
+        pages: watch::Sender::new(Arc::new(pages)),
         evidence: watch::Sender::new(None),
         leader: watch::Sender::new(None),
         shutdown: shutdown.clone(),
@@ -141,7 +155,7 @@ pub(super) async fn run(
     let (mut tasks, mut servers) = (supervisor.group(), supervisor.group());
     let http_tls = process.config.api_certificate()?;
     let certificates = Certificates::start(&process.ca, http_tls, now, &stop, &mut tasks)?;
-    let incoming = sockets.accept(&certificates, &stop, &mut tasks);
+    let incoming = sockets.accept(&certificates, process.public_names(), &stop, &mut tasks);
     routing::spawn_servers(&process, incoming, &stop, &mut servers);
     spawn_tasks(&process, peer_socket, inbound, &mut tasks);
     let cluster = &process.contact.address;

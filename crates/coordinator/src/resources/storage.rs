@@ -52,6 +52,22 @@ pub(super) async fn load(
     Ok((set, options, unreadable))
 }
 
+/// Returns only the status pages. It skips unreadable ones silently, because [`load`] reports them.
+pub(crate) async fn status_pages(store: &DynStore) -> Result<ResourceSet, StoreError> {
+    let mut set = ResourceSet::default();
+    let prefix = format!("{}/", Kind::StatusPage);
+    let mut rows = Entries::new(store, COLLECTION, &prefix);
+    while let Some((id, row)) = rows.next().await? {
+        let name = id.strip_prefix(&prefix).unwrap_or(&id);
+        if let Ok(record) = serde_json::from_slice(&row)
+            && let Ok(page) = decode(Kind::StatusPage, name, record)
+        {
+            set.insert(&page);
+        }
+    }
+    Ok(set)
+}
+
 /// Returns whether [`load`] can use a stored row.
 pub(crate) fn is_readable(kind: Kind, bytes: &[u8]) -> bool {
     serde_json::from_slice(bytes)

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use anyhow::Context as _;
 
 use super::Parts;
+use crate::app::listeners::private_names;
 use crate::base::tasks::TaskGroup;
 use crate::incidents::Incidents;
 use crate::state::AppState;
-use crate::status_pages::{Sources, StatusPages};
+use crate::status_pages::{Addresses, Sources, StatusPages};
 
 pub(super) async fn build(
     parts: &Parts<'_>,
@@ -23,7 +24,12 @@ pub(super) async fn build(
         assignments: Arc::clone(&parts.scheduling.assignments),
         incidents: Arc::clone(incidents),
     };
-    let pages = StatusPages::load(sources, parts.config.public_url.clone()).await;
+    let addresses = Addresses {
+        public_url: parts.config.public_url.clone(),
+        external_url: parts.config.external_url.clone(),
+        private_names: private_names(parts.config),
+    };
+    let pages = StatusPages::load(sources, addresses).await;
     Ok(Arc::new(
         pages.context("loading the history of status pages")?,
     ))

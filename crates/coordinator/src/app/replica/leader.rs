@@ -328,11 +328,11 @@ impl ControlPlane {
             grpc,
             http,
             metrics: config.metrics_listen.map(|_| metrics),
-            public: self.process.public.map(|address| Public {
+            public: Public {
                 connections: public,
-                address,
+                address: self.process.public,
                 has_tls: config.http_tls.is_some(),
-            }),
+            },
         };
         (senders, incoming)
     }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
+use store::DynStore;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -17,6 +19,10 @@ use crate::cluster::peers::{Inbound, Peers, Port, Purpose};
 use crate::cluster::view::{Replica, View};
 use crate::grpc;
 use crate::grpc::relay::{self, Pipe, Replicas};
+use crate::resources::storage::status_pages;
+
+/// How often a replica reads the status pages' domains.
+const DOMAIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Starts the servers for agents and HTTP clients. They run until `stop` is cancelled.
 pub(super) fn spawn_servers(
@@ -41,11 +47,7 @@ pub(super) fn spawn_servers(
             Some(incoming.http),
         ),
         (Port::Metrics, is_open, incoming.metrics),
-        (
-            Port::Public,
-            false,
-            incoming.public.map(|it| it.connections),
-        ),
+        (Port::Public, false, Some(incoming.public.connections)),
     ] {
         let Some(connections) = connections else {
             continue;
@@ -53,12 +55,24 @@ pub(super) fn spawn_servers(
         let front = Front {
             port,
             open_metrics,
+            public_names: process.public_names(),
             access: Arc::clone(&access),
             peers: Arc::clone(&process.peers),
             view: process.view.subscribe(),
             status: Arc::clone(&process.status),
         };
         servers.spawn("http-front", front.serve(connections, stop.clone()));
+    }
+}
+
+/// Keeps the status pages' domains current. The last known ones stay while the database is away.
+pub(super) async fn follow_domains(process: Arc<Process>, store: DynStore) {
+    loop {
+        match status_pages(&store).await {
+            Ok(pages) => drop(process.pages.send_replace(Arc::new(pages))),
+            Err(error) => tracing::debug!(%error, "cannot read the domains of status pages"),
+        }
+        tokio::time::sleep(DOMAIN_POLL_INTERVAL).await;
     }
 }
 

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::Process;
 use super::leader::Leadership;
 use super::leases::{Leases, LeasesError};
-use super::routing::OtherReplicas;
+use super::routing::{OtherReplicas, follow_domains};
 use crate::app::background::DataTasks;
 use crate::app::data_plane::DataPlane;
 use crate::base::tasks::{Supervisor, TaskGroup};
@@ -122,6 +122,8 @@ fn start(
     requests: mpsc::Receiver<Request>,
     tasks: &mut TaskGroup,
 ) -> Arc<Shards> {
+    let domains = follow_domains(Arc::clone(process), data.store.clone());
+    tasks.spawn("status-page-domains", domains);
     // Each shard has a start-up of its own.
     data.admission.finish_startup();
     let shards = Arc::new(Shards::new(

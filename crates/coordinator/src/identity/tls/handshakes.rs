@@ -37,9 +37,18 @@ pub(super) struct HandshakePermit<'a> {
 impl Handshakes {
     /// Returns a permit for a connection from `source`, or `None` if that source is at its limit.
     pub(super) fn try_acquire(&self, source: IpAddr) -> Option<HandshakePermit<'_>> {
+        self.acquire_within(source, MAX_PER_SOURCE)
+    }
+
+    /// Like [`Self::try_acquire`], with another limit.
+    pub(super) fn acquire_within(
+        &self,
+        source: IpAddr,
+        limit: usize,
+    ) -> Option<HandshakePermit<'_>> {
         let mut state = self.lock();
         let count = state.sources.entry(source).or_default();
-        if *count >= MAX_PER_SOURCE {
+        if *count >= limit {
             return None;
         }
         *count += 1;

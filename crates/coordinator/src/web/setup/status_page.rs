@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::{PAGES, open, spec_of};
 use crate::access::keys::Scope;
+use crate::status_pages::HOW_TO_PUBLISH;
 use crate::web::client::encode;
 use crate::web::failure::Failure;
 use crate::web::fields::Fields;
@@ -38,11 +39,15 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
     // A key that cannot change the pages can still read the list.
     let is_admin = visit.has_scope(Scope::Admin);
     form.content.warnings.clear();
-    if pages.url("").is_none() {
-        form.content.warnings.push(
-            "Only previews are served. To publish the pages, start the coordinator with `--public-listen 0.0.0.0:7081`."
-                .to_owned(),
+    if list
+        .status_pages
+        .iter()
+        .any(|page| pages.url(&page.id).is_none())
+    {
+        let warning = format!(
+            "A page without a View link is only a preview. To publish it, {HOW_TO_PUBLISH}."
         );
+        form.content.warnings.push(warning);
     }
     let rows = list.status_pages.into_iter().map(|page| {
         let name = page.id;
@@ -180,7 +185,7 @@ fn declare(form: &mut Form<'_>, has_logo: bool, rows: usize) {
             "domain",
             "Domain",
             Input::Text,
-            "Optional, such as status.example.com.",
+            "Publishes the page at this name, such as status.example.com. The name then serves nothing else, so do not use that of this site.",
         ),
         field(
             "regions",

@@ -224,14 +224,9 @@ async fn evicts_the_oldest_connection_of_an_agent_at_its_limit() {
     let to = listener.local_addr().unwrap();
     let stopping = CancellationToken::new();
     let mut acceptors = Supervisor::new(stopping.clone()).group();
-    let mut incoming = crate::identity::tls::incoming(
-        "acceptor",
-        listener,
-        Some(tls),
-        true,
-        stopping.clone(),
-        &mut acceptors,
-    );
+    let (service, mut incoming) = crate::identity::tls::Service::agents(tls);
+    let accepting = crate::identity::tls::Listener::new(service).run(listener, stopping.clone());
+    acceptors.spawn("acceptor", accepting);
     let [own, same_name] =
         [(); 2].map(|()| TlsConnector::from(client(&roots, &roots, Duration::ZERO)));
     let mut held = Vec::new();
