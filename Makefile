@@ -52,7 +52,7 @@ BIN = $(TARGET_DIR)/$(PROFILE)
 
 .PHONY: help run up demo down build where env prepare prepare-build prepare-test prepare-lint rocksdb tools real real-long postfix \
   check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver deny build-tests nextest nextest-long test-releases test-seeds test-unity \
-  generate captures screenshots release packages installs containers \
+  generate captures screenshots debs release packages installs containers \
   live fuzz simulate simulate-paging soak-verdict alert-latency kill-cycles mixed cluster-faults flood page-load away push-away bench
 
 define HELP
@@ -80,6 +80,7 @@ Build and test
   make real          Install the real MCP servers and clients that the tests use.
 
 Package
+  make debs          Build optimised packages for this host's architecture into dist/.
   make release       Build the release files into dist/.
   make packages      Install, upgrade and remove the packages in a disposable Debian system (root).
   make containers    Build the images and test compose.yaml with four agents (root).
@@ -155,7 +156,7 @@ prepare: prepare-build
 TEST_PACKAGES := npm:npm python3:python3 faketime:faketime ps:procps ip:iproute2 systemd-analyze:systemd curl:curl \
   jq:jq openssl:openssl chromium:chromium prometheus:prometheus \
   prometheus-alertmanager:prometheus-alertmanager victoria-metrics:victoria-metrics /usr/sbin/nginx:nginx-light initdb:postgresql \
-  pgbouncer:pgbouncer pebble:pebble
+  pgbouncer:pgbouncer tinyproxy:tinyproxy-bin /usr/sbin/squid:squid pebble:pebble
 # This package has no command, so it is listed only while its file is missing.
 TEST_PACKAGES += $(if $(wildcard /usr/lib/nginx/modules/ngx_stream_module.so),,ngx_stream_module:libnginx-mod-stream)
 
@@ -350,6 +351,11 @@ release:
 	  aarch64-linux-gnu-objdump:binutils-aarch64-linux-gnu
 	@deploy/release.sh
 
+# Like `release`, but only for this host's architecture.
+debs:
+	@deploy/prepare.sh python3:python3 jq:jq dh:debhelper
+	@ARCHITECTURES=$$(uname -m) deploy/release.sh
+
 # Writes only the files for the coordinator's --release-dir: the agent, the CLI, install.sh and their checksums.
 .PHONY: release-agent
 release-agent:
@@ -357,7 +363,7 @@ release-agent:
 	@deploy/release.sh agent
 
 PACKAGE_TOOLS := python3:python3 curl:curl ip:iproute2 ps:procps dh:debhelper lintian:lintian \
-  mmdebstrap:mmdebstrap openssl:openssl pebble:pebble shellcheck:shellcheck
+  mmdebstrap:mmdebstrap openssl:openssl pebble:pebble shellcheck:shellcheck tinyproxy:tinyproxy-bin
 
 packages:
 	@deploy/prepare.sh $(PACKAGE_TOOLS)

@@ -18,22 +18,29 @@ TOKEN=/etc/parallax/token
 # The checksum of the token that enrolled this host.
 USED_TOKEN=/etc/parallax/token.sha256
 STATE=/var/lib/private/parallax-agent
+PROXY=/etc/parallax/proxy
+PROXY_DROP_IN=$UNIT.d/proxy-file.conf
 # The files that an upgrade can change.
-FILES="$BINARY $UNIT $SETTINGS $TOKEN $USED_TOKEN"
+FILES="$BINARY $UNIT $SETTINGS $TOKEN $USED_TOKEN $PROXY $PROXY_DROP_IN"
 
 usage() {
   cat <<END
-Usage: install.sh [--url URL] [--token-file FILE] [--keep-identity] [--peer-port PORT] [--link-proxy URL] [--dry-run]
+Usage: install.sh [OPTIONS]
        install.sh --uninstall [--purge] [--dry-run]
 
   --url URL          base URL of the release files (or set PARALLAX_RELEASE_URL)
   --token-file FILE  file with a token from \`parallax token create\` (default: prompt for it)
   --keep-identity    fail if this host was enrolled with another token (default: enrol again)
   --peer-port PORT   let other agents measure the path to this one on a UDP port, such as 7444
+  --allow NETWORK    private network that the agent may probe, such as 10.1.0.0/16; can be repeated
+  --probe-proxy URL  HTTP proxy for the agent's probes
   --link-proxy URL   HTTP proxy for the agent's connection to the coordinator
+  --proxy-file FILE  file with http://user:password@host:port, for probes, that connection and downloads
   --uninstall        remove the binary and the systemd unit
   --purge            with --uninstall, also remove the configuration and the agent's identity
   --dry-run          print the actions without performing them
+
+--allow, --probe-proxy and --link-proxy replace the earlier setting. The value \`none\` removes it.
 
 To upgrade, run the script again with a newer release. If the new agent does not start, the old one
 is restored. Downloads use https_proxy if it is set.
@@ -66,11 +73,21 @@ architecture() {
 
 # fetch NAME: downloads a release file into the working directory.
 fetch() {
+  if [ -n "$secret_proxy" ] && [ -z "${https_proxy:-}" ]; then export https_proxy="$secret_proxy"; fi
   if has curl; then
     curl --globoff --fail --silent --show-error --location --proto-redir =https --retry 3 --output "$work/$1" "$url/$1"
   else
     wget --quiet --tries=3 --output-document="$work/$1" "$url/$1"
   fi || die "cannot download $url/$1; check --url. Behind a proxy, set https_proxy and use sudo --preserve-env=https_proxy"
+}
+
+check_tools() {
+  missing=''
+  for tool in awk grep gzip install mktemp sed sha256sum tar; do
+    has "$tool" || missing="$missing, $tool"
+  done
+  has curl || has wget || missing="$missing, curl or wget"
+  [ -z "$missing" ] || die "these tools were not found: ${missing#, }; install them with this host's package manager, and try again"
 }
 
 check_host() {
@@ -95,8 +112,6 @@ check_url() {
     '') die "no release URL is set; pass --url https://…" ;;
     *) die "--url: use https://, so that the download cannot be modified in transit" ;;
   esac
-  has curl || has wget || die "neither curl nor wget was found; install one of them"
-  has sha256sum || die "sha256sum was not found; install coreutils"
 }
 
 # An enrolled agent does not need a token.
@@ -116,52 +131,163 @@ check_token() {
   fi
 }
 
-put_token() {
-  if [ -n "$dry_run" ]; then
-    echo "would write: $TOKEN, mode 600"
-    return
-  fi
+# Sets `token`, and sets `is_enrolling` if the agent will enrol with it.
+read_token() {
   if [ -n "$token_file" ]; then
     token=$(cat "$token_file")
-    (umask 077 && printf '%s\n' "$token" >"$TOKEN")
+  elif is_enrolled; then
+    return
   # An existing token may have been rejected, so prompt for a new one if there is a terminal.
-  elif is_enrolled || { [ -s "$TOKEN" ] && ! has_terminal; }; then
-    [ -e "$TOKEN" ] || : >"$TOKEN"
-  else
+  elif has_terminal; then
     stty -echo </dev/tty
     printf 'Token (from parallax token create): ' >/dev/tty
     IFS= read -r token </dev/tty || token=
     stty echo </dev/tty
     echo >/dev/tty
-    [ -n "$token" ] || [ -s "$TOKEN" ] || die "no token was entered"
-    [ -z "$token" ] || (umask 077 && printf '%s\n' "$token" >"$TOKEN")
   fi
+  [ -n "$token" ] || [ ! -s "$TOKEN" ] || token=$(cat "$TOKEN")
+  [ -n "$token" ] || die "no token was entered"
+  if ! is_enrolled || [ "$(printf '%s\n' "$token" | sha256sum)" != "$(cat "$USED_TOKEN" 2>/dev/null)" ]; then
+    is_enrolling=yes
+  fi
+}
+
+# Sets `secret_proxy` to the URL from --proxy-file, in this run or an earlier one.
+read_proxy_file() {
+  file=$proxy_file
+  if [ -z "$file$link_proxy" ] && grep -qs LINK_PROXY "$PROXY_DROP_IN"; then file=$PROXY; fi
+  [ -n "$file" ] || return 0
+  [ -s "$file" ] || die "--proxy-file $file: the file is missing or empty; give its absolute path"
+  secret_proxy=$(tr -d '\r\n' <"$file")
+}
+
+# Succeeds if the operator's own settings change how the agent reaches the coordinator.
+has_custom_route() {
+  grep -Eqs '^ *(coordinator|resolver|link-proxy-file) *=' "$SETTINGS" && return
+  grep -Eqs --exclude="${PROXY_DROP_IN##*/}" 'PARALLAX_(COORDINATOR|RESOLVER|LINK_PROXY)|^(EnvironmentFile|ExecStart)=' "$UNIT.d"/*.conf
+}
+
+# Connects to the token's endpoint as the agent will, because the agent itself retries indefinitely.
+check_endpoint() {
+  case $token in
+    *plxj_*@*:*'#sha256:'*) endpoint=${token#*@} ;;
+    *) die "the token is incomplete; nothing was changed. Copy the whole output of \`parallax token create\`" ;;
+  esac
+  endpoint=${endpoint%%#*}
+  if ! has curl || has_custom_route; then
+    say "enrolling without a connection test; this can take 90 s if the coordinator is unreachable"
+    return
+  fi
+  proxy=${link_proxy:-$secret_proxy}
+  [ -n "$proxy" ] || [ ! -e "$SETTINGS" ] || proxy=$(sed -n "s/^ *link-proxy *= *[\"']\([^\"']*\).*/\1/p" "$SETTINGS")
+  [ "$proxy" != none ] || proxy=''
+  # The request has no secret, and the agent verifies the certificate later. The proxy's URL is passed
+  # in the environment, which other users cannot read.
+  code=0
+  tunnel_status=$(
+    unset HTTPS_PROXY all_proxy ALL_PROXY no_proxy NO_PROXY
+    https_proxy=$proxy curl --disable --silent --insecure --max-time 8 --output /dev/null --write-out '%{http_connect}' \
+      --connect-to "::$endpoint" https://coordinator.parallax.internal/
+  ) || code=$?
+  if [ -n "$proxy" ]; then check_tunnel; else check_direct_connection; fi
+}
+
+check_tunnel() {
+  case $tunnel_status in
+    2??) return 0 ;;
+    401 | 407) fix="the proxy requires a valid login. Write http://user:password@host:port to a file, and pass it with --proxy-file" ;;
+    000 | '') fix="the proxy did not answer. Check its address, and that it can reach the coordinator" ;;
+    *) fix="the proxy answered with status $tunnel_status. Let it allow CONNECT to port ${endpoint##*:}, and open that TCP port on ${endpoint%:*}" ;;
+  esac
+  die "cannot reach the coordinator at $endpoint through the proxy ${proxy##*@}: $fix. Nothing was changed"
+}
+
+check_direct_connection() {
+  case $code in
+    6) fix="the name ${endpoint%:*} was not found. Add it to DNS" ;;
+    7 | 28) fix="the connection failed or timed out. Open TCP port ${endpoint##*:} on ${endpoint%:*} for this host" ;;
+    # Other errors occur after the connection is established.
+    *) return 0 ;;
+  esac
+  [ -z "${https_proxy:-}${HTTPS_PROXY:-}" ] || say "the agent ignores https_proxy; to use a proxy, add --link-proxy URL and --probe-proxy URL"
+  die "cannot reach the coordinator at $endpoint: $fix, or correct the coordinator's \`endpoint\` and create a new token. Nothing was changed"
+}
+
+put_token() {
+  if [ -n "$dry_run" ]; then
+    echo "would write: $TOKEN, mode 600"
+    return
+  fi
+  touch "$TOKEN"
   chmod 600 "$TOKEN"
+  [ -z "$token" ] || printf '%s\n' "$token" >"$TOKEN"
   [ ! -s "$TOKEN" ] || sha256sum <"$TOKEN" >"$USED_TOKEN"
 }
 
-put_settings() {
-  if [ -e "$SETTINGS" ]; then
-    [ -z "$link_proxy" ] || say "--link-proxy was ignored because $SETTINGS already exists; set link-proxy in that file"
-    return
-  fi
-  run install -D -m 644 "$from/agent.toml" "$SETTINGS"
-  if [ -n "$link_proxy" ] && [ -z "$dry_run" ]; then
+# set_key KEY [VALUE]: replaces a top-level key in the configuration file, or removes it.
+set_key() {
+  {
     # Prepend the key, because top-level TOML keys must come before any table.
-    printf 'link-proxy = "%s"\n\n' "$link_proxy" | cat - "$from/agent.toml" >"$SETTINGS"
-  fi
+    [ $# = 1 ] || printf '%s = %s\n' "$1" "$2"
+    awk -v key="$1" '
+      /^[ \t]*\[/ { in_table = 1 }
+      depth > 0 || (!in_table && $0 ~ "^[ \t]*" key "[ \t]*=") {
+        # A list can span lines, so count the brackets outside strings and comments.
+        gsub(/"[^"]*"|\047[^\047]*\047|#.*/, "")
+        depth += gsub(/\[/, "") - gsub(/\]/, "")
+        next
+      }
+      { print }' "$SETTINGS"
+  } >"$work/settings"
+  cat "$work/settings" >"$SETTINGS"
+}
+
+# set_proxy KEY VARIABLE URL: also removes the proxy's file setting, because the agent accepts only one.
+set_proxy() {
+  set_key "$1-file"
+  if [ "$3" = none ]; then set_key "$1"; else set_key "$1" "\"$3\""; fi
+  [ -e "$PROXY_DROP_IN" ] || return 0
+  sed -i "/$2/d" "$PROXY_DROP_IN"
+  grep -q ^Environment "$PROXY_DROP_IN" || rm "$PROXY_DROP_IN"
+}
+
+put_proxy_file() {
+  set_proxy link-proxy LINK_PROXY none
+  set_proxy probe-proxy PROBE_PROXY none
+  rm -f "$PROXY"
+  (umask 077 && printf '%s\n' "$secret_proxy" >"$PROXY")
+  install -d "$UNIT.d"
+  cat >"$PROXY_DROP_IN" <<END
+[Service]
+LoadCredential=proxy:$PROXY
+Environment=PARALLAX_PROBE_PROXY_FILE=/run/credentials/parallax-agent.service/proxy
+Environment=PARALLAX_LINK_PROXY_FILE=/run/credentials/parallax-agent.service/proxy
+END
+}
+
+put_settings() {
+  [ -e "$SETTINGS" ] || run install -D -m 644 "$from/agent.toml" "$SETTINGS"
+  case $allow in
+    '') ;;
+    none) run set_key allow ;;
+    *) run set_key allow "[\"$(echo "$allow" | sed 's/,/", "/g')\"]" ;;
+  esac
+  [ -z "$link_proxy" ] || run set_proxy link-proxy LINK_PROXY "$link_proxy"
+  [ -z "$probe_proxy" ] || run set_proxy probe-proxy PROBE_PROXY "$probe_proxy"
+  [ -z "$proxy_file" ] || run put_proxy_file
 }
 
 put_peer_port() {
   [ -n "$peer_port" ] || return 0
+  # Replace this script's own line, unless the operator has edited it.
+  run sed -Ei '/^peer-listen = "(0\.0\.0\.0|\[::\]):([0-9]+)" # --peer-port \2$/d' "$SETTINGS"
   if grep -qs -e '^ *peer-listen *=' -e '^ *no-peers *= *true' "$SETTINGS"; then
     say "the peer settings in $SETTINGS stay as they are"
   else
-    [ -s "$SETTINGS" ] || [ -n "$dry_run" ] || echo >"$SETTINGS"
     # Peers use the address from which the agent connects, which can be an IPv6 address.
     any=0.0.0.0
     [ "$(cat /proc/sys/net/ipv6/bindv6only 2>/dev/null)" != 0 ] || any='[::]'
-    run sed -i "1i peer-listen = \"$any:$peer_port\"" "$SETTINGS"
+    run set_key peer-listen "\"$any:$peer_port\" # --peer-port $peer_port"
     say "open UDP port $peer_port for the other agents"
   fi
 }
@@ -224,6 +350,7 @@ start() {
   run restart || {
     journalctl --sync || true
     journalctl --unit parallax-agent --since "@$since" --no-pager --output cat --lines 12 >&2 || true
+    [ -n "$is_enrolling" ] || die "the agent did not start with the new release or settings, and its log above has the cause"
     die "the agent did not start, and its log above has the cause. If the token is spent or has expired, get a new line from \`parallax agents add --install\`"
   }
   commit_changes
@@ -234,10 +361,19 @@ start() {
 }
 
 install_agent() {
+  check_tools
   check_host
   check_systemd
   check_url
   check_token
+  work=$(mktemp -d)
+  trap clean_up EXIT
+  if [ -z "$dry_run" ]; then
+    read_proxy_file
+    read_token
+    # A machine image is built in another network than the one in which it will run.
+    if [ -n "$is_enrolling" ] && is_booted; then check_endpoint; fi
+  fi
   archive=parallax-agent-$(architecture).tar.gz
   from=$work/${archive%.tar.gz}
   if [ -n "$dry_run" ]; then
@@ -276,24 +412,38 @@ uninstall() {
   fi
   run rm -f "$UNIT" "$BINARY"
   if [ -n "$purge" ]; then
-    run rm -rf "$STATE" "${STATE%/private/*}/parallax-agent" "$SETTINGS" "$TOKEN" "$USED_TOKEN"
+    run rm -rf "$STATE" "${STATE%/private/*}/parallax-agent" "$SETTINGS" "$TOKEN" "$USED_TOKEN" "$PROXY" "$PROXY_DROP_IN"
     say "removed; run \`parallax agents revoke NAME\` to revoke the agent's access to the mesh"
   else
     say "removed; add --purge to also remove the configuration and the agent's identity"
   fi
 }
 
+# check_proxy_url OPTION URL
+check_proxy_url() {
+  case $2 in
+    '') return 0 ;;
+    env) die "$1: a service does not have your shell's variables; give the proxy's URL" ;;
+    *[\"@\\]*) die "$1: the URL must not contain a password, quotes or backslashes; pass a URL with a password in --proxy-file FILE" ;;
+  esac
+  [ -z "$proxy_file" ] || die "$1: cannot be combined with --proxy-file, which sets both proxies; remove one"
+}
+
 main() {
   url=$RELEASE_URL token_file='' link_proxy='' dry_run='' purge='' action=install_agent
-  keep_identity='' peer_port='' can_roll_back=''
+  keep_identity='' peer_port='' can_roll_back='' allow='' probe_proxy='' proxy_file=''
+  token='' is_enrolling='' secret_proxy=''
   while [ $# -gt 0 ]; do
     case $1 in
-      --url | --token-file | --link-proxy | --peer-port)
+      --url | --token-file | --link-proxy | --peer-port | --allow | --probe-proxy | --proxy-file)
         [ $# -gt 1 ] || die "$1: a value is required"
         case $1 in
           --url) url=$2 ;;
           --token-file) token_file=$2 ;;
           --link-proxy) link_proxy=$2 ;;
+          --probe-proxy) probe_proxy=$2 ;;
+          --proxy-file) proxy_file=$2 ;;
+          --allow) allow=${allow:+$allow,}$2 ;;
           --peer-port) peer_port=$2 ;;
         esac
         shift
@@ -312,15 +462,16 @@ main() {
     esac
     shift
   done
-  case $link_proxy in
-    *[\"@\\]*) die "--link-proxy: the URL must not contain a password, quotes or backslashes; see deploy/README.md for how to pass a password in a file" ;;
+  check_proxy_url --link-proxy "$link_proxy"
+  check_proxy_url --probe-proxy "$probe_proxy"
+  case $allow in
+    none) ;;
+    *[!0-9A-Fa-f.:/,#]*) die "--allow: must be a network such as 10.1.0.0/16, or 10.1.0.0/16#8443 for one port" ;;
   esac
   case $peer_port in
     *[!0-9]* | 0* | ??????*) false ;;
     *) [ "${peer_port:-1}" -le 65535 ] ;;
   esac || die "--peer-port: must be a number from 1 to 65535, such as 7444"
-  work=$(mktemp -d)
-  trap clean_up EXIT
   trap 'stty echo </dev/tty 2>/dev/null; exit 130' HUP INT TERM
   $action
 }

@@ -7,6 +7,7 @@
 # PACKAGES is the output directory. ARCHITECTURE is a Debian architecture name (default: the host's).
 # The script runs the binaries to generate man pages and shell completions. For a foreign
 # architecture, set PAGES_BY to a directory with the same binaries built for the host.
+# SERVED_FILES is a directory of release files to include in the coordinator's package.
 # PACKAGE_VERSION overrides the workspace version. Requires debhelper.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -50,6 +51,10 @@ for name in agent coordinator cli; do
   "$pages/$binary" completion bash > "$to/share/bash-completion/completions/$binary"
   "$pages/$binary" completion zsh > "$to/share/zsh/vendor-completions/_$binary"
   "$pages/$binary" completion fish > "$to/share/fish/vendor_completions.d/$binary.fish"
+  if [ "$name" = coordinator ] && [ -n "${SERVED_FILES:-}" ]; then
+    install -d "$to/share/parallax/release"
+    cp "$SERVED_FILES"/* "$to/share/parallax/release/"
+  fi
   if [ "$name" = cli ]; then
     "$pages/$binary" man "$root/man"
   else

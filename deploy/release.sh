@@ -15,7 +15,7 @@
 #   PROFILE         Cargo profile (default release); `ci` is faster for trial builds
 #   RELEASE_URL     URL at which the files will be published; install.sh downloads them from there
 #
-# Requires rustup, python3 with venv, jq, debhelper, git, and binutils for both architectures.
+# Requires rustup, python3 with venv, jq, debhelper, git, and binutils for each architecture.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -72,11 +72,15 @@ bill() {
     jq --raw-input --null-input --arg name "$1" --arg revision "$PARALLAX_REVISION" --from-file deploy/sbom.jq
 }
 
-# finish: adds the install script and the checksums.
+# add_installer DIRECTORY: adds the install script and the checksums.
+add_installer() {
+  sed "s,^RELEASE_URL=.*,RELEASE_URL=\${PARALLAX_RELEASE_URL:-${RELEASE_URL:-}}," deploy/install.sh > "$1/install.sh"
+  chmod 755 "$1/install.sh"
+  (cd "$1" && sha256sum -- parallax* install.sh > SHA256SUMS)
+}
+
 finish() {
-  sed "s,^RELEASE_URL=.*,RELEASE_URL=\${PARALLAX_RELEASE_URL:-${RELEASE_URL:-}}," deploy/install.sh > "$dist/install.sh"
-  chmod 755 "$dist/install.sh"
-  (cd "$dist" && sha256sum -- parallax* install.sh > SHA256SUMS)
+  add_installer "$dist"
   ls -l "$dist"
 }
 
@@ -116,11 +120,16 @@ for name in parallax-agent parallax-cli; do
   bill "$name" x86_64-unknown-linux-musl > "$dist/$name.cdx.json"
 done
 
+# The coordinator's package includes the files that it serves to new agents.
+mkdir "$built/served"
+cp "$dist"/parallax-{agent,cli}-*.tar.gz "$built/served/"
+add_installer "$built/served"
+
 # Use the native binaries to generate the man pages for every architecture.
 here=$built/binaries-$(uname -m)
 for architecture in $architectures; do
   case $architecture in x86_64) debian=amd64 ;; aarch64) debian=arm64 ;; esac
-  PAGES_BY=$here deploy/package.sh "$built/binaries-$architecture" "$dist" "$debian"
+  PAGES_BY=$here SERVED_FILES=$built/served deploy/package.sh "$built/binaries-$architecture" "$dist" "$debian"
 done
 # Debian file names contain a tilde (1.0.0~rc.1), which GitHub would replace with a dot.
 for package in "$dist"/*~*.deb; do

@@ -18,7 +18,7 @@ must "${retry[@]}" --cacert /etc/parallax/tls.crt -o /opt/ca.pem https://localho
 grep -q 'nothing was changed' "$work/log" || fail "the error does not say that nothing was changed"
 for _ in first again; do
   must /usr/share/parallax/enable-https --accept-terms localhost
-  must "${retry[@]}" --cacert /opt/ca.pem https://localhost/readyz
+  must curl -fsS --cacert /opt/ca.pem https://localhost/readyz
 done
 must systemctl reload parallax-coordinator
 must parallax-coordinator healthcheck --config /etc/parallax/coordinator.toml

@@ -54,6 +54,7 @@ unit parallax-agent MainPID "$before"
 step "a failed upgrade is rolled back, and the same line upgrades"
 publish /bin/true
 fails "$upgrade" 'restored and is running'
+! grep -q 'token is spent' "$work/log" || fail "a failed upgrade was blamed on the token"
 cmp "$work/stripped/parallax-agent" "$root/usr/local/bin/parallax-agent"
 enrolled
 { cat "$work/stripped/parallax-agent"; echo; } > "$work/newer"
@@ -64,4 +65,5 @@ cmp "$work/newer" "$root/usr/local/bin/parallax-agent"
 enrolled
 absent /usr/local/bin/parallax-agent.previous
 must sh /usr/share/parallax/release/install.sh --uninstall --purge
+. tests/packages/network.sh
 rm "$served_files"/*

@@ -5,8 +5,8 @@
 #   tests/packages/packages.sh BINARY-DIRECTORY [quick]
 #
 # `quick` only installs the packages and tests the one-line installation. Run as root. Needs curl,
-# debhelper, iproute2, lintian, mmdebstrap, openssl, python3 and shellcheck. The base system is
-# cached under ~/.cache/parallax. Its systemd runs in namespaces, so units start as they would on a
+# debhelper, iproute2, lintian, mmdebstrap, openssl, pebble, python3, shellcheck and tinyproxy. The base
+# system is cached under ~/.cache/parallax. Its systemd runs in namespaces, so units start as they would on a
 # real host.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
