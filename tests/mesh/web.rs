@@ -3,6 +3,7 @@
 mod ack_links;
 mod bulk;
 mod calls;
+mod cold_start;
 mod content;
 mod contract;
 mod forms;

@@ -26,6 +26,7 @@ pub mod challenge;
 pub mod check;
 pub mod client;
 pub mod closed;
+mod cold_start;
 pub mod contract;
 pub mod credential;
 mod durations;
@@ -66,6 +67,11 @@ mod words;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    /// The timeouts for a server that scales to zero.
+    pub mod cold_start {
+        pub use crate::cold_start::*;
+    }
+
     /// The results of a login check.
     pub mod login {
         pub use crate::login::*;

@@ -65,13 +65,25 @@ pub(crate) fn next_step(reason: Reason, report: &Report) -> String {
                 .to_owned()
         }
         Reason::HttpTimeoutHeaders | Reason::HttpTimeoutBody | Reason::McpSseStalled => {
-            "increase the timeouts: --step-timeout 30s --timeout 60s".to_owned()
+            format!("increase the timeouts: {}", longer_timeouts(report))
         }
         Reason::ContractDrift => {
             "review the changes; if they are intended, accept them with --write-baseline FILE"
                 .to_owned()
         }
         _ => by_class(reason, url),
+    }
+}
+
+/// Returns the flags with which the failed step waits as long as a client does.
+fn longer_timeouts(report: &Report) -> &'static str {
+    if report
+        .failed_step()
+        .is_some_and(|step| step.step == model::Step::ToolsCall)
+    {
+        "--call-timeout 60s --timeout 90s"
+    } else {
+        model::internal::cold_start::FLAGS
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) const QUOTE: &str = "Server said";
 const MAX_CHANGES: usize = 1_200;
 /// What else can cause a timeout.
 const COLD_START: &str = "If the server scales to zero, this may be a cold start: keep it warm, or raise \
-                          the monitor's step_timeout.";
+                          the monitor's step_timeout to 60s and total_timeout to 90s.";
 /// The first step when only some regions or providers fail.
 const REGIONAL: &str = "The server works from elsewhere, so check the network path, DNS and any \
                         CDN or replica that serves the failing regions.";

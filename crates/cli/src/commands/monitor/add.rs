@@ -5,6 +5,7 @@ use std::time::Duration;
 use api_types::apply::ApplyRequest;
 use api_types::status::Status;
 use clap::Args;
+use model::internal::cold_start;
 use model::internal::login::is_advertised;
 use model::verdict::Verdict;
 use model::{MonitorDefinition, MonitorId, Period, Report};
@@ -82,6 +83,10 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
     if probe.as_ref().is_some_and(is_advertised) && !spec.has_credential() {
         spec.options.login_check = offer_login_check(&id);
     }
+    let is_slow = |report| cold_start::needs_longer_timeouts(report, &spec);
+    if probe.as_ref().is_some_and(is_slow) && offer_longer_timeouts(&id) {
+        cold_start::lengthen(spec.spec_mut());
+    }
     let is_paused = spec.is_paused();
     let change = Change {
         id: id.clone(),
@@ -152,6 +157,19 @@ fn offer_login_check(id: &MonitorId) -> bool {
         style::eprint(&format!(
             "the server needs a login; to check that users can log in, run `parallax monitor edit \
              {id} --login-check`\n"
+        ));
+    }
+    is_accepted
+}
+
+/// Returns whether a person at a terminal accepts the timeouts. Others learn how to set them.
+fn offer_longer_timeouts(id: &MonitorId) -> bool {
+    style::eprint(&format!("warning: {}\n", cold_start::OFFER));
+    let is_accepted = prompt::is_possible() && prompt::confirm("Wait 60 s for the server?");
+    if !is_accepted {
+        style::eprint(&format!(
+            "to wait longer, run `parallax monitor edit {id} {}`\n",
+            cold_start::FLAGS
         ));
     }
     is_accepted

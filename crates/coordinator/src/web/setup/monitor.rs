@@ -320,7 +320,10 @@ async fn submit(
     let is_trial = form.get("action") == "probe";
     let is_changed = !matches!(mode, Mode::Edit(it) if trial::is_same_request(&it.spec, &draft));
     let mut notice = tried;
-    if is_trial || (is_changed && form.get("action") != trial::SAVE_ANYWAY) {
+    if form.get("action") == trial::SAVE_WITH_LONGER_TIMEOUTS {
+        model::internal::cold_start::lengthen(spec.spec_mut());
+        notice = untried;
+    } else if is_trial || (is_changed && form.get("action") != trial::SAVE_ANYWAY) {
         apply(form, &id, &spec, generation, true).await?;
         if is_trial {
             return trial::run(form, mode.stored(), &draft).await.map(|_| None);

@@ -2,7 +2,7 @@
 
 use api_types::probes::{MonitorProbe, RegionalProbe};
 use http::StatusCode;
-use model::internal::{Usage, login, read_only_tools};
+use model::internal::{Usage, cold_start, login, read_only_tools};
 use model::monitor::Secret;
 use model::{MonitorDefinition, Outcome, Reason, Report};
 use serde_json::json;
@@ -17,11 +17,15 @@ use crate::web::monitor::{PROBE_TIMEOUT, run_probe};
 
 /// The action that saves without a trial.
 pub(super) const SAVE_ANYWAY: &str = "force";
+/// The action that saves with the timeouts for a cold start. A page cannot wait for such a trial.
+pub(super) const SAVE_WITH_LONGER_TIMEOUTS: &str = "lengthen";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Trial {
     Passed,
     Failed,
+    /// It needed longer timeouts.
+    Slow,
     /// No agent can run it with the credential, or the key may not.
     Impossible,
 }
@@ -48,11 +52,17 @@ pub(super) async fn before_saving(
         return Ok(Trial::Impossible);
     }
     let detail = match run(form, stored, spec).await {
-Ok(trial @ (Trial::Passed | Trial::Impossible)) => return Ok(trial),
-Err(failure) if failure.status == StatusCode::FORBIDDEN => return Ok(Trial::Impossible),
-Ok(Trial::Failed) => "The trial failed, so nothing was saved. Correct the settings, or select Save anyway, which can raise an alert.".to_owned(),
-Err(failure) => format!("The trial could not run, so nothing was saved ({}). Try again, or select Save anyway.", failure.message()),
-};
+        Ok(trial @ (Trial::Passed | Trial::Impossible)) => return Ok(trial),
+        Err(failure) if failure.status == StatusCode::FORBIDDEN => return Ok(Trial::Impossible),
+        Ok(Trial::Slow) => "The server was slow, so nothing was saved yet.".to_owned(),
+        Ok(Trial::Failed) => "The trial failed, so nothing was saved. Correct the settings, or \
+                              select Save anyway, which can raise an alert."
+            .to_owned(),
+        Err(failure) => format!(
+            "The trial could not run, so nothing was saved ({}). Try again, or select Save anyway.",
+            failure.message()
+        ),
+    };
     form.content.buttons.push((SAVE_ANYWAY, "Save anyway"));
     Err(Failure::new(StatusCode::UNPROCESSABLE_ENTITY, detail))
 }
@@ -92,8 +102,17 @@ pub(super) async fn run(
     form.content.progress = Some((healthy == all && all > 0, text));
     let is_expected =
         |it: &Report| is_healthy(&it) || (!has_credential && login::is_advertised(it));
+    let is_slow = reports().any(|report| cold_start::needs_longer_timeouts(report, spec));
+    if is_slow {
+        form.content.warnings.push(cold_start::OFFER.to_owned());
+        form.content
+            .buttons
+            .push((SAVE_WITH_LONGER_TIMEOUTS, "Save with longer timeouts"));
+    }
     let trial = if reports().next().is_none() || !reports().all(is_expected) {
         Trial::Failed
+    } else if is_slow {
+        Trial::Slow
     } else if has_credential {
         Trial::Passed
     } else {
