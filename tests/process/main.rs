@@ -31,6 +31,7 @@ mod paging;
 mod panics;
 mod people;
 mod postgres;
+mod probe_proxy;
 mod promql;
 mod recovery;
 mod reverse_proxy;

@@ -11,16 +11,21 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
+use crate::probe_proxy::ProbeProxy;
 
 /// All settings of an agent: those of [`Config`], and those that only [`Agent`] sets.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     base: Config,
+    pub(crate) probe_proxy: Option<ProbeProxy>,
 }
 
 impl From<Config> for Settings {
     fn from(base: Config) -> Self {
-        Self { base }
+        Self {
+            base,
+            probe_proxy: None,
+        }
     }
 }
 
@@ -64,6 +69,12 @@ impl Agent {
     /// agent's watchdog keep-alives would otherwise hide a hang of that daemon.
     pub const fn embedded(mut self) -> Self {
         self.is_embedded = true;
+        self
+    }
+
+    /// Sends probes, canary checks and requests to authorization servers through `proxy`, if any.
+    pub fn with_probe_proxy(mut self, proxy: Option<ProbeProxy>) -> Self {
+        self.settings.probe_proxy = proxy;
         self
     }
 

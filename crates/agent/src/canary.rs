@@ -10,6 +10,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use dial::internal::EgressProxy;
 use dial::{Alpn, Dialer, Endpoint, Origin};
 use futures_util::FutureExt as _;
 use model::{Reason, TargetUrl};
@@ -27,7 +28,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// What a check shows about DNS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Lookup {
-    /// The canary has no name to resolve.
+    /// The canary has no name, or a proxy resolves it.
     Skipped,
     /// The addresses, and how long the lookup took.
     Resolved(Vec<IpAddr>, Duration),
@@ -63,7 +64,7 @@ pub(crate) fn check(
 
 /// Connects to one address of a canary. Returns the reason if that fails.
 pub(crate) async fn try_address(dialer: Dialer, canary: String, address: IpAddr) -> Option<Reason> {
-    let Ok(endpoint) = parse(&canary) else {
+    let Ok(endpoint) = parse(&dialer, &canary) else {
         return Some(Reason::ProberInternal);
     };
     let endpoint = endpoint.pinned(address);
@@ -74,17 +75,20 @@ pub(crate) async fn try_address(dialer: Dialer, canary: String, address: IpAddr)
     }
 }
 
-fn parse(canary: &str) -> Result<Endpoint, String> {
+fn parse(dialer: &Dialer, canary: &str) -> Result<Endpoint, String> {
     let target: Result<TargetUrl, _> = format!("https://{canary}/").parse();
     let target = target.map_err(|error| error.to_string())?;
-    Ok(Endpoint::of(&target).ok_or("the address has no host")?)
+    Ok(EgressProxy::route(dialer, &target, None).ok_or("the address has no host")?)
 }
 
 async fn look_up(dialer: Dialer, canary: String) -> Lookup {
     let is_name = canary.parse::<SocketAddr>().is_err();
-    let (true, Ok(endpoint)) = (is_name, parse(&canary)) else {
+    let (true, Ok(endpoint)) = (is_name, parse(&dialer, &canary)) else {
         return Lookup::Skipped;
     };
+    if endpoint.proxy().is_some() {
+        return Lookup::Skipped;
+    }
     let began = Instant::now();
     match timeout(
         LOOKUP_TIMEOUT,
@@ -106,7 +110,7 @@ async fn connect(
     known: Vec<IpAddr>,
     lookup: impl Future<Output = Lookup> + Unpin + Clone,
 ) -> Result<Reached, String> {
-    let endpoint = parse(&canary)?;
+    let endpoint = parse(&dialer, &canary)?;
     let deadline = Instant::now() + TOLERATED_LOOKUP;
     let mut addresses = lookup.clone().map(|lookup| match lookup {
         Lookup::Skipped => Ok(Vec::new()),

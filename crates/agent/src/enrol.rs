@@ -81,7 +81,7 @@ pub(crate) async fn enrol(
         }
         failures += 1;
         let pause = reconnect_delay(failures, fastrand::f64());
-        let reason = model::text::line(status.message(), 200);
+        let reason = model::text::line(status.message(), 300);
         tracing::warn!(coordinator = %endpoint, %reason, ?pause, "not enrolled yet; retrying");
         tokio::select! {
             () = shutdown.cancelled() => return Err(EnrolError::Stopped),

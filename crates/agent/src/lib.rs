@@ -31,7 +31,7 @@
 //! - A confirmation (an extra probe that the coordinator requests) does not move any slot, and its
 //!   latencies do not enter any window.
 //! - The agent continues to probe and spool while the coordinator is unreachable.
-//! - The configured proxy is used only for enrolment and the link, never for probes or canaries.
+//! - The link's proxy is never used for probes or canaries, nor their proxy for the link.
 //! - All targets, including those of `/probe` requests, are treated as untrusted input. Private
 //!   addresses are reachable only if this host's allow list permits them.
 //! - The result of a `/probe` request goes only to its client. It does not use a slot, is not
@@ -60,6 +60,7 @@ mod module;
 mod origins;
 mod other_monitors;
 mod peers;
+mod probe_proxy;
 mod record;
 mod resolvers;
 mod self_test;
@@ -88,6 +89,7 @@ use metrics::Metrics;
 pub use module::{DEFAULT_MODULE, ModuleError, Modules};
 use origins::Origins;
 use peers::Peers;
+pub use probe_proxy::ProbeProxy;
 pub use token::{Token, TokenError};
 
 /// How often a standalone exporter notifies the service manager's watchdog.
@@ -127,9 +129,12 @@ async fn run_with(
     shutdown: CancellationToken,
     bound: Option<oneshot::Sender<SocketAddr>>,
 ) -> anyhow::Result<()> {
-    let dialer = config
+    let mut dialer = config
         .dialer()
         .context("cannot set up DNS and TLS for outgoing connections")?;
+    if let Some(proxy) = &config.probe_proxy {
+        dialer = proxy.attach(dialer);
+    }
     let metrics = Arc::new(Metrics::default());
     let origins = Arc::new(Origins::default());
     let config = Arc::new(config);

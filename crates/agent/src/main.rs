@@ -36,7 +36,7 @@ struct Cli {
     )]
     coordinator: Vec<String>,
     /// HTTP proxy for connections to the coordinator, such as `http://user:password@host:port`.
-    /// Probes never use it
+    /// Probes use --probe-proxy instead
     #[arg(
         long,
         env = "PARALLAX_LINK_PROXY",
@@ -53,6 +53,8 @@ struct Cli {
         help_heading = "Network"
     )]
     link_proxy_file: Option<OsString>,
+    #[command(flatten)]
+    proxy: options::ProbeProxyArgs,
     /// DNS server to use instead of the system's. Can be repeated
     #[arg(
         long,
@@ -237,7 +239,9 @@ fn health(settings: &Settings<Cli>) -> Result<(), String> {
 
 /// Builds and validates the agent. Settings that [`Config`] lacks are applied here.
 fn agent(settings: &Settings<Cli>) -> Result<Agent, String> {
-    Agent::new(config(settings)?).check()
+    let proxy = settings.cli.proxy.probe_proxy()?;
+    let agent = Agent::new(config(settings)?);
+    agent.with_probe_proxy(proxy).check()
 }
 
 /// Builds the agent's configuration.

@@ -2,12 +2,37 @@
 
 use std::ffi::OsString;
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
 use dial::{Proxy, ProxyError};
-use parallax_agent::{LinkProxy, Peering, Token, TokenError};
+use parallax_agent::{LinkProxy, Peering, ProbeProxy, Token, TokenError};
+
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct ProbeProxyArgs {
+    /// HTTP proxy for probes, canaries and authorization servers, such as `http://host:3128`. `env`
+    /// uses `https_proxy`, `http_proxy` and `no_proxy`
+    #[arg(
+        long,
+        env = "PARALLAX_PROBE_PROXY",
+        value_name = "URL",
+        hide_env_values = true
+    )]
+    #[arg(help_heading = "Network")]
+    probe_proxy: Option<String>,
+    /// File containing the proxy URL. Use this instead of --probe-proxy if the URL has a password
+    #[arg(long, env = "PARALLAX_PROBE_PROXY_FILE", value_name = "FILE")]
+    #[arg(help_heading = "Network")]
+    probe_proxy_file: Option<OsString>,
+}
+
+impl ProbeProxyArgs {
+    pub(super) fn probe_proxy(&self) -> Result<Option<ProbeProxy>, String> {
+        let file = self.probe_proxy_file.as_deref().map(Path::new);
+        ProbeProxy::from_settings(self.probe_proxy.as_deref(), file)
+    }
+}
 
 /// Combines `peer-listen` and `no-peers` into a peering mode.
 pub(super) fn peering(listen: Option<&str>, is_off: bool) -> Result<Peering, String> {

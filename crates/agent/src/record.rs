@@ -236,7 +236,10 @@ fn detail(report: &Report) -> v1::OutcomeDetail {
     v1::OutcomeDetail {
         steps: timings(report),
         edge: String::new(),
-        address: connection.map(|c| c.address.clone()).unwrap_or_default(),
+        address: connection
+            .filter(|c| c.proxy.is_none())
+            .map(|c| c.address.clone())
+            .unwrap_or_default(),
         certificate_sha256: leaf
             .map(|cert| hex::decode(&cert.sha256).unwrap_or_default())
             .unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! Warns about the faults of agents: silence, packet loss, slow or failing DNS and a failed disk.
+//! Warns about the faults of agents: silence, packet loss, slow or failing DNS, and a failed disk or proxy.
 //!
 //! Each fault of each agent is a subject, so agents recover separately. Agents that get the same
 //! fault together form a *cohort*, which has one incident and one description.
@@ -32,6 +32,7 @@ enum Trouble {
     Loss,
     Dns,
     Disk,
+    Proxy,
 }
 
 impl Trouble {
@@ -41,6 +42,7 @@ impl Trouble {
             Self::Loss => "network",
             Self::Dns => "resolver",
             Self::Disk => "disk",
+            Self::Proxy => "proxy",
         };
         Subject::new(IncidentKind::Mesh, format!("{part} {}", agent.name))
     }
@@ -52,6 +54,7 @@ impl Trouble {
             // A burst stays in the agents' statistics for 5 minutes.
             Self::Loss => 6 * MINUTE,
             Self::Dns => 3 * MINUTE,
+            Self::Proxy => 2 * MINUTE,
             // The fault lasts until a restart, so the delay only lets agents share a warning.
             Self::Disk => MINUTE / 2,
         }
@@ -107,11 +110,18 @@ impl AgentFaults {
             incident_of(engine, &Trouble::Loss.subject(it)).is_some()
         });
         survey.has_disk_failed = std::mem::take(&mut findings.has_disk_failed);
+        survey.proxy_faults = std::mem::take(&mut findings.proxy_faults);
         survey.find_slow_dns(&std::mem::take(&mut findings.dns_times), |it| {
             incident_of(engine, &Trouble::Dns.subject(it)).is_some()
         });
         let mut known = std::mem::take(&mut self.0);
-        for trouble in [Trouble::Silence, Trouble::Loss, Trouble::Dns, Trouble::Disk] {
+        for trouble in [
+            Trouble::Silence,
+            Trouble::Loss,
+            Trouble::Dns,
+            Trouble::Disk,
+            Trouble::Proxy,
+        ] {
             let mut affected = Vec::new();
             for agent in &agents {
                 let state = survey.has(trouble, agent);

@@ -32,6 +32,8 @@ pub struct Findings {
     pub sights: Vec<Sight>,
     /// Whether each agent buffers in memory because its disk has failed, if it has reported that.
     pub has_disk_failed: BTreeMap<String, bool>,
+    /// The fault of each reporting agent's proxy, if it has one.
+    pub proxy_faults: BTreeMap<String, Option<String>>,
     /// How long a DNS lookup takes on each agent that has reported it.
     pub dns_times: BTreeMap<String, Ms>,
     /// Whether agents are enrolled and none can vote.

@@ -32,6 +32,12 @@ pub struct AgentListDetail {
     /// Names of the listed agents that report that DNS fails. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dns_failing: Vec<String>,
+    /// Names of the listed agents that probe through a proxy. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proxied: Vec<String>,
+    /// Names of the listed agents whose proxy is unusable. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proxy_failing: Vec<String>,
 }
 
 impl From<AgentList> for AgentListDetail {
@@ -39,6 +45,8 @@ impl From<AgentList> for AgentListDetail {
         Self {
             list,
             dns_failing: Vec::new(),
+            proxied: Vec::new(),
+            proxy_failing: Vec::new(),
         }
     }
 }

@@ -76,7 +76,7 @@ pub mod internal {
     };
     pub use crate::delay::{Delay, added_delay, main_delay};
     pub use crate::dependents::Dependents;
-    pub use crate::installer::{Installer, PEER_HINT};
+    pub use crate::installer::{AgentNetwork, Installer, PEER_HINT};
     pub use crate::legacy::{EDIT_NOTE, facts_in, has_edit_note};
     pub use crate::local_time::{local_time, time_zone};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};

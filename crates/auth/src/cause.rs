@@ -10,7 +10,13 @@ use crate::token::oauth_error;
 /// client has its own reason, and a refusal that a proxy may have sent is `Forbidden`.
 #[must_use]
 pub fn failure_cause(net: &Net, reason: Reason) -> Reason {
-    let cause = local_cause(net.responses());
+    // A proxy that has lost its own network reports every server as unreachable.
+    let is_unanswered = net
+        .responses()
+        .iter()
+        .all(|response| response.answer.is_err());
+    let is_refusal = is_unanswered && net.has_egress_proxy();
+    let cause = local_cause(net.responses()).or(is_refusal.then_some(Reason::Forbidden));
     cause
         .filter(|_| reason == Reason::AuthServerDown)
         .unwrap_or(reason)

@@ -11,7 +11,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dial::{Alpn, Connection, Dialer, Endpoint, Origin, Progress, Proxy, Sni};
+use dial::internal::EgressProxy;
+use dial::{Alpn, Connection, Dialer, Origin, Progress, Proxy, Sni};
 use http::Method;
 use http::header::{self, HeaderMap, HeaderValue};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
@@ -205,6 +206,9 @@ impl Net {
     /// target's metadata may not lead to a more private address.
     pub(crate) fn set_target_address(&mut self, address: Option<IpAddr>) {
         if self.home.address.is_none() && self.home.proxy.is_none() {
+            let endpoint = EgressProxy::route(&self.dialer, &self.home.target, None);
+            let proxied = endpoint.filter(|endpoint| endpoint.proxy().is_some());
+            let address = proxied.map_or(address, |endpoint| endpoint.literal_address());
             self.home.address = address;
             self.untrusted_dialer = self.dialer.led_by(address, self.home.origin);
         }
@@ -353,8 +357,8 @@ impl Net {
             .as_str()
             .parse()
             .map_err(|error: model::target::TargetUrlError| bad(error.to_string()))?;
-        let endpoint =
-            Endpoint::of(&target).ok_or_else(|| bad("the URL has no host".to_owned()))?;
+        let endpoint = EgressProxy::route(&self.dialer, &target, self.home.proxy.as_ref())
+            .ok_or_else(|| bad("the URL has no host".to_owned()))?;
         let is_configured = self
             .home
             .typed
@@ -365,7 +369,6 @@ impl Net {
         } else {
             (&self.untrusted_dialer, Origin::Remote)
         };
-        let endpoint = endpoint.through(self.home.proxy.clone());
         let way = &self.home.way;
         let endpoint = if self.is_target_origin(url) {
             endpoint.detoured(&way.connect_to).named(way.sni.clone())

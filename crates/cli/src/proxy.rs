@@ -1,13 +1,8 @@
 //! Selects the HTTP proxy for a request. No proxy is used unless the user asks for one.
-//!
-//! The proxy environment variables are not standardized. This module follows curl.
 
-use std::net::IpAddr;
-
+use dial::internal::proxy_variable;
 use dial::{Proxy, ProxyError};
-use ipnet::IpNet;
 use model::TargetUrl;
-use url::Host;
 
 use crate::exit;
 
@@ -36,83 +31,18 @@ pub(crate) fn choose(
     target: &TargetUrl,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Option<Proxy>, ProxySettingError> {
-    let set = |name: &str| variable(name).filter(|value| !value.trim().is_empty());
     let (field, text) = match setting {
         "none" | "" => return Ok(None),
-        "env" => {
-            let no_proxy = set("no_proxy").or_else(|| set("NO_PROXY"));
-            if no_proxy.is_some_and(|list| is_excluded(&list, target)) {
-                return Ok(None);
-            }
-            let names = variables(target.is_https());
-            let found = names.iter().find_map(|name| Some((*name, set(name)?)));
-            match found {
-                Some((name, text)) => (name.to_owned(), text),
-                None => return Ok(None),
-            }
-        }
+        "env" => match proxy_variable(target, variable) {
+            Some((name, text)) => (name.to_owned(), text),
+            None => return Ok(None),
+        },
         url => ("--proxy".to_owned(), url.to_owned()),
     };
     let parsed: Result<Proxy, ProxyError> = text.parse();
     parsed
         .map(Some)
         .map_err(|problem| ProxySettingError { field, problem })
-}
-
-/// Returns the proxy variables in order of precedence. `HTTP_PROXY` is excluded because under CGI a
-/// remote client can set it through a request header (httpoxy, CVE-2016-5385).
-const fn variables(is_https: bool) -> &'static [&'static str] {
-    if is_https {
-        &["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"]
-    } else {
-        &["http_proxy", "all_proxy", "ALL_PROXY"]
-    }
-}
-
-/// Returns `true` if the `NO_PROXY` list matches the target. An entry is `*`, a domain (including
-/// its subdomains), an IP address or a CIDR range, with an optional port. Host names are not
-/// resolved.
-fn is_excluded(list: &str, target: &TargetUrl) -> bool {
-    let entries = list.split([',', ' ', '\t', '\n']);
-    entries
-        .map(str::trim)
-        .filter(|entry| !entry.is_empty())
-        .any(|entry| entry == "*" || matches_entry(entry, target))
-}
-
-fn matches_entry(entry: &str, target: &TargetUrl) -> bool {
-    let (host, port) = split_port(entry);
-    if port.is_some_and(|port| port != target.port()) {
-        return false;
-    }
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    match target.as_url().host() {
-        Some(Host::Domain(name)) => {
-            let host = host.strip_prefix('*').unwrap_or(host);
-            let host = host.trim_matches('.').to_ascii_lowercase();
-            let rest = name.trim_end_matches('.').strip_suffix(&host);
-            !host.is_empty() && rest.is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
-        }
-        Some(Host::Ipv4(ip)) => covers(host, ip.into()),
-        Some(Host::Ipv6(ip)) => covers(host, ip.into()),
-        None => false,
-    }
-}
-
-fn covers(text: &str, ip: IpAddr) -> bool {
-    let ip = ip.to_canonical();
-    let single = text.parse::<IpAddr>().map(|one| one.to_canonical() == ip);
-    single.unwrap_or_else(|_| text.parse::<IpNet>().is_ok_and(|net| net.contains(&ip)))
-}
-
-/// Splits an entry into host and port. An IPv6 address without brackets has no port.
-fn split_port(entry: &str) -> (&str, Option<u16>) {
-    let is_bare_v6 = !entry.contains(']') && entry.matches(':').count() > 1;
-    let split = entry.rsplit_once(':').filter(|_| !is_bare_v6);
-    match split.map(|(host, port)| (host, port.parse())) {
-        Some((host, Ok(port))) => (host, Some(port)),
-        Some((_, Err(_))) | None => (entry, None),
-    }
 }
 
 #[cfg(test)]

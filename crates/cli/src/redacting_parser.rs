@@ -73,4 +73,16 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn errors_omit_the_password_of_a_proxy() {
+        let line = "parallax agents add --probe-proxy http://user:hunter2@proxy.test";
+        let message = Cli::try_parse_from(line.split(' '))
+            .unwrap_err()
+            .to_string();
+        assert!(
+            message.contains("--proxy-file") && !message.contains("hunter2"),
+            "{message}"
+        );
+    }
 }

@@ -126,9 +126,9 @@ async fn run_supervised(
     let has_local_agent = local_agent.is_some();
     let mut agent_task = supervisor.group();
     if let Some((agent, stop)) = local_agent {
-        agent
-            .start(&state, addresses.grpc, stop, &mut agent_task)
-            .await?;
+        let proxy = config.probe_proxy.clone();
+        let starting = agent.start(&state, addresses.grpc, proxy, stop, &mut agent_task);
+        starting.await?;
     }
     tracing::info!(grpc = %addresses.grpc, http = %addresses.http, "listening");
     if is_new {

@@ -145,7 +145,7 @@ impl AddressPolicy {
         self.lists(ip, port)
     }
 
-    fn lists(&self, ip: IpAddr, port: u16) -> bool {
+    pub(crate) fn lists(&self, ip: IpAddr, port: u16) -> bool {
         let opens = |allow: &Allow| {
             allow.net.contains(&ip) && allow.port.is_none_or(|allowed| allowed == port)
         };

@@ -1,5 +1,6 @@
 //! Opens a connection to an endpoint: name resolution, address policy, TCP, proxy tunnel and TLS.
 
+pub(crate) mod egress;
 pub(crate) mod handshake;
 pub(crate) mod policy;
 
@@ -66,6 +67,7 @@ pub struct Dialer {
     pub(crate) tls: TlsClient,
     pub(crate) policy: AddressPolicy,
     budget: Option<ByteBudget>,
+    egress: Option<egress::EgressProxy>,
     pub(crate) fallback: Option<Fallback>,
     pub(crate) rebinding: Option<RebindingGuard>,
 }
@@ -81,6 +83,7 @@ impl Dialer {
             tls: TlsClient::new(&options.tls)?,
             policy: options.policy,
             budget: None,
+            egress: None,
             fallback: None,
             rebinding: None,
         })
@@ -249,6 +252,9 @@ impl Dialer {
             self.tls.seed();
         }
         watch(Progress::Phase(Phase::Dns));
+        if endpoint.is_egress {
+            return Box::pin(self.connect_through_egress(endpoint, origin, mode, watch)).await;
+        }
         let (allowed, resolution) = self.resolve(endpoint, origin, known, Wait::First).await?;
         if let Some(resolution) = &resolution {
             watch(Progress::Resolved(resolution));
@@ -347,21 +353,10 @@ impl Dialer {
             let opened = tunnel::open(&mut stream, proxy, &endpoint.authority()).await;
             opened.map_err(to)?;
         }
-        let (io, tls, session) = if endpoint.is_https() {
-            watch(Progress::Phase(Phase::Tls));
-            let handshake = Box::pin(self.handshake(stream, address, endpoint, mode)).await;
-            let (stream, tls, session) = handshake.map_err(to)?;
-            (Io::Tls(stream), Some(tls), Some(session))
-        } else {
-            (Io::Plain(stream), None, None)
-        };
+        let connection = self.secure(stream, address, endpoint, mode, watch).await;
         Ok(Connection {
-            io,
-            address,
-            resolution: None,
             kernel_rtt_us: rtt.and_then(|micros| u64::try_from(micros).ok()),
-            tls,
-            session,
+            ..connection.map_err(to)?
         })
     }
 }

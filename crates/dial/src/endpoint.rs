@@ -1,6 +1,6 @@
 //! The destination of a connection, with its proxy and overrides.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use model::{ConnectTo, Reason, TargetUrl};
 use rustls::pki_types::ServerName;
@@ -8,6 +8,7 @@ use url::Host;
 
 use crate::error::DialError;
 use crate::proxy::Proxy;
+use crate::resolve::is_localhost;
 use crate::sni::Sni;
 
 /// The destination of a connection.
@@ -17,6 +18,8 @@ pub struct Endpoint {
     port: u16,
     is_https: bool,
     proxy: Option<Proxy>,
+    /// Whether `proxy` is the host's egress proxy.
+    pub(crate) is_egress: bool,
     /// Overrides `host` and `port` as the destination of the connection.
     detour: Option<(Host<String>, u16)>,
     /// Whether `detour` was set by [`Self::pinned`] or [`Self::advertised`], and not by a rule.
@@ -33,6 +36,7 @@ impl Endpoint {
             port: target.port(),
             is_https: target.is_https(),
             proxy: None,
+            is_egress: false,
             detour: None,
             is_pinned: false,
             sni: None,
@@ -45,7 +49,11 @@ impl Endpoint {
     /// Targets of remote origin fail with a proxy, because their addresses could not be checked.
     #[must_use]
     pub fn through(self, proxy: Option<Proxy>) -> Self {
-        Self { proxy, ..self }
+        Self {
+            proxy,
+            is_egress: false,
+            ..self
+        }
     }
 
     /// Applies the first matching `--connect-to` rule. The address policy also applies to the new
@@ -115,10 +123,20 @@ impl Endpoint {
     }
 
     /// Returns the host and port of the server, after any override.
-    fn destination(&self) -> (&Host<String>, u16) {
+    pub(crate) fn destination(&self) -> (&Host<String>, u16) {
         match &self.detour {
             Some((host, port)) => (host, *port),
             None => (&self.host, self.port),
+        }
+    }
+
+    /// Returns the server's address, if it is known without a DNS query.
+    #[must_use]
+    pub fn literal_address(&self) -> Option<IpAddr> {
+        match self.destination().0 {
+            Host::Ipv4(ip) => Some((*ip).into()),
+            Host::Ipv6(ip) => Some((*ip).into()),
+            Host::Domain(name) => is_localhost(name).then_some(Ipv4Addr::LOCALHOST.into()),
         }
     }
 

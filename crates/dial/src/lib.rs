@@ -10,8 +10,8 @@
 //! - No socket is opened to an address that [`AddressPolicy`] blocks, whichever name, URL spelling
 //!   or redirect led to it.
 //! - A proxy is used only if the caller passes one. It is never taken from the environment, because
-//!   it would distort the measurements. Targets of [`Origin::Remote`] never use a proxy, because
-//!   only the proxy would see their addresses.
+//!   it would distort the measurements. Targets of [`Origin::Remote`] use only the egress proxy
+//!   of the host's operator, which must then block private addresses itself.
 //! - Only the module [`tcp_info`] contains `unsafe` code.
 
 mod address;
@@ -68,9 +68,12 @@ pub use tls::Alpn;
 /// Items that only other Parallax crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::dialer::egress::EgressProxy;
     pub use crate::dialer::policy::{NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
     pub use crate::fallback::{AddressLog, Fallback};
     pub use crate::io::TcpStats;
+    pub use crate::proxy::environment::{ignored_proxy_variable, proxy_variable};
+    pub use crate::proxy::proxy_argument;
     pub use crate::rebinding::RebindingGuard;
     pub use crate::resolve::facts::{DnsFacts, dns_facts};
     pub use crate::resolve::reverse_name;

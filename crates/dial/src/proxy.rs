@@ -1,5 +1,7 @@
 //! Parses the address and credentials of an HTTP proxy.
 
+pub(crate) mod environment;
+
 use std::fmt;
 use std::str::FromStr;
 
@@ -106,6 +108,25 @@ impl Proxy {
     pub fn authorization(&self) -> Option<&str> {
         self.authorization.as_deref()
     }
+}
+
+/// Returns a proxy's URL in its usual form, for a command line.
+///
+/// # Errors
+/// Fails if the URL is invalid or has a password, which other users of the host could read.
+pub fn proxy_argument(text: &str) -> Result<String, String> {
+    let proxy = text
+        .parse::<Proxy>()
+        .map_err(|problem| problem.to_string())?;
+    if text.trim() == "env" {
+        return Err(
+            "a service does not have your shell's variables; give the proxy's URL".to_owned(),
+        );
+    }
+    if proxy.has_credentials() {
+        return Err("a command line must not contain a password; put the URL into a file on the agent's host, and add --proxy-file FILE to the install line".to_owned());
+    }
+    Ok(format!("http://{proxy}"))
 }
 
 /// Host and port, without credentials.

@@ -22,6 +22,16 @@ pub(crate) async fn open(
     proxy: &Proxy,
     target: &str,
 ) -> Result<(), DialError> {
+    let status = exchange(stream, proxy, target).await?;
+    check_status(status, proxy, target)
+}
+
+/// Sends `CONNECT`, and returns the status of the response.
+pub(crate) async fn exchange(
+    stream: &mut TcpStream,
+    proxy: &Proxy,
+    target: &str,
+) -> Result<u16, DialError> {
     let broken = |error: std::io::Error| failed(proxy, &error.to_string());
     stream
         .write_all(request(proxy, target).as_bytes())
@@ -49,12 +59,12 @@ pub(crate) async fn open(
             n => head.extend_from_slice(&piece[..n]),
         }
     };
-    check_status(&head[..end], proxy, target)?;
+    let status = status(&head[..end]).ok_or_else(|| failed(proxy, "the response is not HTTP"))?;
     // In both TLS and HTTP the client sends first, so any further data is a protocol error.
-    if head.len() > end {
+    if (200..300).contains(&status) && head.len() > end {
         return Err(failed(proxy, "sent data before the tunnel was used"));
     }
-    Ok(())
+    Ok(status)
 }
 
 fn request(proxy: &Proxy, target: &str) -> String {
@@ -65,25 +75,28 @@ fn request(proxy: &Proxy, target: &str) -> String {
     format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{authorization}\r\n")
 }
 
-/// Checks that the response has a 2xx status. An error includes only the status code, because the
-/// rest of the response may echo the credentials.
-fn check_status(head: &[u8], proxy: &Proxy, target: &str) -> Result<(), DialError> {
+fn status(head: &[u8]) -> Option<u16> {
     let line = head.split(|byte| *byte == b'\r').next().unwrap_or_default();
     let mut description = line.splitn(3, |byte| *byte == b' ');
     let is_http = matches!(description.next(), Some(b"HTTP/1.1" | b"HTTP/1.0"));
     let code = description.next().filter(|code| code.len() == 3);
-    let code = code.and_then(|code| std::str::from_utf8(code).ok()?.parse::<u16>().ok());
-    let problem = match code.filter(|_| is_http) {
-        Some(200..=299) => return Ok(()),
-        Some(407) if proxy.has_credentials() => {
-            "rejected the user name and password (407)".to_owned()
-        }
-        Some(407) => {
+    if !is_http {
+        return None;
+    }
+    std::str::from_utf8(code?).ok()?.parse().ok()
+}
+
+/// Checks that the response has a 2xx status. An error includes only the status code, because the
+/// rest of the response may echo the credentials.
+pub(crate) fn check_status(status: u16, proxy: &Proxy, target: &str) -> Result<(), DialError> {
+    let problem = match status {
+        200..=299 => return Ok(()),
+        407 if proxy.has_credentials() => "rejected the user name and password (407)".to_owned(),
+        407 => {
             "requires a user name and password (407); use the form http://user:password@host:port"
                 .to_owned()
         }
-        Some(code) => format!("refused a tunnel to {target} with status {code}"),
-        None => "the response is not HTTP".to_owned(),
+        code => format!("refused a tunnel to {target} with status {code}"),
     };
     Err(failed(proxy, &problem))
 }

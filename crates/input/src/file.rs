@@ -15,6 +15,29 @@ pub const MAX_SECRET_BYTES: usize = 64 << 10;
 /// Maximum size of a PEM file. A bundle of all public CAs takes about 250 KiB.
 pub const MAX_PEM_BYTES: usize = 4 << 20;
 
+/// Opens a file for reading.
+///
+/// # Errors
+/// If a systemd service may not read the file, the error explains how to pass it in.
+pub fn open(path: impl AsRef<Path>) -> Result<File> {
+    let path = path.as_ref();
+    File::open(path).map_err(|error| {
+        // Unlike `INVOCATION_ID`, this variable is not set in a desktop's terminal.
+        let is_service = std::env::var_os("STATE_DIRECTORY").is_some();
+        if !is_service || error.kind() != ErrorKind::PermissionDenied {
+            return error;
+        }
+        let name = path.file_name().unwrap_or_default().display();
+        let folder = std::env::var("CREDENTIALS_DIRECTORY").unwrap_or_else(|_| "/run/credentials/UNIT".to_owned());
+        let message = format!(
+            "{error}; the service has its own user, so add `LoadCredential={name}:{}` with `systemctl edit`, \
+             and use the path {folder}/{name} instead",
+            path.display()
+        );
+        Error::new(error.kind(), message)
+    })
+}
+
 fn bytes_from(source: impl Read, limit: usize) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     source.take(limit as u64 + 1).read_to_end(&mut bytes)?;
@@ -30,7 +53,7 @@ fn bytes_from(source: impl Read, limit: usize) -> Result<Vec<u8>> {
 /// # Errors
 /// Fails if the file is unreadable, is too large or is not text.
 pub fn text(path: impl AsRef<Path>, limit: usize) -> Result<String> {
-    text_from(File::open(path)?, limit)
+    text_from(open(path)?, limit)
 }
 
 /// Like [`text()`], for an open file or stream.
@@ -48,7 +71,7 @@ pub fn text_from(source: impl Read, limit: usize) -> Result<String> {
 /// # Errors
 /// Fails like [`text()`], with a limit of [`MAX_SECRET_BYTES`].
 pub fn secret(path: impl AsRef<Path>) -> Result<String> {
-    secret_from(File::open(path)?)
+    secret_from(open(path)?)
 }
 
 /// Like [`secret`], for an open file or stream.
@@ -65,7 +88,7 @@ pub fn secret_from(source: impl Read) -> Result<String> {
 /// # Errors
 /// Fails if the file is unreadable or is larger than [`MAX_PEM_BYTES`].
 pub fn pem(path: impl AsRef<Path>) -> Result<Vec<u8>> {
-    let bytes = bytes_from(File::open(path)?, MAX_PEM_BYTES)?;
+    let bytes = bytes_from(open(path)?, MAX_PEM_BYTES)?;
     // The comments between sections may be in any encoding.
     let text = decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes));
     let lines = text.lines().flat_map(|line| line.split('\r'));

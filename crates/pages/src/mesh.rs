@@ -77,8 +77,8 @@ pub struct MeshPage<'a> {
 pub struct MeshPageWithCauses<'a> {
     /// The rest of the page.
     pub page: MeshPage<'a>,
-    /// The names of the agents that report that DNS fails.
-    pub dns_failing: &'a [String],
+    /// What the agents report about their resolvers and proxies.
+    pub detail: &'a api_types::agents::AgentListDetail,
     /// The coordinator's version.
     pub version: &'a str,
 }
@@ -91,8 +91,15 @@ impl MeshPageWithCauses<'_> {
             .is_some_and(|it| it.version != self.version)
     }
 
-    fn is_dns_failing(&self, agent: &Agent) -> bool {
-        self.dns_failing.contains(&agent.id)
+    fn network_note(&self, agent: &Agent) -> Option<&'static str> {
+        let notes = [
+            (&self.detail.dns_failing, "DNS fails"),
+            (&self.detail.proxy_failing, "Proxy fails"),
+            (&self.detail.proxied, "Proxied"),
+        ];
+        notes
+            .into_iter()
+            .find_map(|(agents, note)| agents.contains(&agent.id).then_some(note))
     }
 }
 

@@ -20,7 +20,7 @@ pub async fn handshake_at(
     address: IpAddr,
     timeout: Duration,
 ) -> Result<(), Reason> {
-    let endpoint = driver::endpoint(job, &job.plan.url).ok_or(Reason::ProberInternal)?;
+    let endpoint = driver::endpoint(dialer, job, &job.plan.url).ok_or(Reason::ProberInternal)?;
     let endpoint = endpoint.pinned(address);
     let connected = OnceLock::new();
     let watch = |progress: Progress<'_>| {
@@ -43,7 +43,8 @@ pub async fn probe_at(
     address: IpAddr,
     cancel: &CancellationToken,
 ) -> Report {
-    let endpoint = driver::endpoint(job, &job.plan.url).map(|endpoint| endpoint.pinned(address));
+    let endpoint =
+        driver::endpoint(dialer, job, &job.plan.url).map(|endpoint| endpoint.pinned(address));
     let probed = Box::pin(driver::run_sequence(
         dialer,
         job,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use auth::Authorizer;
-use dial::internal::RebindingGuard;
+use dial::internal::{EgressProxy, RebindingGuard};
 use dial::{Dialer, Endpoint};
 use http::header::USER_AGENT;
 use mcp::internal::{Depth, Read};
@@ -164,7 +164,7 @@ pub(crate) async fn collect(
     access: Access,
     cancel: &CancellationToken,
 ) -> (Box<Probed>, Option<addresses::Comparison>) {
-    let endpoint = endpoint(job, &job.plan.url);
+    let endpoint = endpoint(dialer, job, &job.plan.url);
     // A proxy resolves the name itself, so the addresses are unknown when one is used.
     let direct = endpoint.as_ref().filter(|to| to.proxy().is_none());
     let has_extra_probes = (job.network.alt_svc && HAS_HTTP3) || job.network.all_addresses;
@@ -197,9 +197,8 @@ pub(crate) async fn collect(
 
 /// Returns the endpoint to connect to, or `None` if the URL has no host, which a valid target URL
 /// always has.
-pub(crate) fn endpoint(job: &Job, url: &TargetUrl) -> Option<Endpoint> {
-    let endpoint = Endpoint::of(url)?
-        .through(job.proxy.clone())
+pub(crate) fn endpoint(dialer: &Dialer, job: &Job, url: &TargetUrl) -> Option<Endpoint> {
+    let endpoint = EgressProxy::route(dialer, url, job.proxy.as_ref())?
         .detoured(&job.network.connect_to)
         .named(job.network.sni.clone());
     Some(endpoint)
@@ -213,7 +212,7 @@ fn https_link(dialer: &Dialer, job: &Job) -> Option<Link> {
     }
     let mut url = job.plan.url.as_url().clone();
     url.set_scheme("https").ok()?;
-    let endpoint = endpoint(job, &url.as_str().parse().ok()?)?;
+    let endpoint = endpoint(dialer, job, &url.as_str().parse().ok()?)?;
     let dialer = dialer.clone();
     Some(Link::new(
         dialer,
@@ -236,7 +235,7 @@ pub(crate) async fn run_check(
             .await
             .ok()?;
     }
-    let endpoint = endpoint(&job, &job.plan.url);
+    let endpoint = endpoint(dialer, &job, &job.plan.url);
     let probed = Box::pin(run_sequence(
         dialer,
         &job,
@@ -260,7 +259,10 @@ pub(crate) async fn run_sequence(
 ) -> Box<Probed> {
     let started = now();
     let mut plan = job.plan.clone();
-    plan.is_proxied = endpoint.as_ref().is_some_and(|to| to.proxy().is_some());
+    // The dialer reports a silent egress proxy by itself, unless the timeout leaves it no time.
+    let blames_proxy = job.proxy.is_some()
+        || plan.step_timeout.min(plan.total_timeout) <= EgressProxy::LIVENESS_TIMEOUT;
+    plan.is_proxied = blames_proxy && endpoint.as_ref().is_some_and(|to| to.proxy().is_some());
     let wall = job.wall.duration_since(jiff::Timestamp::UNIX_EPOCH);
     plan.wall = Duration::try_from(wall).ok();
     let mut secrets = redact::secrets(job);

@@ -31,7 +31,9 @@ pub(crate) async fn check(dialer: &Dialer, job: &Job, secrets: &[String]) -> Opt
     let spec = job.health.as_ref()?;
     let mut response = HealthResponse::default();
     let timeout = job.plan.step_timeout;
-    if let Some(endpoint) = Endpoint::of(&spec.url) {
+    if let Some(endpoint) =
+        dial::internal::EgressProxy::route(dialer, &spec.url, job.proxy.as_ref())
+    {
         let (endpoint, network) = route(job, spec, endpoint);
         let fetching = response.fetch(dialer, job, spec, endpoint, network);
         if tokio::time::timeout(timeout, fetching).await.is_err() {
@@ -57,7 +59,6 @@ fn route(job: &Job, spec: &HealthSpec, endpoint: Endpoint) -> (Endpoint, Network
         network.host = None;
     }
     let endpoint = endpoint
-        .through(job.proxy.clone())
         .detoured(&network.connect_to)
         .named(network.sni.clone());
     (endpoint, network)

@@ -35,6 +35,7 @@ mod meter;
 mod network;
 mod observer;
 mod other_era;
+mod proxy_hint;
 mod redact;
 mod report;
 mod response;
@@ -52,6 +53,7 @@ pub mod internal {
     pub use crate::job::Extras;
     pub use crate::login::survey_with_extras;
     pub use crate::other_era::{OtherEra, check_other_era, may_be_modern_fault, survey_both_eras};
+    pub use crate::proxy_hint::ignored_proxy_variable;
     pub use crate::report::Readings;
     pub use crate::summary::check_naming_clients;
     pub use crate::template::{Template, TemplateError};

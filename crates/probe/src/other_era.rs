@@ -159,7 +159,11 @@ pub async fn check_other_era(
     // An agent calls this function with a dialer that has not seen the probe's connections.
     let dialer = &RebindingGuard::attach(dialer);
     let address: SocketAddr = first.connection.as_ref()?.address.parse().ok()?;
-    RebindingGuard::record(dialer, &driver::endpoint(job, &job.plan.url)?, address.ip());
+    RebindingGuard::record(
+        dialer,
+        &driver::endpoint(dialer, job, &job.plan.url)?,
+        address.ip(),
+    );
     let discover = first.steps.iter().rfind(|it| it.step == Step::Discover);
     let took = took.saturating_sub(job.plan.idle.unwrap_or_default());
     let left = job.plan.total_timeout.saturating_sub(took);

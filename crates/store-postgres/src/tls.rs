@@ -147,7 +147,8 @@ impl TlsSettings {
                 key.display()
             ))
         };
-        let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| unusable(&error))?;
+        let pem = input::file::pem(key).map_err(|error| unusable(&error))?;
+        let secret = PrivateKeyDer::from_pem_slice(&pem).map_err(|error| unusable(&error))?;
         let chain = read_certificates("sslcert", certificate)?;
         let certified = x509::internal::certified_key(chain, secret, &provider);
         let resolver = SingleCertAndKey::from(certified.map_err(|error| unusable(&error))?);

@@ -171,7 +171,7 @@ impl Key {
             path: path.to_owned(),
             error,
         };
-        let file = File::open(path).map_err(io)?;
+        let file = input::file::open(path).map_err(io)?;
         let mode = file.metadata().map_err(io)?.mode() & 0o777;
         if mode & readers.forbidden_bits() != 0 {
             return Err(OpenError::Readable {

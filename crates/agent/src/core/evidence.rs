@@ -280,6 +280,11 @@ impl Core {
             late_probes: self.metrics.late(),
             dns_failing: self.self_test.is_dns_failing(),
             dns_us: self.self_test.dns_time().map(record::micros),
+            proxy_fault: self
+                .config
+                .probe_proxy
+                .as_ref()
+                .map(|proxy| proxy.0.fault().unwrap_or_default()),
             diskless: self.config.state_dir.is_none(),
         };
         let message = Some(v1::report_request::Message::Heartbeat(heartbeat));

@@ -160,6 +160,7 @@ impl Core {
         let task = self.on_demand.probes.spawn(async move {
             let survey = survey_both_eras(&dialer, job, &extras, &cancel).await;
             let mut report = survey.report;
+            crate::probe_proxy::add_hint(&mut report);
             if let Some(mcp::Listing::Whole { tools, .. }) = &survey.listing {
                 model::internal::name_read_only_tools(&mut report, tools);
             }

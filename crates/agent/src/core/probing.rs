@@ -271,6 +271,7 @@ impl Core {
 
     /// Spools the records for a finished probe and updates the state that depends on it.
     fn record_result(&mut self, mut done: FinishedProbe) {
+        crate::probe_proxy::add_hint(&mut done.report);
         self.update_era_cache(&done);
         self.apply_other_era(&mut done);
         self.track_failure(&done.item.monitor, &done.report);

@@ -23,7 +23,7 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// the error can name the step that failed.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// How to reach the coordinators. Unlike probes, this may use a proxy.
+/// How to reach the coordinators.
 #[derive(Clone)]
 pub(crate) struct Route {
     pub(crate) dialer: Dialer,
@@ -86,7 +86,11 @@ pub(crate) async fn connect(
         let attempt = attempt.clone();
         async move {
             let stream = open(&dialer, &endpoint, &attempt).await;
-            let stream = stream.map_err(std::io::Error::other)?;
+            let stream = stream.map_err(|problem| {
+                std::io::Error::other(
+                    problem + &proxy_hint(&endpoint, &attempt).unwrap_or_default(),
+                )
+            })?;
             let name =
                 ServerName::try_from(rpc::COORDINATOR_NAME).map_err(std::io::Error::other)?;
             let started = tokio::time::Instant::now();
@@ -111,6 +115,18 @@ pub(crate) async fn connect(
         })
 }
 
+/// Returns the end of an error if a direct connection has ignored a proxy variable.
+fn proxy_hint(endpoint: &Endpoint, attempt: &Attempt) -> Option<String> {
+    if endpoint.proxy().is_some() {
+        return None;
+    }
+    let url = format!("https://{}/", attempt.coordinator).parse().ok()?;
+    let variable = dial::internal::ignored_proxy_variable(&url)?;
+    Some(format!(
+        "; {variable} is set but ignored, so pass its value to --link-proxy"
+    ))
+}
+
 /// Describes a failed handshake. A proxy that terminates TLS shows its own certificate, or rejects the
 /// coordinator's internal name or HTTP/2.
 fn explain_handshake(error: &std::io::Error) -> String {
@@ -128,7 +144,7 @@ fn explain_handshake(error: &std::io::Error) -> String {
         )
     );
     let hint = if is_foreign {
-        "; a proxy may be terminating TLS, but the agents' port needs TCP passthrough. Or this is the API's port, or another mesh"
+        "; a proxy may be terminating TLS, but the agents' port needs TCP passthrough. Or this is an older coordinator's API port, or another mesh"
     } else {
         ""
     };

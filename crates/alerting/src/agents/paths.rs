@@ -76,6 +76,7 @@ struct AreaPaths<'a> {
 /// The agents of one scan, and what their peers measure.
 pub(super) struct Survey<'a> {
     pub(super) has_disk_failed: BTreeMap<String, bool>,
+    pub(super) proxy_faults: BTreeMap<String, Option<String>>,
     /// The time of a lookup on each agent whose resolver is slow.
     pub(super) slow_dns: BTreeMap<&'a str, Ms>,
     pub(super) agents: &'a [AgentState],
@@ -116,6 +117,7 @@ impl<'a> Survey<'a> {
         let mut survey = Self {
             agents,
             has_disk_failed: BTreeMap::new(),
+            proxy_faults: BTreeMap::new(),
             slow_dns: BTreeMap::new(),
             reach,
             measured,
@@ -185,7 +187,8 @@ impl<'a> Survey<'a> {
             }
             Trouble::Loss => self.is_lossy.get(&*agent.name).copied(),
             Trouble::Disk => self.has_disk_failed.get(&agent.name).copied(),
-            Trouble::Dns if agent.is_silent() => None,
+            Trouble::Dns | Trouble::Proxy if agent.is_silent() => None,
+            Trouble::Proxy => self.proxy_faults.get(&agent.name).map(Option::is_some),
             Trouble::Dns if self.slow_dns.contains_key(&*agent.name) => Some(true),
             Trouble::Dns => agent.is_dns_failing,
         }

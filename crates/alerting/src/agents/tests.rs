@@ -16,6 +16,7 @@ struct World {
     agents: Vec<AgentState>,
     paths: Vec<PeerPath>,
     has_disk_failed: BTreeMap<String, bool>,
+    proxy_faults: BTreeMap<String, Option<String>>,
     dns_times: BTreeMap<String, Ms>,
     now: Ms,
 }
@@ -46,6 +47,7 @@ impl World {
             agents: agents.into(),
             paths: paths.collect(),
             has_disk_failed: BTreeMap::new(),
+            proxy_faults: BTreeMap::new(),
             dns_times: BTreeMap::new(),
             now: START,
         }
@@ -80,6 +82,7 @@ impl World {
             let mut findings = Findings::default();
             findings.add_agents(self.agents.clone(), self.paths.clone());
             findings.has_disk_failed.clone_from(&self.has_disk_failed);
+            findings.proxy_faults.clone_from(&self.proxy_faults);
             findings.dns_times.clone_from(&self.dns_times);
             findings.sights.push(Sight {
                 name: "docs".into(),
@@ -281,4 +284,19 @@ fn a_slow_resolver_has_one_warning_that_states_its_time() {
     world.dns_times.insert("eu-aws".into(), 120);
     assert!(world.run(2).is_empty());
     assert_eq!(world.tracker.engine.last_id(), 1);
+}
+
+#[test]
+fn a_failing_proxy_warns_until_it_works() {
+    let mut world = World::new();
+    world
+        .proxy_faults
+        .insert("eu-aws".into(), Some("does not respond".into()));
+    assert!(world.run(1).is_empty());
+    assert_eq!(world.run(2), ["Agent eu-aws cannot probe: the proxy fails"]);
+    // A restarted coordinator has no report yet.
+    world.proxy_faults.clear();
+    assert_eq!(world.run(5).len(), 1);
+    world.proxy_faults.insert("eu-aws".into(), None);
+    assert!(world.run(3).is_empty());
 }

@@ -76,6 +76,7 @@ pub(super) fn describe(trouble: Trouble, cohort: &Cohort, survey: &Survey) -> Co
         Trouble::Loss => ("peer_loss", loss(&who, survey)),
         Trouble::Dns => ("agent_dns", dns(&who, survey)),
         Trouble::Disk => ("spool_in_memory", disk(&who)),
+        Trouble::Proxy => ("agent_proxy", proxy(&who, cohort, survey)),
     };
     warning(reason, title, summary, cohort.since)
 }
@@ -190,6 +191,21 @@ fn dead_resolver(who: &Who) -> (String, String) {
     );
     (
         format!("{} cannot resolve names: DNS fails", who.title),
+        summary,
+    )
+}
+
+fn proxy(who: &Who, cohort: &Cohort, survey: &Survey) -> (String, String) {
+    let mut agents = cohort.agents.iter();
+    let fault = agents.find_map(|agent| survey.proxy_faults.get(&agent.name)?.as_deref());
+    let summary = format!(
+        "The probes of {} do not reach their servers ({}). This says nothing about the servers. \
+         Check the proxy, and the setting `probe-proxy`",
+        who.list,
+        fault.unwrap_or_default()
+    );
+    (
+        format!("{} cannot probe: the proxy fails", who.title),
         summary,
     )
 }

@@ -12,6 +12,10 @@ use super::{Fault, Net};
 pub(crate) const INTERNAL_ADDRESS: Reason = Reason::McpSchemaViolation;
 
 impl Net {
+    pub(crate) const fn has_egress_proxy(&self) -> bool {
+        dial::internal::EgressProxy::is_attached(&self.dialer)
+    }
+
     /// Lets the proxy, if there is one, reach an endpoint of an issuer that the operator has chosen.
     /// Only the proxy sees the address, so the endpoint must prove its name with a certificate.
     pub(crate) fn allow_through_proxy(&mut self, url: Url) {
@@ -32,7 +36,7 @@ impl Net {
             && !self.is_target_origin(url)
             && let Some(target) = self.home.address
             // This only resolves the name, and connects to nothing.
-            && let Ok(found) = self.dialer.addresses(endpoint, Origin::Operator).await
+            && let Ok(found) = self.dialer.addresses(&endpoint.clone().through(None), Origin::Operator).await
             && let Some(first) = found.addresses.first()
             && found.addresses.iter().all(|it| is_internal(*it, target))
         {

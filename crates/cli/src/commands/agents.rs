@@ -1,6 +1,7 @@
 //! `parallax agents`: lists agents, changes their trust status and rotates the mesh's CA.
 
 mod egress;
+mod network;
 
 use api_types::agents::{Agent, AgentListDetail, SecretsSent, Upgrades};
 use api_types::authority::{Authority, AuthorityRotationRequest, RotationPhase, RotationStep};
@@ -43,6 +44,8 @@ enum AgentsCommand {
         /// Print a line that installs the agent as a service, from the coordinator's --release-dir
         #[arg(long, conflicts_with = "save")]
         install: bool,
+        #[command(flatten)]
+        network: network::NetworkArgs,
     },
     /// Print the line that upgrades an installed agent, from the coordinator's --release-dir
     UpgradeCommand {
@@ -122,9 +125,14 @@ pub(crate) async fn agents(args: AgentsArgs) -> Result<(), Error> {
     match args.command {
         None => list(args.output, &args.api).await,
         Some(AgentsCommand::List { output, api }) => list(output, &api).await,
-        Some(AgentsCommand::Add { token, install }) => {
+        Some(AgentsCommand::Add {
+            token,
+            install,
+            network,
+        }) => {
             token::create_token(
                 *token,
+                &network.into(),
                 if install {
                     Form::Install
                 } else {
@@ -193,6 +201,10 @@ fn render_list(detail: &AgentListDetail) -> String {
     for agent in &detail.list.agents {
         let cause = if detail.dns_failing.contains(&agent.id) {
             " (DNS fails)"
+        } else if detail.proxy_failing.contains(&agent.id) {
+            " (proxy fails)"
+        } else if detail.proxied.contains(&agent.id) {
+            " (proxied)"
         } else {
             ""
         };

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api_types::agents::{Token, TokenRequest};
-use api_types::internal::{Installer, PEER_HINT};
+use api_types::internal::{AgentNetwork, Installer, PEER_HINT};
 use clap::{Args, Subcommand};
 use model::Period;
 use serde_json::Value;
@@ -92,7 +92,7 @@ pub(super) fn label(text: &str) -> Result<(String, String), String> {
 /// Runs `parallax token create`.
 pub(crate) async fn token(args: TokenArgs) -> Result<(), Error> {
     let TokenCommand::Create(create) = args.command;
-    create_token(create, Form::Token).await
+    create_token(create, &AgentNetwork::default(), Form::Token).await
 }
 
 /// The form in which a token is printed.
@@ -115,7 +115,11 @@ pub(super) async fn installer(
 }
 
 /// Creates a token, and prints it alone or as part of the command that starts its agent.
-pub(super) async fn create_token(create: CreateArgs, form: Form) -> Result<(), Error> {
+pub(super) async fn create_token(
+    create: CreateArgs,
+    network: &AgentNetwork,
+    form: Form,
+) -> Result<(), Error> {
     if let Some(folder) = &create.unless_enrolled {
         // An unreadable directory must not count as empty: a new token would replace the identity.
         let is_enrolled = folder.join(IDENTITY_FILE).try_exists();
@@ -142,7 +146,7 @@ pub(super) async fn create_token(create: CreateArgs, form: Form) -> Result<(), E
     });
     let response = send(&create.api, &request, create.retry_for).await?;
     let token: Token = response.parse()?;
-    let line = installer.map(|it| it.install_line(&token.token, create.replace));
+    let line = installer.map(|it| it.install_line(&token.token, create.replace, network));
     match &create.save {
         None if line.is_some() && create.output.is_json() => {
             let mut json: serde_json::Map<String, Value> = response.parse()?;
@@ -153,8 +157,9 @@ pub(super) async fn create_token(create: CreateArgs, form: Form) -> Result<(), E
         Some(path) => token_file::replace(path, format!("{}\n", token.token).as_bytes())
             .map_err(|error| file_error("--save", path, &error))?,
         None if form != Form::Token && !create.output.is_json() => {
-            let command =
-                line.unwrap_or_else(|| model::internal::agent_command(&token.agent, &token.token));
+            let command = line.unwrap_or_else(|| {
+                model::internal::agent_command(&token.agent, &token.token) + &network.flags()
+            });
             style::print(&format!("{}\n", model::text::line(&command, 4096)))?;
             style::eprint(&format!(
                 "run this on the agent's machine before {:.0}; `parallax agents` then lists it\n",

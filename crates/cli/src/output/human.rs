@@ -14,6 +14,12 @@ const MAX_ROWS: usize = 8;
 pub(super) fn render(run: &Run, canvas: Canvas) -> String {
     let document = &run.document;
     let mut out = human::render_reviewed(&document.report, document.tool_review.as_ref(), canvas);
+    if let Some(variable) = probe::internal::ignored_proxy_variable(&document.report) {
+        let hint = format!(
+            "{variable} is set, but the probe ignored it. If only the proxy leads out, add --proxy env"
+        );
+        out.push_str(&human::sentence(&hint, Tone::Warn, canvas));
+    }
     if let Some(repeat) = &document.repeat {
         out.push_str(&repeat_table(repeat, canvas));
     }

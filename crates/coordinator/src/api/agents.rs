@@ -73,6 +73,15 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
     let connected = detail.list.agents.iter().filter(|it| it.connected);
     let failing = connected.filter(|it| reports.settings(&it.id).is_dns_failing == Some(true));
     detail.dns_failing = failing.map(|it| it.id.clone()).collect();
+    for agent in &detail.list.agents {
+        let settings = reports.settings(&agent.id);
+        if settings.is_proxied == Some(true) {
+            detail.proxied.push(agent.id.clone());
+        }
+        if agent.connected && settings.proxy_fault.is_some() {
+            detail.proxy_failing.push(agent.id.clone());
+        }
+    }
     Ok(listing.respond(&detail, detail.list.next_cursor.as_deref()))
 }
 

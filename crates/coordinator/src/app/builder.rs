@@ -33,6 +33,7 @@ pub(crate) struct Settings {
     pub(crate) acme: Option<Acme>,
     pub(crate) groups_storms: bool,
     pub(crate) notification_proxy: Option<NotificationProxy>,
+    pub(crate) probe_proxy: Option<agent::ProbeProxy>,
     pub(crate) prometheus_access: PrometheusAccess,
     pub(crate) release_dir: Option<PathBuf>,
     sso: Option<SingleSignOn>,
@@ -74,6 +75,7 @@ impl From<Config> for Settings {
             acme: None,
             groups_storms: true,
             notification_proxy: None,
+            probe_proxy: None,
             prometheus_access: PrometheusAccess::default(),
             release_dir: None,
             sso: None,
@@ -143,6 +145,12 @@ impl Coordinator {
     /// Sends the HTTP requests of notification channels through `proxy`.
     pub fn with_notification_proxy(mut self, proxy: NotificationProxy) -> Self {
         self.settings.notification_proxy = Some(proxy);
+        self
+    }
+
+    /// Sends the local agent's probes, and the requests that renew monitors' tokens, through `proxy`, if any.
+    pub fn with_probe_proxy(mut self, proxy: Option<agent::ProbeProxy>) -> Self {
+        self.settings.probe_proxy = proxy;
         self
     }
 

@@ -82,6 +82,7 @@ impl LocalAgent {
         mut self,
         state: &AppState,
         grpc: SocketAddr,
+        proxy: Option<agent::ProbeProxy>,
         stop: CancellationToken,
         tasks: &mut TaskGroup,
     ) -> anyhow::Result<()> {
@@ -90,7 +91,8 @@ impl LocalAgent {
         let shutdown = state.shutdown.clone();
         tasks.spawn_fallible("local-agent", async move {
             let stop_agent = shutdown.child_token();
-            let running = agent::run_embedded(self.config, stop_agent.clone());
+            let agent = agent::Agent::new(self.config).with_probe_proxy(proxy);
+            let running = agent.embedded().run(stop_agent.clone());
             tokio::pin!(running);
             tokio::select! {
                 result = &mut running => return result,

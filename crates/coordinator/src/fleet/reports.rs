@@ -21,6 +21,10 @@ pub(crate) struct AgentSettings {
     pub(crate) reachable_canaries: Option<usize>,
     /// Whether the names of the canaries have stopped resolving.
     pub(crate) is_dns_failing: Option<bool>,
+    /// Whether the agent probes through a proxy.
+    pub(crate) is_proxied: Option<bool>,
+    /// Why that proxy is unusable.
+    pub(crate) proxy_fault: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -68,6 +72,11 @@ impl AgentReports {
         self.update(agent, |report| {
             report.has_disk_failed = Some(heartbeat.spool_in_memory && !heartbeat.diskless);
             report.dns_us = heartbeat.dns_us;
+            let fault = heartbeat.proxy_fault.as_deref();
+            report.settings.is_proxied = Some(fault.is_some());
+            report.settings.proxy_fault = fault
+                .filter(|fault| !fault.is_empty())
+                .map(|fault| model::text::line(fault, 200));
             report.settings.reachable_canaries = reachable.filter(|_| heartbeat.tested_at_us > 0);
             report.settings.is_dns_failing =
                 (heartbeat.tested_at_us > 0).then_some(heartbeat.dns_failing);
@@ -96,6 +105,17 @@ impl AgentReports {
         reports
             .iter()
             .filter_map(|(agent, report)| Some((agent.clone(), report.has_disk_failed?)))
+            .collect()
+    }
+
+    /// Returns the fault of the proxy, if any, for each agent that has sent a heartbeat.
+    pub(crate) fn proxy_faults(&self) -> BTreeMap<String, Option<String>> {
+        let reports = self.0.lock();
+        let known = reports
+            .iter()
+            .filter(|(_, report)| report.settings.is_proxied.is_some());
+        known
+            .map(|(agent, report)| (agent.clone(), report.settings.proxy_fault.clone()))
             .collect()
     }
 

@@ -57,6 +57,7 @@ impl Scan {
                 pings: it.measurement.judged,
                 lost: it.measurement.lost,
             });
+        self.findings.proxy_faults = fleet.reports.proxy_faults();
         self.findings.add_agents(agents.collect(), paths.collect());
         self.findings.add_unserved(status.unserved_since(), now);
         self.findings.add_alarms(sources.notifier.alarms(), now);

@@ -25,18 +25,18 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
 
 async fn page(visit: Visit) -> Page {
     let detail: AgentListDetail = visit.api.get("/agents").await?;
-    let agents = detail.list.agents;
+    let agents = &detail.list.agents;
     let peers: PeerMatrix = visit.api.get("/peers").await?;
     let mut dead: Option<DeliveryList> = None;
     // Without this check, each refresh would add a rejection to the audit log.
     if visit.has_scope(Scope::Admin) {
         dead = Some(visit.api.get("/deliveries?state=dead&limit=20").await?);
     }
-    let independent = independent(visit.state(), &agents).await?;
+    let independent = independent(visit.state(), agents).await?;
     let frame = visit.frame("/ui/mesh").await?;
     let page = MeshPage {
         frame,
-        agents: &agents,
+        agents,
         independent: Some(independent),
         peers: &peers,
         channels: dead.as_ref().map(|list| list.channels.as_slice()),
@@ -44,7 +44,7 @@ async fn page(visit: Visit) -> Page {
     };
     visit.render(&MeshPageWithCauses {
         page,
-        dns_failing: &detail.dns_failing,
+        detail: &detail,
         version: &crate::control::upgrades::version(),
     })
 }

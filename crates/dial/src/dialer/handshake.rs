@@ -4,13 +4,14 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use model::Reason;
+use model::{Phase, Reason};
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 
-use super::Dialer;
+use super::{Connection, Dialer, Progress, Watch};
 use crate::endpoint::Endpoint;
 use crate::error::DialError;
+use crate::io::Io;
 use crate::legacy_tls::{self, Mismatch, Offer, Response, SUPPORTED};
 #[cfg(feature = "http3")]
 use crate::quic::offer;
@@ -29,6 +30,33 @@ pub(crate) enum Transport {
 }
 
 impl Dialer {
+    /// Turns a stream to the server into a connection, with TLS if the endpoint uses it.
+    pub(super) async fn secure(
+        &self,
+        stream: TcpStream,
+        address: SocketAddr,
+        endpoint: &Endpoint,
+        mode: HandshakeMode<'_>,
+        watch: Watch<'_>,
+    ) -> Result<Connection, DialError> {
+        let (io, tls, session) = if endpoint.is_https() {
+            watch(Progress::Phase(Phase::Tls));
+            let (stream, tls, session) =
+                Box::pin(self.handshake(stream, address, endpoint, mode)).await?;
+            (Io::Tls(stream), Some(tls), Some(session))
+        } else {
+            (Io::Plain(stream), None, None)
+        };
+        Ok(Connection {
+            io,
+            address,
+            resolution: None,
+            kernel_rtt_us: None,
+            tls,
+            session,
+        })
+    }
+
     /// Performs the handshake over `stream`, which is connected to `address`.
     pub(super) async fn handshake(
         &self,

@@ -72,7 +72,7 @@ async fn activate(store: &DynStore, path: &Path) -> anyhow::Result<()> {
 }
 
 fn read(path: &Path) -> anyhow::Result<String> {
-    let file = File::open(path)?;
+    let file = input::file::open(path)?;
     let mode = file.metadata()?.mode() & 0o777;
     // Group read access is allowed, because Kubernetes mounts volumes that way.
     anyhow::ensure!(

@@ -99,10 +99,13 @@ impl Table {
         let base = external_url.ok_or("external-url: is not set, but [sso] needs it; set it to the address at which people open the web UI")?;
         let secret = self.client_secret_file.as_ref().map(|path| {
             input::file::secret(path).map_err(|error| {
-                format!(
-                    "sso.client_secret_file: {}: {error}; put the client's secret into that file",
-                    path.display()
-                )
+                let is_denied = error.kind() == std::io::ErrorKind::PermissionDenied;
+                let fix = if is_denied {
+                    ""
+                } else {
+                    "; put the client's secret into that file"
+                };
+                format!("sso.client_secret_file: {}: {error}{fix}", path.display())
             })
         });
         Ok(RelyingParty {

@@ -1,7 +1,9 @@
 //! The settings of the agent that runs inside the coordinator.
 
-use std::path::PathBuf;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
+use agent::ProbeProxy;
 use clap::Args;
 use parallax_coordinator::{Config, LocalAgent};
 
@@ -28,9 +30,28 @@ pub(super) struct LocalAgentArgs {
         default_values = LocalAgent::CANARIES)]
     #[arg(help_heading = "Local agent")]
     canaries: Vec<String>,
+    /// HTTP proxy for the local agent's probes and for renewing monitors' tokens, such as
+    /// `http://host:3128`. `env` uses `https_proxy`, `http_proxy` and `no_proxy`
+    #[arg(
+        long,
+        env = "PARALLAX_PROBE_PROXY",
+        value_name = "URL",
+        hide_env_values = true
+    )]
+    #[arg(help_heading = "Local agent")]
+    probe_proxy: Option<String>,
+    /// File containing the proxy URL. Use this instead of --probe-proxy if the URL has a password
+    #[arg(long, env = "PARALLAX_PROBE_PROXY_FILE", value_name = "FILE")]
+    #[arg(help_heading = "Local agent")]
+    probe_proxy_file: Option<OsString>,
 }
 
 impl LocalAgentArgs {
+    pub(super) fn probe_proxy(&self) -> Result<Option<ProbeProxy>, String> {
+        let file = self.probe_proxy_file.as_deref().map(Path::new);
+        ProbeProxy::from_settings(self.probe_proxy.as_deref(), file)
+    }
+
     /// Validates the settings. Returns `None` without `--local-agent`.
     pub(super) fn check(&self, config: &Config) -> Result<Option<LocalAgent>, String> {
         if !self.local_agent {

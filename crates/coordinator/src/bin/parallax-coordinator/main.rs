@@ -108,6 +108,7 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     if let Some(agent) = local_agent {
         coordinator = coordinator.with_local_agent(agent);
     }
+    coordinator = coordinator.with_probe_proxy(cli.local.probe_proxy()?);
     coordinator = coordinator.with_prometheus_access(cli.prometheus.parse()?);
     if let Some(proxy) = cli.proxy.check()? {
         coordinator = coordinator.with_notification_proxy(proxy);

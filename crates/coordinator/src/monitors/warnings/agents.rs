@@ -133,10 +133,15 @@ impl Watcher {
                 "the monitor was rejected ({problem}); change the monitor, or upgrade {program}"
             ));
         }
+        let file = if self.is_local {
+            ""
+        } else {
+            " (for a service, set `allow` in /etc/parallax/agent.toml)"
+        };
         let allow = self.settings.allow.as_deref();
         if let Some((problem, network)) = allow.and_then(|allow| blocked(spec, allow)) {
             return Some(format!(
-                "{problem}; restart {program} with `--allow {network}`"
+                "{problem}; restart {program} with `--allow {network}`{file}"
             ));
         }
         let probe = self.last_probe.as_ref()?;
@@ -151,8 +156,15 @@ impl Watcher {
                 .allow_since
                 .is_none_or(|since| probe.observed >= since);
             return is_current.then(|| {
-                format!("{detail}; restart {program} with `--allow` and the server's IP address")
+                format!(
+                    "{detail}; restart {program} with `--allow` and the server's IP address{file}"
+                )
             });
+        }
+        if reason == Reason::ProxyFailed {
+            return Some(format!(
+                "{detail}; check the proxy, and `--probe-proxy` of {program}"
+            ));
         }
         // The detail of an unsupported certificate has its own remedy.
         if reason == Reason::TlsUnsupported && !detail.contains("certificate") {

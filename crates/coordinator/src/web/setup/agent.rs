@@ -1,7 +1,7 @@
 //! The forms that enrol and revoke an agent, and the page that waits for it.
 
 use api_types::agents::{AgentList, Token};
-use api_types::internal::Installer;
+use api_types::internal::{AgentNetwork, Installer};
 use axum::Extension;
 use axum::extract::Path;
 use http::{Request, StatusCode};
@@ -15,8 +15,8 @@ use crate::web::form::{Form, field};
 use crate::web::visit::{Page, Visit, done};
 
 const MESH: (&str, &str) = ("/ui/mesh", "Mesh");
-const RUN: &str = "Run this on the agent's machine within an hour. The token works once, and is not shown again. For a private \
-    server, add --allow and its IP address. With the coordinator's --release-dir and --external-url, this command also installs the agent.";
+const RUN: &str = "Run this on the agent's machine within an hour. The token works once, and is not shown again. \
+    With the coordinator's --release-dir and --external-url, this command also installs the agent.";
 const INSTALL: &str = "Paste this on the agent's machine within an hour. It installs, enrols and starts the agent. The token works \
     once, and is not shown again. Open UDP port 7444 between your agents for peer measurements, or remove --peer-port 7444.";
 
@@ -43,8 +43,9 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
         "endpoint",
         "Coordinator's address",
         Input::Text,
-        "The host and gRPC port at which the agent's machine reaches this coordinator.",
+        "The host and port at which the agent's machine reaches this coordinator.",
     )]);
+    declare_network(&mut form);
     form.content.buttons = vec![("save", "Get the command")];
     if !visit.is_submission() {
         form.values.add(
@@ -53,6 +54,10 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
         );
         return form.show(None).await;
     }
+    let network = match read_network(&form) {
+        Ok(network) => network,
+        Err(failure) => return form.show(Some(failure)).await,
+    };
     let given = [
         ("region", form.get("region")),
         ("provider", form.get("provider")),
@@ -66,10 +71,49 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
         Err(failure) => return form.show(Some(failure)).await,
     };
     let command = match installer {
-        Some(it) => it.install_line(&token.token, false),
-        None => model::internal::agent_command(&token.agent, &token.token),
+        Some(it) => it.install_line(&token.token, false, &network),
+        None => model::internal::agent_command(&token.agent, &token.token) + &network.flags(),
     };
     page(&visit, &token.agent, Some(command)).await
+}
+
+fn declare_network(form: &mut Form<'_>) {
+    let text = |name, label, hint| field(name, label, Input::Text, hint);
+    form.row([
+        text("allow", "Private networks to probe", "Such as 10.1.0.0/16."),
+        text(
+            "probe_proxy",
+            "Proxy for probes",
+            "Such as http://proxy.example.com:3128.",
+        ),
+        text(
+            "link_proxy",
+            "Proxy to the coordinator",
+            "The download uses it too.",
+        ),
+    ]);
+}
+
+fn read_network(form: &Form<'_>) -> Result<AgentNetwork, Failure> {
+    let proxy = |name: &str| {
+        let url = form
+            .text(name)
+            .map(|url| dial::internal::proxy_argument(&url));
+        url.transpose()
+            .map_err(|problem| Failure::field(&format!("/{name}"), problem))
+    };
+    let allow = form
+        .list("allow")
+        .into_iter()
+        .map(|text| match text.parse::<dial::Allow>() {
+            Ok(network) => Ok(network.to_string()),
+            Err(problem) => Err(Failure::field("/allow", problem.to_string())),
+        });
+    Ok(AgentNetwork {
+        allow: allow.collect::<Result<_, _>>()?,
+        probe_proxy: proxy("probe_proxy")?,
+        link_proxy: proxy("link_proxy")?,
+    })
 }
 
 pub(super) async fn revoke(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {

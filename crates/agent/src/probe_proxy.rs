@@ -1,0 +1,49 @@
+//! The proxy for probes, and the hint for an agent that may need one.
+
+use std::path::Path;
+
+use dial::Dialer;
+use dial::internal::EgressProxy;
+use model::Report;
+
+/// An HTTP proxy for probes, canaries and requests to authorization servers.
+#[derive(Debug, Clone)]
+pub struct ProbeProxy(pub(crate) EgressProxy);
+
+impl ProbeProxy {
+    /// Reads the settings `probe-proxy`, which is a URL or `env`, and `probe-proxy-file`. Returns
+    /// `None` if both are empty, or for the value `none`.
+    ///
+    /// # Errors
+    /// Names the invalid setting and the fix. The message omits the URL, which may have a password.
+    pub fn from_settings(url: Option<&str>, file: Option<&Path>) -> Result<Option<Self>, String> {
+        let url = url.filter(|url| !matches!(url.trim(), "" | "none"));
+        let file = file.filter(|file| !file.as_os_str().is_empty());
+        let parse = |text: &str| EgressProxy::parse(text, |name| std::env::var(name).ok());
+        let proxy = match (url, file) {
+            (None, None) => return Ok(None),
+            (Some(_), Some(_)) => Err(
+                "probe-proxy: cannot be combined with probe-proxy-file; set only one".to_owned(),
+            ),
+            (Some(url), None) => parse(url).map_err(|problem| format!("probe-proxy: {problem}")),
+            (None, Some(file)) => input::file::secret(file)
+                .map_err(|error| error.to_string())
+                .and_then(|text| parse(&text))
+                .map_err(|problem| format!("probe-proxy-file: {}: {problem}", file.display())),
+        };
+        Ok(Some(Self(proxy?)))
+    }
+
+    /// Returns a dialer whose probes and OAuth requests use this proxy.
+    #[must_use]
+    pub fn attach(&self, dialer: Dialer) -> Dialer {
+        self.0.attach(dialer)
+    }
+}
+
+/// Adds a hint to the summary of a probe that may have failed because it did not use a proxy.
+pub(crate) fn add_hint(report: &mut Report) {
+    if let Some(variable) = probe::internal::ignored_proxy_variable(report) {
+        report.summary += &format!("; the agent ignores {variable} without --probe-proxy env");
+    }
+}
