@@ -79,7 +79,8 @@ async fn an_empty_coordinator_gets_to_a_delivered_drill() {
     };
     let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
     let tool = |name, is_read_only, required: &[&str]| {
-        let schema = json!({ "type": "object", "required": required });
+        let properties = json!({ "query": { "type": "string" } });
+        let schema = json!({ "type": "object", "required": required, "properties": properties });
         json!({ "name": name, "inputSchema": schema, "annotations": { "readOnlyHint": is_read_only } })
     };
     let tools = vec![
@@ -88,6 +89,7 @@ async fn an_empty_coordinator_gets_to_a_delivered_drill() {
         tool("erase", false, &[]),
     ];
     server.script(|script| script.tools = Some(tools));
+    server.script(|script| script.walled = true);
     let slack = Receiver::start(Service::Slack).await.unwrap();
     let coordinator = Coordinator::start_with_rate_limit(100_000).await;
 
@@ -124,7 +126,8 @@ async fn an_empty_coordinator_gets_to_a_delivered_drill() {
             .any(|it| it.headline().contains("DRILL"))
     );
     let spec = json!({
-        "url": server.url(), "owner": "docs-team", "calls": [{ "name": "time", "idempotent": true }],
+        "url": server.url(), "owner": "docs-team",
+        "calls": [{ "name": "search", "arguments": { "query": "status" }, "idempotent": true }],
         "headers": { "Authorization": "Bearer t0ken-5b1e77" },
     });
     let same = coordinator

@@ -263,7 +263,6 @@ async fn documented_nginx_passes_agents_through() {
 }
 
 #[tokio::test]
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 async fn documented_caddy_leaves_agents_on_the_grpc_port() {
     let program = installed_for_long_tests().map(|real| real.join("caddy/bin/caddy"));
     let Some(program) = program.filter(|program| program.exists()) else {

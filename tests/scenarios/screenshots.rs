@@ -132,6 +132,21 @@ fn lists(site: &Site) -> [Value; 8] {
     .map(|name| page(site, name, &format!("/{name}")))
 }
 
+fn forms(site: &Site) -> [Value; 9] {
+    [
+        "monitors/docs/edit",
+        "channels/new",
+        "routes/new",
+        "add-slo",
+        "status-pages/new",
+        "maintenance/new",
+        "incidents/new",
+        "agents/new",
+        "keys/invite",
+    ]
+    .map(|path| page(site, &path.replace('/', "-"), &format!("/{path}")))
+}
+
 fn empty_pages(site: &Site) -> Vec<Value> {
     let mut missing = page(site, "not-found", "/monitors/missing");
     missing["status"] = json!(404);
@@ -139,8 +154,8 @@ fn empty_pages(site: &Site) -> Vec<Value> {
     pages.extend(lists(site));
     // Without agents, these pages have no data either.
     let mut monitor = page(site, "monitor", "/add");
-    monitor["fill"] = json!({ "Server URL": "https://docs.example.com/mcp", "Name": "docs" });
-    monitor["press"] = json!("Save monitor");
+    monitor["fill"] = json!({ "Server URL": "https://docs.example.com/mcp" });
+    monitor["press"] = json!(["Continue", "Save monitor"]);
     pages.extend([monitor, page(site, "overview-without-agents", "")]);
     pages
 }
@@ -181,20 +196,25 @@ fn seeded_pages(site: &Site, present: &Present, images: &Path) -> Vec<Value> {
             "incident-regional",
             &format!("/incidents/{}", present.regional),
         ),
+        page(
+            "incident-tool-change",
+            &format!("/incidents/{}", present.tool_change),
+        ),
         page("incident-resolved", "/incidents/1"),
         page("deploy", &format!("/deploys/{}", present.bad_deploy)),
         page("gate-rollback", &format!("/gates/{}", present.failed_gate)),
         page("slo", "/slos/docs"),
     ];
     pages.extend(lists(site));
+    pages.extend(forms(site));
     let mut probe = page("probe", "/monitors/docs");
     probe["press"] = json!("Probe now");
     let mut trial = page("add-trial", "/add");
     trial["fill"] = json!({ "Server URL": network::url("wiki") });
-    trial["press"] = json!("Run a trial probe");
+    trial["press"] = json!("Try the server");
     let mut invalid = page("add-invalid", "/add");
-    invalid["fill"] = json!({ "Server URL": "ftp://example.com", "Interval": "1s" });
-    invalid["press"] = json!("Save monitor");
+    invalid["fill"] = json!({ "Server URL": "ftp://example.com" });
+    invalid["press"] = json!("Try the server");
     pages.extend([probe, trial, invalid]);
     pages
 }

@@ -1,7 +1,6 @@
 //! Parses a probe's summary where its facts are not available as fields: in the data of replicas up
 //! to release 0.5.0, and in the API's released `LastProbe`.
 
-use crate::words::failure;
 use crate::{Reason, Step};
 
 /// Reads the summary of a failed probe, whose form agents of every release upload. Returns the step,
@@ -22,16 +21,4 @@ pub fn read_summary(summary: &str) -> Option<(Step, Reason, Option<u16>, &str)> 
         status.filter(|status| (300..600).contains(status)),
         finding,
     ))
-}
-
-/// Returns a probe's summary with the plain phrase in place of the codes.
-#[must_use]
-pub fn plain_summary(summary: &str) -> String {
-    match read_summary(summary) {
-        Some((step, reason, status, "")) => failure(reason, status, Some(step)),
-        Some((step, reason, status, finding)) => {
-            format!("{}: {finding}", failure(reason, status, Some(step)))
-        }
-        None => summary.to_owned(),
-    }
 }

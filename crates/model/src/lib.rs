@@ -86,7 +86,7 @@ pub mod internal {
     pub use crate::durations::{backoff, long_duration, short_duration};
     pub use crate::file::json::json_depth;
     pub use crate::json_schema::meta::Draft;
-    pub use crate::legacy::{plain_summary, read_summary};
+    pub use crate::legacy::read_summary;
     pub use crate::lifetime::certificate_lifetime;
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
     pub use crate::monitor::limits::{MAX_STORED_DEPTH, export_problem};
@@ -96,7 +96,7 @@ pub mod internal {
     pub use crate::monitor::validation::MAX_CALLS;
     pub use crate::refusal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
     pub use crate::round_trip::round_trip_us;
-    pub use crate::setup::{agent_command, name_read_only_tools, read_only_tools, read_yaml_spec};
+    pub use crate::setup::{TrialTools, agent_command, name_read_only_tools, read_yaml_spec};
     pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
     pub use crate::words::{
         change, changed_tools, changes, class_name, failure, hosted, next_step, phrase,

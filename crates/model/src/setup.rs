@@ -1,6 +1,7 @@
 //! What the web UI and the command line need to set up monitors and agents.
 
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::fields::Node;
 use crate::monitor::validation::MAX_CALLS;
@@ -10,6 +11,52 @@ use crate::{CheckId, MonitorDefinition, Report, fields, file};
 const TOOLS_MARK: &str = "read-only tools: ";
 const ARGUMENTS_MARK: &str = "(…)";
 const MAX_TOOLS: usize = 24;
+
+/// Maximum size of the definitions in [`TrialTools`].
+const MAX_TRIAL_TOOLS_BYTES: usize = 96 << 10;
+
+/// The member that an agent adds to the JSON of an on-demand report, for a form's fields.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct TrialTools {
+    /// The name, the annotations and the input schema of each tool, as in `tools/list`.
+    pub tool_definitions: Vec<Value>,
+}
+
+impl TrialTools {
+    /// Takes as many tools as fit, starting with the read-only ones. Names take precedence over schemas.
+    #[must_use]
+    pub fn new(tools: &[Value]) -> Self {
+        let is_read_only = |tool: &Value| tool["annotations"]["readOnlyHint"] == true;
+        let mut tools = Vec::from_iter(tools);
+        tools.retain(|tool| tool["execution"]["taskSupport"] != "required");
+        tools.sort_by_key(|tool| !is_read_only(tool));
+        let mut remaining = MAX_TRIAL_TOOLS_BYTES;
+        let mut fits = |value: &Value| {
+            let rest = remaining.checked_sub(value.to_string().len());
+            remaining = rest.unwrap_or(remaining);
+            rest.is_some()
+        };
+        let named = tools.iter().map(|tool| json!({ "name": tool["name"], "annotations": { "readOnlyHint": is_read_only(tool) } }));
+        let mut tool_definitions = Vec::from_iter(named.take_while(&mut fits));
+        for (definition, tool) in tool_definitions.iter_mut().zip(tools) {
+            if fits(&tool["inputSchema"]) {
+                definition["inputSchema"] = tool["inputSchema"].clone();
+            }
+        }
+        Self { tool_definitions }
+    }
+
+    /// Returns the tools that the report of an agent before 0.6.0 names.
+    #[must_use]
+    pub fn named_in(report: &Report) -> Self {
+        let names = read_only_tools(report).into_iter().flatten();
+        let tools =
+            names.map(|(name, _)| json!({ "name": name, "annotations": { "readOnlyHint": true } }));
+        Self {
+            tool_definitions: tools.collect(),
+        }
+    }
+}
 
 /// Names the read-only tools of a server's list in its report.
 pub fn name_read_only_tools(report: &mut Report, tools: &[Value]) {
@@ -35,8 +82,7 @@ pub fn name_read_only_tools(report: &mut Report, tools: &[Value]) {
 }
 
 /// Returns those tools, each with whether it needs arguments.
-#[must_use]
-pub fn read_only_tools(report: &Report) -> Option<Vec<(&str, bool)>> {
+fn read_only_tools(report: &Report) -> Option<Vec<(&str, bool)>> {
     let check = report
         .checks
         .iter()

@@ -2,6 +2,7 @@
 
 pub use crate::coverage::Coverage;
 pub use crate::display_names::display_title;
+pub use crate::message::next_step;
 pub use crate::offline::{Reply, attempt};
 pub use crate::outbox::ack_links::{
     acknowledgeable, add_ack_link, add_display_names, seen_in_full,

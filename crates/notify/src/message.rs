@@ -11,6 +11,9 @@ mod problem;
 mod tests;
 
 use api_types::Time;
+use api_types::failures::IncidentFailure;
+use api_types::incidents::Incident;
+use api_types::member_facts::FactsByMonitor;
 use url::Url;
 
 use crate::context::Context;
@@ -23,6 +26,21 @@ const MAX_FACT: usize = 400;
 pub(crate) const MAX_NAMES: usize = 8;
 /// Longer links are left out, because a truncated URL is useless.
 const MAX_LINK_BYTES: usize = 600;
+
+/// Returns what an incident's alert advises to do first, or an empty string.
+#[must_use]
+pub fn next_step(
+    incident: &Incident,
+    failures: &[IncidentFailure],
+    facts: &FactsByMonitor,
+) -> String {
+    let context = Context {
+        failures: failures.iter().map(IncidentFailure::brief).collect(),
+        facts: facts.clone(),
+        ..Context::default()
+    };
+    problem::Problem::of(incident, &context).next_step()
+}
 
 /// How urgent a message is. It selects a colour or a priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

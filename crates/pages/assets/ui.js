@@ -320,6 +320,52 @@
     showValues(chart, (event.clientX - box.left) / box.width);
   }
 
+  // Forms
+
+  const MIN_SEARCHED_NAMES = 7;
+
+  /** Adds a search field to a list of checkboxes. Selected names stay visible. */
+  function addSearch(picker) {
+    const labels = [...picker.children];
+    if (labels.length < MIN_SEARCHED_NAMES) return;
+    const search = Object.assign(element("input", "picker-search"), { type: "search", placeholder: "Search" });
+    search.ariaLabel = `Search ${picker.closest("fieldset").querySelector("legend").textContent}`;
+    const status = Object.assign(element("span", "sub"), { role: "status" });
+    search.addEventListener("input", () => {
+      const query = search.value.trim().toLowerCase();
+      const matches = (label) => label.textContent.toLowerCase().includes(query);
+      for (const label of labels) label.hidden = !matches(label) && !label.control.checked;
+      status.textContent = query ? `${labels.filter(matches).length} of ${labels.length} match` : "";
+    });
+    // Enter would send the form.
+    search.addEventListener("keydown", (event) => event.key === "Enter" && event.preventDefault());
+    picker.before(search);
+    picker.after(status);
+  }
+
+  /** Replaces the fields after a selection with those that the server has for the chosen option. */
+  async function expand(select) {
+    const { form, value, name } = select;
+    const fieldsAfter = (control) => [...control.closest(".fields").children].slice(1);
+    const prefix = name.replace(/\w+$/, "arguments");
+    // These tell the server which parameters the fields hold.
+    const parameters = (root) => root.querySelectorAll(`[type=hidden][name^="${prefix}"]`);
+    const old = [...fieldsAfter(select), ...parameters(form)];
+    for (const node of old) node.remove();
+    const body = new URLSearchParams(new FormData(form));
+    body.set("action", "arguments");
+    body.set(prefix, "");
+    try {
+      const response = await fetch(form.getAttribute("action"), { method: "POST", body });
+      const page = new DOMParser().parseFromString(await response.text(), "text/html");
+      if (select.value !== value || fieldsAfter(select).length > 0) return;
+      select.closest(".fields").append(...fieldsAfter(page.getElementById(select.id)));
+      form.append(...parameters(page));
+    } catch {
+      form.requestSubmit(form.querySelector("button[value=arguments]"));
+    }
+  }
+
   // Small conveniences
 
   async function copyCommand(button) {
@@ -363,6 +409,8 @@
     input.addEventListener("change", readImage);
   }
   for (const input of document.querySelectorAll("input.zone")) input.value ||= zones.resolvedOptions().timeZone;
+  document.querySelectorAll(".picker").forEach(addSearch);
+  document.addEventListener("change", ({ target }) => target.matches(".expanding") && expand(target));
   document.documentElement.classList.add("js");
   localize(document);
   document.addEventListener("formdata", sendAsUtc);

@@ -25,7 +25,8 @@ impl HtmlSafe for Votes<'_> {}
 impl Votes<'_> {
     /// Returns whether the witness has the only failure, which the page already shows.
     fn is_stated(&self, witness: &IncidentWitness) -> bool {
-        matches!(self.1, [only] if witness.reason.as_ref() == Some(&only.reason))
+        let reason = witness.reason.as_ref();
+        !self.1.is_empty() && self.1.iter().all(|failure| reason == Some(&failure.reason))
     }
 
     fn state(&self, witness: &IncidentWitness) -> State {

@@ -32,6 +32,8 @@ pub enum Input {
     Select(Vec<(String, String)>),
     /// One option, which decides on the [`Field::cases`] of others. A form has at most one.
     Switch(Vec<(String, String)>),
+    /// One option, for which the server has further fields. The script fetches them at once.
+    Expanding(Vec<(String, String)>),
     /// Any number of options.
     Checks(Vec<(String, String)>),
     /// Any number of names from a list that can be long. If the list is empty, the names are typed.
@@ -47,6 +49,8 @@ pub struct Field {
     pub label: String,
     /// Text below it, unless it has an error.
     pub hint: String,
+    /// What applies while the field is empty. It is shown in the control.
+    pub default: String,
     /// The control.
     pub input: Input,
     /// Its value, or the selected options.
@@ -58,11 +62,42 @@ pub struct Field {
 }
 
 impl Field {
+    /// Shows what applies while the field is empty.
+    #[must_use]
+    pub fn with_default(mut self, default: impl ToString) -> Self {
+        self.default = default.to_string();
+        self
+    }
+
     /// Returns `true` if the field has several controls, and so a legend instead of a label.
     fn is_group(&self) -> bool {
         matches!(self.input, Input::Checks(_))
             || matches!(&self.input, Input::Picker(all) if !all.is_empty())
     }
+}
+
+/// A heading for the rows up to the next section.
+#[derive(Debug, Clone)]
+pub struct Section {
+    /// The index of its first row.
+    pub start: usize,
+    /// The heading.
+    pub title: String,
+    /// A sentence below it.
+    pub intro: &'static str,
+    /// Whether it starts closed. A section with an error or a value other than the default is open.
+    pub is_folded: bool,
+}
+
+fn is_folded(section: &Option<&Section>) -> bool {
+    section.is_some_and(|section| section.is_folded)
+}
+
+fn needs_attention(rows: &[Vec<Field>]) -> bool {
+    rows.iter().flatten().any(|field| {
+        let is_set = |value: &String| !value.is_empty() && *value != field.default;
+        !field.errors.is_empty() || field.values.iter().any(is_set)
+    })
 }
 
 /// A row of a list: a name, its description, and links as pairs of a URL and a label.
@@ -84,8 +119,10 @@ pub struct FormContent {
     pub links: Vec<(String, &'static str)>,
     /// Lists above the form, each with its heading and the text for when it is empty.
     pub lists: Vec<(&'static str, &'static str, Vec<Item>)>,
-    /// The fields, by row.
+    /// The fields, in groups that belong together.
     pub rows: Vec<Vec<Field>>,
+    /// The headings between the rows.
+    pub sections: Vec<Section>,
     /// Values that are sent back unchanged.
     pub hidden: Vec<(String, String)>,
     /// The value of `action` and the label of each button. Without any, there is no form.
@@ -116,7 +153,22 @@ pub struct FormPage<'a> {
 
 impl FormPage<'_> {
     fn results(&self) -> Option<Results<'_>> {
-        self.form.trial.as_ref().map(Results)
+        self.form.trial.as_ref().map(Results::below_banner)
+    }
+
+    /// Returns each section that has rows. The first rows may have no section.
+    fn sections(&self) -> Vec<(Option<&Section>, &[Vec<Field>])> {
+        let mut rest = &self.form.rows[..];
+        let mut parts = Vec::new();
+        for section in self.form.sections.iter().rev() {
+            let (earlier, own) = rest.split_at(section.start.min(rest.len()));
+            parts.push((Some(section), own));
+            rest = earlier;
+        }
+        parts.push((None, rest));
+        parts.retain(|(_, rows)| !rows.is_empty());
+        parts.reverse();
+        parts
     }
 
     /// Returns the position of the button that saves, or else of the last one.

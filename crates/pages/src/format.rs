@@ -225,6 +225,8 @@ pub(crate) trait Text {
     fn phrase(&self) -> String;
     /// Shows the parts between backticks as code.
     fn prose(&self) -> Prose;
+    /// Like [`Self::prose`], with plain words for the places that a verdict names.
+    fn explanation(&self) -> Prose;
 }
 
 impl Text for str {
@@ -250,6 +252,10 @@ impl Text for str {
 
     fn phrase(&self) -> String {
         model::internal::phrase_of_code(self)
+    }
+
+    fn explanation(&self) -> Prose {
+        crate::wording::places(self).prose()
     }
 
     fn prose(&self) -> Prose {

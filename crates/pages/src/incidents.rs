@@ -1,12 +1,16 @@
 //! The list of incidents and the page of one incident.
 
+mod headline;
+
 use api_types::Time;
 use api_types::contract::Contract;
 use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::deploys::Deploy;
 use api_types::failures::{FalseAlarm, IncidentFailure};
 use api_types::gitops::GitOpsState;
-use api_types::incidents::{Incident, IncidentState, MemberState, TimelineEntry, TimelineEvent};
+use api_types::incidents::{
+    Incident, IncidentMember, IncidentState, MemberState, TimelineEntry, TimelineEvent,
+};
 use api_types::internal::{EDIT_NOTE, facts_in, has_ended_without_recovery};
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
 use api_types::status::{Status, TraceComparison};
@@ -36,7 +40,36 @@ pub struct IncidentsPage<'a> {
     pub next: Option<&'a str>,
 }
 
+/// An [`IncidentsPage`] that marks false alarms.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "incidents.html")]
+pub struct MarkedIncidentsPage<'a> {
+    /// The rest of the page.
+    pub page: IncidentsPage<'a>,
+    /// The IDs of the incidents that are false alarms.
+    pub false_alarms: &'a [u64],
+}
+
+impl<'a> std::ops::Deref for MarkedIncidentsPage<'a> {
+    type Target = IncidentsPage<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.page
+    }
+}
+
+impl MarkedIncidentsPage<'_> {
+    fn is_false_alarm(&self, incident: &Incident) -> bool {
+        self.false_alarms.contains(&incident.id)
+    }
+}
+
 impl IncidentsPage<'_> {
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    const fn is_false_alarm(&self, _: &Incident) -> bool {
+        false
+    }
+
     fn url(&self, state: &str) -> String {
         format!(
             "/ui/incidents?state={}&monitor={}",
@@ -54,6 +87,11 @@ impl IncidentsPage<'_> {
             .into_iter()
             .filter(|(_, group)| !group.is_empty())
     }
+}
+
+/// Returns what a delivery reports, such as `Incident opened`.
+fn event_name(delivery: &Delivery) -> String {
+    delivery.event.replace('.', " ").sentence()
 }
 
 fn changed_at(delivery: &Delivery) -> Time {
@@ -102,6 +140,8 @@ pub struct IncidentDetailPage<'a> {
     pub facts: &'a FactsByMonitor,
     /// The mark of a false alarm.
     pub false_alarm: Option<&'a FalseAlarm>,
+    /// What to do first, in the words of the alert. It can be empty.
+    pub next_step: &'a str,
 }
 
 /// Lets both pages use one template.
@@ -114,6 +154,10 @@ impl<'a> std::ops::Deref for IncidentDetailPage<'a> {
 }
 
 impl IncidentDetailPage<'_> {
+    const fn advice(&self) -> &str {
+        self.next_step
+    }
+
     const fn facts(&self) -> &FactsByMonitor {
         self.facts
     }
@@ -191,10 +235,17 @@ fn repeats_failure(
         .evidence
         .as_ref()
         .is_some_and(|it| it.why == entry.text);
-    is_evidence && failures.len() == 1 && after_error(incident, failures, facts).is_some()
+    is_evidence
+        && headline::distinct(failures).len() == 1
+        && after_error(incident, failures, facts).is_some()
 }
 
 impl IncidentPage<'_> {
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    const fn advice(&self) -> &'static str {
+        ""
+    }
+
     #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
     fn facts(&self) -> &FactsByMonitor {
         static NONE: FactsByMonitor = FactsByMonitor::new();
@@ -256,10 +307,25 @@ impl IncidentPage<'_> {
         Paths::of_incident(self.incident, self.trace)
     }
 
+    fn member_state(&self, member: &IncidentMember) -> State {
+        if member.state != MemberState::Failing {
+            member.state.shown()
+        } else if self.is_tool_change() {
+            Tone::Degraded.named("Tools changed")
+        } else {
+            member.severity.tone().named(member.state.shown().word)
+        }
+    }
+
     fn entry_heading(&self, entry: &TimelineEntry) -> String {
         match (&entry.monitor, &entry.verdict) {
             (Some(monitor), Some(verdict)) if entry.event == TimelineEvent::Transition => {
                 format!("{monitor}: {}", verdict.shown().word)
+            }
+            (Some(monitor), _)
+                if entry.event == TimelineEvent::Joined || entry.event == TimelineEvent::Left =>
+            {
+                format!("{monitor} {}", entry.event)
             }
             _ => entry.event.to_string().sentence(),
         }

@@ -30,6 +30,7 @@ mod slos;
 mod state;
 #[cfg(test)]
 mod tests;
+mod wording;
 
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
@@ -37,8 +38,8 @@ pub mod internal {
     pub use crate::access::{AuditPage, KeysPage};
     pub use crate::ack::AckPage;
     pub use crate::charts::{RegionHistory, RoundTripHistory, RoundTripPoint};
-    pub use crate::form::{Field, FormContent, FormPage, Input, Item};
-    pub use crate::incidents::IncidentDetailPage;
+    pub use crate::form::{Field, FormContent, FormPage, Input, Item, Section};
+    pub use crate::incidents::{IncidentDetailPage, MarkedIncidentsPage};
     pub use crate::login::{InvitationPage, SsoLoginPage};
     pub use crate::maintenance::MaintenancePage;
     pub use crate::mesh::MeshPageWithCauses;

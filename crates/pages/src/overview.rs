@@ -218,6 +218,7 @@ pub struct Row {
     /// Its labels.
     pub labels: BTreeMap<String, String>,
     /// Its last 30 days with a step of one day. Only `uptime` is read from the points and the total.
+    /// For a new monitor, the points can be its last 30 minutes with a step of one minute.
     pub days: Option<History>,
 }
 
@@ -279,6 +280,10 @@ impl Row {
             .filter(|part| !part.is_empty())
             .map(str::to_owned)
             .collect()
+    }
+
+    fn is_new(&self) -> bool {
+        Days::is_by_minute(self.days.as_ref())
     }
 
     fn bars(&self, now: &Time) -> Days {

@@ -5,7 +5,7 @@ use api_types::probes::RegionalProbe;
 use askama::Template;
 use askama::filters::HtmlSafe;
 use model::report::StepReport;
-use model::{Phase, Report};
+use model::{Phase, Reason, Report};
 use serde::Deserialize;
 
 use crate::format::{Moment as _, Number as _, Text as _};
@@ -61,7 +61,7 @@ impl AddMonitorPage<'_> {
     }
 
     fn results(&self) -> Option<Results<'_>> {
-        self.trial.map(Results)
+        self.trial.map(Results::new)
     }
 }
 
@@ -79,14 +79,18 @@ pub struct ProbePage<'a> {
 
 impl ProbePage<'_> {
     const fn results(&self) -> Results<'_> {
-        Results(self.probe)
+        Results::new(self.probe)
     }
 }
 
 /// Each agent's outcome and waterfall.
 #[derive(Template)]
 #[template(path = "parts/probe.html")]
-pub(crate) struct Results<'a>(pub(crate) &'a RegionalProbe);
+pub(crate) struct Results<'a> {
+    probe: &'a RegionalProbe,
+    /// Whether the page shows [`Self::banner`], which has the first error.
+    has_banner: bool,
+}
 
 impl HtmlSafe for Results<'_> {}
 
@@ -116,15 +120,90 @@ impl Segment {
     }
 }
 
-/// Returns the words for a report's failure.
-fn problem(report: &Report, failure: &model::Failure) -> String {
-    let status = report.failed_step().and_then(|step| step.http_status);
-    model::internal::failure(failure.reason, status, Some(failure.step))
+/// Returns why a probe did not succeed. A tool's own words come first.
+fn problem(report: &Report) -> Option<String> {
+    let reason = report.outcome.reason()?;
+    let step = report.failed_step();
+    let status = step.and_then(|step| step.http_status);
+    let phrase = model::internal::failure(reason, status, step.map(|step| step.step));
+    let detail = step.and_then(|step| step.detail.as_deref());
+    Some(match (detail, step.and_then(|step| step.tool.as_ref())) {
+        (Some(detail), Some(tool)) if reason == Reason::ToolError => {
+            let words = detail
+                .split_once("isError: ")
+                .map_or(detail, |(_, words)| words);
+            format!("“{words}”, answered the tool {tool}")
+        }
+        (Some(detail), _) if reason != Reason::AuthRequired => {
+            format!("{}: {detail}", phrase.capitalized())
+        }
+        _ => phrase.capitalized(),
+    })
 }
 
-impl Results<'_> {
+impl<'a> Results<'a> {
+    const fn new(probe: &'a RegionalProbe) -> Self {
+        Self {
+            probe,
+            has_banner: false,
+        }
+    }
+
+    pub(crate) const fn below_banner(probe: &'a RegionalProbe) -> Self {
+        Self {
+            probe,
+            has_banner: true,
+        }
+    }
+
+    /// Returns the tone of a trial, its result, and where that result applies.
+    pub(crate) fn banner(&self) -> (Tone, String, String) {
+        let all = self.probe.results.len();
+        let place = |count: usize| match (count, all) {
+            (1, 1) => self.probe.results[0].region.clone(),
+            _ if count == all => format!("all {all} locations"),
+            _ => format!("{count} of {all} locations"),
+        };
+        let reasons = Vec::from_iter(self.reports().filter_map(|report| report.outcome.reason()));
+        let reports = self.reports().count();
+        match self.reports().find_map(problem) {
+            Some(_) if reasons.iter().all(|reason| *reason == Reason::AuthRequired) => (
+                Tone::Warn,
+                "The server needs a credential".to_owned(),
+                "Enter it below, and try again.".to_owned(),
+            ),
+            Some(problem) => (
+                Tone::Down,
+                problem,
+                format!("The trial failed from {}.", place(reasons.len())),
+            ),
+            None if reports == 0 => (
+                Tone::Unknown,
+                "No agent ran the trial".to_owned(),
+                String::new(),
+            ),
+            None => (
+                Tone::Up,
+                "The server works".to_owned(),
+                format!("The trial succeeded from {}.", place(reports)),
+            ),
+        }
+    }
+
+    /// Returns a report's error, unless the page has shown it already.
+    fn new_problem(&self, report: &Report) -> Option<String> {
+        let own = problem(report)?;
+        let earlier = self
+            .reports()
+            .take_while(|other| !std::ptr::eq(*other, report));
+        let mut earlier = earlier.filter_map(problem).peekable();
+        let is_in_banner = self.has_banner && earlier.peek().is_none();
+        // After a different error, silence would suggest the wrong one.
+        (!is_in_banner && earlier.last().as_ref() != Some(&own)).then_some(own)
+    }
+
     fn reports(&self) -> impl Iterator<Item = &Report> {
-        self.0
+        self.probe
             .results
             .iter()
             .filter_map(|result| result.report.as_ref())
@@ -133,7 +212,7 @@ impl Results<'_> {
     /// Returns whether a report starts expanded, which is true for the first of the worst outcome.
     fn is_expanded(&self, report: &Report) -> bool {
         let worst = self.reports().min_by_key(|report| report.outcome.tone());
-        worst.is_some_and(|worst| std::ptr::eq(worst, report))
+        !self.has_banner && worst.is_some_and(|worst| std::ptr::eq(worst, report))
     }
 
     /// Returns each step with its phases. All reports use the same scale.

@@ -77,3 +77,48 @@ async fn selected_tools_are_counted_first() {
     assert_eq!(response.status, 422);
     assert!(response.body.contains("Select at most 16 tools"));
 }
+
+#[tokio::test]
+async fn regions_timeouts_and_assertions_are_saved_and_shown_again() {
+    let (coordinator, browser) = start().await;
+    let other = json!({ "path": "$.structuredContent", "exists": true });
+    let calls = json!([{ "name": "search", "expect": { "assert": [other] } }]);
+    api(
+        &coordinator,
+        "PUT",
+        "monitors/docs",
+        json!({ "url": URL.1, "calls": calls }),
+    )
+    .await;
+    edit(
+        &browser,
+        &[
+            ("step_timeout", "20s"),
+            ("expect/tools", "a, b"),
+            ("expected_text", "old"),
+        ],
+    )
+    .await;
+    assert_eq!(
+        edit(&browser, &[("expected_text", "ok"), ("regions", "eu")])
+            .await
+            .0,
+        303
+    );
+    // A form of an older release has none of these fields.
+    let page = browser.page(PATH).await;
+    assert!(
+        page.contains(r#"name="regions" value="eu" checked"#),
+        "{page}"
+    );
+    browser
+        .submit(PATH, &[URL, hidden(&page, "generation")])
+        .await;
+    let spec = &read(&coordinator, "monitors/docs").await["spec"];
+    assert_eq!(spec["step_timeout"], "20s");
+    assert_eq!(spec["regions"], json!(["eu"]));
+    assert_eq!(spec["expect"]["tools"], json!(["a", "b"]));
+    let own = json!({ "path": "$.content[0].text", "contains": "ok" });
+    assert_eq!(spec["calls"][0]["expect"]["assert"], json!([other, own]));
+    assert_eq!(edit(&browser, &[("step_timeout", "2h")]).await.0, 422);
+}

@@ -27,7 +27,7 @@ async fn every_page_renders_empty_and_with_records() {
     for path in LISTS
         .iter()
         .chain(&RECORDS)
-        .filter(|path| **path != "/ui/mesh")
+        .filter(|path| !["/ui/mesh", "/ui/add"].contains(path))
     {
         assert!(browser.page(path).await.contains("docs"), "{path}");
     }
@@ -131,7 +131,7 @@ async fn restricted_session_sees_and_changes_only_its_monitors() {
     let request = json!({ "name": "team", "scopes": scopes, "monitors": ["docs"] });
     let browser = Browser::log_in(&coordinator, &create_key(&coordinator, request).await.1).await;
     let pages = LISTS.iter().chain(&RECORDS).chain(&["/ui?q=127"]);
-    for path in pages.filter(|path| **path != "/ui/mesh") {
+    for path in pages.filter(|path| !["/ui/mesh", "/ui/add"].contains(path)) {
         let page = browser.page(path).await;
         assert!(
             page.contains("docs") && !page.contains("payroll"),

@@ -176,3 +176,21 @@ async fn a_logout_on_a_full_disk_is_stored_when_writes_resume() {
     browser.address = coordinator.bound.http;
     assert!(!browser.has_session().await);
 }
+
+#[tokio::test]
+async fn an_invitation_accepts_the_name_or_address_of_a_person() {
+    let coordinator = Coordinator::start().await;
+    let admin = Browser::log_in(&coordinator, &coordinator.key).await;
+    for (name, status) in [
+        ("Dana Smith", 200),
+        ("dana+ops@example.com", 200),
+        ("Zoë O'Neill", 200),
+        ("Dana (invited)", 422),
+        ("Dana\nSmith", 422),
+        ("", 422),
+    ] {
+        let form = [("name", name), ("scopes", "respond")];
+        let response = admin.post("/ui/keys/invite", &form).await;
+        assert_eq!(response.status, status, "{name}");
+    }
+}

@@ -287,6 +287,46 @@ async fn an_email_channel_has_separate_fields() {
 }
 
 #[tokio::test]
+async fn an_email_channel_keeps_its_password_only_for_the_same_host() {
+    let (coordinator, browser, address) = start().await;
+    let spec = |port: u16| {
+        let url = format!("smtp://me%40a.test:hunter%2F2@127.0.0.1:{port}");
+        json!({ "type": "email", "url": url, "from": "a@a.test", "to": ["b@a.test"] })
+    };
+    api(&coordinator, "PUT", "channels/mail", spec(2525)).await;
+    let path = "/ui/channels/mail/edit";
+    let page = browser.page(path).await;
+    for shown in [
+        "\"127.0.0.1\"",
+        "\"2525\"",
+        "me@a.test",
+        "\"starttls\" selected",
+    ] {
+        assert!(page.contains(shown), "{shown}: {page}");
+    }
+    assert!(!page.contains("hunter"));
+    let key = create_key(&coordinator, json!({ "name": "reader", "scope": "read" })).await;
+    let reader = Browser::log_in(&coordinator, &key.1).await;
+    assert!(!reader.get(path).await.body.contains("me@a.test"));
+
+    let port = address.port().to_string();
+    let changes = [("smtp_port", port.as_str()), ("smtp_host", "localhost")];
+    expect(
+        &send(&browser, &page, &changes).await,
+        422,
+        "password again",
+    );
+    expect(
+        &send(&browser, &page, &changes[..1]).await,
+        424,
+        "was saved",
+    );
+    let expected = spec(address.port());
+    let same = api(&coordinator, "PUT", "channels/mail?dry_run=true", expected).await;
+    assert_eq!(same["dry_run"], "unchanged");
+}
+
+#[tokio::test]
 async fn previews_and_pickers_show_only_what_the_key_may_read() {
     let (coordinator, browser, _) = start().await;
     let spec = json!({ "title": "Status", "components": [{ "name": "Cart", "monitors": ["shop"], "group": "API" }] });

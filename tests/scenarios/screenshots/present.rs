@@ -15,6 +15,7 @@ pub(crate) struct Present {
     _agents: Vec<Daemon>,
     pub(crate) outage: u64,
     pub(crate) regional: u64,
+    pub(crate) tool_change: u64,
     pub(crate) bad_deploy: u64,
     pub(crate) failed_gate: u64,
     pub(crate) running_gate: u64,
@@ -68,10 +69,13 @@ impl Present {
             site.call("POST", &format!("incidents/{outage}/notes"), &note)
                 .await;
         }
+        let path = "incidents?monitor=tickets&kind=contract&state=open";
+        let changes = site.until(path, |it| it["incidents"][0].is_object()).await;
         Self {
             _agents: agents,
             outage,
             regional,
+            tool_change: changes["incidents"][0]["id"].as_u64().unwrap(),
             bad_deploy,
             failed_gate,
             running_gate,

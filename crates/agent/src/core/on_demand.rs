@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use model::internal::TrialTools;
 use model::internal::Usage;
 use model::{Reason, Report};
 use probe::internal::{Template, survey_both_eras};
@@ -50,6 +51,16 @@ pub(super) struct FinishedProbe {
     /// headers or network overrides.
     requester: Option<Requester>,
     report: Report,
+    tools: TrialTools,
+}
+
+/// The JSON of a reply.
+#[derive(serde::Serialize)]
+struct ReportWithTools<'a> {
+    #[serde(flatten)]
+    report: &'a Report,
+    #[serde(flatten)]
+    tools: &'a TrialTools,
 }
 
 struct Run {
@@ -161,10 +172,16 @@ impl Core {
             let survey = survey_both_eras(&dialer, job, &extras, &cancel).await;
             let mut report = survey.report;
             crate::probe_proxy::add_hint(&mut report);
+            let mut offered = TrialTools::default();
             if let Some(mcp::Listing::Whole { tools, .. }) = &survey.listing {
                 model::internal::name_read_only_tools(&mut report, tools);
+                offered = TrialTools::new(tools);
             }
-            FinishedProbe { requester, report }
+            FinishedProbe {
+                requester,
+                report,
+                tools: offered,
+            }
         });
         self.metrics.started(ProbeCause::OnDemand);
         self.on_demand.running.insert(task.id(), run);
@@ -191,7 +208,7 @@ impl Core {
             return;
         }
         let reply = match ended {
-            Ok((_, ended)) => reply_for(&ended.report),
+            Ok((_, ended)) => reply_for(&ended.report, &ended.tools),
             Err(error) => {
                 // The task panicked.
                 tracing::error!(%error, "on-demand probe task failed");
@@ -239,15 +256,16 @@ fn read(request: &v1::OnDemandRequest) -> Result<ParsedRequest, ConvertError> {
 }
 
 /// Converts a report into a reply. A cancelled probe observed nothing, so it becomes a refusal.
-fn reply_for(report: &Report) -> Reply {
+fn reply_for(report: &Report, tools: &TrialTools) -> Reply {
     if report.outcome.reason() == Some(Reason::Cancelled) {
         return Reply::Refusal(refusal(
             RefusalReason::Draining,
             "this agent is shutting down",
         ));
     }
-    match serde_json::to_vec(report) {
+    match serde_json::to_vec(&ReportWithTools { report, tools }) {
         Ok(json) if json.len() <= limits::MAX_REPORT_BYTES => Reply::ReportJson(json),
+        Ok(_) if !tools.tool_definitions.is_empty() => reply_for(report, &TrialTools::default()),
         Ok(json) => {
             let detail = format!("the report is too large to send ({} bytes)", json.len());
             Reply::Refusal(refusal(RefusalReason::NoReport, &detail))

@@ -55,6 +55,14 @@ fn parse_expiry(text: Option<&str>, now_ms: u64) -> Result<Option<u64>, FieldErr
     Ok(Some(expiry))
 }
 
+/// Returns `true` for an ID, a person's name or an email address. Parentheses are reserved for the
+/// suffixes of invitations and single sign-on.
+fn is_key_name(name: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_alphanumeric() || "-_.@+'’".contains(letter);
+    let is_word = |word: &str| !word.is_empty() && word.chars().all(is_allowed);
+    name.chars().count() <= 64 && name.split(' ').all(is_word)
+}
+
 /// Validates a request and builds the record to store. The error lists every invalid field.
 pub(super) fn new_record(
     request: KeyRequest,
@@ -62,8 +70,9 @@ pub(super) fn new_record(
     now_ms: u64,
 ) -> Result<KeyRecord, Problem> {
     let mut problems = Vec::new();
-    if !model::monitor::is_id(&request.name) {
-        let detail = "must be 1 to 64 letters, digits, `-`, `_` or `.`";
+    if !is_key_name(&request.name) {
+        let detail =
+            "must be 1 to 64 letters, digits or any of `-_.@+'`, with single spaces between words";
         problems.push(FieldError::new("/name", detail));
     }
     let mut scopes = request.scopes;

@@ -61,10 +61,14 @@ pub(super) async fn probe_monitor(
 pub(crate) struct Draft(pub(crate) MonitorSpec);
 
 impl Draft {
-    /// Replaces the calls and headers of `stored`. The destination of its secrets and its token stays the same.
+    /// Replaces the calls, headers, expectations and timeouts of `stored`. The destination of its secrets and its token stays the same.
     fn apply_to(mut self, stored: &mut MonitorSpec) -> Result<(), Problem> {
         self.0.keep_secrets(Some(stored)).map_err(Problem::fields)?;
         (stored.calls, stored.headers) = (self.0.calls, self.0.headers);
+        stored.expect = self.0.expect;
+        stored.step_timeout = self.0.step_timeout;
+        stored.call_timeout = self.0.call_timeout;
+        stored.total_timeout = self.0.total_timeout;
         Ok(())
     }
 }

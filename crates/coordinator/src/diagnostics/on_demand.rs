@@ -11,6 +11,7 @@ mod request;
 mod response;
 mod runner;
 mod selection;
+mod tools;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -73,6 +74,7 @@ pub(crate) enum OnDemandError {
 #[derive(Debug, Default)]
 pub(crate) struct OnDemand {
     state: Mutex<State>,
+    pub(crate) tools: tools::RecentTools,
     reports: AtomicU64,
     absences: [AtomicU64; Absence::ALL.len()],
 }

@@ -48,6 +48,11 @@ impl Fields {
         self.0.iter().any(|(known, _)| known == name)
     }
 
+    pub(super) fn set(&mut self, name: &str, value: impl Into<String>) {
+        self.0.retain(|(known, _)| known != name);
+        self.add(name, value);
+    }
+
     pub(super) fn add(&mut self, name: &str, value: impl Into<String>) {
         self.0.push((name.to_owned(), value.into()));
     }

@@ -6,7 +6,7 @@ pub(super) mod typed;
 
 use api_types::FieldError;
 use http::StatusCode;
-use pages::internal::{Field, FormContent, FormPage, Input};
+use pages::internal::{Field, FormContent, FormPage, Input, Section};
 use serde_json::{Map, Value};
 
 use super::failure::Failure;
@@ -99,6 +99,16 @@ impl<'a> Form<'a> {
 
     pub(super) fn row(&mut self, fields: impl IntoIterator<Item = Field>) {
         self.content.rows.push(fields.into_iter().collect());
+    }
+
+    /// Starts a section for the rows that follow. Set `is_folded` on the result to start it closed.
+    pub(super) fn section(&mut self, title: &str, intro: &'static str) -> &mut Section {
+        self.content.sections.push_mut(Section {
+            start: self.content.rows.len(),
+            title: title.to_owned(),
+            intro,
+            is_folded: false,
+        })
     }
 
     /// Adds the fields `monitors` and `labels`, of which one is needed.

@@ -10,7 +10,7 @@ use api_types::status::Status;
 use api_types::status_pages::ChangedIncident;
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::IncidentDetailPage;
+use pages::internal::{IncidentDetailPage, MarkedIncidentsPage};
 use pages::{IncidentPage, IncidentsPage};
 use serde_json::{Value, json};
 
@@ -39,12 +39,23 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
     visit.retitle(&mut list.incidents);
     let url = visit.url("/ui/incidents", &["state", "monitor", "after"]);
     let frame = visit.frame(&url).await?;
-    visit.render(&IncidentsPage {
+    let marks = visit.state().features.incidents.false_alarms().await?;
+    let marked = list.incidents.iter().filter(|incident| {
+        let mark = marks.get(&incident.id.to_string());
+        mark.is_some_and(|mark| mark.covers(incident))
+    });
+    let false_alarms: Vec<u64> = marked.map(|incident| incident.id).collect();
+    let next = list.next_after.map(|id| id.to_string());
+    let page = IncidentsPage {
         frame,
         incidents: &list.incidents,
         state,
         monitor,
-        next: list.next_after.map(|id| id.to_string()).as_deref(),
+        next: next.as_deref(),
+    };
+    visit.render(&MarkedIncidentsPage {
+        page,
+        false_alarms: &false_alarms,
     })
 }
 
@@ -91,6 +102,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         facts: &detail.facts,
         gitops: &detail.gitops,
         false_alarm: detail.false_alarm.as_ref(),
+        next_step: &notify::internal::next_step(&incident, &detail.failures, &detail.facts),
     })
 }
 

@@ -170,6 +170,7 @@ fn due_for_reload<'a>(
 }
 
 /// Returns a monitor's probe success on each of the last 30 days, or `None` if it cannot be read.
+/// While it has results on only one day, the points are its last 30 minutes.
 async fn days(visit: &Visit, name: &str, reload: bool) -> Option<History> {
     let cache = &visit.web.overview.days;
     if !reload && let Some(cached) = cache.get(name, HISTORY_MAX_AGE) {
@@ -178,6 +179,16 @@ async fn days(visit: &Visit, name: &str, reload: bool) -> Option<History> {
     let from = offset(telemetry::clock::wall(), -29 * 86_400);
     let path = format!("/monitors/{name}/history?step=1d&from={from}");
     let mut history: History = visit.api.get(&path).await.ok()?;
+    let points = history.points.iter();
+    if points
+        .filter(|point| point.summary.uptime.is_some())
+        .count()
+        == 1
+        && let Some(recent) = minutes(visit, name).await
+    {
+        history.step_seconds = recent.step_seconds;
+        history.points = recent.points;
+    }
     for point in &mut history.points {
         point.summary = HistorySummary {
             uptime: point.summary.uptime,
@@ -188,6 +199,14 @@ async fn days(visit: &Visit, name: &str, reload: bool) -> Option<History> {
     }
     cache.insert(name, history.clone());
     Some(history)
+}
+
+/// Returns a monitor's last 30 minutes, or `None` if they have no results or cannot be read.
+async fn minutes(visit: &Visit, name: &str) -> Option<History> {
+    let from = offset(telemetry::clock::wall(), -29 * 60);
+    let path = format!("/monitors/{name}/history?step=1m&from={from}");
+    let history: History = visit.api.get(&path).await.ok()?;
+    history.total.uptime.is_some().then_some(history)
 }
 
 #[cfg(test)]

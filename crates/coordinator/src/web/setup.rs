@@ -1,6 +1,7 @@
 //! The forms that create and change things. Each handler both shows its form
 //! and receives it.
 
+mod advanced;
 mod agent;
 mod alerts;
 mod arguments;

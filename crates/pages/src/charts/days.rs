@@ -1,4 +1,4 @@
-//! The bars that show a monitor's last 30 days.
+//! The bars that show a monitor's last 30 days, or a new monitor's last 30 minutes.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -25,12 +25,22 @@ pub(crate) struct Days {
 impl HtmlSafe for Days {}
 
 impl Days {
-    /// Draws the 30 days up to `now` from a history with one point per day.
+    /// Returns whether a history has one point per minute instead of one per day.
+    pub(crate) fn is_by_minute(history: Option<&History>) -> bool {
+        history.is_some_and(|history| history.step_seconds == 60)
+    }
+
+    /// Draws the 30 days or minutes up to `now`.
     pub(crate) fn new(history: Option<&History>, now: Time) -> Self {
-        let first = now.0.as_second() / DAY - (DAYS - 1);
+        let (step, unit) = if Self::is_by_minute(history) {
+            (60, "Minutes")
+        } else {
+            (DAY, "Days")
+        };
+        let first = now.0.as_second() / step - (DAYS - 1);
         let mut tones = [Tone::Unknown; DAYS as usize];
         for point in history.iter().flat_map(|history| &history.points) {
-            let index = usize::try_from(point.at.0.as_second() / DAY - first).ok();
+            let index = usize::try_from(point.at.0.as_second() / step - first).ok();
             if let (Some(tone), Some(uptime)) =
                 (index.and_then(|i| tones.get_mut(i)), point.summary.uptime)
             {
@@ -70,7 +80,7 @@ impl Days {
         });
         Self {
             paths,
-            description: format!("Days: {}", parts.collect::<Vec<_>>().join(", ")),
+            description: format!("{unit}: {}", parts.collect::<Vec<_>>().join(", ")),
         }
     }
 }

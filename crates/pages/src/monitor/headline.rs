@@ -3,25 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::FieldError;
+use model::internal::{failure, read_summary};
 use model::verdict::Flag;
 
 use super::{MonitorView, Tab};
 use crate::format::Text as _;
 use crate::state::{Stateful as _, Tone};
+use crate::wording::ShownError;
 
 const MAX_ERRORS: usize = 3;
 
 impl MonitorView<'_> {
     /// Returns the problems that agents see now, each with its regions. The worst and most
     /// widespread come first.
-    pub(super) fn errors(&self) -> Vec<(String, String)> {
-        let mut errors = BTreeMap::<(Tone, String), BTreeSet<&str>>::new();
+    pub(super) fn errors(&self) -> Vec<(ShownError, String)> {
+        let mut errors = BTreeMap::<(Tone, ShownError), BTreeSet<&str>>::new();
         for region in &self.status.regions {
             for probe in &region.agents {
                 let Some(detail) = &probe.detail else {
                     continue;
                 };
-                let key = (probe.outcome.tone(), model::internal::plain_summary(detail));
+                let key = (probe.outcome.tone(), ShownError::of_summary(detail));
                 errors.entry(key).or_default().insert(&region.region);
             }
         }
@@ -32,6 +34,19 @@ impl MonitorView<'_> {
             .take(MAX_ERRORS)
             .map(|((_, error), regions)| (error, Vec::from_iter(regions).join(", ")))
             .collect()
+    }
+
+    /// Returns the verdict's explanation without the error, if agents still report that error.
+    pub(super) fn why(&self) -> String {
+        let probes = self.status.regions.iter().flat_map(|region| &region.agents);
+        let failures = probes.filter_map(|probe| read_summary(probe.detail.as_deref()?));
+        let mut why = self.status.why.clone();
+        for (step, reason, status, _) in failures {
+            for status in [status, None] {
+                why = why.replace(&format!(" ({})", failure(reason, status, Some(step))), "");
+            }
+        }
+        why
     }
 
     pub(super) fn flags(&self) -> impl Iterator<Item = String> {

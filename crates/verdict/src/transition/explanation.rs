@@ -166,7 +166,11 @@ fn explain_partial_failure(current: &CurrentVerdict) -> String {
         // The second explanation is the place, if successes narrow the scope down.
         format!(
             "Likely cause: {}",
-            evidence.explanations.get(1).map_or(scope, String::as_str)
+            evidence
+                .explanations
+                .get(1)
+                .map_or(scope, String::as_str)
+                .replace(':', " ")
         )
     };
     let rule = if evidence.independent_failing >= evidence.quorum && evidence.independent_ok > 0 {

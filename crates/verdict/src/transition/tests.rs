@@ -101,14 +101,14 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
         ),
         (
             example(Regional, "region:eu", "tls_timeout", &EU),
-            "The target is failing for eu-a, eu-b (TLS handshake timed out), but 2 independent witnesses can reach it. Likely cause: region:eu. An outage requires confirmation by 3 independent witnesses",
+            "The target is failing for eu-a, eu-b (TLS handshake timed out), but 2 independent witnesses can reach it. Likely cause: region eu. An outage requires confirmation by 3 independent witnesses",
         ),
         (
             with(
                 example(Regional, "region:eu", "server_5xx", &EU),
                 about_lookup,
             ),
-            "Tool `lookup` is failing for eu-a, eu-b (HTTP 5xx from the server on initialize), but 2 independent witnesses can reach it. Likely cause: region:eu. An outage requires confirmation by 3 independent witnesses",
+            "Tool `lookup` is failing for eu-a, eu-b (HTTP 5xx from the server on initialize), but 2 independent witnesses can reach it. Likely cause: region eu. An outage requires confirmation by 3 independent witnesses",
         ),
         (
             example(

@@ -46,7 +46,11 @@ impl OnDemandRunner {
                 Err(NoReport::new(Absence::AgentLost, "the coordinator is shutting down"))
             }
             ended = tokio::time::timeout_at(deadline, response_rx) => match ended {
-                Ok(Ok(result)) => response::read(result, url),
+                Ok(Ok(result)) => {
+                    let report = response::read(result.clone(), url)?;
+                    self.on_demand.tools.record(&result, &report);
+                    Ok(report)
+                }
                 Ok(Err(_)) => Err(lost("disconnected before it responded")),
                 Err(_) => {
                     let detail = format!("{agent} did not respond in time");

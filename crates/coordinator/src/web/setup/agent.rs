@@ -37,8 +37,9 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
             Input::Text,
             "Whose network it is in, such as hetzner.",
         ),
-        field("agent", "Name", Input::Text, "Optional."),
+        field("agent", "Name", Input::Text, "").with_default("A generated name"),
     ]);
+    form.section("Connection", "");
     form.row([field(
         "endpoint",
         "Coordinator's address",
@@ -79,6 +80,11 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
 
 fn declare_network(form: &mut Form<'_>) {
     let text = |name, label, hint| field(name, label, Input::Text, hint);
+    form.section(
+        "Private networks and proxies",
+        "For an agent inside a company network.",
+    )
+    .is_folded = true;
     form.row([
         text("allow", "Private networks to probe", "Such as 10.1.0.0/16."),
         text(

@@ -74,6 +74,22 @@ impl Tool {
     }
 }
 
+/// Returns the tools that the form's latest trial has listed.
+pub(super) fn trial_tools(form: &mut Form<'_>) -> Option<Vec<Tool>> {
+    let run = form.get(super::trial::RUN).to_owned();
+    let runner = &form.visit.state().diagnostics.on_demand_runner;
+    let tools = runner.on_demand.tools.of_run(&run)?;
+    form.content
+        .hidden
+        .push((super::trial::RUN.to_owned(), run));
+    Some(
+        tools
+            .iter()
+            .filter_map(|tool| Tool::deserialize(tool).ok())
+            .collect(),
+    )
+}
+
 /// Returns the tools that a monitor's agents see, or else the pinned ones.
 pub(super) async fn tools(visit: &Visit, monitor: &MonitorId) -> Option<Vec<Tool>> {
     let path = format!("/monitors/{monitor}/contract");
@@ -265,7 +281,19 @@ impl Arguments {
                 form.values.add(&self.json, json!(rest).to_string());
             }
         }
-        if parameters.is_empty() {
+        let is_covered = |name: &String| parameters.iter().any(|it| it.name() == name);
+        let needs_json = tool.is_none_or(|tool| tool.input_schema.is_none())
+            || !form.get(&self.json).is_empty()
+            || !schema
+                .properties
+                .keys()
+                .chain(&schema.required)
+                .all(is_covered);
+        if !needs_json {
+            // Its presence marks the arguments as edited. The script removes it with the parameters.
+            form.content.hidden.push((self.json.clone(), String::new()));
+        }
+        if parameters.is_empty() && needs_json {
             return vec![field(
                 &self.json,
                 label,
@@ -281,12 +309,12 @@ impl Arguments {
             .iter()
             .zip(&parameters)
             .map(|(name, it)| schema.field(name, it, form.values.get(name)));
-        own.chain([field(
+        let others = field(
             &self.json,
             "Other arguments",
             Input::Text,
             "A JSON object, or empty.",
-        )])
-        .collect()
+        );
+        own.chain(needs_json.then_some(others)).collect()
     }
 }

@@ -1,6 +1,5 @@
 //! The tool calls in a monitor's form: a row for each stored call, and the fields that add one.
 
-use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use model::internal::MAX_CALLS;
@@ -58,10 +57,13 @@ fn picker(tools: &[Tool], current: &str, none: &str) -> Input {
         };
         (it.name.clone(), model::text::line(&it.name, 128) + mark)
     }));
-    Input::Select(all)
+    Input::Expanding(all)
 }
 
 pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) {
+    let intro =
+        "Without a call, the monitor only lists the tools, and does not notice one that fails.";
+    form.section("Tool call", intro).is_folded = stored.is_empty() && tools.is_empty();
     let mut remaining = MAX_SHOWN_BYTES;
     for ((row, call), number) in ROWS.iter().zip(stored).zip(1..) {
         let arguments = json!(call.arguments).to_string();
@@ -98,55 +100,29 @@ pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) 
     declare_new(form, stored, tools);
 }
 
-/// Returns the tools that a trial found, and keeps them for the next time that the form is shown.
-fn found(form: &mut Form<'_>, name: &str) -> BTreeSet<String> {
-    let tools = BTreeSet::from_iter(form.values.all(name));
-    form.content
-        .hidden
-        .extend(tools.iter().map(|it| (name.to_owned(), it.clone())));
-    tools
-}
-
 fn declare_new(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) {
-    let mut offered = found(form, "offered");
-    offered.retain(|name| stored.iter().all(|it| it.name != *name));
-    if tools.is_empty() || !offered.is_empty() {
-        let checks = Input::Checks(options(offered.iter().map(|it| (it, it))));
-        let hint = "A trial probe lists the read-only tools here. Without a call, a failing tool is not noticed.";
-        form.row([field("calls", "Tools to call", checks, hint)]);
-    }
-    let (mut fields, names) = (Vec::new(), found(form, "with_arguments"));
-    if !names.is_empty() && (tools.is_empty() || !form.get("picked").is_empty()) {
-        let all = options(
-            [("", "None")]
-                .into_iter()
-                .chain(names.iter().map(|it| (&**it, &**it))),
-        );
-        fields.push(field(
-            "picked",
-            "Tool with arguments",
-            Input::Select(all),
-            "The read-only tools that need arguments.",
-        ));
-    }
-    let hint = if tools.is_empty() {
-        "Optional. Every probe calls it, so it should change nothing."
-    } else {
-        "Optional. Pick one that changes nothing, then select Show arguments."
-    };
     let current = form.values.get("tool");
-    fields.push(field(
-        "tool",
-        "Another tool",
-        picker(tools, current, "None"),
-        hint,
-    ));
     let tool = tools.iter().find(|it| it.name == current);
-    fields.extend(NEW_ARGUMENTS.declare(form, tool, "Its arguments"));
+    let input = picker(tools, current, "None");
+    let shows_arguments = input == Input::Text || !current.is_empty();
+    let label = if stored.is_empty() {
+        "Tool"
+    } else {
+        "Another tool"
+    };
+    let mut fields = vec![field(
+        "tool",
+        label,
+        input,
+        "Every probe calls it, so it should change nothing.",
+    )];
+    if shows_arguments {
+        fields.extend(NEW_ARGUMENTS.declare(form, tool, "Its arguments"));
+    }
     form.row(fields);
 }
 
-/// Returns the calls to save.
+/// Returns the calls to save. The form of release 0.5.0 also selects tools in `calls` and `picked`.
 pub(super) fn read(form: &mut Form<'_>, stored: &[CallSpec]) -> Result<Vec<CallSpec>, Failure> {
     let mut selected = form.values.all("calls");
     selected.retain(|name| stored.iter().all(|it| one_line(&it.name) != one_line(name)));

@@ -50,7 +50,10 @@ async fn open<'a>(visit: &'a Visit, name: &str) -> Result<(Form<'a>, Value), Fai
     };
     let (mut form, stored) =
         super::open(visit, Scope::Admin, ("channels", name), ALERTS, values).await?;
-    form.content.intro = "Leave a URL, key, token or mail server empty to keep the stored one.";
+    form.content.intro = "Leave a URL, key, token or password empty to keep the stored one.";
+    if !visit.is_submission() {
+        smtp::fill(&mut form, &stored);
+    }
     Ok((form, stored))
 }
 
@@ -117,6 +120,7 @@ async fn show(mut form: Form<'_>, stored: &Value, failure: Option<Failure>) -> P
         ..part.field()
     });
     let fields = fields.into_iter().filter(|it| !it.cases.is_empty());
+    form.section("Destination", "");
     form.row(
         [field("type", "Type", Input::Switch(types), "")]
             .into_iter()
@@ -167,7 +171,7 @@ async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
         }
     }
     if kind == ChannelType::Email
-        && let Some(url) = smtp::read(form, old.is_some())?
+        && let Some(url) = smtp::read(form, stored, old.is_some())?
     {
         spec["url"] = url.into();
     }

@@ -98,12 +98,7 @@ pub(super) fn declare(form: &mut Form<'_>, stored: Option<&MonitorDefinition>) {
         }
     };
     form.row([
-        field(
-            "credential",
-            "Credential",
-            Input::Switch(kinds),
-            "What the server needs to let a client in.",
-        ),
+        field("credential", "Credential", Input::Switch(kinds), ""),
         secret(2, "token", "Token"),
         text(3, "header", "Header name", "Such as X-API-Key."),
         secret(3, "value", "Header value"),
@@ -116,7 +111,7 @@ pub(super) fn declare(form: &mut Form<'_>, stored: Option<&MonitorDefinition>) {
             "The URL of the authorization server.",
         ),
         text(4, "token_url", "Token URL", "Instead of the issuer."),
-        text(4, "scope", "Scope", "Optional."),
+        text(4, "scope", "Scope", "").with_default("As the server requests"),
     ]);
     let pointer = format!("/headers/{}", chosen_header(form, stored));
     match form.get("credential") {

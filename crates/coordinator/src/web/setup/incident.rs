@@ -45,7 +45,8 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
         "Monitors",
         "They select the routes and the status pages.",
     )]);
-    form.row([field("note", "Note", Input::Prose, "Optional.")]);
+    form.section("First update", "You can also add notes later.");
+    form.row([field("note", "Note", Input::Prose, "")]);
     let public = Input::Checks(options([("true", "Publish the note on status pages")]));
     form.row([field("public", "Visibility", public, "")]);
     form.content.buttons = vec![("save", "Open incident")];

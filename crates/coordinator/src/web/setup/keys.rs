@@ -19,13 +19,13 @@ use crate::web::visit::{Page, Visit, done, offset};
 
 const KEYS: (&str, &str) = ("/ui/keys", "API keys");
 const SCOPES: [(&str, &str); 7] = [
-    ("read", "read: see everything except the audit log"),
-    ("respond", "respond: act on incidents and gates"),
-    ("probe", "probe: run probes on demand"),
-    ("deploy", "deploy: record deploys and run gates"),
-    ("write", "write: change monitors and SLOs"),
-    ("agents", "agents: manage agents"),
-    ("admin", "admin: do everything"),
+    ("read", "See everything except the audit log (read)"),
+    ("respond", "Act on incidents and gates (respond)"),
+    ("probe", "Run probes on demand (probe)"),
+    ("deploy", "Record deploys and run gates (deploy)"),
+    ("write", "Change monitors and SLOs (write)"),
+    ("agents", "Manage agents (agents)"),
+    ("admin", "Do everything (admin)"),
 ];
 
 async fn all(visit: &Visit) -> Result<Vec<Key>, Failure> {
@@ -68,19 +68,20 @@ fn key_form<'a>(visit: &'a Visit, action: &str, title: &str) -> Result<Form<'a>,
             "Timelines and the audit log show it.",
         ),
         field("days", "The key expires", Input::Select(lifetimes), ""),
-        field(
-            "monitors",
-            "Monitors",
-            Input::Text,
-            "Names, separated by commas. Empty means all.",
-        ),
     ]);
+    form.section("Permissions", "");
     form.row([field(
         "scopes",
         "Scopes",
         Input::Checks(options(SCOPES)),
         "Every key can read.",
     )]);
+    form.section(
+        "Restrict to some monitors",
+        "By default, the key applies to all monitors.",
+    )
+    .is_folded = true;
+    form.row([form.monitor_picker("monitors", "Monitors", "")]);
     Ok(form)
 }
 

@@ -91,6 +91,7 @@ fn declare(form: &mut Form<'_>, button: &'static str) {
     form.content.intro =
         "The monitors do not alert during it. A server that is still down at its end alerts then.";
     form.select_monitors();
+    form.section("Schedule", "");
     form.row([
         field("from", "Start", Input::DateTime, "Empty means now."),
         field("for", "Duration", Input::Text, "Such as 30m or 2h."),
@@ -112,25 +113,24 @@ fn declare(form: &mut Form<'_>, button: &'static str) {
         ("daily", "Every day"),
         ("weekly", "Every week"),
     ]);
-    form.row([
-        field(
-            "repeat",
-            "Repeat",
-            Input::Select(repeats),
-            "At the same local time, until it is cancelled.",
-        ),
-        field(
-            "reason",
-            "Reason",
-            Input::Text,
-            "Optional. Only your team sees it.",
-        ),
-    ]);
+    form.row([field(
+        "repeat",
+        "Repeat",
+        Input::Select(repeats),
+        "At the same local time, until it is cancelled.",
+    )]);
+    form.section("Explanation", "You can leave both fields empty.");
+    form.row([field(
+        "reason",
+        "Reason",
+        Input::Text,
+        "Only your team sees it.",
+    )]);
     form.row([field(
         "public_text",
         "Public text",
         Input::Prose,
-        "Optional. Status pages show the maintenance from 14 days before its start.",
+        "Status pages show the maintenance from 14 days before its start.",
     )]);
     form.content.buttons = vec![("save", button)];
 }

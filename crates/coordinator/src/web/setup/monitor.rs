@@ -1,5 +1,7 @@
 //! The form that adds, edits or clones a monitor.
 
+mod layout;
+
 use api_types::apply::{AppliedMonitor, ApplyItem, ApplyOutcome, ApplyRequest};
 use api_types::monitors::{ManagedBy, Monitor};
 use axum::Extension;
@@ -7,18 +9,17 @@ use axum::extract::Path;
 use http::StatusCode;
 use model::monitor::Grant;
 use model::{MonitorDefinition, MonitorId, TargetUrl};
-use pages::internal::Input;
 use serde_json::json;
 use store::Store as _;
 
 use super::trial::Trial;
-use super::{arguments, calls, credential, trial};
+use super::{advanced, calls, credential, trial};
 use crate::access::keys::Scope;
 use crate::web::client::{decode, encode};
 use crate::web::failure::Failure;
 use crate::web::fields::Fields;
+use crate::web::form::Form;
 use crate::web::form::typed::joined_pairs;
-use crate::web::form::{Form, field, options};
 use crate::web::visit::{Page, Visit, done};
 
 /// A monitor as the API returns it, with markers for its secrets.
@@ -48,7 +49,10 @@ impl Stored {
         );
         values.add("interval", spec.interval.to_string());
         values.add("labels", joined_pairs(&spec.labels));
-        values.add("login_check", spec.options.login_check.to_string());
+        if spec.options.login_check {
+            values.add("login_check", "true");
+        }
+        advanced::describe(spec, &mut values);
         credential::describe(spec, &mut values);
         values
     }
@@ -95,7 +99,7 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
         ("/ui", "Overview"),
     )?;
     form.content.intro =
-        "Try the server from every region, then save it to be probed on a schedule.";
+        "Parallax tries the server from every region, and then asks for what it needs.";
     run(form, Mode::Add).await
 }
 
@@ -161,30 +165,8 @@ async fn run(mut form: Form<'_>, mode: Mode<'_>) -> Page {
             result => failure = result.err(),
         }
     }
-    declare_basics(&mut form, mode);
+    layout::declare(&mut form, mode).await?;
     let stored = mode.stored().map(|it| &it.spec);
-    credential::declare(&mut form, stored);
-    declare_login(&mut form);
-    let tools = match mode
-        .stored()
-        .filter(|it| it.spec.url.to_string() == form.get("url"))
-    {
-        Some(it) => arguments::tools(form.visit, &it.monitor.id)
-            .await
-            .unwrap_or_default(),
-        None => Vec::new(),
-    };
-    calls::declare(&mut form, stored.map_or(&[], |it| &it.calls), &tools);
-    let buttons = [
-        form.visit
-            .has_scope(Scope::Probe)
-            .then_some(("probe", "Run a trial probe")),
-        (!tools.is_empty()).then_some(("arguments", "Show arguments")),
-        Some(("save", "Save monitor")),
-    ];
-    form.content
-        .buttons
-        .splice(0..0, buttons.into_iter().flatten());
     let header = format!("/headers/{}", credential::chosen_header(&form, stored));
     for error in failure.iter_mut().flat_map(|it| &mut it.errors) {
         if error.pointer.starts_with("/headers/") && error.pointer != header {
@@ -195,44 +177,6 @@ async fn run(mut form: Form<'_>, mode: Mode<'_>) -> Page {
         }
     }
     form.show(failure).await
-}
-
-fn declare_basics(form: &mut Form<'_>, mode: Mode<'_>) {
-    let text = |name, label, hint| field(name, label, Input::Text, hint);
-    form.row([text(
-        "url",
-        "Server URL",
-        "The MCP endpoint, such as https://mcp.example.com/mcp.",
-    )]);
-    let basics = [
-        text(
-            "display_name",
-            "Display name",
-            "Optional, such as Docs Server.",
-        ),
-        text(
-            "name",
-            "Name",
-            "Optional and permanent. The default is derived from the display name or the URL.",
-        ),
-        text(
-            "interval",
-            "Interval",
-            "Optional. From 10s to 24h for each agent.",
-        ),
-        text("labels", "Labels", "Optional, such as team=docs, env=prod."),
-    ];
-    form.row(
-        basics
-            .into_iter()
-            .filter(|it| it.name != "name" || !matches!(mode, Mode::Edit(_))),
-    );
-}
-
-fn declare_login(form: &mut Form<'_>) {
-    let check = Input::Checks(options([("true", "Check the login")]));
-    let hint = "For a server with OAuth. Checks that a new user can begin a login, and needs no credential.";
-    form.row([field("login_check", "Login", check, hint)]);
 }
 
 /// Returns `stored` with the form's changes.
@@ -252,6 +196,7 @@ fn read(
     spec.options.display_name = form.text("display_name");
     spec.options.login_check = form.get("login_check") == "true";
     spec.calls = calls::read(form, &spec.calls)?;
+    advanced::apply(form, spec.spec_mut())?;
     credential::apply(form, &mut spec)?;
     Ok(spec)
 }
@@ -305,6 +250,9 @@ async fn submit(
     mode: Mode<'_>,
 ) -> Result<Option<(MonitorId, &'static str)>, Failure> {
     let draft = read(form, mode.stored().map(|it| &it.spec))?;
+    if form.get("action") == "continue" {
+        return Ok(None);
+    }
     let (id, generation, [tried, untried]) = match mode {
         Mode::Edit(it) => (
             it.monitor.id.clone(),

@@ -8,7 +8,7 @@ use axum::extract::Path;
 use http::Request;
 use pages::internal::Input;
 use resource::internal::Options;
-use resource::{Escalation, IncidentKind, Resource, RouteEvent, RouteSpec};
+use resource::{Escalation, IncidentKind, Repeat, Resource, RouteEvent, RouteSpec};
 use serde_json::{Value, json};
 
 use super::{ALERTS, coverage, open, spec_of};
@@ -48,20 +48,44 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
 
 fn values(spec: &RouteSpec, _: &Options) -> Fields {
     let (matcher, escalate) = (&spec.matcher, spec.escalate.as_ref());
-    Fields::of([
+    let mut values = Fields::of([
         ("channels", joined(&spec.channels)),
         ("min_severity", matcher.min_severity.to_string()),
         ("monitors", joined(&matcher.monitors)),
         ("labels", joined_pairs(&matcher.labels)),
-        ("kinds", joined(&matcher.kinds)),
-        ("events", joined(&spec.events)),
         ("repeat", spec.repeat.to_string()),
         ("escalate/after", joined(escalate.map(|it| it.after))),
         (
             "escalate/channels",
             joined(escalate.iter().flat_map(|it| &it.channels)),
         ),
-    ])
+    ]);
+    for kind in &matcher.kinds {
+        values.add("kinds", kind.as_str());
+    }
+    for event in &spec.events {
+        values.add("events", event.as_str());
+    }
+    values
+}
+
+const fn event_label(event: RouteEvent) -> &'static str {
+    match event {
+        RouteEvent::Incident => "Incidents",
+        RouteEvent::Deploy => "Deploys",
+        RouteEvent::Gate => "Decisions of deploy gates",
+    }
+}
+
+const fn kind_label(kind: IncidentKind) -> &'static str {
+    match kind {
+        IncidentKind::Availability => "Outages and degraded servers",
+        IncidentKind::Contract => "Tool changes",
+        IncidentKind::Expiry => "Expiring certificates and credentials",
+        IncidentKind::Slo => "SLOs at risk",
+        IncidentKind::Mesh => "Faults of Parallax itself",
+        IncidentKind::Manual => "Incidents that a person opened",
+    }
 }
 
 fn declare(form: &mut Form<'_>, channels: &[String]) {
@@ -70,8 +94,16 @@ fn declare(form: &mut Form<'_>, channels: &[String]) {
         ("warning", "Outages and warnings"),
         ("critical", "Only critical incidents"),
     ]);
-    let kinds = Input::Picker(IncidentKind::ALL.iter().map(ToString::to_string).collect());
-    let events = Input::Picker(RouteEvent::ALL.iter().map(ToString::to_string).collect());
+    let kinds = options(
+        IncidentKind::ALL
+            .iter()
+            .map(|kind| (kind.as_str(), kind_label(*kind))),
+    );
+    let events = options(
+        RouteEvent::ALL
+            .iter()
+            .map(|event| (event.as_str(), event_label(*event))),
+    );
     form.row([
         field(
             "channels",
@@ -81,38 +113,39 @@ fn declare(form: &mut Form<'_>, channels: &[String]) {
         ),
         field("min_severity", "Send", Input::Select(severities), ""),
     ]);
+    form.section("Monitors", "Without a selection, the route applies to all.");
     form.row([
-        form.monitor_picker("monitors", "Only for these monitors", "Optional."),
+        form.monitor_picker("monitors", "Only for these monitors", ""),
         field(
             "labels",
             "Only for these labels",
             Input::Text,
-            "Optional, such as team=docs.",
+            "Such as team=docs.",
         ),
     ]);
+    form.section("Events", "By default, incidents of every kind.")
+        .is_folded = true;
     form.row([
-        field("events", "Events", events, ""),
-        field("kinds", "Only these kinds of incident", kinds, "Optional."),
-    ]);
-    form.row([
+        field("events", "Types of event", Input::Checks(events), "")
+            .with_default(RouteEvent::Incident),
         field(
-            "repeat",
-            "Remind every",
-            Input::Text,
-            "Until it is acknowledged. Such as 4h, or never.",
-        ),
-        field(
-            "escalate/after",
-            "Escalate after",
-            Input::Text,
-            "Optional, such as 15m without an acknowledgement.",
-        ),
-        field(
-            "escalate/channels",
-            "Escalate to",
-            form.picker("escalate/channels", channels),
+            "kinds",
+            "Only these kinds of incident",
+            Input::Checks(kinds),
             "",
         ),
+    ]);
+    form.section(
+        "Reminders and escalation",
+        "For incidents that nobody acknowledges.",
+    )
+    .is_folded = true;
+    let text = |name, label, hint| field(name, label, Input::Text, hint);
+    let escalation = form.picker("escalate/channels", channels);
+    form.row([
+        text("repeat", "Remind every", "Up to 24h, or never.").with_default(Repeat::default()),
+        text("escalate/after", "Escalate after", "Such as 15m.").with_default("No escalation"),
+        field("escalate/channels", "Escalate to", escalation, ""),
     ]);
     for name in ["min_severity", "monitors", "labels", "kinds"] {
         form.blame(&format!("/match/{name}"), name);

@@ -40,7 +40,9 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
 
 async fn run(mut form: Form<'_>, stored: &Value) -> Page {
     form.content.intro = "An SLO alerts when failed probes spend its error budget too quickly.";
+    form.section("What to measure", "");
     form.select_monitors();
+    form.section("Target", "");
     form.row([
         field(
             "objective",
@@ -58,8 +60,9 @@ async fn run(mut form: Form<'_>, stored: &Value) -> Page {
             "latency",
             "Latency limit",
             Input::Text,
-            "Optional, such as 800ms. A slower probe counts as failed.",
-        ),
+            "Such as 800ms. A slower probe counts as failed.",
+        )
+        .with_default("No limit"),
     ]);
     form.content.buttons = vec![("save", "Save SLO")];
     let stale = form.check_unchanged(stored).err();

@@ -145,19 +145,20 @@ fn compact(form: &mut Form<'_>) -> usize {
 
 fn declare(form: &mut Form<'_>, has_logo: bool, rows: usize) {
     form.content.intro = "The page is public. It never shows the names or addresses of monitors.";
-    form.row([
-        field("title", "Title", Input::Text, ""),
-        field(
-            "description",
-            "Introduction",
-            Input::Text,
-            "Optional. It appears below the title.",
-        ),
-    ]);
+    form.row([field("title", "Title", Input::Text, "")]);
+    declare_components(form, rows);
+    form.section("Appearance", "An introduction, your website and a logo.")
+        .is_folded = !has_logo;
+    form.row([field(
+        "description",
+        "Introduction",
+        Input::Text,
+        "It appears below the title.",
+    )]);
     let hint = if has_logo || !form.get("logo").is_empty() {
         "Leave this empty to keep the image."
     } else {
-        "Optional. PNG, JPEG or WebP."
+        "PNG, JPEG or WebP."
     };
     let removal = has_logo.then(|| {
         field(
@@ -173,12 +174,16 @@ fn declare(form: &mut Form<'_>, has_logo: bool, rows: usize) {
                 "link",
                 "Website",
                 Input::Text,
-                "Optional, such as https://example.com.",
+                "Such as https://example.com.",
             ),
             field("logo", "Logo", Input::Image, hint),
         ]
         .into_iter()
         .chain(removal),
+    );
+    form.section(
+        "Domain and regions",
+        "Your own address, and the state in each region.",
     );
     form.row([
         field(
@@ -191,23 +196,30 @@ fn declare(form: &mut Form<'_>, has_logo: bool, rows: usize) {
             "regions",
             "Regions to show",
             Input::Text,
-            "Optional, such as eu=Europe, us=North America.",
+            "Such as eu=Europe, us=North America.",
         ),
     ]);
-    for [name, monitors, group, description] in ROWS.iter().take(rows) {
+    form.content.buttons = vec![("save", "Publish"), ("more", "More components")];
+}
+
+/// Adds a section for each component. The spare ones are folded.
+fn declare_components(form: &mut Form<'_>, rows: usize) {
+    for (number, [name, monitors, group, description]) in (1..=rows).zip(ROWS.iter()) {
+        let is_spare = number > 1 && !form.values.has(name);
+        let intro = if is_spare {
+            "Ignored while it is empty."
+        } else {
+            ""
+        };
+        form.section(&format!("Component {number}"), intro)
+            .is_folded = is_spare;
         form.row([
-            field(
-                name,
-                "Component",
-                Input::Text,
-                "Its public name. An empty row is ignored.",
-            ),
+            field(name, "Component", Input::Text, "Its public name."),
             form.monitor_picker(monitors, "Monitors", ""),
-            field(group, "Group", Input::Text, "Optional."),
-            field(description, "Description", Input::Text, "Optional."),
+            field(group, "Group", Input::Text, "").with_default("No group"),
+            field(description, "Description", Input::Text, ""),
         ]);
     }
-    form.content.buttons = vec![("save", "Publish"), ("more", "More components")];
 }
 
 async fn run(mut form: Form<'_>, stored: &Value) -> Page {

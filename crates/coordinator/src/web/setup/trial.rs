@@ -2,7 +2,7 @@
 
 use api_types::probes::{MonitorProbe, RegionalProbe};
 use http::StatusCode;
-use model::internal::{Usage, cold_start, login, read_only_tools};
+use model::internal::{Usage, cold_start, login};
 use model::monitor::Secret;
 use model::{MonitorDefinition, Outcome, Reason, Report};
 use serde_json::json;
@@ -15,6 +15,8 @@ use crate::web::failure::Failure;
 use crate::web::form::Form;
 use crate::web::monitor::{PROBE_TIMEOUT, run_probe};
 
+/// The field with the ID of the latest trial that listed tools.
+pub(super) const RUN: &str = "trial";
 /// The action that saves without a trial.
 pub(super) const SAVE_ANYWAY: &str = "force";
 /// The action that saves with the timeouts for a cold start. A page cannot wait for such a trial.
@@ -30,12 +32,32 @@ pub(super) enum Trial {
     Impossible,
 }
 
-/// Returns whether the URL, the calls and the credential are the same.
+/// Returns whether the URL, the calls, the expectations and the credential are the same.
 pub(super) fn is_same_request(a: &MonitorDefinition, b: &MonitorDefinition) -> bool {
     a.url == b.url
         && a.calls == b.calls
+        && a.expect == b.expect
         && a.headers == b.headers
         && a.authorization == b.authorization
+}
+
+/// Returns whether the server asked for a credential.
+pub(super) fn is_refused(probe: &RegionalProbe) -> bool {
+    let mut reports = probe
+        .results
+        .iter()
+        .filter_map(|result| result.report.as_ref());
+    reports.any(|report| {
+        matches!(
+            report.outcome.reason(),
+            Some(Reason::AuthRequired | Reason::AuthMalformed)
+        )
+    })
+}
+
+/// Returns whether this key can run a trial now.
+pub(super) fn is_possible(form: &Form<'_>) -> bool {
+    form.visit.has_scope(Scope::Probe) && form.visit.state().agents.fleet.connected() > 0
 }
 
 /// Tries a change. A failed trial is an error, and adds the button that saves anyway.
@@ -44,18 +66,14 @@ pub(super) async fn before_saving(
     stored: Option<&Stored>,
     spec: &MonitorDefinition,
 ) -> Result<Trial, Failure> {
-    let visit = form.visit;
-    if spec.is_paused()
-        || !visit.has_scope(Scope::Probe)
-        || visit.state().agents.fleet.connected() == 0
-    {
+    if spec.is_paused() || !is_possible(form) {
         return Ok(Trial::Impossible);
     }
     let detail = match run(form, stored, spec).await {
         Ok(trial @ (Trial::Passed | Trial::Impossible)) => return Ok(trial),
         Err(failure) if failure.status == StatusCode::FORBIDDEN => return Ok(Trial::Impossible),
         Ok(Trial::Slow) => "The server was slow, so nothing was saved yet.".to_owned(),
-        Ok(Trial::Failed) => "The trial failed, so nothing was saved. Correct the settings, or \
+        Ok(Trial::Failed) => "Nothing was saved. Correct the settings, or \
                               select Save anyway, which can raise an alert."
             .to_owned(),
         Err(failure) => format!(
@@ -75,16 +93,8 @@ pub(super) async fn run(
 ) -> Result<Trial, Failure> {
     let (probe, has_credential) = probe(form, stored, spec).await?;
     let reports = || probe.results.iter().filter_map(|it| it.report.as_ref());
-    let tools = reports().find_map(read_only_tools).unwrap_or_default();
-    for (name, needs_arguments) in tools {
-        form.values.add(
-            if needs_arguments {
-                "with_arguments"
-            } else {
-                "offered"
-            },
-            name,
-        );
+    if reports().any(|report| report.tools.is_some()) {
+        form.values.set(RUN, &probe.id);
     }
     if reports().any(|it| it.outcome.reason() == Some(Reason::DnsBlockedAddr)) {
         let text = "Agents refuse private addresses and plain HTTP, so that a URL cannot reach into their networks. To watch this server, restart an agent with `--allow` and the server's IP address. For the local agent, give that option to the coordinator.";
@@ -93,13 +103,13 @@ pub(super) async fn run(
     if form.get("credential").is_empty() && reports().any(login::is_advertised) {
         let text = "This server needs a login. Select \"Check the login\" to watch that users can log in, or add a credential to check its tools too.";
         form.content.warnings.push(text.to_owned());
+    } else if form.get("credential").is_empty()
+        && form.get("action") == "probe"
+        && is_refused(&probe)
+    {
+        form.values.set("credential", "bearer");
     }
     let is_healthy = |it: &&Report| matches!(it.outcome, Outcome::Ok | Outcome::Degraded { .. });
-    let (healthy, all) = (reports().filter(is_healthy).count(), probe.results.len());
-    let text = format!(
-        "The trial succeeded from {healthy} of {all} locations. The results are below the form."
-    );
-    form.content.progress = Some((healthy == all && all > 0, text));
     let is_expected =
         |it: &Report| is_healthy(&it) || (!has_credential && login::is_advertised(it));
     let is_slow = reports().any(|report| cold_start::needs_longer_timeouts(report, spec));

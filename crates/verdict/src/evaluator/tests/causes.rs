@@ -86,7 +86,10 @@ fn scope_names_the_region_or_provider_that_failing_agents_share() {
             assert_eq!(last, Some((Verdict::Regional, Some(scope))));
             assert_eq!(world.pages(), 0);
             let why = &world.log.last().unwrap().why;
-            assert!(why.contains(&format!("Likely cause: {scope}.")), "{why}");
+            assert!(
+                why.contains(&format!("Likely cause: {}.", scope.replace(':', " "))),
+                "{why}"
+            );
             let actual = world.log.len();
             world.run(400 * SECOND);
             assert_eq!(

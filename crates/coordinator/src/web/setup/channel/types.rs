@@ -35,7 +35,7 @@ const TOKEN: Part = Part::new(
 const SECRETS: Part = Part::new(
     "secrets",
     "Signing secrets",
-    "Optional. Each starts with whsec_.",
+    "Each starts with whsec_. Without any, requests are not signed.",
 )
 .secret()
 .list();

@@ -1,0 +1,72 @@
+//! The top of an incident's page, which shows what broke and where.
+
+use std::collections::BTreeSet;
+
+use api_types::failures::IncidentFailure;
+use api_types::incidents::{Incident, IncidentKind, WitnessState};
+
+use super::IncidentPage;
+use crate::wording::ShownError;
+
+pub(super) fn error(failure: &IncidentFailure) -> ShownError {
+    ShownError::new(
+        failure.words().trim_start_matches("isError: "),
+        &failure.headline(),
+        failure.http_status,
+        failure.step.known().copied(),
+    )
+}
+
+/// Returns the failures, without those that only repeat an earlier one at another step.
+pub(super) fn distinct(failures: &[IncidentFailure]) -> Vec<&IncidentFailure> {
+    let mut seen = BTreeSet::new();
+    let mut distinct = Vec::new();
+    for failure in failures {
+        let error = (
+            failure.reason.to_string(),
+            failure.status(),
+            failure.words(),
+        );
+        if seen.insert((&failure.monitor, &failure.tool, error)) {
+            distinct.push(failure);
+        }
+    }
+    distinct
+}
+
+/// Returns the regions in which an agent succeeds and none is affected.
+fn unaffected_regions(incident: &Incident) -> BTreeSet<&str> {
+    let witnesses = incident.evidence.iter().flat_map(|it| &it.witnesses);
+    witnesses
+        .filter(|witness| witness.state == WitnessState::Ok)
+        .filter(|witness| !witness.region.is_empty() && !incident.regions.contains(&witness.region))
+        .map(|witness| witness.region.as_str())
+        .collect()
+}
+
+impl IncidentPage<'_> {
+    /// Returns the error with which the page of an unresolved incident starts.
+    pub(super) fn lead_error(&self, failures: &[IncidentFailure]) -> Option<ShownError> {
+        let first = failures.first()?;
+        let is_cause = Some(first.reason.to_string()) == self.incident.reason;
+        (is_cause && !self.incident.is_resolved()).then(|| error(first))
+    }
+
+    /// Returns the sentences that name the affected regions, and those that are not.
+    pub(super) fn location(&self) -> Option<String> {
+        if self.incident.regions.is_empty() {
+            return None;
+        }
+        let affected = self.incident.regions.join(", ");
+        let others = Vec::from_iter(unaffected_regions(self.incident)).join(", ");
+        Some(if others.is_empty() || self.is_tool_change() {
+            format!("Seen from {affected}.")
+        } else {
+            format!("Seen from {affected}. The server works from {others}.")
+        })
+    }
+
+    pub(super) fn is_tool_change(&self) -> bool {
+        self.incident.kind == IncidentKind::Contract && !self.incident.manual
+    }
+}

@@ -1,0 +1,76 @@
+//! Tests of the wording of incidents.
+
+use api_types::failures::IncidentFailure;
+use api_types::incidents::Incident;
+use api_types::member_facts::FactsByMonitor;
+use model::{Reason, Step};
+
+use super::site::{ALL_SCOPES, frame};
+use super::{PLAIN, sample};
+use crate::internal::{IncidentDetailPage, MarkedIncidentsPage};
+use crate::{IncidentPage, IncidentsPage};
+
+fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
+    let page = IncidentPage {
+        frame: frame(ALL_SCOPES),
+        incident,
+        deliveries: &[],
+        status: None,
+        trace: None,
+        deploy: None,
+    };
+    IncidentDetailPage {
+        page,
+        contract: None,
+        failures,
+        gitops: &[],
+        facts: &FactsByMonitor::new(),
+        false_alarm: None,
+        next_step: "Read the log.",
+    }
+    .to_string()
+}
+
+#[test]
+fn outage_starts_with_the_error_the_place_and_the_next_step() {
+    let mut incident: Incident = PLAIN.decode(sample::incidents()[0].take());
+    incident.reason = Some("server_5xx".to_owned());
+    let failures = [Step::ToolsList, Step::ToolsCall].map(|step| {
+        let mut failure = IncidentFailure::new("docs", incident.since, step, Reason::Server5xx);
+        failure.excerpt.push_str("no slots");
+        failure
+    });
+    let html = render(&incident, &failures);
+    assert_eq!(html.matches("no slots").count(), 1);
+    let parts = ["<h2>no slots", "Seen from ap, eu, sa, us.", "Read the log."];
+    assert!(parts.map(|part| html.find(part).unwrap()).is_sorted());
+    assert!(!html.contains("scope:"));
+}
+
+#[test]
+fn tool_change_is_not_shown_as_a_failure() {
+    let mut incident = sample::incidents()[0].take();
+    incident["kind"] = "contract".into();
+    incident["timeline"][0]["event"] = "joined".into();
+    let incident: Incident = PLAIN.decode(incident);
+    let html = render(&incident, &[]);
+    assert!(html.contains("Tools changed") && !html.contains(">Failing<"));
+    assert!(html.contains("docs joined"));
+}
+
+#[test]
+fn list_marks_only_false_alarms() {
+    let incidents: Vec<Incident> = PLAIN.decode(sample::incidents());
+    let page = IncidentsPage {
+        frame: frame(ALL_SCOPES),
+        incidents: &incidents,
+        state: "",
+        monitor: "",
+        next: None,
+    };
+    let marked = MarkedIncidentsPage {
+        page,
+        false_alarms: &[42],
+    };
+    assert_eq!(marked.to_string().matches("False alarm").count(), 1);
+}
