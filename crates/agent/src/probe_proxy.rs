@@ -41,9 +41,14 @@ impl ProbeProxy {
     }
 }
 
-/// Adds a hint to the summary of a probe that may have failed because it did not use a proxy.
+/// Adds a hint to the report of a probe that may have failed because it did not use a proxy.
 pub(crate) fn add_hint(report: &mut Report) {
     if let Some(variable) = probe::internal::ignored_proxy_variable(report) {
-        report.summary += &format!("; the agent ignores {variable} without --probe-proxy env");
+        let hint = format!("; the agent ignores {variable} without --probe-proxy env");
+        report.summary += &hint;
+        let failed = report.steps.iter_mut().filter(|step| step.reason.is_some());
+        for detail in failed.filter_map(|step| step.detail.as_mut()) {
+            detail.push_str(&hint);
+        }
     }
 }

@@ -53,7 +53,7 @@ impl Scope {
 #[schemars(rename = "Key")]
 pub struct KeyRequest {
     /// Display name: 1 to 64 letters, digits or any of `-_.@+'`, with single spaces between words.
-    #[schemars(pattern(crate::ID_PATTERN), length(min = 1, max = 64))]
+    #[schemars(length(min = 1, max = 64))]
     pub name: String,
     /// The key's only scope. Set either this field or `scopes`.
     #[serde(default)]

@@ -343,6 +343,9 @@
     picker.after(status);
   }
 
+  /** The fields of the options that were selected before, so that going back restores their values. */
+  const formerFields = new Map();
+
   /** Replaces the fields after a selection with those that the server has for the chosen option. */
   async function expand(select) {
     const { form, value, name } = select;
@@ -351,7 +354,12 @@
     // These tell the server which parameters the fields hold.
     const parameters = (root) => root.querySelectorAll(`[type=hidden][name^="${prefix}"]`);
     const old = [...fieldsAfter(select), ...parameters(form)];
+    const former = select.dataset.shown ?? select.querySelector("[selected]")?.value;
+    if (old.length > 0) formerFields.set(`${name} ${former}`, old);
     for (const node of old) node.remove();
+    select.dataset.shown = value;
+    const known = formerFields.get(`${name} ${value}`);
+    if (known) return select.closest(".fields").append(...known);
     const body = new URLSearchParams(new FormData(form));
     body.set("action", "arguments");
     body.set(prefix, "");

@@ -125,7 +125,16 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failu
     if !form.is_untouched(REQUIRED_TOOLS) {
         spec.expect.tools = form.read_list(REQUIRED_TOOLS)?;
     }
-    if form.is_untouched(CONTAINS) {
+    // Another call may have become the first.
+    let current = spec
+        .calls
+        .first()
+        .and_then(expected_text)
+        .map(|(_, text)| text);
+    let shown = form.text(CONTAINS);
+    if form.is_untouched(CONTAINS)
+        && (shown.is_none() || spec.calls.is_empty() || shown.as_deref() == current)
+    {
         return Ok(());
     }
     if let Some(call) = spec.calls.first_mut()
@@ -133,7 +142,7 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failu
     {
         call.expect.assertions.remove(index);
     }
-    if let Some(text) = form.text(CONTAINS) {
+    if let Some(text) = shown {
         let call = spec.calls.first_mut().ok_or_else(|| {
             Failure::field(
                 "/expected_text",

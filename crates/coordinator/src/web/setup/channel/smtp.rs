@@ -129,6 +129,10 @@ fn has_login_of(url: &Url, user: &str) -> bool {
 fn reuse_login(form: &Form<'_>, old: &Url, scheme: &str, port: u16) -> Result<String, Failure> {
     let host = old.host_str().unwrap_or_default();
     if !host.eq_ignore_ascii_case(form.get("smtp_host")) {
+        if MailOptions::parse(old).is_ok_and(|options| options.oauth.is_some()) {
+            let detail = "This channel uses OAuth. To change its server, clear these fields and enter the whole URL.";
+            return Err(Failure::field("/smtp_host", detail));
+        }
         let detail = "Enter the password again, because the mail server has changed.";
         return Err(Failure::field("/smtp_password", detail));
     }
@@ -173,6 +177,21 @@ pub(super) fn read(
             "/smtp_host",
             "Give only the host name, such as smtp.example.com.",
         );
+    };
+    // Each kind of encryption has its own standard port, so an unchanged one follows a new choice.
+    let is_left_over = old
+        .as_ref()
+        .map(visible_values)
+        .is_some_and(|[_, old_port, old_tls, _]| {
+            old_port == port
+                && old_tls != tls
+                && (old_tls == "tls" || tls == "tls")
+                && matches!(port, "25" | "465" | "587")
+        });
+    let port = if is_left_over && !tls.is_empty() {
+        ""
+    } else {
+        port
     };
     let (scheme, default_port, query) = match (tls, port) {
         ("tls", _) | ("", "465") => ("smtps", 465, ""),
