@@ -18,7 +18,7 @@ TOKEN=/etc/parallax/token
 # The checksum of the token that enrolled this host.
 USED_TOKEN=/etc/parallax/token.sha256
 STATE=/var/lib/private/parallax-agent
-PROXY=/etc/parallax/proxy
+PROXY=/etc/parallax/agent-proxy
 PROXY_DROP_IN=$UNIT.d/proxy-file.conf
 # The files that an upgrade can change.
 FILES="$BINARY $UNIT $SETTINGS $TOKEN $USED_TOKEN $PROXY $PROXY_DROP_IN"
@@ -35,6 +35,7 @@ Usage: install.sh [OPTIONS]
   --allow NETWORK    private network that the agent may probe, such as 10.1.0.0/16; can be repeated
   --probe-proxy URL  HTTP proxy for the agent's probes
   --link-proxy URL   HTTP proxy for the agent's connection to the coordinator
+  --reconfigure      let --link-proxy and --peer-port change the settings of an earlier run
   --proxy-file FILE  file with http://user:password@host:port, for probes, that connection and downloads
   --uninstall        remove the binary and the systemd unit
   --purge            with --uninstall, also remove the configuration and the agent's identity
@@ -71,14 +72,27 @@ architecture() {
   esac
 }
 
-# fetch NAME: downloads a release file into the working directory.
-fetch() {
-  if [ -n "$secret_proxy" ] && [ -z "${https_proxy:-}" ]; then export https_proxy="$secret_proxy"; fi
+configured_link_proxy() {
+  [ ! -e "$SETTINGS" ] || sed -n "s/^ *link-proxy *= *[\"']\([^\"']*\).*/\1/p" "$SETTINGS"
+}
+
+# download NAME: downloads a release file into the working directory.
+download() {
   if has curl; then
     curl --globoff --fail --silent --show-error --location --proto-redir =https --retry 3 --output "$work/$1" "$url/$1"
   else
     wget --quiet --tries=3 --output-document="$work/$1" "$url/$1"
-  fi || die "cannot download $url/$1; check --url. Behind a proxy, set https_proxy and use sudo --preserve-env=https_proxy"
+  fi
+}
+
+# fetch NAME: like download, but falls back to the agent's own proxy, because sudo drops https_proxy.
+fetch() {
+  if [ -n "$secret_proxy" ] && [ -z "${https_proxy:-}" ]; then export https_proxy="$secret_proxy"; fi
+  download "$1" && return
+  https_proxy=$(configured_link_proxy)
+  export https_proxy
+  case $https_proxy in *://*) download "$1" && return ;; esac
+  die "cannot download $url/$1; check --url. Behind a proxy, set https_proxy and use sudo --preserve-env=https_proxy"
 }
 
 check_tools() {
@@ -159,6 +173,9 @@ read_proxy_file() {
   [ -n "$file" ] || return 0
   [ -s "$file" ] || die "--proxy-file $file: the file is missing or empty; give its absolute path"
   secret_proxy=$(tr -d '\r\n' <"$file")
+  # curl would print a malformed URL, with its password.
+  printf '%s\n' "$secret_proxy" | grep -Eq '^([a-z0-9]+://)?([^/#?@ ]+@)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(:[0-9]+)?/?$' ||
+    die "--proxy-file $file: must contain http://user:password@host:port; percent-encode /, #, ? and @ in the password"
 }
 
 # Succeeds if the operator's own settings change how the agent reaches the coordinator.
@@ -174,13 +191,13 @@ check_endpoint() {
     *) die "the token is incomplete; nothing was changed. Copy the whole output of \`parallax token create\`" ;;
   esac
   endpoint=${endpoint%%#*}
-  if ! has curl || has_custom_route; then
+  proxy=${link_proxy:-$secret_proxy}
+  [ -n "$proxy" ] || proxy=$(configured_link_proxy)
+  [ "$proxy" != none ] || proxy=''
+  if ! has curl || has_custom_route || [ "$proxy" = env ]; then
     say "enrolling without a connection test; this can take 90 s if the coordinator is unreachable"
     return
   fi
-  proxy=${link_proxy:-$secret_proxy}
-  [ -n "$proxy" ] || [ ! -e "$SETTINGS" ] || proxy=$(sed -n "s/^ *link-proxy *= *[\"']\([^\"']*\).*/\1/p" "$SETTINGS")
-  [ "$proxy" != none ] || proxy=''
   # The request has no secret, and the agent verifies the certificate later. The proxy's URL is passed
   # in the environment, which other users cannot read.
   code=0
@@ -248,7 +265,7 @@ set_proxy() {
   if [ "$3" = none ]; then set_key "$1"; else set_key "$1" "\"$3\""; fi
   [ -e "$PROXY_DROP_IN" ] || return 0
   sed -i "/$2/d" "$PROXY_DROP_IN"
-  grep -q ^Environment "$PROXY_DROP_IN" || rm "$PROXY_DROP_IN"
+  grep -q ^Environment "$PROXY_DROP_IN" || rm -f "$PROXY_DROP_IN" "$PROXY"
 }
 
 put_proxy_file() {
@@ -280,7 +297,7 @@ put_settings() {
 put_peer_port() {
   [ -n "$peer_port" ] || return 0
   # Replace this script's own line, unless the operator has edited it.
-  run sed -Ei '/^peer-listen = "(0\.0\.0\.0|\[::\]):([0-9]+)" # --peer-port \2$/d' "$SETTINGS"
+  [ -z "$reconfigure" ] || run sed -Ei '/^peer-listen = "(0\.0\.0\.0|\[::\]):([0-9]+)" # --peer-port \2$/d' "$SETTINGS"
   if grep -qs -e '^ *peer-listen *=' -e '^ *no-peers *= *true' "$SETTINGS"; then
     say "the peer settings in $SETTINGS stay as they are"
   else
@@ -366,6 +383,10 @@ install_agent() {
   check_systemd
   check_url
   check_token
+  if [ -n "$link_proxy" ] && [ -e "$SETTINGS" ] && [ -z "$reconfigure" ]; then
+    say "--link-proxy was ignored because $SETTINGS already exists; add --reconfigure to apply it"
+    link_proxy=''
+  fi
   work=$(mktemp -d)
   trap clean_up EXIT
   if [ -z "$dry_run" ]; then
@@ -423,7 +444,7 @@ uninstall() {
 check_proxy_url() {
   case $2 in
     '') return 0 ;;
-    env) die "$1: a service does not have your shell's variables; give the proxy's URL" ;;
+    env) say "$1 env: the agent reads the variables of its service, not those of your shell" ;;
     *[\"@\\]*) die "$1: the URL must not contain a password, quotes or backslashes; pass a URL with a password in --proxy-file FILE" ;;
   esac
   [ -z "$proxy_file" ] || die "$1: cannot be combined with --proxy-file, which sets both proxies; remove one"
@@ -432,7 +453,7 @@ check_proxy_url() {
 main() {
   url=$RELEASE_URL token_file='' link_proxy='' dry_run='' purge='' action=install_agent
   keep_identity='' peer_port='' can_roll_back='' allow='' probe_proxy='' proxy_file=''
-  token='' is_enrolling='' secret_proxy=''
+  token='' is_enrolling='' secret_proxy='' reconfigure=''
   while [ $# -gt 0 ]; do
     case $1 in
       --url | --token-file | --link-proxy | --peer-port | --allow | --probe-proxy | --proxy-file)
@@ -450,6 +471,7 @@ main() {
         ;;
       --uninstall) action=uninstall ;;
       --keep-identity) keep_identity=yes ;;
+      --reconfigure) reconfigure=yes ;;
       --purge) purge=yes ;;
       --dry-run) dry_run=yes ;;
       -h | --help)

@@ -52,8 +52,8 @@ for name in agent coordinator cli; do
   "$pages/$binary" completion zsh > "$to/share/zsh/vendor-completions/_$binary"
   "$pages/$binary" completion fish > "$to/share/fish/vendor_completions.d/$binary.fish"
   if [ "$name" = coordinator ] && [ -n "${SERVED_FILES:-}" ]; then
-    install -d "$to/share/parallax/release"
-    cp "$SERVED_FILES"/* "$to/share/parallax/release/"
+    install -d "$to/share/parallax/bundled"
+    cp "$SERVED_FILES"/* "$to/share/parallax/bundled/"
   fi
   if [ "$name" = cli ]; then
     "$pages/$binary" man "$root/man"

@@ -27,23 +27,28 @@ fails "$(with --link-proxy http://127.0.0.1:3129)" 'requires a valid login'
 echo http://user:hunter3@127.0.0.1:3129 > "$root/opt/proxy"
 fails "$(with --proxy-file /opt/proxy)" 'requires a valid login'
 ! grep -q hunter "$work/log" || fail "the password was printed"
-absent /usr/local/bin/parallax-agent /etc/parallax/{agent.toml,token,proxy}
+echo 127.0.0.1:3129:user:hunter2 > "$root/opt/proxy"
+fails "$(with --proxy-file /opt/proxy)" 'must contain http://user'
+! grep -q hunter "$work/log" || fail "the malformed URL was printed"
+absent /usr/local/bin/parallax-agent /etc/parallax/{agent.toml,token,agent-proxy}
 
 step "corrected options take effect"
 echo http://user:hunter2@127.0.0.1:3129 > "$root/opt/proxy"
 fails "$(with --allow 10.1.0.0/99 --link-proxy http://127.0.0.1:3128)" 'not a valid network'
-works "$(with --allow 10.1.0.0/16#8443 --allow fd00::/8 --proxy-file /opt/proxy --peer-port 7446)"
+works "$(with --allow 10.1.0.0/16#8443 --allow fd00::/8 --proxy-file /opt/proxy --peer-port 7446 --reconfigure)"
 enrolled
 has_setting 'allow = ["10.1.0.0/16#8443", "fd00::/8"]'
 must grep -q ":$(printf %04X 7446) " /proc/net/udp /proc/net/udp6
-[ "$(stat -c %a "$root/etc/parallax/proxy")" = 600 ] || fail "other users can read the proxy's password"
+[ "$(stat -c %a "$root/etc/parallax/agent-proxy")" = 600 ] || fail "other users can read the proxy's password"
 must sh -c 'parallax agents | grep -qi proxied'
 printf 'allow = [ # ]\n  "10.1.0.0/16#8443",\n]\nmax-probes = 7\n' > "$agent_settings"
-works "$(with --allow 10.2.0.0/16 --probe-proxy http://127.0.0.1:3128 --link-proxy none)"
+works "$(with --link-proxy http://127.0.0.1:3127)"
+! grep -q 3127 "$agent_settings" || fail "--link-proxy changed an existing agent.toml"
+works "$(with --allow 10.2.0.0/16 --probe-proxy http://127.0.0.1:3128 --link-proxy none --reconfigure)"
 must systemctl stop open-proxy login-proxy
 enrolled
 has_setting 'allow = ["10.2.0.0/16"]'
 has_setting 'probe-proxy = "http://127.0.0.1:3128"'
 has_setting 'max-probes = 7'
 must sh /usr/share/parallax/release/install.sh --uninstall --purge
-absent /etc/parallax/proxy /etc/systemd/system/parallax-agent.service.d/proxy-file.conf
+absent /etc/parallax/agent-proxy /etc/systemd/system/parallax-agent.service.d/proxy-file.conf

@@ -91,7 +91,8 @@ for name in parallax-agent parallax-coordinator parallax; do
   strip -o "$work/stripped/$name" "$binaries/$name"
 done
 for version in "${releases[@]}"; do
-  PACKAGE_VERSION=$version deploy/package.sh "$work/stripped" "$root/packages/$version" > /dev/null
+  install -D -m 644 <(echo "$version") "$work/served/SHA256SUMS"
+  SERVED_FILES=$work/served PACKAGE_VERSION=$version deploy/package.sh "$work/stripped" "$root/packages/$version" > /dev/null
 done
 
 step "boot"
@@ -113,6 +114,14 @@ for name in parallax-agent parallax-coordinator; do
   must systemd-analyze security --offline=true --threshold=15 --no-pager "$name.service"
 done
 exists /usr/share/man/man1/parallax-probe.1.gz
+
+step "the package fills an empty release directory, and keeps an operator's files"
+checksums=/usr/share/parallax/release/SHA256SUMS
+must grep -qx 0.1.0 $checksums
+echo own > "$root$checksums"
+must sh -c 'dpkg -i /packages/0.1.0/parallax-coordinator_*.deb'
+must grep -qx own $checksums
+echo 0.1.0 > "$root$checksums"
 
 step "start a coordinator and an agent, following docs/operations/install.md"
 # With its default configuration, openssl creates a CA certificate, which a server cannot use.
@@ -159,6 +168,7 @@ for version in 0.1.1 0.1.0; do
   unit parallax-agent UnitFileState enabled
   unit parallax-coordinator UnitFileState disabled
   grep -q '^max-probes = 7$' "$root/etc/parallax/agent.toml" || fail "the settings were lost"
+  must grep -qx "$version" $checksums
 done
 
 step "remove preserves settings and identity; purge deletes them"
