@@ -11,7 +11,7 @@
 #
 # Environment variables:
 #   ARCHITECTURES   architectures to build (default "x86_64 aarch64")
-#   COORDINATOR     prebuilt coordinator binary; saves about 15 minutes of compiling RocksDB
+#   COORDINATOR     prebuilt coordinator binary; saves most of the build time
 #   PROFILE         Cargo profile (default release); `ci` is faster for trial builds
 #   RELEASE_URL     URL at which the files will be published; install.sh downloads them from there
 #
