@@ -489,3 +489,30 @@ async fn public_connections_have_a_limit_of_their_own() {
     drop(connections);
     site.coordinator.stop().await;
 }
+
+#[tokio::test]
+async fn only_the_listed_origins_may_embed_a_page() {
+    let site = Site::start(&json!({ "url": "https://a.example/mcp" })).await;
+    let mut embeddable = page();
+    embeddable["frame_ancestors"] = json!(["https://a.example", "https://*.b.example"]);
+    for (spec, sources) in [
+        (embeddable, "https://a.example https://*.b.example"),
+        (page(), "'none'"),
+    ] {
+        site.call("PUT", "status-pages/main", spec).await;
+        let url = format!("http://{}/status/main", site.public);
+        let response = client().get(url).send().await.unwrap();
+        let policy = response.headers()["content-security-policy"]
+            .to_str()
+            .unwrap();
+        assert!(
+            policy.ends_with(&format!("; frame-ancestors {sources}")),
+            "{policy}"
+        );
+        assert_eq!(
+            response.headers().contains_key("x-frame-options"),
+            sources == "'none'"
+        );
+    }
+    site.coordinator.stop().await;
+}

@@ -3,24 +3,7 @@
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{Timestamp, civil};
-
-/// Looks up a time zone.
-///
-/// # Errors
-/// Returns the problem and its fix.
-pub fn time_zone(name: &str) -> Result<TimeZone, String> {
-    // The database has `EST`, but without the summer time that its users expect.
-    let is_name = name.len() > 4 || name.eq_ignore_ascii_case("UTC");
-    let zone = TimeZone::get(name)
-        .ok()
-        .filter(|it| is_name && !it.is_unknown());
-    zone.ok_or_else(|| {
-        format!(
-            "`{}` is not the name of one time zone; use a name such as Europe/Berlin or UTC",
-            model::text::line(name, 64)
-        )
-    })
-}
+pub use resource::internal::time_zone;
 
 /// Reads a timestamp, a date and time in `zone`, or a date. A date begins in `zone`, or else in UTC.
 ///

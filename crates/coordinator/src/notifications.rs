@@ -73,6 +73,7 @@ struct State {
 /// Routes events to channels and delivers them from a durable outbox.
 pub(crate) struct Notifier {
     pub(crate) ack_links: Arc<AckLinks>,
+    definitions: Arc<Resources>,
     store: DynStore,
     sender: Sender,
     clock: MonotonicClock,
@@ -102,12 +103,14 @@ impl Notifier {
         let clock = MonotonicClock::new(Instant::now().into_std(), wall);
         let ack_links = Arc::new(AckLinks::new(store, resources, link_base));
         let unreadable = resources.unreadable(resource::Kind::Channel);
+        let definitions = Arc::clone(resources);
         let mut resources = resources.subscribe();
         let mut pager = Pager::new(Arc::clone(&resources.borrow_and_update()), link_base);
         notify::internal::set_unreadable_channels(&mut pager.outbox, unreadable);
         storage::restore(store, &mut pager.outbox, unix_ms(wall)).await?;
         Ok(Self {
             ack_links,
+            definitions,
             store: store.clone(),
             sender,
             clock,
@@ -194,10 +197,20 @@ impl Notifier {
         Ok(delivery)
     }
 
+    fn set_time_zone(&self, dispatch: &mut Dispatch) {
+        let options = self
+            .definitions
+            .options(resource::Kind::Channel, &dispatch.channel.name);
+        if let Some(zone) = &options.time_zone {
+            notify::internal::set_time_zone(dispatch, zone);
+        }
+    }
+
     /// Sends a test message, bypassing the queue. Returns `None` if the channel does not exist.
     pub(crate) async fn test(&self, channel: &str) -> Option<ChannelTest> {
         let started = self.now();
-        let dispatch = self.lock().pager.outbox.start_test(channel, started)?;
+        let mut dispatch = self.lock().pager.outbox.start_test(channel, started)?;
+        self.set_time_zone(&mut dispatch);
         let outcome = send(&self.sender, &dispatch).await.outcome;
         let now = self.now();
         self.lock()

@@ -207,6 +207,12 @@ impl StatusPages {
         refresh.await.ok()?
     }
 
+    /// Returns the origins that may embed a page.
+    pub(crate) fn frame_ancestors(&self, page: &Spec) -> Vec<String> {
+        let options = self.sources.resources.options(Kind::StatusPage, &page.name);
+        options.frame_ancestors.clone()
+    }
+
     /// Returns the cache of `page`, which is empty if its spec has changed.
     fn cache(&self, page: &Spec) -> SharedCache {
         let mut caches = self.caches.lock();

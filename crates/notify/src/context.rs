@@ -45,6 +45,9 @@ pub(crate) struct Context {
     /// The display names by monitor, which are also added to each attempt.
     #[serde(skip)]
     pub(crate) display_names: BTreeMap<String, String>,
+    /// The channel's time zone, which is also added to each attempt.
+    #[serde(skip)]
+    pub(crate) time_zone: Option<String>,
 }
 
 /// Returns whether an incident is about a path that is slow or loses packets for only some agents.

@@ -5,7 +5,7 @@ pub use crate::display_names::display_title;
 pub use crate::message::next_step;
 pub use crate::offline::{Reply, attempt};
 pub use crate::outbox::ack_links::{
-    acknowledgeable, add_ack_link, add_display_names, seen_in_full,
+    acknowledgeable, add_ack_link, add_display_names, seen_in_full, set_time_zone,
 };
 pub use crate::outbox::alarms::{Alarm, channel_alarms};
 pub use crate::outbox::attempts::is_for_former_destination;

@@ -14,6 +14,7 @@ use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::Incident;
 use api_types::member_facts::FactsByMonitor;
+use jiff::tz::TimeZone;
 use url::Url;
 
 use crate::context::Context;
@@ -88,11 +89,11 @@ impl Message {
             }
             Event::Digest { incidents, total } => other::digest(incidents, *total, context),
             Event::Deploy { deploy } if !context.earlier_deploys.is_empty() => {
-                other::deploy_digest(&context.earlier_deploys, deploy, now)
+                other::deploy_digest(&context.earlier_deploys, deploy, context, now)
             }
-            Event::Deploy { deploy } => other::deploy(deploy, now),
+            Event::Deploy { deploy } => other::deploy(deploy, context, now),
             Event::Gate { gate } => other::gate(gate),
-            Event::Test { channel } => other::test(channel, now),
+            Event::Test { channel } => other::test(channel, context, now),
         };
         if notification.event.incident().is_none() {
             message.fact("Owner", notification.owner.as_deref());
@@ -205,15 +206,20 @@ impl Message {
     }
 }
 
-/// Formats `time` in UTC, with its date unless that is the date of `now`.
-fn clock(time: Time, now: Time) -> String {
-    let date = |time: Time| time.0.strftime("%F").to_string();
-    let format = if date(time) == date(now) {
-        "%T UTC"
+/// Formats `time` in the channel's zone, with its date unless that is the date of `now`.
+fn clock(time: Time, context: &Context, now: Time) -> String {
+    let zone = context
+        .time_zone
+        .as_deref()
+        .and_then(|it| TimeZone::get(it).ok());
+    let zone = zone.unwrap_or(TimeZone::UTC);
+    let [time, now] = [time, now].map(|it| it.0.to_zoned(zone.clone()));
+    let format = if time.date() == now.date() {
+        "%T %Z"
     } else {
-        "%F %T UTC"
+        "%F %T %Z"
     };
-    time.0.strftime(format).to_string()
+    time.strftime(format).to_string()
 }
 
 /// Returns the time from `start` to `end` as text.

@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::options::describe_ack_links;
+use crate::options::{describe_ack_links, describe_time_zone};
 use crate::spec::field_error;
 
 /// An unknown field with a longer name is more likely a secret than a misspelling.
@@ -70,6 +70,7 @@ pub enum ChannelSpec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(transform = describe_ack_links)]
+#[schemars(transform = describe_time_zone)]
 pub struct SlackSpec {
     /// URL of an incoming webhook. Write-only.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -88,6 +89,7 @@ pub struct SlackSpec {
 /// A PagerDuty service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = describe_time_zone)]
 pub struct PagerDutySpec {
     /// Integration key of an Events API v2 integration. Write-only.
     pub routing_key: Secret,
@@ -100,6 +102,7 @@ pub struct PagerDutySpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(transform = describe_ack_links)]
+#[schemars(transform = describe_time_zone)]
 pub struct TeamsSpec {
     /// URL of the workflow's webhook trigger. Write-only.
     pub url: Secret,
@@ -109,6 +112,7 @@ pub struct TeamsSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(transform = describe_ack_links)]
+#[schemars(transform = describe_time_zone)]
 pub struct DiscordSpec {
     /// URL of the webhook. Write-only.
     pub url: Secret,
@@ -118,6 +122,7 @@ pub struct DiscordSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(transform = describe_ack_links)]
+#[schemars(transform = describe_time_zone)]
 pub struct TelegramSpec {
     /// Token of the bot. Write-only.
     pub token: Secret,
@@ -133,6 +138,7 @@ pub struct TelegramSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(transform = describe_ack_links)]
+#[schemars(transform = describe_time_zone)]
 pub struct NtfySpec {
     /// URL of the topic, such as `https://ntfy.sh/TOPIC`. Write-only.
     pub url: Secret,
@@ -145,6 +151,7 @@ pub struct NtfySpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(transform = describe_ack_links)]
+#[schemars(transform = describe_time_zone)]
 pub struct EmailSpec {
     /// The mail server: `smtp://USER:PASSWORD@HOST:587` for STARTTLS, or `smtps://…:465` for
     /// implicit TLS. `?tenant_id=…&client_id=…&client_secret=…` replaces the password with OAuth,
@@ -159,6 +166,7 @@ pub struct EmailSpec {
 /// A webhook that follows the Standard Webhooks specification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = describe_time_zone)]
 pub struct WebhookSpec {
     /// URL that receives the requests. Write-only.
     pub url: Secret,
@@ -171,6 +179,7 @@ pub struct WebhookSpec {
 /// An Alertmanager cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = describe_time_zone)]
 pub struct AlertmanagerSpec {
     /// Base URL of every peer, 1 to 8, such as `http://alertmanager:9093`. Write-only.
     pub urls: Vec<Secret>,
@@ -269,9 +278,9 @@ impl ChannelSpec {
             ChannelType::Alertmanager => fields::read(value).map(Self::Alertmanager),
         };
         let options: &[&str] = if channel_type.is_for_people() {
-            &["ack_links"]
+            &["ack_links", "time_zone"]
         } else {
-            &[]
+            &["time_zone"]
         };
         let mut spec = spec
             .map_err(|error| error.with_valid_fields(options))

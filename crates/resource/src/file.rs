@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use model::file::{self, DefinitionFile, MonitorFile, Problems, SectionEntry, Source};
+use model::file::{
+    self, DefinitionFile, MonitorFile, Problems, ReadEntry, SectionEntry, Skipped, Source,
+};
 use model::monitor::FieldError;
 
 use crate::options::Options;
@@ -67,11 +69,40 @@ pub fn parse_with_options(
     sources: &[Source<'_>],
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<(DefinitionFile, Vec<FullDefinition>), Problems> {
-    let keys: Vec<&str> = Kind::ALL.iter().map(|kind| kind.plural()).collect();
+    let mut skipped = Vec::new();
+    let (mut file, resources) = parse_with_maintenance(sources, variable, &mut |entry| {
+        skipped.push(Skipped {
+            name: format!("maintenance/{}", model::text::line(entry.name, 64)),
+            why: "only `parallax apply` plans it; here, use the monitor's `maintenance` field"
+                .to_owned(),
+        });
+        Ok(())
+    })?;
+    file.skipped.extend(skipped);
+    Ok((file, resources))
+}
+
+/// Works like [`parse_with_options`], and passes each entry of `maintenance` to `read_series`.
+///
+/// # Errors
+/// Returns all problems found in any of the files.
+pub fn parse_with_maintenance(
+    sources: &[Source<'_>],
+    variable: &dyn Fn(&str) -> Option<String>,
+    read_series: &mut ReadEntry<'_>,
+) -> Result<(DefinitionFile, Vec<FullDefinition>), Problems> {
+    let keys = Vec::from_iter(
+        Kind::ALL
+            .iter()
+            .map(|kind| kind.plural())
+            .chain(["maintenance"]),
+    );
     let mut found = BTreeMap::<(Kind, String), FullDefinition>::new();
     let mut read = |entry: SectionEntry<'_>| {
         let kind = Kind::ALL.iter().find(|kind| kind.plural() == entry.section);
-        let Some(&kind) = kind else { return Ok(()) };
+        let Some(&kind) = kind else {
+            return read_series(entry);
+        };
         let key = (kind, entry.name.to_owned());
         let file = model::text::line(entry.file, 200);
         let mut problems = Vec::from_iter(kind.check_name(entry.name).err());

@@ -14,6 +14,7 @@ mod set;
 mod slo;
 mod spec;
 mod status_page;
+mod time_zone;
 
 pub use channel::{
     AlertmanagerSpec, ChannelSpec, ChannelType, DiscordSpec, EmailSpec, NtfySpec, PagerDutySpec,
@@ -33,9 +34,10 @@ pub use status_page::{ComponentSpec, StatusPageSpec};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::channel::options::{MailOptions, OAuthClient, telegram_chat};
-    pub use crate::file::{FullDefinition, parse_with_options};
+    pub use crate::file::{FullDefinition, parse_with_maintenance, parse_with_options};
     pub use crate::options::page::{ComponentOptions, Logo};
     pub use crate::options::{OptionSet, Options, take_options};
+    pub use crate::time_zone::time_zone;
 }
 
 #[cfg(test)]

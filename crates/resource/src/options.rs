@@ -26,6 +26,12 @@ pub struct Options {
     /// Whether a channel's alerts have a link that acknowledges them without a login.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ack_links: bool,
+    /// The zone of the times in a channel's messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// The origins that may embed a page.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub frame_ancestors: Vec<String>,
     /// The text below a page's title.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
@@ -43,7 +49,7 @@ pub struct Options {
 /// Removes the options from the fields of a resource, and returns them.
 pub fn take_options(kind: Kind, fields: &mut Value) -> Map<String, Value> {
     match kind {
-        Kind::Channel => take(fields, &["ack_links"]),
+        Kind::Channel => take(fields, &["ack_links", "time_zone"]),
         Kind::StatusPage => page::take_options(fields),
         Kind::Route | Kind::Slo => Map::new(),
     }
@@ -74,6 +80,13 @@ impl Options {
             "/ack_links",
             detail,
         );
+        if let Some(Err(problem)) = options
+            .time_zone
+            .as_deref()
+            .map(crate::time_zone::time_zone)
+        {
+            checks.add("/time_zone", &problem);
+        }
         page::check(&options, &mut checks);
         if checks.0.is_empty() {
             Ok((spec, options))
@@ -158,6 +171,15 @@ impl OptionSet {
     }
 }
 
+/// Adds `time_zone` to the schema of every channel type.
+pub(crate) fn describe_time_zone(schema: &mut Schema) {
+    let description =
+        "The zone of the times in the text of messages, such as `Europe/Berlin`. Default: UTC.";
+    if let Some(properties) = schema.get_mut("properties") {
+        properties["time_zone"] = json!({ "type": ["string", "null"], "description": description });
+    }
+}
+
 /// Adds `ack_links` to the schema of a channel type.
 pub(crate) fn describe_ack_links(schema: &mut Schema) {
     let description = "Whether alerts have a link that acknowledges them without a login. Anyone who can read the channel can use it. Default: false.";
@@ -186,7 +208,7 @@ mod tests {
             (
                 Kind::StatusPage,
                 json!({ "colour": "" }),
-                "description, link, logo",
+                "description, link, logo, frame_ancestors",
             ),
             (
                 Kind::StatusPage,

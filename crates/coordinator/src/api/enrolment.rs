@@ -12,13 +12,15 @@ use super::problem::{Id, Json, Problem};
 use super::trust::require_agent;
 use crate::access::audit::Target;
 use crate::base::clock::unix_ms;
-use crate::base::token_hash;
 use crate::identity::roster::{self, Location};
 
 /// Maximum lifetime of a token, in seconds.
 const MAX_TTL_SECONDS: u64 = 24 * 3600;
 /// Maximum number of stored tokens, including expired ones that have not been deleted yet.
 const MAX_TOKENS: usize = 10_000;
+
+/// Held until a token is stored, so that concurrent requests get different default names.
+static NAMING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// Returns the invalid fields of a request. The handler checks `endpoint` separately.
 pub(super) fn validate(request: &TokenRequest) -> Vec<FieldError> {
@@ -89,10 +91,10 @@ pub(super) async fn create_token(
         let status = StatusCode::INSUFFICIENT_STORAGE;
         return Err(Problem::new(status, "too-many-tokens", detail));
     }
-    let internal = |error: token_hash::NoRandomness| Problem::internal(error.to_string());
+    let _naming = NAMING.lock().await;
     let agent = match &request.agent {
         Some(agent) => agent.clone(),
-        None => format!("agent-{}", token_hash::new_id().map_err(internal)?),
+        None => roster::free_name(&state.store, &request.region, &request.provider).await?,
     };
     // Finish any pending revocation first, because it deletes all of the agent's tokens.
     let finished = state.agents.revocations.finish(&agent).await;

@@ -18,12 +18,19 @@ const SECURITY_HEADERS: [(&str, &str); 5] = [
     ("x-frame-options", "DENY"),
 ];
 
+/// Marks a response that some origins may frame, which `X-Frame-Options` cannot express.
+#[derive(Clone, Copy)]
+pub(super) struct Embeddable;
+
 /// Adds each security header that the response does not already have.
 pub(super) async fn add_security(mut response: Response) -> Response {
     for (name, value) in SECURITY_HEADERS {
         let name = HeaderName::from_static(name);
         let value = HeaderValue::from_static(value);
         response.headers_mut().entry(name).or_insert(value);
+    }
+    if response.extensions().get::<Embeddable>().is_some() {
+        response.headers_mut().remove(http::header::X_FRAME_OPTIONS);
     }
     response
 }

@@ -32,8 +32,7 @@ use crate::status_pages::{File, MAX_AGE, StatusPages};
 const MAX_REQUESTS: usize = 4096;
 /// Time limit for producing a response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-const CONTENT_SECURITY_POLICY: &str =
-    "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+const CONTENT_SECURITY_POLICY: &str = "default-src 'self'; base-uri 'none'; form-action 'none'";
 
 /// The state of the public handlers. Its limits are separate from those of the API.
 struct Public {
@@ -155,7 +154,12 @@ async fn respond(
         return unavailable();
     };
     match path.map_or(Some(&files.html), |path| files.below(path)) {
-        Some(file) => send(file, files.built_at.elapsed(), request),
+        Some(file) => send(
+            file,
+            files.built_at.elapsed(),
+            &public.pages.frame_ancestors(page),
+            request,
+        ),
         None => not_found(),
     }
 }
@@ -183,7 +187,7 @@ fn accepts_gzip(request: &HeaderMap) -> bool {
 }
 
 /// Builds the response for a file that was rendered `age` ago.
-fn send(file: &File, age: Duration, request: &HeaderMap) -> Response {
+fn send(file: &File, age: Duration, ancestors: &[String], request: &HeaderMap) -> Response {
     // `If-None-Match` uses the weak comparison (RFC 9110, section 13.1.2).
     let content_type = (header::CONTENT_TYPE, file.content_type);
     let mut response = if is_not_modified(request, &file.etag) {
@@ -197,13 +201,20 @@ fn send(file: &File, age: Duration, request: &HeaderMap) -> Response {
     } else {
         ([content_type], file.body.clone()).into_response()
     };
+    let sources = if ancestors.is_empty() {
+        "'none'".to_owned()
+    } else {
+        response.extensions_mut().insert(headers::Embeddable);
+        ancestors.join(" ")
+    };
+    let policy = format!("{CONTENT_SECURITY_POLICY}; frame-ancestors {sources}");
     let cache_control = format!("public, max-age={}", MAX_AGE.as_secs());
     let headers = [
         (header::CACHE_CONTROL, &*cache_control),
         (header::ETAG, &file.etag),
         (header::VARY, "accept-encoding"),
         (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
-        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        (header::CONTENT_SECURITY_POLICY, &policy),
     ];
     for (name, value) in headers {
         if let Ok(value) = HeaderValue::from_str(value) {

@@ -20,12 +20,10 @@ fn steps(config: &Config, http: SocketAddr, has_local_agent: bool) -> Vec<String
     let api = api_url(config, http);
     let mut commands = vec![format!("parallax login {api} --api-key-file {key_file}")];
     if !has_local_agent {
-        commands.extend([
-            "parallax token create --region REGION --provider PROVIDER > agent.token".to_owned(),
-            "parallax-agent --token-file agent.token --state-dir DIR   # or restart this \
-             coordinator with --local-agent"
-                .to_owned(),
-        ]);
+        let add = "parallax agents add --region REGION --provider PROVIDER";
+        commands.push(format!(
+            "{add}   # or restart this coordinator with --local-agent"
+        ));
     }
     commands.push("parallax monitor add https://YOUR-SERVER/mcp".to_owned());
     commands.push("parallax status".to_owned());
@@ -87,6 +85,6 @@ mod tests {
             lines[1].contains(" https://mesh.example.com:8443 "),
             "{lines:?}"
         );
-        assert!(lines[2].contains("parallax token create"), "{lines:?}");
+        assert!(lines[2].contains("parallax agents add"), "{lines:?}");
     }
 }

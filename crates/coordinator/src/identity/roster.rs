@@ -115,14 +115,14 @@ struct TokenRow {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RosterError {
     /// The token never existed or has been deleted.
-    #[error("token: is not known to this coordinator; create one with `parallax token create`")]
+    #[error("token: is not known to this coordinator; create one with `parallax agents add`")]
     UnknownToken,
     /// The token has expired.
-    #[error("token: has expired; create a new one with `parallax token create`")]
+    #[error("token: has expired; create a new one with `parallax agents add`")]
     TokenExpired,
     /// The token was redeemed with a different key.
     #[error(
-        "token: was already used by another agent; create a new one with `parallax token create`"
+        "token: was already used by another agent; create a new one with `parallax agents add`"
     )]
     TokenUsed,
     /// The roster has no agent of this name.
@@ -162,6 +162,27 @@ fn encode<T: Serialize>(row: &T) -> Result<Vec<u8>, StoreError> {
 fn decode<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Result<T, StoreError> {
     serde_json::from_slice(bytes)
         .map_err(|_| StoreError::Io("a roster entry is corrupt".to_owned()))
+}
+
+/// Returns a name such as `eu-central-hetzner-2` that no agent or token has.
+pub(crate) async fn free_name(
+    store: &DynStore,
+    region: &str,
+    provider: &str,
+) -> Result<String, StoreError> {
+    let tokens = store.entries(Kind::Token).await?.into_iter();
+    let tokens = tokens.filter_map(|(_, row)| Some(decode::<TokenRow>(&row).ok()?.location.agent));
+    let mut taken = std::collections::BTreeSet::from_iter(tokens);
+    taken.extend(
+        members(store)
+            .await?
+            .into_iter()
+            .map(|it| it.location.agent),
+    );
+    // A name has at most 64 characters.
+    let base = format!("{region:.28}-{provider:.28}").to_ascii_lowercase();
+    let free = api_types::internal::numbered(&base).find(|it| !taken.contains(it));
+    Ok(free.unwrap_or_default())
 }
 
 /// Creates an enrolment token and returns its secret.

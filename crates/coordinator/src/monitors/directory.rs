@@ -318,7 +318,7 @@ fn count_and_log(effect: &Effect, summary: &mut SyncSummary) {
 
 /// Logs the entries that could not be imported and the values that are probably mistakes.
 fn log_warnings(file: &DefinitionFile) {
-    let skipped = file.skipped.iter().filter(|skipped| skipped.is_problem());
+    let skipped = file.skipped.iter();
     let skipped = skipped.map(|skipped| (skipped.name.as_str(), skipped.why.clone()));
     let warnings = file.monitors.iter().flat_map(|(id, spec)| {
         let warnings = spec.warnings().into_iter();

@@ -85,6 +85,7 @@ impl Notifier {
         with_retries(TASK, || self.save()).await?;
         let mut state = self.state.lock();
         for mut dispatch in state.pager.outbox.poll_dispatch(stored, self.now()) {
+            self.set_time_zone(&mut dispatch);
             let (sender, links) = (self.sender.clone(), Arc::clone(&self.ack_links));
             let claims = links.claims(&state.pager.outbox, &dispatch);
             let source = self.source.get().cloned();

@@ -51,7 +51,7 @@ pub(super) fn message(
     if is_current {
         super::place::describe(&mut message, incident, context, now);
     }
-    message.fact("Since", &*clock(incident.since, now));
+    message.fact("Since", &*clock(incident.since, context, now));
     message.fact("Edit", problem.edit().as_deref());
     message.fact("Deploy", &*deploy(incident));
     if is_current && !incident.drill {
@@ -140,14 +140,17 @@ fn heading(
         (Some(Ending::Recovered), ..) => {
             let end = api_types::internal::ended_at(incident).unwrap_or(now);
             let lasted = elapsed(incident.since, end);
-            format!("(ended {} after {lasted})", clock(end, now))
+            format!("(ended {} after {lasted})", clock(end, context, now))
         }
         (Some(ending), Some(resolved_at), _) => {
-            let (time, reason) = (clock(resolved_at, now), explain(ending, incident, context));
+            let (time, reason) = (
+                clock(resolved_at, context, now),
+                explain(ending, incident, context),
+            );
             format!("(at {time}, without a recovery): {reason}")
         }
         (Some(ending), None, _) => format!("({})", ending.text()),
-        (None, _, Some(since)) => format!("(recovering since {})", clock(since, now)),
+        (None, _, Some(since)) => format!("(recovering since {})", clock(since, context, now)),
         (None, _, None) => String::new(),
     };
     Message::new(tone, &title, &continuation)
@@ -198,7 +201,7 @@ fn explain(ending: Ending, incident: &Incident, context: &Context) -> String {
 
 /// Describes a resolution by a user, and when Parallax alerts again.
 fn closure(incident: &Incident, context: &Context, actor: &str, now: Time) -> String {
-    let time = clock(incident.resolved_at.unwrap_or(now), now);
+    let time = clock(incident.resolved_at.unwrap_or(now), context, now);
     let ending = Ending::of(incident, context);
     let verb = if ending == Ending::Recovered {
         "resolved"
@@ -215,7 +218,10 @@ fn closure(incident: &Incident, context: &Context, actor: &str, now: Time) -> St
 
 fn status(change: Change, incident: &Incident, context: &Context, now: Time) -> Option<String> {
     let by = |action, actor: &String, at: Option<Time>| {
-        format!("{action} by {actor} at {}", clock(at.unwrap_or(now), now))
+        format!(
+            "{action} by {actor} at {}",
+            clock(at.unwrap_or(now), context, now)
+        )
     };
     match change {
         Change::Resolved if incident.is_resolved() => Some(closure(

@@ -50,7 +50,7 @@ pub(super) fn digest(incidents: &[DigestEntry], total: usize, context: &Context)
     message
 }
 
-pub(super) fn deploy(deploy: &Deploy, now: Time) -> Message {
+pub(super) fn deploy(deploy: &Deploy, context: &Context, now: Time) -> Message {
     let (tone, result) = match deploy.result.known() {
         Some(DeployResult::Failed) => (Tone::Warning, "failed"),
         Some(DeployResult::Running) => (Tone::Neutral, "started"),
@@ -58,7 +58,11 @@ pub(super) fn deploy(deploy: &Deploy, now: Time) -> Message {
     };
     let monitors = list(&deploy.monitors, 3);
     let title = format!("CHANGE: {} of {monitors} {result}", deploy.title());
-    let mut message = Message::new(tone, &title, &format!("at {}", clock(deploy.at, now)));
+    let mut message = Message::new(
+        tone,
+        &title,
+        &format!("at {}", clock(deploy.at, context, now)),
+    );
     message.fact("By", deploy.actor.as_deref());
     message.fact("Revision", deploy.revision.as_deref());
     message.fact("Sync", deploy.sync.as_deref());
@@ -68,11 +72,19 @@ pub(super) fn deploy(deploy: &Deploy, now: Time) -> Message {
     message
 }
 
-pub(super) fn deploy_digest(earlier: &[Deploy], latest: &Deploy, now: Time) -> Message {
+pub(super) fn deploy_digest(
+    earlier: &[Deploy],
+    latest: &Deploy,
+    context: &Context,
+    now: Time,
+) -> Message {
     let title = format!("DIGEST: {} deploys", earlier.len() + 1);
     let mut message = Message::new(Tone::Neutral, &title, "");
     for each in earlier.iter().chain([latest]) {
-        message.fact(&format!("Deploy {}", each.id), &*deploy(each, now).headline);
+        message.fact(
+            &format!("Deploy {}", each.id),
+            &*deploy(each, context, now).headline,
+        );
     }
     message
 }
@@ -107,11 +119,11 @@ pub(super) fn gate(gate: &Gate) -> Message {
     message
 }
 
-pub(super) fn test(channel: &str, now: Time) -> Message {
+pub(super) fn test(channel: &str, context: &Context, now: Time) -> Message {
     let title = format!("[TEST] Parallax can reach the channel {channel}");
     let mut message = Message::new(Tone::Neutral, &title, "");
     let explanation = "Somebody is testing this channel. Nothing is down.";
     message.fact("Test", explanation);
-    message.fact("Sent", &*clock(now, Time::default()));
+    message.fact("Sent", &*clock(now, context, Time::default()));
     message
 }

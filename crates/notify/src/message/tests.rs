@@ -280,3 +280,23 @@ fn a_reworded_alert_keeps_its_severity_witnesses_and_edit() {
         "{text}"
     );
 }
+
+#[test]
+fn times_follow_the_summer_time_and_the_date_of_the_channel() {
+    let berlin = Context {
+        time_zone: Some("Europe/Berlin".to_owned()),
+        ..Context::default()
+    };
+    let at = |text: &str| api_types::Time(text.parse().unwrap());
+    let now = at("2026-07-01T22:30:00Z");
+    assert_eq!(super::clock(now, &berlin, now), "00:30:00 CEST");
+    assert_eq!(
+        super::clock(at("2026-07-01T21:30:00Z"), &berlin, now),
+        "2026-07-01 23:30:00 CEST"
+    );
+    assert_eq!(
+        super::clock(at("2026-01-01T21:30:00Z"), &berlin, now),
+        "2026-01-01 22:30:00 CET"
+    );
+    assert_eq!(super::clock(now, &Context::default(), now), "22:30:00 UTC");
+}

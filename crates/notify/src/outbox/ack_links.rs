@@ -36,6 +36,11 @@ pub fn add_ack_link(dispatch: &mut Dispatch, link: String) {
     Arc::make_mut(&mut dispatch.context).ack_link = Some(link);
 }
 
+/// Sets the zone of the times in the message of one attempt.
+pub fn set_time_zone(dispatch: &mut Dispatch, zone: &str) {
+    Arc::make_mut(&mut dispatch.context).time_zone = Some(zone.to_owned());
+}
+
 /// Adds the current display names of an incident's monitors to the message of one attempt.
 pub fn add_display_names(dispatch: &mut Dispatch, display_name: impl Fn(&str) -> Option<String>) {
     if let Some((_, incident)) = dispatch.notification.event.incident() {

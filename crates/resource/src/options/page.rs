@@ -12,7 +12,7 @@ use super::{Options, take};
 use crate::checks::Checks;
 
 /// The names and descriptions of the options.
-const PAGE: [(&str, &str); 3] = [
+const PAGE: [(&str, &str); 4] = [
     (
         "description",
         "Text below the title: one line of at most 500 characters.",
@@ -22,6 +22,10 @@ const PAGE: [(&str, &str); 3] = [
         "logo",
         "A PNG, JPEG or WebP image of at most 32 KiB, as a base64 `data:` URL.",
     ),
+    (
+        "frame_ancestors",
+        "The origins that may embed the page, such as `https://www.example.com`. Default: none.",
+    ),
 ];
 const COMPONENT: [(&str, &str); 2] = [
     (
@@ -30,6 +34,10 @@ const COMPONENT: [(&str, &str); 2] = [
     ),
     ("group", "The heading under which the component is listed."),
 ];
+
+/// Keeps the response header within the 4 KiB that proxies commonly allow.
+const MAX_ANCESTORS: usize = 16;
+const MAX_ORIGIN_BYTES: usize = 128;
 
 /// The options of a component.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,6 +164,32 @@ pub(super) fn check(options: &Options, checks: &mut Checks) {
     if let Some(Err(problem)) = options.logo.as_deref().map(Logo::from_url) {
         checks.add("/logo", problem);
     }
+    let detail = format!(
+        "has more than {MAX_ANCESTORS} origins; use a wildcard such as https://*.example.com"
+    );
+    checks.require(
+        options.frame_ancestors.len() <= MAX_ANCESTORS,
+        "/frame_ancestors",
+        &detail,
+    );
+    for (n, origin) in options.frame_ancestors.iter().enumerate() {
+        let detail = "must be an origin without a path, such as https://www.example.com or https://*.example.com";
+        checks.require(is_origin(origin), &format!("/frame_ancestors/{n}"), detail);
+    }
+}
+
+/// Accepts only a `host-source` of Content Security Policy, so that a value cannot add a directive.
+fn is_origin(text: &str) -> bool {
+    let Some(("http" | "https", rest)) = text.split_once("://") else {
+        return false;
+    };
+    let rest = rest.strip_suffix('/').unwrap_or(rest);
+    let rest = rest.strip_prefix("*.").unwrap_or(rest);
+    text.len() <= MAX_ORIGIN_BYTES
+        && rest
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || ".-:".contains(c))
+        && Url::parse(&format!("https://{rest}")).is_ok()
 }
 
 /// Keeps the encoded image out of a list of changes, which people read.
@@ -180,6 +214,10 @@ pub(crate) fn describe(schema: &mut Schema) {
         for (name, description) in own {
             properties[name] = json!({ "type": ["string", "null"], "description": description });
         }
+        if let Some(origins) = properties.get_mut("frame_ancestors") {
+            origins["type"] = "array".into();
+            origins["items"] = json!({ "type": "string" });
+        }
     }
 }
 
@@ -203,6 +241,30 @@ mod tests {
                 Options::read(Kind::StatusPage, page).unwrap_err()[0].pointer,
                 format!("/{field}")
             );
+        }
+    }
+
+    #[test]
+    fn an_ancestor_is_exactly_one_origin() {
+        for good in [
+            "https://a.example",
+            "https://*.a.example/",
+            "http://localhost:3000",
+        ] {
+            assert!(is_origin(good), "{good}");
+        }
+        for bad in [
+            "*",
+            "https://*",
+            "https://",
+            "a.example",
+            "https://a.example/x",
+            "https://a.example;sandbox",
+            "https://a.example *",
+            "https://a.example\n",
+            "https://a:b",
+        ] {
+            assert!(!is_origin(bad), "{bad}");
         }
     }
 }

@@ -21,7 +21,7 @@ pub(crate) fn warning(
 ) -> Option<FieldError> {
     if members.locations.is_empty() {
         let cause = "no agents are enrolled; restart the coordinator with --local-agent, or \
-                     create a token with `parallax token create` and start `parallax-agent` with it";
+                     add one with `parallax agents add`";
         return Some(unwatched("/regions", cause));
     }
     let filter = RegionFilter::new(&spec.regions);
@@ -102,7 +102,7 @@ fn missing_labels(spec: &MonitorDefinition, filter: &RegionFilter, members: &Mem
     };
     format!(
         "no agent in its regions has all of the labels {}; {known}; correct `agent_labels`, or \
-         enrol an agent with `parallax token create --label`",
+         enrol an agent with `parallax agents add --label`",
         list(spec.agent_labels.iter().map(pair))
     )
 }

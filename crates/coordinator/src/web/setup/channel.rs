@@ -45,7 +45,7 @@ async fn open<'a>(visit: &'a Visit, name: &str) -> Result<(Form<'a>, Value), Fai
         let shown = PARTS.iter().filter(|it| !it.is_secret).map(|it| it.name);
         typed_fields(
             &options.added_to(json!(spec)),
-            &Vec::from_iter(shown.chain(["type", "ack_links"])),
+            &Vec::from_iter(shown.chain(["type", "ack_links", "time_zone"])),
         )
     };
     let (mut form, stored) =
@@ -127,6 +127,8 @@ async fn show(mut form: Form<'_>, stored: &Value, failure: Option<Failure>) -> P
             .chain(fields),
     );
     smtp::declare(&mut form);
+    let hint = "For the times in messages, such as Europe/Berlin. The default is UTC.";
+    form.row([field("time_zone", "Time zone", Input::Text, hint)]);
     let offer = Input::Checks(options([(
         "true",
         "Put an acknowledge link into each alert",
@@ -175,6 +177,7 @@ async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
     {
         spec["url"] = url.into();
     }
+    options.time_zone = form.text("time_zone");
     options.ack_links = description.is_for_people && form.get("ack_links") == "true";
     super::save(form, "channels", stored, options.added_to(spec)).await
 }
