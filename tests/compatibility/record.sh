@@ -22,7 +22,7 @@ print_help() {
   text=$(COLUMNS=1000 "$@" --help)
   printf '$ %s\n%s\n' "$*" "$text"
   # shellcheck disable=SC2013 # each line is one word
-  for subcommand in $(sed -n '/^Commands:/,/^$/s/^  \([a-z][a-z-]*\).*/\1/p' <<< "$text"); do
+  for subcommand in $(sed -n '/[Cc]ommands:$/,/^$/s/^  \([a-z][a-z-]*\).*/\1/p' <<< "$text"); do
     [ "$subcommand" = help ] || print_help "$@" "$subcommand"
   done
 }

@@ -10,7 +10,9 @@ mod login;
 mod pause;
 mod setup;
 mod statuses;
+mod terminal;
 mod traces;
+mod url_lists;
 
 use std::path::PathBuf;
 

@@ -3,6 +3,7 @@
 pub(crate) mod batch;
 pub(crate) mod client;
 mod credentials;
+pub(crate) mod known_monitors;
 pub(crate) mod monitors;
 mod refusal;
 mod request;

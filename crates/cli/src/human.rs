@@ -12,9 +12,10 @@ use model::internal::{ToolReview, login};
 use model::report::CheckReport;
 use model::{Outcome, Report, Severity, Step, Transport};
 
-use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
+use unicode_width::UnicodeWidthStr as _;
 
 use crate::style::{Canvas, Tone};
+use crate::wrap::wrap;
 
 /// Renders a report. The text ends with a newline.
 pub(crate) fn render(report: &Report, canvas: Canvas) -> String {
@@ -254,47 +255,6 @@ fn hanging(label: &str, text: &str, canvas: Canvas) -> String {
         canvas.width.saturating_sub(label.len() + 1),
         |n, line| format!("{}{line}\n", if n == 0 { label } else { &indent }),
     )
-}
-
-/// Wraps `text` to `width` columns at spaces, splitting words that are longer than a line. `line`
-/// formats each line, given its index.
-fn wrap(text: &str, width: usize, line: impl Fn(usize, &str) -> String) -> String {
-    let mut rows: Vec<String> = vec![String::new()];
-    for word in text.split(' ') {
-        let mut word = word;
-        while let Some(row) = rows.last_mut() {
-            let used = row.width() + usize::from(!row.is_empty());
-            if used + word.width() <= width {
-                if !row.is_empty() {
-                    row.push(' ');
-                }
-                row.push_str(word);
-                break;
-            }
-            if !row.is_empty() {
-                rows.push(String::new());
-                continue;
-            }
-            let cut = fitting(word, width);
-            row.push_str(&word[..cut]);
-            word = &word[cut..];
-            rows.push(String::new());
-        }
-    }
-    let rows = rows.iter().filter(|row| !row.is_empty()).enumerate();
-    rows.map(|(n, row)| line(n, row)).collect()
-}
-
-/// Returns how many bytes of `word` fit in `width` columns, and always at least one character.
-fn fitting(word: &str, width: usize) -> usize {
-    let mut used = 0;
-    for (at, c) in word.char_indices() {
-        used += c.width().unwrap_or(0);
-        if used > width && at > 0 {
-            return at;
-        }
-    }
-    word.len()
 }
 
 #[cfg(test)]

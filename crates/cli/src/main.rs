@@ -7,11 +7,14 @@ mod api;
 mod commands;
 mod data_format;
 mod exit;
+mod help;
 mod human;
 mod login;
+mod maintenance_series;
 mod monitor_file;
 mod oidc;
 mod output;
+mod plural;
 mod prompt;
 mod proxy;
 mod redacting_parser;
@@ -24,6 +27,7 @@ mod style;
 mod table;
 mod time_arg;
 mod token_file;
+mod wrap;
 
 use std::process::ExitCode;
 
@@ -40,7 +44,8 @@ use commands::{
     name = "parallax",
     version = telemetry::build::version(env!("CARGO_PKG_VERSION"), option_env!("PARALLAX_REVISION")),
     propagate_version = true,
-    disable_help_subcommand = true
+    disable_help_subcommand = true,
+    defer(help::arrange)
 )]
 struct Cli {
     /// Increase log verbosity: -v for debug, -vv for trace. Set `PARALLAX_LOG` to filter by module
@@ -52,12 +57,12 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show the current verdict of all monitors, or details of one
+    /// Show which monitors have problems, or the details of one
     Status(status::StatusArgs),
-    /// Add, list, show, edit, pause, resume, delete or export monitors
+    /// Add, list, edit, pause or delete monitors
     #[command(visible_alias = "monitors")]
     Monitor(Box<monitor::MonitorArgs>),
-    /// List, show, acknowledge or resolve incidents, or run a drill
+    /// List, acknowledge or resolve incidents, or run a drill
     #[command(visible_alias = "incidents")]
     Incident(Box<commands::incident::IncidentArgs>),
     /// Add, list, test or delete the places where alerts arrive
@@ -66,19 +71,19 @@ enum Command {
     /// Add, list, test or delete the rules that choose channels
     #[command(visible_alias = "routes")]
     Route(Box<commands::route::RouteArgs>),
-    /// Add, list, revoke or quarantine agents, plan upgrades, or rotate the CA
+    /// Add, list, upgrade or revoke agents
     Agents(agents::AgentsArgs),
-    /// Plan, list or end maintenance, during which a monitor does not alert
+    /// Plan, list or end maintenance, which mutes alerts
     Maintenance(maintenance::MaintenanceArgs),
-    /// Probe an MCP server from this host, once or until it is healthy
+    /// Probe an MCP server, once or until it is healthy
     Probe(Box<probe::Args>),
-    /// Check a deploy in a pipeline: probe it, record it and optionally gate it
+    /// Probe, record and optionally gate a deploy in a pipeline
     Verify(Box<verify::VerifyArgs>),
-    /// Create or update monitors and alerts from files, or import a client's file
+    /// Create or update monitors and alerts from files
     Apply(apply::ApplyArgs),
     /// Print a single-use link that logs in to the web UI
     Ui(Box<commands::ui::UiArgs>),
-    /// Store the coordinator's address and an API key for later commands
+    /// Store the coordinator's address and an API key
     Login(commands::login::LoginArgs),
     /// Delete the stored address and API key
     Logout,
@@ -86,16 +91,16 @@ enum Command {
     Auth(auth::AuthArgs),
     /// Delete monitors, like `monitor delete`
     Delete(delete::DeleteArgs),
-    /// Show a monitor's probe success, results and latencies over time
+    /// Show a monitor's results and latencies over time
     History(history::HistoryArgs),
-    /// Export all definitions as a file for `apply`, or the stored history of one monitor
+    /// Export all definitions, or the history of one monitor
     Export(export::ExportArgs),
-    /// Show, compare, approve or export the tool list that agents see on a monitored server
+    /// Show, compare or approve a monitored server's tool list
     Contract(contract::ContractArgs),
-    /// Show error budgets and monthly reports, or check that budget remains
+    /// Add or list SLOs, and show their error budgets
     #[command(visible_alias = "slos")]
     Slo(Box<commands::slo::SloArgs>),
-    /// List, show or delete public status pages
+    /// Add, list, edit or delete public status pages
     #[command(visible_alias = "pages")]
     Page(Box<commands::page::PageArgs>),
     /// Record or list deploys, and gate a new version
@@ -104,22 +109,22 @@ enum Command {
     /// Run, show or override a deploy gate
     #[command(visible_alias = "gates")]
     Gate(Box<commands::gate::GateArgs>),
-    /// Create enrolment tokens, which new agents use to join the mesh
+    /// Create enrolment tokens for scripts that install agents
     Token(token::TokenArgs),
     /// Manage keys for the coordinator's API
     #[command(visible_alias = "keys")]
     Key(key::KeyArgs),
     /// Show the audit log of API changes and rejected requests
     Audit(audit::AuditArgs),
-    /// Back up all data of a running coordinator to a directory or an S3 bucket
+    /// Back up a running coordinator to a directory or to S3
     Backup(backup::BackupArgs),
-    /// List what a probe checks, with the names that --severity takes
+    /// List what a probe checks, with the names for --severity
     Checks(checks::ChecksArgs),
     /// Check this host's clock, DNS, network, TLS roots and disk
     Doctor(doctor::DoctorArgs),
-    /// Exit with 0 if a coordinator is ready, for use as a container health check
+    /// Exit with 0 if a coordinator is ready
     Healthcheck(healthcheck::HealthcheckArgs),
-    /// Trace the network path to a server to find where packets are lost. Does not need root
+    /// Find where packets to a server are lost, without root
     Trace(trace::TraceArgs),
     /// Write the man pages to a directory
     Man(generate::ManArgs),
@@ -165,7 +170,7 @@ fn report_parse_error(error: &clap::Error) -> ExitCode {
 #[expect(clippy::too_many_lines, reason = "one match arm per command")]
 fn main() -> ExitCode {
     telemetry::panics::to_log();
-    let words = std::env::args_os().collect();
+    let words = plural::expand(std::env::args_os().collect());
     let words = match verify::environment::expand(Cli::command, words, std::env::vars_os()) {
         Ok(words) => words,
         Err(problem) => return fail(exit::USAGE, &problem),

@@ -85,6 +85,14 @@ impl Definitions {
         Ok(fields)
     }
 
+    /// Adds the series of repeating maintenance to which a period belongs.
+    pub(crate) fn add_series(&mut self, period: &api_types::maintenance::MaintenancePeriod) {
+        let mut fields = crate::maintenance_series::entry(period);
+        escape(&mut fields);
+        let section = self.resources.entry("maintenance").or_default();
+        section.insert(format!("series-{}", section.len() + 1), fields);
+    }
+
     /// Returns the variables that the placeholders name.
     pub(crate) const fn variables(&self) -> &BTreeSet<String> {
         &self.variables

@@ -9,6 +9,11 @@ pub(crate) fn is_possible() -> bool {
         && std::env::var_os("CI").is_none()
 }
 
+/// Returns whether a person can answer, and no program reads the output.
+pub(crate) fn is_attended(output: crate::data_format::DataFormat) -> bool {
+    is_possible() && std::io::stdout().is_terminal() && !output.is_json()
+}
+
 /// Returns whether the answer is yes.
 pub(crate) fn confirm(question: &str) -> bool {
     crate::style::eprint(&format!("{question} [y/N] "));

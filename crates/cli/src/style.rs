@@ -75,6 +75,16 @@ impl Canvas {
     }
 }
 
+/// Returns the terminal's width if a person reads stdout. Some CI systems give scripts a terminal.
+pub(crate) fn terminal_width() -> Option<usize> {
+    let stdout = std::io::stdout();
+    if cfg!(test) || !stdout.is_terminal() || std::env::var_os("CI").is_some() {
+        return None;
+    }
+    let size = terminal_size::terminal_size_of(stdout);
+    Some(size.map_or(80, |(width, _)| usize::from(width.0)).max(40))
+}
+
 /// Returns `true` if the locale uses UTF-8. As in POSIX, the first variable that is set decides.
 fn locale_is_utf8() -> bool {
     let chosen = ["LC_ALL", "LC_CTYPE", "LANG"]

@@ -1,8 +1,12 @@
 //! Formats API responses as terminal text and aligned tables.
 
+mod fit;
+
 use std::fmt::Display;
 
 use api_types::Time;
+
+use crate::style::terminal_width;
 
 /// Formats a value as one escaped line of at most 200 characters.
 pub(crate) fn text(value: impl Display) -> String {
@@ -30,6 +34,25 @@ pub(crate) fn seconds(time: Time) -> String {
     format!("{time:.0}")
 }
 
+/// Formats a past time as an age on a terminal, and as a timestamp in a pipe.
+pub(crate) fn when(time: Time) -> String {
+    match terminal_width() {
+        Some(_) => age(time, telemetry::clock::wall().into()) + " ago",
+        None => seconds(time),
+    }
+}
+
+/// Formats the time from `start` to `now` in its largest unit. It omits seconds, so that `--watch`
+/// does not print at every poll.
+pub(crate) fn age(start: Time, now: Time) -> String {
+    match (now.0.as_second() - start.0.as_second()) / 60 {
+        ..1 => "<1m".to_owned(),
+        minutes @ 1..120 => format!("{minutes}m"),
+        minutes @ 120..2880 => format!("{}h", minutes / 60),
+        minutes => format!("{}d", minutes / 1440),
+    }
+}
+
 /// Formats a latency in whole milliseconds. Returns `-` if it is missing.
 pub(crate) fn millis(ms: Option<f64>) -> String {
     optional(ms.map(|ms| format!("{ms:.0} ms")))
@@ -45,8 +68,18 @@ pub(crate) fn plural(count: u64, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
 
-/// Renders rows as left-aligned columns, each as wide as its widest cell.
+/// Renders a header and its rows as columns that fit the terminal, if there is one.
 pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
+    terminal_width().map_or_else(|| aligned(rows), |width| fit::with_header(rows, width))
+}
+
+/// Like [`table`], for rows without a header.
+pub(crate) fn columns<const N: usize>(rows: &[[String; N]]) -> String {
+    terminal_width().map_or_else(|| aligned(rows), |width| fit::without_header(rows, width))
+}
+
+/// Renders rows as left-aligned columns, each as wide as its widest cell.
+pub(crate) fn aligned<const N: usize>(rows: &[[String; N]]) -> String {
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let mut text = String::new();
     for row in rows {

@@ -3,7 +3,7 @@
 
 use clap::Command;
 
-const COMMON_HEADING: &str = "Common options";
+const COMMON_HEADING: &str = "Global options";
 const COMMON: [&str; 6] = [
     "api",
     "api_key_file",

@@ -75,3 +75,26 @@ async fn a_refused_monitor_is_named_and_does_not_stop_the_others() {
     assert_eq!(get(&coordinator, "monitors/docs").await["id"], Value::Null);
     coordinator.stop().await;
 }
+
+#[tokio::test]
+async fn an_export_restores_repeating_maintenance_once() {
+    let (coordinator, user) = start().await;
+    let from = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(30);
+    let plan = format!(
+        "maintenance docs wiki --from {from:.0} --for 1h --repeat weekly --time-zone Asia/Tokyo --public Upgrade -o json"
+    );
+    let planned = user.run(&plan).await.json();
+    let before = get(&coordinator, "maintenance").await;
+    user.run("export > all.yaml").await.ok();
+    user.run(&format!("maintenance --cancel {}", planned["id"]))
+        .await
+        .ok();
+    for created in [1, 0] {
+        assert_eq!(
+            user.run("apply all.yaml -o json").await.json()["created"],
+            created
+        );
+        assert_eq!(get(&coordinator, "maintenance").await, before);
+    }
+    coordinator.stop().await;
+}

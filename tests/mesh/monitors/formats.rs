@@ -53,7 +53,7 @@ async fn empty_lists_explain_how_to_add_the_first_item() {
         ("status", "parallax monitor add URL"),
         ("monitor list", "parallax monitor add URL"),
         ("monitor list --label team=a", "no monitor matches"),
-        ("agents", "parallax token create"),
+        ("agents", "parallax agents add"),
     ] {
         user.run(command).await.fails(0, hint);
         assert_eq!(user.run(&format!("{command} -o json")).await.stderr, "");

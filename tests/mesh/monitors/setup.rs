@@ -78,3 +78,27 @@ async fn channels_routes_and_agents_are_added_but_not_replaced() {
     );
     coordinator.stop().await;
 }
+
+#[tokio::test]
+async fn tests_and_alerts_use_the_time_zone_of_their_channel() {
+    let coordinator = Coordinator::start().await;
+    let user = User::logged_in(&coordinator).await;
+    let slack = testbed::receivers::Receiver::start(testbed::receivers::Service::Slack)
+        .await
+        .unwrap();
+    let add = format!(
+        "channel add ops --type slack --url {} --time-zone",
+        slack.channel()["url"]
+    );
+    user.run(&format!("{add} Tokyo"))
+        .await
+        .fails(2, "such as Europe/Berlin");
+    user.run(&format!("{add} Asia/Tokyo")).await.ok();
+    user.run("channel test ops").await.ok();
+    user.run("incident create --title Slow").await.ok();
+    support::cluster::until_found("the alert", async || slack.messages().into_iter().nth(1)).await;
+    for text in slack.messages().iter().map(|it| it.json.to_string()) {
+        assert!(text.contains(" JST") && !text.contains(" UTC"), "{text}");
+    }
+    coordinator.stop().await;
+}

@@ -109,8 +109,12 @@ fn short_help_fits_one_screen() {
         let output = program.args(words).arg("-h").env_clear().output().unwrap();
         assert!(output.status.success(), "{command}: {output:?}");
         let help = String::from_utf8(output.stdout).unwrap();
-        let listed = help.lines().skip_while(|it| *it != "Commands:").skip(1);
-        let names = listed.map_while(|it| it.strip_prefix("  ")?.split(' ').next());
+        let long_help = current_help(&command);
+        let groups = long_help.split("ommands:\n").skip(1);
+        let names = groups.flat_map(|it| {
+            it.lines()
+                .map_while(|it| it.strip_prefix("  ")?.split(' ').next())
+        });
         commands.extend(
             names
                 .filter(|it| !it.is_empty())

@@ -180,7 +180,7 @@ async fn list(output: DataFormat, api: &Options) -> Result<(), Error> {
     output.explain_empty(
         detail.list.agents.is_empty(),
         "there are no agents yet; start the coordinator with --local-agent, or enrol one with \
-         `parallax token create --region REGION --provider PROVIDER`",
+         `parallax agents add --region REGION --provider PROVIDER`",
     );
     Ok(())
 }
@@ -198,7 +198,18 @@ fn render_list(detail: &AgentListDetail) -> String {
         ]
         .map(str::to_owned),
     ];
-    for agent in &detail.list.agents {
+    let mut agents = Vec::from_iter(&detail.list.agents);
+    let mut summary = String::new();
+    if style::terminal_width().is_some() && !agents.is_empty() {
+        let is_working = |it: &Agent| it.connected && it.fault.is_none() && it.locked_at.is_none();
+        agents.sort_by_key(|it| (it.revoked_at.is_some(), is_working(it)));
+        let working = agents.iter().filter(|it| is_working(it)).count();
+        summary = format!(
+            "{}: {working} working\n\n",
+            plural(agents.len() as u64, "agent", "agents")
+        );
+    }
+    for agent in agents {
         let cause = if detail.dns_failing.contains(&agent.id) {
             " (DNS fails)"
         } else if detail.proxy_failing.contains(&agent.id) {
@@ -224,7 +235,7 @@ fn render_list(detail: &AgentListDetail) -> String {
             optional(activity.map(|activity| &activity.version)),
         ]);
     }
-    table(&rows)
+    summary + &table(&rows)
 }
 
 /// Returns the most specific state of an agent: revoked, then locked, then its fault, then a

@@ -7,8 +7,10 @@ mod files;
 mod load;
 mod logins;
 mod losses;
+mod maintenance;
 pub(crate) mod report;
 mod resources;
+mod url_list;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +18,7 @@ use api_types::apply::{ApplyRequest, MAX_BATCH};
 use api_types::resources::ResourceOutcome;
 use clap::{ArgGroup, Args};
 use model::MonitorId;
-use model::file::{Format, Problems, Skipped};
+use model::file::{Problems, Skipped};
 use resource::internal::FullDefinition;
 
 use super::probe::Progress;
@@ -26,6 +28,7 @@ use crate::api::monitors::{self, Filter};
 use crate::api::{self, Options};
 use crate::data_format::DataFormat;
 use crate::exit;
+use crate::maintenance_series::Series;
 use crate::monitor_file::Variables;
 use report::Report;
 
@@ -34,15 +37,15 @@ use report::Report;
 #[command(group(ArgGroup::new("input").required(true).multiple(true).args(["paths", "files"])))]
 pub(crate) struct ApplyArgs {
     /// File of monitors, channels, routes, SLOs and status pages (.toml, .json or .yaml), MCP
-    /// client's configuration file, or directory of such files. Use `-` for stdin
+    /// client's configuration file, directory of such files, or list of URLs (.txt or .csv). Use `-` for stdin
     #[arg(value_name = "PATH")]
     paths: Vec<String>,
     /// The same as PATH. Repeatable
     #[arg(short, long = "file", value_name = "FILE", num_args = 1..)]
     files: Vec<String>,
-    /// Format of the files: toml, json or yaml [default: from each file's extension]
+    /// Format of the files: toml, json, yaml, csv or txt [default: from each file's extension]
     #[arg(long)]
-    format: Option<Format>,
+    format: Option<files::InputFormat>,
     /// Show what would change without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -101,6 +104,9 @@ pub(crate) enum Error {
     /// The channels, routes, SLOs and status pages failed after the monitors were applied.
     #[error("the monitors were applied, {}: {}", resources_outcome(.0), .0)]
     Resources(api::Error),
+    /// Repeating maintenance failed after everything else was applied.
+    #[error("the definitions were applied, but not all repeating maintenance: {0}")]
+    Maintenance(api::Error),
     /// The monitors to prune could not be listed or deleted.
     #[error("--prune: {0}")]
     Prune(api::Error),
@@ -126,7 +132,10 @@ impl Error {
             Self::Files(_) | Self::Variable(_) | Self::Incomplete(_) => exit::CONFIG,
             Self::Usage(_) => exit::USAGE,
             Self::Monitor { error, .. } => error.exit_code(),
-            Self::Prune(error) | Self::Check(error) | Self::Resources(error) => error.exit_code(),
+            Self::Prune(error)
+            | Self::Maintenance(error)
+            | Self::Check(error)
+            | Self::Resources(error) => error.exit_code(),
             Self::Stdout(_) => exit::INTERNAL,
         }
     }
@@ -138,6 +147,7 @@ struct Run<'a> {
     variables: Variables,
     changes: Vec<Change>,
     definitions: Vec<FullDefinition>,
+    series: Vec<(String, Series)>,
     /// The variables of each monitor's secrets that are not set.
     unset: BTreeMap<MonitorId, Vec<String>>,
     sender: Sender<'a>,
@@ -150,7 +160,12 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
     let names = directories::expand(args.paths.iter().chain(&args.files));
     let variables = Variables::default();
     let lookup = |name: &str| variables.value(name);
-    let (file, definitions) = files::read(&names.map_err(Error::Files)?, args.format, &lookup)?;
+    let files::Contents {
+        file,
+        definitions,
+        series,
+        rows,
+    } = files::read(&names.map_err(Error::Files)?, args.format, &lookup)?;
     let (mut changes, mut unset) = (Vec::new(), BTreeMap::new());
     for (id, mut spec) in file.monitors {
         let kept = Variables::mark_kept_secrets(&id, &mut spec).map_err(Error::Variable)?;
@@ -161,6 +176,8 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
             if_generation: None,
         });
     }
+    url_list::add_changes(&args.api, rows, &mut changes).await?;
+    maintenance::check(&args.api, &series, &changes).await?;
     if args.login_check {
         logins::detect(&args.api, &mut changes)
             .await
@@ -178,6 +195,7 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
         variables,
         changes,
         definitions,
+        series,
         unset,
         sender: Sender::new(&args.api, options),
         progress: Progress::for_stderr(false),
@@ -224,12 +242,19 @@ impl Run<'_> {
         let planned = resources::check(self.args, &self.definitions, prunes, &self.changes).await?;
         let sets_routes = planned.as_ref().is_some_and(resources::concerns_routing);
         self.apply_monitors(sets_routes).await?;
-        let outcome = match planned {
-            None => return Ok(()),
+        let mut outcome = match planned {
+            None if self.series.is_empty() => return Ok(()),
+            None => ResourceOutcome::default(),
             Some(planned) if self.args.dry_run => planned,
             Some(_) => resources::apply(self.args, &self.definitions, prunes).await?,
         };
-        self.report_resources(outcome)
+        let result = if self.series.is_empty() {
+            Ok(())
+        } else {
+            maintenance::apply(self.args, &self.series, &self.changes, &mut outcome).await
+        };
+        self.report_resources(outcome)?;
+        result.map_err(Error::Maintenance)
     }
 
     fn report_resources(&mut self, mut outcome: ResourceOutcome) -> Result<(), Error> {

@@ -138,7 +138,11 @@ async fn list(args: ListArgs) -> Result<(), Error> {
             optional(health.map(|it| &it.state)),
             optional(health.map(|it| it.pending)),
             optional(health.map(|it| it.dead)),
-            optional(health.and_then(|it| it.last_success_at).map(seconds)),
+            optional(
+                health
+                    .and_then(|it| it.last_success_at)
+                    .map(crate::table::when),
+            ),
             optional(health.and_then(|it| it.error.as_ref())),
         ]);
     }
@@ -184,7 +188,7 @@ fn describe(health: &ChannelHealth) -> String {
     let rows = rows
         .into_iter()
         .map(|(name, value)| [name.to_owned(), value]);
-    format!("\n{}", table(&rows.collect::<Vec<_>>()))
+    format!("\n{}", crate::table::columns(&rows.collect::<Vec<_>>()))
 }
 
 async fn test(args: ShowArgs) -> Result<u8, Error> {

@@ -24,7 +24,7 @@ pub(crate) struct DeleteArgs {
         conflicts_with = "monitors"
     )]
     label: Vec<String>,
-    /// Delete the monitors that --label selects without asking
+    /// Delete without asking. Without a terminal, only --label needs this
     #[arg(long, short)]
     yes: bool,
     /// Only name the status pages, SLOs and routes that use the monitors
@@ -37,7 +37,7 @@ pub(crate) struct DeleteArgs {
 }
 
 /// Reads a list, unless the key may not or the coordinator is too old to have it.
-async fn list<T: serde::de::DeserializeOwned>(
+pub(super) async fn list<T: serde::de::DeserializeOwned>(
     api: &Options,
     kind: resource::Kind,
 ) -> Result<Option<T>, Error> {
@@ -48,34 +48,40 @@ async fn list<T: serde::de::DeserializeOwned>(
     }
 }
 
-/// Prints what uses a monitor. Fails if the monitor cannot be read.
-async fn warn(api: &Options, dependents: &Dependents, monitor: &str) -> Result<(), Error> {
+/// Prints what uses a monitor, and returns whether anything does. Fails if it cannot be read.
+async fn warn(api: &Options, dependents: &Dependents, monitor: &str) -> Result<bool, Error> {
     let response = api.send(&Request::get(&monitor_path(monitor, ""))).await?;
-    for warning in response
+    let warnings = response
         .parse()
-        .iter()
-        .flat_map(|it| dependents.warnings(it))
-    {
-        style::eprint(&format!("warning: {}\n", model::text::line(&warning, 400)));
+        .map(|it| dependents.warnings(&it))
+        .unwrap_or_default();
+    for warning in &warnings {
+        style::eprint(&format!("warning: {}\n", model::text::line(warning, 400)));
     }
-    Ok(())
+    Ok(!warnings.is_empty())
 }
 
-/// Asks before deleting monitors that the user did not name.
+/// Asks before deleting monitors that are in use, or that the user did not name.
 async fn confirm(
-    api: &Options,
+    args: &DeleteArgs,
     dependents: &Dependents,
     names: &[String],
 ) -> Result<(), monitor::Error> {
+    let mut needs_consent = !args.label.is_empty();
     for name in names {
-        warn(api, dependents, name).await?;
+        match warn(&args.api, dependents, name).await {
+            Ok(is_used) => needs_consent |= is_used,
+            // The deletion reports a monitor that is missing or forbidden.
+            Err(Error::Refused { status, .. }) if status.is_client_error() => {}
+            Err(error) => return Err(error.into()),
+        }
     }
-    let names = names.join(", ");
-    if prompt::is_possible() && prompt::confirm(&format!("Delete {names}?")) {
+    let names = crate::table::join(names, ", ");
+    if !needs_consent || prompt::is_possible() && prompt::confirm(&format!("Delete {names}?")) {
         return Ok(());
     }
     Err(monitor::Error::Usage(format!(
-        "--label: nothing was deleted; pass --yes to delete {names}"
+        "nothing was deleted; pass --yes to delete {names}"
     )))
 }
 
@@ -87,16 +93,17 @@ pub(crate) async fn delete(args: DeleteArgs) -> Result<(), monitor::Error> {
         slos: list(&args.api, resource::Kind::Slo).await?,
         routes: list(&args.api, resource::Kind::Route).await?,
     };
-    let asks = !(args.label.is_empty() || args.yes || args.dry_run);
+    let asks =
+        !(args.yes || args.dry_run) && (!args.label.is_empty() || prompt::is_attended(args.output));
     if asks {
-        confirm(&args.api, &dependents, &names).await?;
+        confirm(&args, &dependents, &names).await?;
     }
     bulk::for_each(&names, args.output, async |monitor| {
         let (path, shown) = (monitor_path(monitor, ""), model::text::line(monitor, 64));
         let mut result = if asks {
             Ok(())
         } else {
-            warn(&args.api, &dependents, monitor).await
+            warn(&args.api, &dependents, monitor).await.map(drop)
         };
         if !args.dry_run {
             result = args.api.send(&Request::delete(&path)).await.map(drop);

@@ -291,7 +291,11 @@ async fn show(args: ShowArgs) -> Result<(), Error> {
             millis(row.after.p95_ms),
         ]);
     }
-    let shown = format!("{heading}{}\n{}", table(&fields), table(&rows));
+    let shown = format!(
+        "{heading}{}\n{}",
+        crate::table::columns(&fields),
+        table(&rows)
+    );
     Ok(args.output.print(&response.parse::<Value>()?, &shown)?)
 }
 

@@ -12,10 +12,9 @@ use serde_json::{Value, json};
 use crate::api::monitors::{self, Filter};
 use crate::api::{Error, Options, Request, monitor_path, segment, with_query};
 use crate::data_format::DataFormat;
+use crate::maintenance_series::PATH;
 use crate::table::{optional, prose, seconds, table, text};
 use crate::{exit, style};
-
-const PATH: &str = "/api/v1/maintenance";
 
 /// Arguments of `parallax maintenance`. `list` is not a subcommand, because a monitor can have that name.
 #[derive(Debug, Args)]

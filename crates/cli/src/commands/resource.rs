@@ -1,5 +1,7 @@
 //! The `list`, `show` and `delete` subcommands that channels, routes, SLOs and status pages share.
 
+mod consequences;
+
 use api_types::monitors::ManagedBy;
 use api_types::resources::Resource;
 use clap::{Args, Subcommand};
@@ -10,7 +12,7 @@ use serde_json::{Value, json};
 use crate::api::{Error, Options, Request, segment};
 use crate::data_format::DataFormat;
 use crate::table::{optional, prose, table, text};
-use crate::{exit, style};
+use crate::{exit, prompt, style};
 
 /// The problem type for a resource that does not exist.
 pub(super) const NO_SUCH_RESOURCE: &str = "urn:parallax:problem:no-such-resource";
@@ -64,6 +66,9 @@ pub(crate) struct DeleteArgs {
     /// Names to delete. A name that does not exist is not an error
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
+    /// Do not ask, even on a terminal
+    #[arg(long, short)]
+    yes: bool,
     #[command(flatten)]
     output: DataFormat,
     #[command(flatten)]
@@ -124,6 +129,16 @@ impl ShowArgs {
 
 impl DeleteArgs {
     pub(crate) async fn run(self, kind: Kind) -> Result<u8, Error> {
+        if !self.yes && prompt::is_attended(self.output) {
+            let warning = consequences::of_deleting(&self.api, kind, &self.names).await?;
+            let names = crate::table::join(&self.names, ", ");
+            if warning
+                .is_some_and(|it| !prompt::confirm(&format!("warning: {it}\nDelete {names}?")))
+            {
+                style::eprint("parallax: nothing was deleted\n");
+                return Ok(exit::USAGE);
+            }
+        }
         let mut results = Vec::new();
         for name in &self.names {
             let (is_deleted, message) =
@@ -167,7 +182,7 @@ pub(crate) fn definition(kind: Kind, one: &Resource) -> String {
     let source = source.unwrap_or_default();
     format!(
         "{kind}/{name} (generation {generation}{source})\n{}",
-        table(&rows)
+        crate::table::columns(&rows)
     )
 }
 

@@ -39,6 +39,9 @@ pub(crate) struct AddChannelArgs {
     /// Put a link into each alert with which any reader can acknowledge it, without a login
     #[arg(long)]
     ack_links: bool,
+    /// Zone of the times in messages, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
     #[command(flatten)]
     output: DataFormat,
     #[command(flatten)]
@@ -78,6 +81,9 @@ impl AddChannelArgs {
     pub(crate) async fn run(self) -> Result<u8, Error> {
         self.api.require_encryption()?;
         let mut spec = json!({ "type": self.kind });
+        if let Some(zone) = self.time_zone {
+            spec["time_zone"] = zone.into();
+        }
         if self.ack_links {
             spec["ack_links"] = true.into();
         }

@@ -90,7 +90,7 @@ fn render(report: &Recipients) -> String {
     } else {
         format!("\n{}\n", notes.join("\n"))
     };
-    format!("{summary}\n\n{}{notes}", table(&rows))
+    crate::wrap::paragraphs(&format!("{summary}\n\n{}{notes}", table(&rows)))
 }
 
 fn row(event: &str, recipient: &Recipient) -> [String; 6] {

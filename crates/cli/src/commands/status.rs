@@ -1,13 +1,13 @@
 //! `parallax status`: shows the current verdicts of monitors, once or continuously.
 
 mod findings;
+mod overview;
 mod phases;
 
 use std::time::Duration;
 
 use api_types::Lenient;
 use api_types::contract::Contract;
-use api_types::network_findings::StatusFindings;
 use api_types::status::{RegionStatus, Status};
 use api_types::transitions::{Transition, TransitionList};
 use clap::Args;
@@ -18,12 +18,11 @@ use model::verdict::Verdict;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::route::{is_uncovered, uncovered_warning};
 use crate::api::monitors::Filter;
 use crate::api::{Error, Options, Request, Response, monitor_path, statuses};
 use crate::data_format::DataFormat;
-use crate::table::{millis, optional, plural, prose, seconds, table, text};
-use crate::{output, style};
+use crate::table::{millis, optional, plural, prose, seconds, table, text, when};
+use crate::{output, style, wrap};
 
 /// Number of recent transitions in the details of a monitor.
 const RECENT_TRANSITIONS: usize = 10;
@@ -111,7 +110,8 @@ pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Erro
     }
     let path = monitor_path(monitor, &format!("/transitions?limit={RECENT_TRANSITIONS}"));
     let recent: TransitionList = api.call(&Request::get(&path)).await?;
-    Ok(text + &render_transitions(&recent.transitions))
+    text += &render_transitions(&recent.transitions);
+    Ok(wrap::paragraphs(&text))
 }
 
 /// Names the changes in each tool list that differs from the pinned one.
@@ -137,19 +137,9 @@ async fn all_monitors(args: &StatusArgs) -> Result<(String, bool), Error> {
         let documents = Vec::from_iter(list.into_iter().map(|status| raw(args, status)));
         return Ok((output::pretty(&documents), is_empty));
     }
-    let head = ["MONITOR", "VERDICT", "SCOPE", "SINCE", "URL", "WHY"];
-    let (mut rows, mut uncovered) = (vec![head.map(str::to_owned)], Vec::new());
-    for status in list {
-        let json = Value::Object(status);
-        let invalid = |_| Error::UnexpectedResponse("valid status");
-        let mut status = Status::deserialize(&json).map_err(invalid)?;
-        status.why += &findings::note(&StatusFindings::deserialize(&json).map_err(invalid)?);
-        rows.push(row(&status));
-        if status.warnings.iter().any(is_uncovered) {
-            uncovered.push(status.monitor);
-        }
-    }
-    Ok((table(&rows) + &uncovered_warning(&uncovered), is_empty))
+    let entries = list.into_iter().map(overview::Entry::parse);
+    let entries = entries.collect::<Result<Vec<_>, _>>()?;
+    Ok((overview::render(entries), is_empty))
 }
 
 /// Formats a monitor's row in the list of all monitors.
@@ -220,7 +210,7 @@ fn render_details(status: &Status) -> String {
             text(&region.region),
             region_word(region),
             optional(region.reason.as_deref().map(phrase_of_code)),
-            optional(region.since.map(seconds)),
+            optional(region.since.map(when)),
             millis(latency.map(|latency| latency.p50_ms)),
             millis(latency.map(|latency| latency.p95_ms)),
         ]);

@@ -46,34 +46,44 @@ pub(super) struct CreateArgs {
     #[arg(long)]
     agent: Option<String>,
     /// Latitude of the agent in degrees north
-    #[arg(long, requires = "longitude", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        requires = "longitude",
+        allow_negative_numbers = true,
+        help_heading = "Placement"
+    )]
     latitude: Option<f64>,
     /// Longitude of the agent in degrees east
-    #[arg(long, requires = "latitude", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        requires = "latitude",
+        allow_negative_numbers = true,
+        help_heading = "Placement"
+    )]
     longitude: Option<f64>,
     /// Only assign the agent to monitors that select its region or labels
-    #[arg(long)]
+    #[arg(long, help_heading = "Placement")]
     private: bool,
     /// Label that monitors can use to select the agent. Repeatable
-    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = label)]
+    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = label, help_heading = "Placement")]
     labels: Vec<(String, String)>,
     /// How long the token stays valid
-    #[arg(long, default_value = "10m")]
+    #[arg(long, default_value = "10m", help_heading = "Token")]
     ttl: Period,
     /// Address (host:port) at which the agent will reach the coordinator
-    #[arg(long)]
+    #[arg(long, help_heading = "Token")]
     endpoint: Option<String>,
     /// Allow the new agent to replace an existing agent with the same name
     #[arg(long)]
     replace: bool,
     /// Write the token to this file, with mode 0600, instead of printing it
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "Token")]
     save: Option<PathBuf>,
     /// Do nothing if this state directory of an agent already holds an identity
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = "Token")]
     unless_enrolled: Option<PathBuf>,
     /// Keep trying for this long while the coordinator is unavailable
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", help_heading = "Token")]
     retry_for: Option<Period>,
     #[command(flatten)]
     output: DataFormat,

@@ -70,7 +70,10 @@ fn fit(note: &str, max_width: usize) -> String {
     } else if note.width() <= max_width {
         note.to_owned()
     } else {
-        format!("{}\u{2026}", &note[..super::fitting(note, max_width - 1)])
+        format!(
+            "{}\u{2026}",
+            &note[..crate::wrap::fitting(note, max_width - 1)]
+        )
     }
 }
 

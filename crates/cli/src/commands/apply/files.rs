@@ -3,35 +3,75 @@
 use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Problems, Source};
 use resource::internal::FullDefinition;
 
-use super::Error;
+use super::{Error, url_list};
+use crate::maintenance_series::Series;
 
 /// Maximum size of a JSON file. Claude Code's `~/.claude.json` includes its prompt history, which
 /// the parser removes before it applies [`MAX_FILE_BYTES`].
 const MAX_JSON_BYTES: usize = 128 << 20;
 
+#[derive(Debug, Clone, Copy)]
+pub(super) enum InputFormat {
+    Definitions(Format),
+    UrlList,
+}
+
+impl InputFormat {
+    fn of_name(name: &str) -> Option<Self> {
+        let definitions = Format::of_name(name).map(Self::Definitions);
+        definitions.or_else(|| name.rsplit_once('.')?.1.parse().ok())
+    }
+}
+
+impl std::str::FromStr for InputFormat {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.to_ascii_lowercase().as_str() {
+            "csv" | "tsv" | "txt" | "text" => Ok(Self::UrlList),
+            _ => text
+                .parse()
+                .map(Self::Definitions)
+                .map_err(|_| "use toml, json, yaml, csv or txt"),
+        }
+    }
+}
+
+/// What the files define.
+pub(super) struct Contents {
+    pub(super) file: DefinitionFile,
+    pub(super) definitions: Vec<FullDefinition>,
+    pub(super) series: Vec<(String, Series)>,
+    pub(super) rows: Vec<url_list::Row>,
+}
+
 /// Reads and parses all files, substituting variables from the environment.
 pub(super) fn read(
     names: &[String],
-    format: Option<Format>,
+    format: Option<InputFormat>,
     variable: &dyn Fn(&str) -> Option<String>,
-) -> Result<(DefinitionFile, Vec<FullDefinition>), Error> {
+) -> Result<Contents, Error> {
     if names.iter().filter(|name| *name == "-").count() > 1 {
         return Err(Error::Usage(
             "-f -: stdin can only be given once".to_owned(),
         ));
     }
-    let mut texts = Vec::new();
+    let (mut texts, mut rows, mut series) = (Vec::new(), Vec::new(), Vec::new());
     let mut problems = Problems::default();
     for name in names {
         let shown = model::text::line(name, 200);
-        let Some(format) = format.or_else(|| Format::of_name(name)) else {
+        let Some(format) = format.or_else(|| InputFormat::of_name(name)) else {
             if name != "-" && !std::path::Path::new(name).exists() {
                 return Err(Error::Usage(format!("{shown}: no such file or directory")));
             }
-            let hint = "pass --format toml, json or yaml";
+            let hint = "pass --format toml, json or yaml, or csv for a list of URLs";
             let problem =
                 format!("-f {shown}: cannot detect the format from the file name; {hint}");
             return Err(Error::Usage(problem));
+        };
+        let InputFormat::Definitions(format) = format else {
+            rows.extend(url_list::read(name, &mut problems));
+            continue;
         };
         match text(name, format) {
             Ok(text) => texts.push((name, text, format)),
@@ -43,9 +83,24 @@ pub(super) fn read(
         text,
         format: *format,
     });
-    let read = resource::internal::parse_with_options(&sources.collect::<Vec<_>>(), &variable);
+    let read = resource::internal::parse_with_maintenance(
+        &sources.collect::<Vec<_>>(),
+        &variable,
+        &mut |entry| {
+            series.push((
+                entry.name.to_owned(),
+                Series::read(entry.fields).map_err(|it| vec![it])?,
+            ));
+            Ok(())
+        },
+    );
     match read {
-        Ok(file) if problems.is_empty() => Ok(file),
+        Ok((file, definitions)) if problems.is_empty() => Ok(Contents {
+            file,
+            definitions,
+            series,
+            rows,
+        }),
         Ok(_) => Err(Error::Files(problems)),
         Err(more) => {
             problems.extend(more);

@@ -4,12 +4,12 @@ use api_types::failures::{IncidentDetail, IncidentFailure};
 use model::internal::response::MAX_BODY_BYTES;
 
 use crate::table::{join, prose, seconds, text};
+use crate::wrap;
 
 /// Returns a paragraph for each failure, between empty lines.
 pub(super) fn all(detail: &IncidentDetail) -> String {
     let is_regional = detail.place.is_some();
-    let mut paragraphs =
-        Vec::from_iter(detail.failures.iter().map(|it| paragraph(it, is_regional)));
+    let mut paragraphs = Vec::from_iter(detail.failures.iter().map(paragraph));
     // A slow path has no failed probe.
     if is_regional
         && paragraphs.is_empty()
@@ -17,7 +17,7 @@ pub(super) fn all(detail: &IncidentDetail) -> String {
     {
         paragraphs.push(format!(
             "  Reproduce   {}\n",
-            regional_command(&evidence.monitor)
+            probe_command(&evidence.monitor)
         ));
     }
     if paragraphs.is_empty() {
@@ -26,13 +26,13 @@ pub(super) fn all(detail: &IncidentDetail) -> String {
     format!("\n{}\n", paragraphs.join("\n"))
 }
 
-/// Returns the command that probes from the agents, since a regional fault may not show from here.
-fn regional_command(monitor: &str) -> String {
+/// Returns the command that probes from the agents, with the monitor's stored secrets.
+fn probe_command(monitor: &str) -> String {
     format!("parallax monitor probe {}", text(monitor))
 }
 
-fn paragraph(failure: &IncidentFailure, is_regional: bool) -> String {
-    let mut out = format!("{}\n", prose(&failure.headline()));
+fn paragraph(failure: &IncidentFailure) -> String {
+    let mut out = wrap::paragraphs(&prose(&failure.headline()));
     let (at, regions) = (seconds(failure.at), join(&failure.regions, ", "));
     let (monitor, agent) = (text(&failure.monitor), text(&failure.agent));
     let headers = failure.headers.iter();
@@ -44,8 +44,6 @@ fn paragraph(failure: &IncidentFailure, is_regional: bool) -> String {
         .body_note
         .iter()
         .map(|it| format!("({})", prose(it)));
-    let regional = is_regional.then(|| regional_command(&failure.monitor));
-    let local = if is_regional { "Locally" } else { "Reproduce" };
     let facts: [(&str, Vec<String>); 7] = [
         ("Error", vec![prose(failure.words())]),
         (
@@ -58,14 +56,21 @@ fn paragraph(failure: &IncidentFailure, is_regional: bool) -> String {
                 "on {monitor} from {regions}; this is the probe of {agent} at {at}"
             )],
         ),
-        ("Reproduce", Vec::from_iter(regional)),
-        (local, vec![prose(&failure.command)]),
+        ("Reproduce", vec![probe_command(&failure.monitor)]),
+        ("Locally", vec![prose(&failure.command)]),
         ("Headers", headers.collect()),
         ("Body", body.chain(note).collect()),
     ];
     for (mut label, lines) in facts {
+        // Wrapping would break a command, or separate a server's text from its bar.
+        let is_verbatim = matches!(label, "Reproduce" | "Locally" | "Body");
         for line in lines.iter().filter(|line| !line.is_empty()) {
-            out += &format!("  {:<10}  {line}\n", std::mem::take(&mut label));
+            let label = format!("  {:<10}  ", std::mem::take(&mut label));
+            out += &if is_verbatim {
+                format!("{label}{line}\n")
+            } else {
+                wrap::labelled(&label, line)
+            };
         }
     }
     out

@@ -5,14 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::gitops::GitOpsState;
-use api_types::incidents::{Incident, IncidentList, IncidentMember, TimelineEntry, TimelineEvent};
+use api_types::incidents::{
+    Incident, IncidentList, IncidentMember, IncidentSeverity, TimelineEntry, TimelineEvent,
+};
 
-use crate::table::{join, prose, seconds, table, text};
+use crate::table::{age, columns, join, plural, prose, seconds, table, text};
+use crate::{style, wrap};
 
 /// Maximum number of members that are shown in detail.
 const MAX_MEMBERS: usize = 20;
 
 pub(super) fn list(list: &IncidentList) -> String {
+    if style::terminal_width().is_some() {
+        return list_for_terminal(list);
+    }
     let head = [
         "ID", "SEVERITY", "STATE", "KIND", "SINCE", "DURATION", "TITLE",
     ];
@@ -29,6 +35,39 @@ pub(super) fn list(list: &IncidentList) -> String {
         ]
     }));
     table(&rows)
+}
+
+/// Lists the unresolved incidents first, and among them the critical ones.
+fn list_for_terminal(list: &IncidentList) -> String {
+    if list.incidents.is_empty() {
+        return String::new();
+    }
+    let (resolved, mut unresolved): (Vec<_>, Vec<_>) =
+        list.incidents.iter().partition(|it| it.is_resolved());
+    unresolved.sort_by_key(|it| {
+        (
+            it.severity != IncidentSeverity::Critical,
+            it.acknowledged_by.is_some(),
+        )
+    });
+    let mut rows = vec![["ID", "SEVERITY", "STATE", "AGE", "LASTED", "TITLE"].map(str::to_owned)];
+    rows.extend(unresolved.iter().chain(&resolved).map(|it| {
+        [
+            text(it.id),
+            text(&it.severity),
+            text(&it.state),
+            age(it.since, list.as_of),
+            duration(it, list.as_of),
+            prose(&it.title),
+        ]
+    }));
+    let total = plural(list.incidents.len() as u64, "incident", "incidents");
+    format!(
+        "{total} listed: {} unresolved, {} resolved\n\n{}",
+        unresolved.len(),
+        resolved.len(),
+        table(&rows)
+    )
 }
 
 pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
@@ -53,7 +92,10 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
         text(&incident.severity).to_uppercase(),
         prose(&incident.title),
     );
-    let mut out = format!("#{}  {severity}  {title}  {state}{muted}\n", incident.id);
+    let mut out = wrap::labelled(
+        &format!("#{}  {severity}  ", incident.id),
+        &format!("{title}  {state}{muted}"),
+    );
     out += &super::failures::all(detail);
     let distinct = |field: fn(&IncidentMember) -> Option<&String>| {
         let values: BTreeSet<_> = incident.members.iter().filter_map(field).collect();
@@ -75,8 +117,10 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
         ("Owner", distinct(|member| member.owner.as_ref())),
         ("Runbook", distinct(|member| member.runbook.as_ref())),
     ];
-    for (label, value) in facts.iter().filter(|(_, value)| !value.is_empty()) {
-        out += &format!("{label:<8}  {value}\n");
+    for (mut label, value) in facts {
+        for line in value.lines() {
+            out += &wrap::labelled(&format!("{:<10}", std::mem::take(&mut label)), line);
+        }
     }
     if incident.members.len() > 1 {
         out += &format!("\n{}", members(&incident.members));
@@ -91,7 +135,7 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
         }
         row
     }));
-    out += &format!("\n{}", table(&entries));
+    out += &format!("\n{}", columns(&entries));
     if incident.timeline_dropped > 0 {
         let dropped = incident.timeline_dropped;
         out += &format!("({dropped} entries from the middle of the timeline were dropped)\n");
@@ -129,7 +173,7 @@ fn gitops(detail: &IncidentDetail) -> String {
         prose(&format!("{states} ({source})"))
     };
     let lines: Vec<_> = detail.gitops.iter().map(line).collect();
-    lines.join("\n          ")
+    lines.join("\n")
 }
 
 /// Returns when each channel first received a message, in UTC, or why it has not.
@@ -176,7 +220,7 @@ fn members(members: &[IncidentMember]) -> String {
     let mut out = table(&rows);
     for (state, names) in others {
         let names = Vec::from_iter(names.into_iter().map(text)).join(", ");
-        out += &format!("Also {state}: {names}\n");
+        out += &wrap::labelled(&format!("Also {state}: "), &names);
     }
     out
 }

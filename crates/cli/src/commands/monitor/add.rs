@@ -16,6 +16,7 @@ use super::Error;
 use super::probe_options::ProbeOptions;
 use super::settings::{Settings, parse_fields};
 use crate::api::batch::{Change, Sender};
+use crate::api::known_monitors::KnownMonitors;
 use crate::api::{self, Options, Request, Response, monitor_path, monitors};
 use crate::commands::apply::report;
 use crate::commands::probe::{Progress, Trial, try_monitor};
@@ -72,7 +73,14 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
     }
     args.probe.apply(&mut fields)?;
     args.settings.apply(&mut fields)?;
-    let (id, mut spec) = parse_fields(&fields, &Variables::default())?;
+    let (mut id, mut spec) = parse_fields(&fields, &Variables::default())?;
+    // Scripts may rely on the name that depends only on the URL.
+    if args.name.is_none()
+        && prompt::is_attended(args.output)
+        && let Ok(known) = KnownMonitors::read(&args.api).await
+    {
+        id = known.name_for(&spec.url, |_| false);
+    }
     if monitors::find(&args.api, id.as_str()).await?.is_some() {
         return Err(Error::Conflict(format!(
             "monitor {id} already exists; change it with `parallax monitor edit {id}`, or choose \

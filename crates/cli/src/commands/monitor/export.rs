@@ -13,8 +13,8 @@ use crate::api::Options;
 use crate::api::monitors::{self, Filter, Listed};
 use crate::commands::probe;
 use crate::monitor_file::Definitions;
-use crate::style;
 use crate::table::{join, plural, text};
+use crate::{maintenance_series, style};
 
 /// Maximum number of variables that the note about secrets lists.
 const MAX_LISTED_VARIABLES: usize = 10;
@@ -66,6 +66,14 @@ pub(super) async fn export(args: &ExportArgs) -> Result<(), Error> {
     for listed in &selected {
         definitions.add(&listed.monitor).map_err(Error::Conflict)?;
     }
+    // A series can include other monitors, so it does not belong in a partial export.
+    let series = maintenance_series::list(&args.api)
+        .await
+        .unwrap_or_default();
+    let mut names = series.iter().flat_map(|it| &it.monitors);
+    if names.any(|name| selected.iter().any(|it| it.monitor.id.as_str() == name)) {
+        style::eprint("warning: repeating maintenance is omitted; `parallax export` includes it\n");
+    }
     write(
         &definitions,
         selected.len(),
@@ -100,6 +108,9 @@ pub(crate) async fn export_all(
                     .map_err(Error::Conflict)?;
             }
         }
+    }
+    for period in maintenance_series::list(api).await? {
+        definitions.add_series(&period);
     }
     if omitted > 0 {
         style::eprint(&format!(

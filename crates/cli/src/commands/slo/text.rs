@@ -60,7 +60,7 @@ pub(super) fn status(checked: &CheckedSlo) -> String {
         ""
     };
     rows.push(row("As of", seconds(slo.as_of) + note));
-    table(&rows)
+    crate::table::columns(&rows)
 }
 
 pub(super) fn check(checked: &CheckedSlo) -> String {
@@ -104,7 +104,7 @@ pub(super) fn report(slo: &SloStatus) -> String {
             text(figures.excluded.total()),
         ]
     }));
-    format!("{}\n{}", table(&summary), table(&days))
+    format!("{}\n{}", crate::table::columns(&summary), table(&days))
 }
 
 fn row(label: &str, value: String) -> [String; 2] {

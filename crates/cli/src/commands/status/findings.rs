@@ -2,7 +2,7 @@
 
 use api_types::network_findings::{AddressStatus, NetworkFinding, StatusFindings};
 
-use crate::table::{join, optional, prose, seconds, table, text};
+use crate::table::{join, optional, prose, seconds, table, text, when};
 
 /// Returns a paragraph for each finding, and a table of the addresses.
 pub(super) fn render(status: &StatusFindings) -> String {
@@ -41,7 +41,7 @@ fn address_row(status: &AddressStatus) -> [String; 6] {
         text(status.address),
         text(&status.state),
         optional(status.reason.as_ref()),
-        optional(status.since.map(seconds)),
+        optional(status.since.map(when)),
         agents(&status.ok),
         agents(&status.failing),
     ]

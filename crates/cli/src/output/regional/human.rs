@@ -10,8 +10,8 @@ use super::{Regional, RegionalRun};
 use crate::exit;
 use crate::human;
 use crate::style::{Canvas, Tone};
+use crate::table::aligned;
 use crate::table::millis;
-use crate::table::table;
 
 /// Maximum number of reports shown in full. The JSON output has the rest.
 const MAX_REPORTS: usize = 4;
@@ -24,7 +24,7 @@ pub(super) fn render(run: &RegionalRun, canvas: Canvas, needs_report: bool) -> S
     let mut out = format!(" {url}\n\n");
     let mut rows = vec![["REGION", "AGENT", "PROVIDER", "RESULT", "TIME"].map(str::to_owned)];
     rows.extend(probe.results.iter().map(row));
-    for line in table(&rows).lines() {
+    for line in aligned(&rows).lines() {
         let line = model::text::line(line, canvas.width.saturating_sub(2));
         out.push_str(&format!(" {line}\n"));
     }

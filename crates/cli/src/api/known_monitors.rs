@@ -1,0 +1,51 @@
+//! The existing monitors, for choosing the name of a URL.
+
+use std::collections::BTreeMap;
+
+use api_types::internal::monitor_name;
+use api_types::monitors::Monitor;
+use model::{MonitorId, TargetUrl};
+
+use super::monitors::{self, Filter};
+use super::{Error, Options};
+
+#[derive(Default)]
+pub(crate) struct KnownMonitors {
+    by_name: BTreeMap<MonitorId, Monitor>,
+    by_url: BTreeMap<String, Vec<MonitorId>>,
+}
+
+impl KnownMonitors {
+    pub(crate) async fn read(api: &Options) -> Result<Self, Error> {
+        let mut known = Self::default();
+        for listed in monitors::list(api, &Filter::default()).await? {
+            let monitor = listed.monitor;
+            if let Some(spec) = monitor.definition() {
+                known
+                    .by_url
+                    .entry(spec.url.as_url().to_string())
+                    .or_default()
+                    .push(monitor.id.clone());
+            }
+            known.by_name.insert(monitor.id.clone(), monitor);
+        }
+        Ok(known)
+    }
+
+    pub(crate) fn get(&self, name: &MonitorId) -> Option<&Monitor> {
+        self.by_name.get(name)
+    }
+
+    /// Returns the name of a monitor that has this URL, or else a free name.
+    pub(crate) fn name_for(
+        &self,
+        url: &TargetUrl,
+        is_reserved: impl Fn(&MonitorId) -> bool,
+    ) -> MonitorId {
+        let mut same_url = self.by_url.get(url.as_url().as_str()).into_iter().flatten();
+        let existing = same_url.find(|it| !is_reserved(it)).cloned();
+        existing.unwrap_or_else(|| {
+            monitor_name(url, |it| is_reserved(it) || self.by_name.contains_key(it))
+        })
+    }
+}

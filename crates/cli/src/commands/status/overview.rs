@@ -1,0 +1,166 @@
+//! The status of all monitors: a summary for a person, or fixed columns for a pipe.
+
+use std::collections::BTreeSet;
+
+use api_types::network_findings::StatusFindings;
+use api_types::status::Status;
+use model::internal::phrase_of_code;
+use model::verdict::Verdict;
+use serde::Deserialize as _;
+use serde_json::{Map, Value};
+
+use super::{findings, row, verdict_word};
+use crate::api::Error;
+use crate::commands::route::{is_uncovered, uncovered_warning};
+use crate::table::{age, join, plural, prose, table, text};
+use crate::{style, wrap};
+
+/// In a longer list, healthy monitors share lines, so that the problems stay on the screen.
+const MAX_ROWS: usize = 15;
+
+/// How much attention a monitor needs, most first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Urgency {
+    Outage,
+    PartlyDown,
+    Impaired,
+    Unknown,
+    Warning,
+    Resting,
+    Healthy,
+}
+
+pub(super) struct Entry {
+    status: Status,
+    /// The note about network findings, or nothing.
+    findings: String,
+}
+
+impl Entry {
+    pub(super) fn parse(status: Map<String, Value>) -> Result<Self, Error> {
+        let json = Value::Object(status);
+        let invalid = |_| Error::UnexpectedResponse("valid status");
+        Ok(Self {
+            status: Status::deserialize(&json).map_err(invalid)?,
+            findings: findings::note(&StatusFindings::deserialize(&json).map_err(invalid)?),
+        })
+    }
+
+    fn urgency(&self) -> Urgency {
+        let status = &self.status;
+        match status.verdict.known() {
+            _ if status.paused => Urgency::Resting,
+            Some(Verdict::Outage) => Urgency::Outage,
+            Some(Verdict::Partial | Verdict::Regional) => Urgency::PartlyDown,
+            Some(Verdict::Degraded | Verdict::AuthWalled | Verdict::RateLimited) => {
+                Urgency::Impaired
+            }
+            Some(Verdict::Unknown) | None => Urgency::Unknown,
+            Some(Verdict::Maintenance) => Urgency::Resting,
+            Some(Verdict::Up) if self.notes().is_empty() => Urgency::Healthy,
+            Some(Verdict::Up) => Urgency::Warning,
+        }
+    }
+
+    fn verdict(&self) -> String {
+        verdict_word(&self.status.verdict, self.status.reason.as_deref())
+    }
+
+    /// Returns what deserves attention apart from the verdict.
+    fn notes(&self) -> String {
+        let mut notes = self.findings.clone();
+        notes.extend(self.status.suspected_since.map(|_| " (failure suspected)"));
+        notes.extend(
+            self.status
+                .contract_drift
+                .as_ref()
+                .map(|_| " (tools changed)"),
+        );
+        notes
+    }
+
+    /// Says what fails and where. A monitor without a problem shows its URL.
+    fn detail(&self) -> String {
+        let status = &self.status;
+        let regions = BTreeSet::from_iter(status.witnesses.failing.iter().map(|it| &it.region));
+        let detail = match (self.urgency(), status.reason.as_deref()) {
+            (Urgency::Outage, Some(reason)) => text(phrase_of_code(reason)),
+            (Urgency::PartlyDown, Some(reason)) if !regions.is_empty() => {
+                format!(
+                    "{} in {}",
+                    text(phrase_of_code(reason)),
+                    join(regions, ", ")
+                )
+            }
+            (Urgency::Warning, _) => return self.notes().trim_start().to_owned(),
+            (Urgency::Resting | Urgency::Healthy, _) => text(&status.url),
+            _ => prose(&status.why),
+        };
+        detail + &self.notes()
+    }
+}
+
+pub(super) fn render(entries: Vec<Entry>) -> String {
+    let statuses = entries.iter().map(|it| &it.status);
+    let uncovered = statuses.filter(|it| it.warnings.iter().any(is_uncovered));
+    let warning = uncovered_warning(&Vec::from_iter(uncovered.map(|it| it.monitor.clone())));
+    match style::terminal_width() {
+        Some(_) if entries.is_empty() => String::new(),
+        Some(_) => wrap::paragraphs(&(for_terminal(entries) + &warning)),
+        None => for_pipe(entries) + &warning,
+    }
+}
+
+fn for_pipe(entries: Vec<Entry>) -> String {
+    let mut rows = vec![["MONITOR", "VERDICT", "SCOPE", "SINCE", "URL", "WHY"].map(str::to_owned)];
+    for mut entry in entries {
+        entry.status.why += &entry.findings;
+        rows.push(row(&entry.status));
+    }
+    table(&rows)
+}
+
+fn for_terminal(mut entries: Vec<Entry>) -> String {
+    entries.sort_by_cached_key(|it| (it.urgency(), it.verdict()));
+    let has_row = |it: &Entry| entries.len() <= MAX_ROWS || it.urgency() != Urgency::Healthy;
+    let (listed, healthy) = entries.split_at(entries.partition_point(has_row));
+    let mut sections = vec![summary(&entries)];
+    if !listed.is_empty() {
+        let mut rows = vec![["MONITOR", "VERDICT", "FOR", "DETAIL"].map(str::to_owned)];
+        rows.extend(listed.iter().map(|it| {
+            let age = age(it.status.since, it.status.as_of);
+            [text(&it.status.monitor), it.verdict(), age, it.detail()]
+        }));
+        sections.push(table(&rows));
+    }
+    if !healthy.is_empty() {
+        let names = healthy.iter().map(|it| &it.status.monitor);
+        sections.push(wrap::labelled("UP  ", &join(names, ", ")));
+    }
+    if let Some(worst) = entries.first().filter(|it| it.urgency() < Urgency::Resting) {
+        sections.push(format!(
+            "For details, run `parallax status {}`.\n",
+            text(&worst.status.monitor)
+        ));
+    }
+    sections.join("\n")
+}
+
+/// Counts the sorted entries by verdict.
+fn summary(entries: &[Entry]) -> String {
+    let name = |it: &Entry| {
+        let note = if it.urgency() == Urgency::Warning {
+            " with a warning"
+        } else {
+            ""
+        };
+        it.verdict().to_lowercase() + note
+    };
+    let groups = entries.chunk_by(|a, b| name(a) == name(b));
+    let counts = groups.map(|group| format!("{} {}", group.len(), name(&group[0])));
+    format!(
+        "{}: {}\n",
+        plural(entries.len() as u64, "monitor", "monitors"),
+        join(counts, ", ")
+    )
+}
