@@ -143,10 +143,8 @@ fn heading(
             format!("(ended {} after {lasted})", clock(end, context, now))
         }
         (Some(ending), Some(resolved_at), _) => {
-            let (time, reason) = (
-                clock(resolved_at, context, now),
-                explain(ending, incident, context),
-            );
+            let time = clock(resolved_at, context, now);
+            let reason = explain(ending, incident, context);
             format!("(at {time}, without a recovery): {reason}")
         }
         (Some(ending), None, _) => format!("({})", ending.text()),

@@ -287,16 +287,16 @@ fn times_follow_the_summer_time_and_the_date_of_the_channel() {
         time_zone: Some("Europe/Berlin".to_owned()),
         ..Context::default()
     };
-    let at = |text: &str| api_types::Time(text.parse().unwrap());
+    let at = |text: &str| Time(text.parse().unwrap());
     let now = at("2026-07-01T22:30:00Z");
-    assert_eq!(super::clock(now, &berlin, now), "00:30:00 CEST");
+    assert_eq!(clock(now, &berlin, now), "00:30:00 CEST");
     assert_eq!(
-        super::clock(at("2026-07-01T21:30:00Z"), &berlin, now),
+        clock(at("2026-07-01T21:30:00Z"), &berlin, now),
         "2026-07-01 23:30:00 CEST"
     );
     assert_eq!(
-        super::clock(at("2026-01-01T21:30:00Z"), &berlin, now),
+        clock(at("2026-01-01T21:30:00Z"), &berlin, now),
         "2026-01-01 22:30:00 CET"
     );
-    assert_eq!(super::clock(now, &Context::default(), now), "22:30:00 UTC");
+    assert_eq!(clock(now, &Context::default(), now), "22:30:00 UTC");
 }
