@@ -25,3 +25,4 @@ mod sequence;
 mod tls;
 mod tool_review;
 mod trace;
+mod widgets;

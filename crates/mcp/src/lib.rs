@@ -53,9 +53,13 @@ pub mod internal {
     pub use crate::findings::exempt_legacy_clients;
     pub use crate::negotiate::LISTS_BOTH_ERAS;
     pub use crate::quota::{Quota, stated_quota};
-    pub use crate::sequence::depth::{Depth, set_depth};
+    pub use crate::request::WIDGET_TYPE;
+    pub use crate::sequence::depth::{Depth, with_depth};
     pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};
     pub use crate::sequence::reads::{Read, set_reads};
+    pub use crate::sequence::widgets::{
+        WidgetBody, WidgetRead, WidgetResource, take_widgets, widget_uri,
+    };
 }
 
 pub use era_cache::{EraCache, EraRecord};

@@ -20,6 +20,9 @@ const NAME: HeaderName = HeaderName::from_static("mcp-name");
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 pub(crate) const SESSION_ID: HeaderName = HeaderName::from_static("mcp-session-id");
 
+/// The media type of a widget (MCP Apps).
+pub const WIDGET_TYPE: &str = "text/html;profile=mcp-app";
+
 /// The content codings that both official SDK clients accept.
 const CODINGS: HeaderValue = HeaderValue::from_static("gzip, deflate");
 
@@ -36,6 +39,8 @@ pub(crate) struct ProtocolState {
     pub(crate) client: ClientInfo,
     /// Whether to declare the elicitation capability. True if the plan answers any input request.
     pub(crate) declares_elicitation: bool,
+    /// Whether to declare the MCP Apps extension.
+    pub(crate) declares_widgets: bool,
 }
 
 impl ProtocolState {
@@ -90,7 +95,7 @@ impl ProtocolState {
     pub(crate) fn initialize_params(&self, revision: Revision) -> Map<String, Value> {
         let mut params = Map::new();
         params.insert("protocolVersion".to_owned(), revision.as_str().into());
-        params.insert("capabilities".to_owned(), json!({}));
+        params.insert("capabilities".to_owned(), self.capabilities());
         params.insert("clientInfo".to_owned(), self.client_info());
         params
     }
@@ -194,9 +199,17 @@ impl ProtocolState {
         let revision = self.revision.unwrap_or(Revision::NEWEST_MODERN);
         json!({
             META_VERSION: revision.as_str(),
-            META_CAPABILITIES: if self.declares_elicitation { json!({ "elicitation": { "form": {} } }) } else { json!({}) },
+            META_CAPABILITIES: if self.declares_elicitation { json!({ "elicitation": { "form": {} } }) } else { self.capabilities() },
             META_CLIENT: self.client_info(),
         })
+    }
+
+    fn capabilities(&self) -> Value {
+        if self.declares_widgets {
+            json!({ "extensions": { "io.modelcontextprotocol/ui": { "mimeTypes": [WIDGET_TYPE] } } })
+        } else {
+            json!({})
+        }
     }
 
     fn client_info(&self) -> Value {
@@ -220,6 +233,7 @@ mod tests {
                 version: "1".into(),
             },
             declares_elicitation: false,
+            declares_widgets: false,
         }
     }
 

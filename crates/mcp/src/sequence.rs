@@ -29,6 +29,7 @@ mod strict;
 mod subscribe;
 mod teardown;
 mod timeout;
+pub(crate) mod widgets;
 mod workarounds;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -88,6 +89,7 @@ pub struct Sequence {
     /// The resources and prompts to fetch.
     reads: Vec<reads::Read>,
     reads_done: usize,
+    widgets: widgets::Widgets,
     server_requests: usize,
     /// Exchanges outside any step: responses to server requests, and cancellation notifications.
     /// Each is dropped as soon as its response head arrives.
@@ -100,6 +102,10 @@ impl Sequence {
     /// Starts a probe at `now` and queues its first request.
     #[must_use]
     pub fn new(plan: Plan, now: Instant) -> Self {
+        Self::with_depth(plan, depth::Depth::Standard, now)
+    }
+
+    fn with_depth(plan: Plan, depth: depth::Depth, now: Instant) -> Self {
         let known = plan.known;
         let era = match (plan.era, known) {
             (EraPolicy::Modern, _) => Era::Modern,
@@ -120,10 +126,11 @@ impl Sequence {
                 endpoint: plan.url.as_url().clone(),
                 client: plan.client.clone(),
                 declares_elicitation: plan.calls.iter().any(|call| !call.answers.is_empty()),
+                declares_widgets: depth == depth::Depth::Widgets,
             },
             deadline: flow::after(now, plan.total_timeout),
             plan,
-            depth: depth::Depth::Standard,
+            depth,
             findings: Findings::default(),
             commands: VecDeque::new(),
             running: None,
@@ -147,6 +154,7 @@ impl Sequence {
             skips_trials: false,
             reads: Vec::new(),
             reads_done: 0,
+            widgets: widgets::Widgets::default(),
             server_requests: 0,
             side_exchanges: BTreeMap::new(),
             sessions: teardown::Sessions::default(),

@@ -62,6 +62,7 @@ mod tool_review;
 pub mod trace;
 pub mod trace_context;
 pub mod verdict;
+mod widget;
 mod words;
 
 /// Internal to Parallax. These items can change in any release.
@@ -98,6 +99,7 @@ pub mod internal {
     pub use crate::round_trip::round_trip_us;
     pub use crate::setup::{TrialTools, agent_command, name_read_only_tools, read_yaml_spec};
     pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
+    pub use crate::widget::{MAX_WIDGETS, WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
     pub use crate::words::{
         change, changed_tools, changes, class_name, failure, hosted, next_step, phrase,
         phrase_of_code, region_name, verdict_name, with_status,

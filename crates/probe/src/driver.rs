@@ -6,8 +6,8 @@ use auth::Authorizer;
 use dial::internal::{EgressProxy, RebindingGuard};
 use dial::{Dialer, Endpoint};
 use http::header::USER_AGENT;
+use mcp::EraRecord;
 use mcp::internal::{Depth, Read};
-use mcp::{EraRecord, Sequence};
 use model::report::AuthStep;
 use model::{Reason, Report, Step, TargetUrl};
 use tokio_util::sync::CancellationToken;
@@ -226,10 +226,21 @@ fn https_link(dialer: &Dialer, job: &Job) -> Option<Link> {
 /// Runs the sequence that checks the other era. Returns `None` if there is no token for it.
 pub(crate) async fn run_check(
     dialer: &Dialer,
-    mut job: Job,
+    job: Job,
     depth: Depth,
     cancel: &CancellationToken,
 ) -> Option<Survey> {
+    let probed = collect_check(dialer, job, depth, cancel).await?;
+    Some(report::assemble(*probed, None).0)
+}
+
+/// Like [`run_check`], but stops before the report is built.
+pub(crate) async fn collect_check(
+    dialer: &Dialer,
+    mut job: Job,
+    depth: Depth,
+    cancel: &CancellationToken,
+) -> Option<Box<Probed>> {
     if let Some(authorizer) = job.authorizer.clone() {
         Box::pin(authorize(dialer, &mut job, &authorizer, cancel))
             .await
@@ -245,10 +256,10 @@ pub(crate) async fn run_check(
         cancel,
     ))
     .await;
-    Some(report::assemble(*probed, None).0)
+    Some(probed)
 }
 
-/// Runs one sequence against one endpoint. `check` is set if it checks the other era.
+/// Runs one sequence against one endpoint. `check` is set if it checks the other era or widgets.
 pub(crate) async fn run_sequence(
     dialer: &Dialer,
     job: &Job,
@@ -270,8 +281,8 @@ pub(crate) async fn run_sequence(
     headers
         .entry(USER_AGENT)
         .or_insert_with(|| job.contact.user_agent());
-    let mut sequence = Box::new(Sequence::new(plan.clone(), started));
-    mcp::internal::set_depth(&mut sequence, check.unwrap_or(Depth::Standard));
+    let depth = check.unwrap_or(Depth::Standard);
+    let mut sequence = Box::new(mcp::internal::with_depth(plan.clone(), depth, started));
     mcp::internal::set_reads(&mut sequence, reads);
     let mut facts = Facts::default();
     let mut elapsed = Duration::ZERO;
@@ -279,7 +290,8 @@ pub(crate) async fn run_sequence(
     let (mut health, mut challenges) = (None, None);
     if let Some(endpoint) = endpoint {
         let mut link = Link::new(dialer.clone(), endpoint, job.origin, job.alpn, &job.network);
-        link.spreads_session = check.is_some() && plan.era == model::EraPolicy::Legacy;
+        link.spreads_session =
+            check.is_some() && depth != Depth::Widgets && plan.era == model::EraPolicy::Legacy;
         let mut driver = EventLoop::new(link, https_link(dialer, job), headers);
         // The health check runs concurrently, so it does not use up the sequence's time.
         let health_check = async {

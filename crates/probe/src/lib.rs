@@ -43,6 +43,7 @@ mod summary;
 mod template;
 mod timestamps;
 mod unauthenticated;
+mod widgets;
 
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
@@ -57,6 +58,7 @@ pub mod internal {
     pub use crate::report::Readings;
     pub use crate::summary::check_naming_clients;
     pub use crate::template::{Template, TemplateError};
+    pub use crate::widgets::{WidgetCheck, check_widgets};
 }
 
 pub use access::challenge;

@@ -39,6 +39,8 @@ pub struct Template {
     pub health: Option<HealthSpec>,
     /// Whether each job needs a new ID in [`Plan::trace`].
     pub is_traced: bool,
+    /// Whether the tools' widgets are checked, in a session of their own.
+    pub checks_widgets: bool,
     /// What a job cannot hold. Its login check has a memory of its own, and uses no cache.
     pub extras: Extras,
     /// A hash of the settings that affect a handshake. `None` if addresses are not checked.
@@ -70,6 +72,7 @@ impl Template {
             },
             health: spec.health.clone(),
             is_traced: spec.trace_context,
+            checks_widgets: definition.options.widgets,
             extras: Extras {
                 login: definition.options.login_check.then(|| login_check(spec)),
                 reads: Read::all(&definition.options),

@@ -15,6 +15,7 @@ mod repeat;
 mod session;
 mod spec;
 mod wait;
+mod widgets;
 
 use std::sync::Arc;
 
@@ -154,9 +155,9 @@ async fn measure_locally(args: &Args, prober: Prober) -> Result<Run, Error> {
     } else if let Some(limit) = args.wait.wait {
         session.wait(limit.duration(), &args.wait).await?
     } else {
-        let report = session.prober.once(&session.cancel).await;
-        let code = session.prober.exit_code(&report);
-        (Document::new(report), code)
+        let document = session.prober.once(&session.cancel).await;
+        let code = session.prober.exit_code(&document.report);
+        (document, code)
     };
     session.progress.clear();
     document.tool_review = baseline.lock().review_of(&document.report);
@@ -201,6 +202,7 @@ pub(crate) struct Prober {
     /// it.
     baseline: Arc<Mutex<baseline::Baseline>>,
     extras: Extras,
+    checks_widgets: bool,
     claude_rules: Option<claude::NetworkRules>,
     fail_on_degraded: bool,
 }
@@ -259,21 +261,35 @@ impl Prober {
             job,
             baseline: Arc::new(Mutex::new(baseline)),
             extras: template.extras,
+            checks_widgets: template.checks_widgets,
             claude_rules: claude::NetworkRules::of(&definition, &shared)?,
             fail_on_degraded: args.fail_on.is_some(),
         })
     }
 
     /// Runs one probe on new connections, and checks both eras unless the user chose one.
-    pub(crate) async fn once(&self, cancel: &CancellationToken) -> Report {
+    pub(crate) async fn once(&self, cancel: &CancellationToken) -> Document {
         let survey = survey_both_eras(&self.dialer, self.job(), &self.extras, cancel).await;
+        let known = survey.era;
+        let has_unchecked_widgets =
+            !self.checks_widgets && widgets::are_named(survey.listing.as_ref());
         let mut report = self.compare(survey);
         if let Some(rules) = &self.claude_rules {
             cancel
                 .run_until_cancelled(rules.apply(&self.job, &mut report))
                 .await;
         }
-        report
+        let widgets = if self.checks_widgets {
+            let mut job = self.job();
+            job.plan.known = known;
+            widgets::check(&self.dialer, &job, &mut report, cancel).await
+        } else {
+            None
+        };
+        let mut document = Document::new(report);
+        document.widgets = widgets;
+        document.has_unchecked_widgets = has_unchecked_widgets;
+        document
     }
 
     /// Runs one probe in one era, as a client does.

@@ -1,7 +1,7 @@
 //! The result of a run: one report, plus a summary if there was a series of probes.
 
 use model::client::ClientReport;
-use model::internal::ToolReview;
+use model::internal::{ToolReview, WidgetReport};
 use model::{Outcome, Report};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -23,6 +23,12 @@ pub(crate) struct Document {
     /// The size of the tool list, and its known problems in applications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tool_review: Option<ToolReview>,
+    /// The result of `--widgets`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) widgets: Option<WidgetReport>,
+    /// Whether the tools name widgets, but `--widgets` was not given.
+    #[serde(skip)]
+    pub(crate) has_unchecked_widgets: bool,
     /// Summary of `--wait`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<WaitSummary>,
@@ -41,6 +47,8 @@ impl Document {
             clients: report.clients(),
             report,
             tool_review: None,
+            widgets: None,
+            has_unchecked_widgets: false,
             wait: None,
             repeat: None,
             load: None,

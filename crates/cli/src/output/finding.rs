@@ -1,5 +1,6 @@
 //! Findings: the list of problems behind the GitHub, GitLab and SARIF formats.
 
+use model::internal::{WIDGET_BROKEN, WidgetReport};
 use model::{CheckId, Outcome, Report, Severity};
 
 use super::{Location, Run};
@@ -105,6 +106,15 @@ pub(crate) fn collect_findings(run: &Run) -> Vec<Finding> {
         title: it.effect.clone(),
         message: it.sentence(usize::MAX),
         source: it.source.clone(),
+        from: String::new(),
+    }));
+    let broken = run.document.widgets.iter().flat_map(WidgetReport::broken);
+    all.extend(broken.map(|widget| Finding {
+        id: WIDGET_BROKEN,
+        level: level(Severity::Degrade, run),
+        title: "widgets and their assets load".to_owned(),
+        message: widget.sentence(),
+        source: "MCP Apps".to_owned(),
         from: String::new(),
     }));
     all.extend(series_findings(run));

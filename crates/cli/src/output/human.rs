@@ -1,6 +1,8 @@
 //! Terminal output for a run: the report that determines the exit status, then the summary of the
 //! series.
 
+use model::internal::{WidgetReport, WidgetState};
+
 use super::Run;
 use crate::human;
 use crate::results::{LoadSummary, RepeatSummary, StepTimes, ValueCount};
@@ -20,6 +22,12 @@ pub(super) fn render(run: &Run, canvas: Canvas) -> String {
         );
         out.push_str(&human::sentence(&hint, Tone::Warn, canvas));
     }
+    if let Some(widgets) = &document.widgets {
+        out.push_str(&widget_list(widgets, canvas));
+    } else if document.has_unchecked_widgets {
+        let note = "note: the tools name widgets; add --widgets to check them";
+        out.push_str(&human::sentence(note, Tone::Dim, canvas));
+    }
     if let Some(repeat) = &document.repeat {
         out.push_str(&repeat_table(repeat, canvas));
     }
@@ -29,6 +37,29 @@ pub(super) fn render(run: &Run, canvas: Canvas) -> String {
     for sentence in run.series_sentences() {
         let tone = if run.code == 0 { Tone::Good } else { Tone::Bad };
         out.push_str(&human::sentence(&sentence, tone, canvas));
+    }
+    out
+}
+
+fn widget_list(widgets: &WidgetReport, canvas: Canvas) -> String {
+    if widgets.items.is_empty() {
+        return human::sentence("No tool names a widget", Tone::Dim, canvas);
+    }
+    let mut out = String::new();
+    for widget in &widgets.items {
+        let tone = match widget.state {
+            WidgetState::Ok => Tone::Good,
+            WidgetState::Unchecked | WidgetState::Suspected => Tone::Warn,
+            WidgetState::Broken => Tone::Bad,
+        };
+        out.push_str(&human::sentence(&widget.sentence(), tone, canvas));
+    }
+    if widgets.omitted > 0 {
+        let note = format!(
+            "Widgets beyond the limit, which were not checked: {}",
+            widgets.omitted
+        );
+        out.push_str(&human::sentence(&note, Tone::Warn, canvas));
     }
     out
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use model::Step;
 
 use super::Sequence;
+use crate::plan::Plan;
 
 /// Number of `ping` requests in a thorough probe of a session.
 const THOROUGH_PINGS: usize = 6;
@@ -20,11 +21,14 @@ pub enum Depth {
     Standard,
     /// Also more `ping` requests, so that one is likely to reach a worker that lacks the session.
     Thorough,
+    /// Like `Brief`. In both eras, the probe also declares MCP Apps and reads the tools' widgets.
+    Widgets,
 }
 
-/// Sets the depth of a sequence that has just been created.
-pub const fn set_depth(sequence: &mut Sequence, depth: Depth) {
-    sequence.depth = depth;
+/// Starts a probe like [`Sequence::new`], with the given depth.
+#[must_use]
+pub fn with_depth(plan: Plan, depth: Depth, now: Instant) -> Sequence {
+    Sequence::with_depth(plan, depth, now)
 }
 
 impl Sequence {
@@ -33,7 +37,7 @@ impl Sequence {
         let steps = self.findings.steps.iter();
         let mut pings = steps.filter(|it| it.step == Step::Ping);
         let wanted = match self.depth {
-            Depth::Brief => 0,
+            Depth::Brief | Depth::Widgets => 0,
             Depth::Thorough if self.protocol.session.is_some() => THOROUGH_PINGS,
             Depth::Standard | Depth::Thorough => 1,
         };

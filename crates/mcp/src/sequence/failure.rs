@@ -54,9 +54,17 @@ impl Sequence {
             return;
         }
         self.send_cancellation(fault.reason);
+        if self.tolerate_failed_widget(&fault, now) {
+            return;
+        }
         if step == Step::Discover && self.may_try_legacy(&fault) {
             return self.try_legacy_after(fault, now);
         }
+        self.fail_required_step(step, phase, fault, now);
+    }
+
+    /// Fails the probe, unless the cached era may be out of date.
+    fn fail_required_step(&mut self, step: Step, phase: Phase, fault: Fault, now: Instant) {
         let fault = self.diagnose_unreadable(fault);
         let current = Failure {
             step,

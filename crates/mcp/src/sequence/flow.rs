@@ -257,6 +257,7 @@ impl Sequence {
         let at = calls.iter().position(|call| call.cleanup);
         let at = at.unwrap_or(calls.len());
         calls.splice(at..at, read_only);
+        self.plan_widget_reads();
         if self.plan.keep_listing {
             self.findings.listing = Some(self.findings.collector.complete());
         }

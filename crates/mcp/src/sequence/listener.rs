@@ -110,8 +110,9 @@ impl Sequence {
             (false, true) => &[Client::Python],
             (false, false) => &[],
         };
-        let is_wanted =
-            is_streamable && !self.listener.clients.is_empty() && self.depth != Depth::Brief;
+        let is_wanted = is_streamable
+            && !self.listener.clients.is_empty()
+            && !matches!(self.depth, Depth::Brief | Depth::Widgets);
         if is_wanted {
             self.detach_exchange(now);
             if let Some(running) = self.running.as_mut() {

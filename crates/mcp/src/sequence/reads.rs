@@ -24,31 +24,27 @@ impl Read {
     /// Returns a monitor's requests, in the order of their steps.
     #[must_use]
     pub fn all(options: &MonitorOptions) -> Vec<Self> {
-        let read = |list, name, secrets, params: Value| Self {
-            list,
-            name,
-            secrets,
-            params: params.as_object().cloned().unwrap_or_default(),
-        };
-        let resources = options.read_resources.iter().map(|uri| {
-            let (name, secrets) = split_secrets(uri);
-            read(
-                ListKind::Resources,
-                name,
-                json!(secrets),
-                json!({ "uri": uri }),
-            )
-        });
+        let resources = options.read_resources.iter().map(|uri| Self::resource(uri));
         let prompts = options.get_prompts.iter().map(|it| {
             let params = json!({ "name": it.name, "arguments": it.arguments });
-            read(
-                ListKind::Prompts,
-                it.name.clone(),
-                json!(it.arguments),
-                params,
-            )
+            Self {
+                list: ListKind::Prompts,
+                name: it.name.clone(),
+                secrets: json!(it.arguments),
+                params: params.as_object().cloned().unwrap_or_default(),
+            }
         });
         resources.chain(prompts).collect()
+    }
+
+    pub(super) fn resource(uri: &str) -> Self {
+        let (name, secrets) = split_secrets(uri);
+        Self {
+            list: ListKind::Resources,
+            name,
+            secrets: json!(secrets),
+            params: Map::from_iter([("uri".to_owned(), json!(uri))]),
+        }
     }
 
     pub(super) fn method(&self) -> &'static str {

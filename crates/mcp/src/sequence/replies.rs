@@ -96,6 +96,7 @@ impl Sequence {
         }
         let next = match self.next_read(step).map(|it| it.check(&result)) {
             Some(checked) => checked.map(|()| {
+                self.record_widget(&result);
                 self.reads_done += 1;
                 Next::Done(None)
             }),
@@ -135,6 +136,7 @@ impl Sequence {
                 let next = self
                     .tools
                     .page(result, self.protocol.era, &mut self.findings)?;
+                self.collect_widgets(result);
                 if self.plan.keep_listing {
                     self.findings.collector.page(result);
                 }
@@ -203,6 +205,7 @@ impl Sequence {
     fn read_items(&mut self, list: ListKind, result: &Value) -> Result<Next, Fault> {
         let era = self.protocol.era;
         let next = self.items.page(list, result, era, &mut self.findings)?;
+        self.collect_widget_metadata(result);
         if let Some(cursor) = next {
             return Ok(Next::Page(cursor));
         }

@@ -50,6 +50,10 @@ pub struct MonitorOptions {
     /// Whether agents also check the target's addresses that probes do not use. Default: true.
     #[serde(skip_serializing_if = "bool::clone")]
     pub address_checks: bool,
+    /// Whether agents check the widgets (MCP Apps) that the tools name. A broken widget causes a
+    /// warning. Default: false.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub widgets: bool,
 }
 
 impl Default for MonitorOptions {
@@ -63,6 +67,7 @@ impl Default for MonitorOptions {
             read_resources: Vec::new(),
             get_prompts: Vec::new(),
             address_checks: true,
+            widgets: false,
         }
     }
 }
@@ -90,6 +95,7 @@ impl MonitorOptions {
         "read_resources",
         "get_prompts",
         "address_checks",
+        "widgets",
     ];
 
     /// Returns whether agents check the target's addresses that probes do not use.

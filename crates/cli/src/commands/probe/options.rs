@@ -30,6 +30,9 @@ pub(crate) struct OptionArgs {
     /// Get this prompt: `NAME` or `NAME={"argument":"text"}`. Repeatable
     #[arg(long, value_name = "PROMPT", value_parser = prompt, help_heading = "Expectations")]
     get_prompt: Vec<PromptSpec>,
+    /// Check the widgets (MCP Apps) that the tools name, and their scripts and style sheets
+    #[arg(long, help_heading = "Expectations")]
+    widgets: bool,
 }
 
 fn prompt(text: &str) -> Result<PromptSpec, &'static str> {
@@ -49,6 +52,7 @@ impl OptionArgs {
         options.required_clients.extend(&self.require_client);
         options.read_resources.clone_from(&self.read_resource);
         options.get_prompts.clone_from(&self.get_prompt);
+        options.widgets = self.widgets;
         options
     }
 

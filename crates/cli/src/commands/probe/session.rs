@@ -37,9 +37,10 @@ impl Session {
             .map_or(wait::INTERVAL, model::Period::duration);
         let mut tally = wait::Tally::new(limit, pause, args.consecutive);
         loop {
-            let report = self.prober.once(&self.cancel).await;
-            let code = self.prober.exit_code(&report);
-            let mut next = tally.add_report(&report, code == exit::HEALTHY, start.elapsed());
+            let mut document = self.prober.once(&self.cancel).await;
+            let report = &document.report;
+            let code = self.prober.exit_code(report);
+            let mut next = tally.add_report(report, code == exit::HEALTHY, start.elapsed());
             let summary = &tally.summary;
             let seconds = start.elapsed().as_secs();
             let detail = format!(
@@ -49,8 +50,7 @@ impl Session {
                 summary.streak,
                 summary.consecutive
             );
-            self.progress.update(&outcome_label(&report), &detail);
-            let mut document = Document::new(report);
+            self.progress.update(&outcome_label(report), &detail);
             if let Next::Pause(pause) = next {
                 self.stream(&document)?;
                 if !self.pause(pause).await {
@@ -86,16 +86,16 @@ impl Session {
         let mut n = 0;
         loop {
             n += 1;
-            let report = self.prober.once(&self.cancel).await;
-            let code = self.prober.exit_code(&report);
+            let document = self.prober.once(&self.cancel).await;
+            let report = &document.report;
+            let code = self.prober.exit_code(report);
             let is_cancelled = report.outcome.reason() == Some(Reason::Cancelled);
             if !is_cancelled {
-                tally.add_report(&report, code == exit::HEALTHY);
+                tally.add_report(report, code == exit::HEALTHY);
             }
             self.progress
-                .update(&outcome_label(&report), &format!("probe {n} of {times}"));
-            let pause = repeat::pause(&report, interval).filter(|_| n < times && !is_cancelled);
-            let document = Document::new(report);
+                .update(&outcome_label(report), &format!("probe {n} of {times}"));
+            let pause = repeat::pause(report, interval).filter(|_| n < times && !is_cancelled);
             let mut is_last = true;
             if let Some(pause) = pause {
                 self.stream(&document)?;
@@ -126,9 +126,9 @@ impl Session {
 
     /// Runs a load test, unless an initial probe finds the server unhealthy.
     pub(super) async fn load(&mut self, plan: load::Plan) -> (Document, u8) {
-        let report = self.prober.once(&self.cancel).await;
-        let code = self.prober.exit_code(&report);
-        let mut document = Document::new(report);
+        let mut document = self.prober.once(&self.cancel).await;
+        let report = &document.report;
+        let code = self.prober.exit_code(report);
         if code != exit::HEALTHY {
             return (document, code);
         }

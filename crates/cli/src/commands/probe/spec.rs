@@ -54,6 +54,10 @@ pub(crate) async fn try_monitor(mut definition: MonitorDefinition) -> Result<Tri
     if let Some(rules) = rules {
         rules.apply(&job, &mut report).await;
     }
+    if template.checks_widgets {
+        let cancel = CancellationToken::new();
+        super::widgets::check(&template.dialer(&dialer), &job, &mut report, &cancel).await;
+    }
     Ok(Trial { report, omitted })
 }
 

@@ -34,6 +34,10 @@ impl Request {
             let problem = "agents do not review tool lists; remove this option or --regions";
             return Err(UsageError::Mesh("--require-client and --max-tool-tokens", problem).into());
         }
+        if definition.options.widgets {
+            let problem = "agents check widgets only for monitors; remove this option or --regions";
+            return Err(UsageError::Mesh("--widgets", problem).into());
+        }
         let template = Template::new(&definition, Usage::Local)?;
         // The `--idle-stream` time is not part of the probe's total timeout.
         let duration = template.plan.total_timeout + template.plan.idle.unwrap_or_default();

@@ -1,0 +1,199 @@
+//! Reads the widgets (MCP Apps) that the tools name. The driver evaluates their content.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use model::internal::MAX_WIDGETS;
+use model::target::MAX_URL_BYTES;
+use model::{Class, ListKind, Reason, Step, Transport};
+use serde_json::Value;
+
+use super::Sequence;
+use super::depth::Depth;
+use super::reads::Read;
+use crate::reply::Fault;
+
+/// A widget as the server returned it. All text is untrusted.
+#[derive(Debug)]
+pub struct WidgetResource {
+    /// The first tool, by name, that names the widget.
+    pub tool: String,
+    /// The URI of the resource.
+    pub uri: String,
+    /// The result of `resources/read`.
+    pub read: WidgetRead,
+    /// `_meta.ui.csp` of the content, or else of the entry in `resources/list`. It is null if the
+    /// server declares none, and `None` if the list was needed but could not be read.
+    pub csp: Option<Value>,
+}
+
+/// The result of reading a widget.
+#[derive(Debug)]
+pub enum WidgetRead {
+    /// The URI does not start with `ui://`.
+    WrongScheme,
+    /// The session ended first, or the URI is too long.
+    Unread,
+    /// The request failed for this reason, with this HTTP status.
+    Failed(Reason, Option<u16>),
+    /// The server returned this media type and body.
+    Content(String, WidgetBody),
+}
+
+/// The HTML of a widget.
+#[derive(Debug)]
+pub enum WidgetBody {
+    /// As text.
+    Text(String),
+    /// In Base64.
+    Blob(String),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Widgets {
+    /// The first tool that names each URI, while the tools are being listed.
+    tools: BTreeMap<String, String>,
+    /// `None` until the tool list is complete.
+    resources: Option<Vec<WidgetResource>>,
+    omitted: u32,
+}
+
+/// Returns the URI of the widget that a tool's definition names.
+#[must_use]
+pub fn widget_uri(tool: &Value) -> Option<&str> {
+    let meta = &tool["_meta"];
+    meta["ui"]["resourceUri"]
+        .as_str()
+        .or_else(|| meta["ui/resourceUri"].as_str())
+}
+
+/// Returns the widgets of a finished sequence, and the number of those beyond the limit. Returns
+/// `None` if the tools were not listed.
+pub fn take_widgets(sequence: &mut Sequence) -> Option<(Vec<WidgetResource>, u32)> {
+    let mut resources = sequence.widgets.resources.take()?;
+    if !sequence.announced.resources || sequence.findings.lists.contains_key(&ListKind::Resources) {
+        for resource in &mut resources {
+            resource.csp.get_or_insert(Value::Null);
+        }
+    }
+    Some((resources, sequence.widgets.omitted))
+}
+
+/// Returns the policy of a content or a list entry, or `None` if it has no `_meta.ui`.
+fn declared_csp(item: &Value) -> Option<Value> {
+    let ui = &item["_meta"]["ui"];
+    ui.is_object().then(|| ui["csp"].clone())
+}
+
+impl Sequence {
+    /// Records the widgets that a page of tools names.
+    pub(super) fn collect_widgets(&mut self, page: &Value) {
+        if self.depth != Depth::Widgets {
+            return;
+        }
+        for tool in page["tools"].as_array().into_iter().flatten() {
+            if let (Some(name), Some(uri)) = (tool["name"].as_str(), widget_uri(tool))
+                && self
+                    .widgets
+                    .tools
+                    .get(uri)
+                    .is_none_or(|first| name < first.as_str())
+            {
+                self.widgets.tools.insert(uri.to_owned(), name.to_owned());
+            }
+        }
+    }
+
+    /// Adds a request for each widget, once the tool list is complete.
+    pub(super) fn plan_widget_reads(&mut self) {
+        if self.depth != Depth::Widgets {
+            return;
+        }
+        let mut named = Vec::from_iter(std::mem::take(&mut self.widgets.tools));
+        named.sort_by(|a, b| a.1.cmp(&b.1));
+        let omitted = named.len().saturating_sub(MAX_WIDGETS);
+        self.widgets.omitted = u32::try_from(omitted).unwrap_or(u32::MAX);
+        let resources = self.widgets.resources.insert(Vec::new());
+        for (uri, tool) in named.into_iter().take(MAX_WIDGETS) {
+            let mut read = WidgetRead::Unread;
+            if !uri.starts_with("ui://") {
+                read = WidgetRead::WrongScheme;
+            } else if uri.len() <= MAX_URL_BYTES {
+                self.reads.push(Read::resource(&uri));
+            }
+            resources.push(WidgetResource {
+                tool,
+                uri,
+                read,
+                csp: None,
+            });
+        }
+    }
+
+    /// Returns the widget that the current step reads.
+    fn current_widget(&mut self) -> Option<&mut WidgetResource> {
+        let resources = self.widgets.resources.as_mut()?;
+        let uri = self.reads.get(self.reads_done)?.params.get("uri")?;
+        resources.iter_mut().find(|resource| *uri == resource.uri)
+    }
+
+    /// Records a valid result of `resources/read`, if it belongs to a widget.
+    pub(super) fn record_widget(&mut self, result: &Value) {
+        let Some(widget) = self.current_widget() else {
+            return;
+        };
+        let mut contents = result["contents"].as_array().into_iter().flatten();
+        let content = contents.find(|content| content["uri"] == widget.uri);
+        let content = content.unwrap_or(&result["contents"][0]);
+        let member = |name: &str| content[name].as_str().unwrap_or_default().to_owned();
+        let body = if content["text"].is_string() {
+            WidgetBody::Text(member("text"))
+        } else {
+            WidgetBody::Blob(member("blob"))
+        };
+        widget.read = WidgetRead::Content(member("mimeType"), body);
+        widget.csp = declared_csp(content);
+        if widget.csp.is_none() {
+            self.plan.lists.insert(ListKind::Resources);
+        }
+    }
+
+    /// Takes the policies that the contents lacked from a page of resources.
+    pub(super) fn collect_widget_metadata(&mut self, page: &Value) {
+        let widgets = self.widgets.resources.iter_mut().flatten();
+        for widget in widgets.filter(|widget| widget.csp.is_none()) {
+            let mut entries = page["resources"].as_array().into_iter().flatten();
+            widget.csp = entries
+                .find(|entry| entry["uri"] == widget.uri)
+                .and_then(declared_csp);
+        }
+    }
+
+    /// Records a failed read of a widget. Returns `true` if the session continues with the next step.
+    pub(super) fn tolerate_failed_widget(&mut self, fault: &Fault, now: Instant) -> bool {
+        if now >= self.deadline {
+            return false;
+        }
+        let status = self
+            .running
+            .as_ref()
+            .and_then(|running| running.http_status);
+        let Some(widget) = self.current_widget() else {
+            return false;
+        };
+        let reason = fault.reason;
+        widget.read = WidgetRead::Failed(reason, status);
+        let has_lost_stream = self.protocol.transport == Transport::HttpSse
+            && (self.stream.is_none() || reason == Reason::HttpBodyTooLarge);
+        if has_lost_stream
+            || reason == Reason::McpSessionLost
+            || matches!(reason.class(), Class::Ours | Class::Refused)
+        {
+            return false;
+        }
+        self.end_step(Some(reason), Some(fault.detail.clone()), now);
+        self.reads_done += 1;
+        self.advance(Step::ResourcesList, now);
+        true
+    }
+}
