@@ -10,7 +10,7 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 22] = [
+const ADDED: [(&str, &str); 23] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("Heartbeat", "dns_us"),
@@ -25,6 +25,7 @@ const ADDED: [(&str, &str); 22] = [
     ("ProbeOutcome", "quota"),
     ("ProbeOutcome", "states_quota"),
     ("ProbeOutcome", "timing"),
+    ("ProbeOutcome", "widgets"),
     ("ProbeSpec", "options_json"),
     ("ProbeSpec", "skips_address_checks"),
     ("ProbeSpec", "uses_oauth"),
@@ -35,13 +36,14 @@ const ADDED: [(&str, &str); 22] = [
     ("WatchHello", "probe_options"),
 ];
 /// The messages that only those fields use. Each follows the released messages of its file.
-const ADDED_MESSAGES: [&str; 6] = [
+const ADDED_MESSAGES: [&str; 7] = [
     "AddressCheck",
     "DnsFacts",
     "FailingCheck",
     "HopName",
     "ProbeTiming",
     "StatedQuota",
+    "WidgetCheck",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -14,6 +14,7 @@ mod phases;
 mod resources;
 mod sessions;
 mod setup;
+mod widgets;
 
 use std::net::SocketAddr;
 

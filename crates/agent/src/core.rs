@@ -19,6 +19,7 @@ mod state;
 mod status;
 mod tool_lists;
 mod traceroute;
+mod widgets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -51,6 +52,7 @@ use crate::peers::Peers;
 use crate::self_test::SelfTest;
 use crate::spool::{Spool, Ticket};
 use crate::tool_lists::ToolLists;
+use crate::widget_checks::WidgetChecks;
 use attestation::CanaryResult;
 use auth_check::AuthChecks;
 use on_demand::OnDemand;
@@ -148,6 +150,7 @@ struct Core {
     /// Hourly checks of how targets treat unauthenticated clients.
     auth_checks: AuthChecks,
     address_checks: address_checks::AddressChecks,
+    widget_checks: WidgetChecks,
     tool_lists: ToolLists,
     lag: Lag,
     confirmation_limit: ConfirmationLimit,
@@ -307,6 +310,7 @@ impl Core {
             other_monitors: OtherMonitors::default(),
             auth_checks: AuthChecks::default(),
             address_checks: address_checks::AddressChecks::default(),
+            widget_checks: WidgetChecks::default(),
             tool_lists: ToolLists::default(),
             lag: Lag::new(boot),
             confirmation_limit: ConfirmationLimit::default(),
@@ -342,6 +346,7 @@ impl Core {
             Some(answer) = self.canary_checks.join_next() => self.handle_canary_result(answer),
             Some(check) = self.auth_checks.running.join_next() => self.handle_auth_check(check),
             Some(done) = self.address_checks.running.join_next() => self.handle_address_check(done),
+            Some(done) = self.widget_checks.join_next() => self.handle_widget_check(done),
             Some(ended) = self.on_demand.join_next() => self.handle_on_demand(ended),
             Some(ended) = self.traces.join_next() => self.handle_trace(ended),
             () = tokio::time::sleep_until(wake_at.into()) => {}

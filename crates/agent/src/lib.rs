@@ -70,6 +70,7 @@ mod spool;
 mod token;
 mod tool_lists;
 mod version;
+mod widget_checks;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

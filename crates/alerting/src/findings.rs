@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use incident::{Condition, Details, Group, MINUTE, Ms, Signal, Subject};
+use model::internal::WidgetReport;
 use model::verdict::Fault;
 use notify::internal::Alarm;
 
@@ -24,6 +25,10 @@ pub struct Findings {
     pub signals: BTreeMap<Subject, Signal>,
     /// The subjects of a scanned kind whose monitor has no current state.
     pub skipped: BTreeSet<Subject>,
+    /// The current reports of the monitors that have a broken widget or a warning about one.
+    pub widgets: BTreeMap<String, WidgetReport>,
+    /// The subjects whose check was turned off by an edit of their monitor.
+    pub edited: Vec<Subject>,
     /// The monitors with network findings or warnings about them, if their state is current.
     pub network: BTreeMap<String, NetworkState>,
     /// The monitors whose tokens are rejected or cannot be obtained.

@@ -18,6 +18,7 @@ mod tools;
 mod tracker;
 mod transitions;
 mod unseen;
+mod widgets;
 
 /// Items for other Parallax crates. They are not part of the stable API.
 #[doc(hidden)]

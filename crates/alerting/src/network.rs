@@ -165,7 +165,7 @@ impl Tracker {
         Ok(())
     }
 
-    fn end_finding<E>(
+    pub(crate) fn end_finding<E>(
         &mut self,
         facts: &impl Facts<E>,
         subject: Subject,

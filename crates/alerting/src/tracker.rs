@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::IncidentKind;
+use assessment::internal::Closure;
 use incident::internal::{TeamRule, member_name, set_storm_channels, set_teams};
 use incident::{Engine, MINUTE, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
@@ -15,6 +16,7 @@ use crate::facts::Facts;
 use crate::findings::Findings;
 use crate::graces::Graces;
 use crate::unseen::is_gap;
+use crate::widgets::BrokenWidgets;
 
 /// If scans are further apart, the process was paused, and only [`PAUSED_SCAN`] counts as running time.
 const MAX_SCAN_INTERVAL: Ms = MINUTE;
@@ -48,6 +50,7 @@ pub struct Tracker {
     /// The latest result of [`Self::take_graces`].
     stored_graces: Graces,
     pub(crate) agent_faults: AgentFaults,
+    broken_widgets: BrokenWidgets,
 }
 
 impl Tracker {
@@ -115,6 +118,10 @@ impl Tracker {
             .find(&self.engine, &mut findings, facts.now());
         self.find_gaps(facts, &mut findings, elapsed);
         self.apply_network(facts, &findings.network).await?;
+        self.broken_widgets.find(&self.engine, &mut findings, now);
+        for subject in std::mem::take(&mut findings.edited) {
+            self.end_finding(facts, subject, Some(Closure::Edited));
+        }
         self.apply_findings(facts, findings).await?;
         self.find_late_deploys(facts).await?;
         self.review_access(facts, troubled).await

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use model::internal::WidgetReport;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -131,4 +132,8 @@ pub struct StatusFindings {
     /// The target's addresses. Coordinators up to release 0.5.0 report none.
     #[serde(default)]
     pub addresses: Vec<AddressStatus>,
+    /// The server's widgets, if the monitor checks them. The type is not part of the stable API.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub widgets: Option<WidgetReport>,
 }

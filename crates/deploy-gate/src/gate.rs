@@ -29,6 +29,9 @@ pub struct Gate {
     /// The share of probes that were refused before the deploy.
     #[serde(default)]
     pub(crate) usual_refusals: f64,
+    /// Why the checks of the monitor's widgets do not allow a promotion yet, as a sentence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) missing_widgets: Option<String>,
     pub(crate) rollback: RollbackTests,
     pub(crate) thresholds: Vec<Threshold>,
     pub(crate) conditions: Vec<External>,
@@ -58,6 +61,7 @@ impl Gate {
             uncounted: 0,
             is_weak: false,
             usual_refusals: 0.0,
+            missing_widgets: None,
             rollback: RollbackTests::default(),
             thresholds: spec
                 .thresholds

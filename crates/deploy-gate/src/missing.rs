@@ -48,6 +48,7 @@ impl Gate {
                 missing.push(format!("The rule `{name}` is failing: {detail}."));
             }
         }
+        missing.extend(self.missing_widgets.clone());
         let late = self.late_agents(self.observe_until());
         if !late.is_empty() {
             missing.push(waiting_for(&late));

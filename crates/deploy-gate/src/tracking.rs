@@ -10,6 +10,7 @@ mod requests;
 mod restore;
 mod staleness;
 mod watch;
+mod widgets;
 
 pub use history::History;
 pub use observation::{AgentState, Interruption, Observation};

@@ -4,6 +4,7 @@ use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
 use assessment::internal::Part;
 use model::verdict::Verdict;
 
+use crate::engine::findings::widgets_monitor;
 use crate::{Engine, Member, Ms, Record, Subject};
 
 /// A monitor in an incident about availability.
@@ -32,7 +33,11 @@ fn lead(record: &Record) -> Option<&str> {
 
 fn records(engine: &Engine) -> impl Iterator<Item = &Record> {
     engine.records().filter(|record| {
-        record.header.kind == IncidentKind::Availability && record.header.manual_title.is_none()
+        // Failed probes are no evidence about a widget.
+        let first = record.members.keys().next();
+        record.header.kind == IncidentKind::Availability
+            && record.header.manual_title.is_none()
+            && first.is_none_or(|name| widgets_monitor(name).is_none())
     })
 }
 

@@ -14,7 +14,9 @@ use assessment::internal::Closure;
 
 pub use crate::engine::actions::{DEFAULT_SNOOZE, MAX_SNOOZE};
 pub use crate::engine::facts::{edit_window, offer_facts};
-pub use crate::engine::findings::{failing_details, finding_in, finding_subject, member_name};
+pub use crate::engine::findings::{
+    failing_details, finding_in, finding_subject, member_name, widgets_monitor, widgets_subject,
+};
 pub use crate::engine::notes::revise_note;
 pub use crate::engine::past::record_past_outage;
 pub use crate::engine::rewind::rewind;

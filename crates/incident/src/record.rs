@@ -9,7 +9,7 @@ use api_types::incidents::{
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use crate::engine::findings::{finding_in, finding_subject, member_name};
+use crate::engine::findings::member_name;
 use crate::engine::storms::Storm;
 use crate::engine::teams::Team;
 use crate::{DEPLOY_WINDOW, Member, Ms};
@@ -219,10 +219,9 @@ impl Record {
 
     /// Returns a monitor's row. All members of a finding's incident have the same symptom.
     pub(crate) fn member_of(&self, monitor: &str) -> Option<&Member> {
-        match finding_in(self.members.keys().next()?) {
-            Some((symptom, _)) => self.members.get(&finding_subject(symptom, monitor).name),
-            None => self.members.get(monitor),
-        }
+        let first = self.members.keys().next()?;
+        let prefix = first.strip_suffix(member_name(first))?;
+        self.members.get(&format!("{prefix}{monitor}"))
     }
 
     /// Creates a record without members or timeline.

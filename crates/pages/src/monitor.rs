@@ -23,7 +23,7 @@ use api_types::status::Status;
 use api_types::transitions::Transition;
 use askama::Template;
 use model::MonitorDefinition;
-use model::internal::ToolReview;
+use model::internal::{ToolReview, Widget, WidgetReport, WidgetState};
 
 use crate::charts::{Chart, Histogram, RegionHistory, RoundTripHistory};
 use crate::deploys::Named as _;
@@ -159,6 +159,8 @@ pub struct MonitorView<'a> {
     pub network_findings: &'a [NetworkFinding],
     /// The target's addresses.
     pub addresses: &'a [AddressStatus],
+    /// The latest report on the server's widgets.
+    pub widgets: Option<&'a WidgetReport>,
     /// The latest and the usual routes.
     pub routes: Option<&'a Routes>,
 }
@@ -177,6 +179,15 @@ impl MonitorView<'_> {
         let mut recent = self.probes.unwrap_or_default().recent.iter();
         let period = self.period.from..=self.period.to;
         self.history.points.is_empty() && recent.any(|probe| period.contains(&probe.record.at))
+    }
+
+    fn widget_state(widget: &Widget) -> State {
+        match widget.state {
+            WidgetState::Ok => Tone::Up.named("OK"),
+            WidgetState::Unchecked => Tone::Unknown.named("Not checked"),
+            WidgetState::Suspected => Tone::Degraded.named("Suspected"),
+            WidgetState::Broken => Tone::Warn.named("Broken"),
+        }
     }
 
     fn paths(&self) -> Option<Paths<'_>> {
@@ -234,6 +245,7 @@ impl MonitorPage<'_> {
             maintenance: &[],
             network_findings: &[],
             addresses: &[],
+            widgets: None,
             routes: None,
             tab: None,
             page: *self,

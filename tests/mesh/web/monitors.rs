@@ -114,7 +114,7 @@ fn random_spec(rng: &mut Rng, url: &str) -> Value {
     let optional = json!({
         "display_name": text(rng), "labels": { "a": text(rng), "b": text(rng) }, "interval": format!("{}s", rng.u32(60..9000)),
         "login_check": true, "owner": "docs", "paused": true, "capture_response": false, "page_on_refusal": true,
-        "address_checks": false, "required_clients": ["claude"],
+        "address_checks": false, "required_clients": ["claude"], "widgets": true,
     });
     for (name, value) in optional.as_object().unwrap().iter().filter(|_| rng.bool()) {
         spec[name] = value.clone();

@@ -34,6 +34,7 @@ impl Core {
                 || self.self_test.is_waiting()
                 || !self.auth_checks.running.is_empty()
                 || !self.address_checks.running.is_empty()
+                || !self.widget_checks.is_idle()
             {
                 self.run_self_test(now());
                 self.persist();

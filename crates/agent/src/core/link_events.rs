@@ -187,6 +187,7 @@ impl Core {
                 // The target may have changed, so its last unauthenticated check no longer applies.
                 self.auth_checks.forget(&item.monitor);
                 self.era_checks.reset(&item.monitor);
+                self.widget_checks.reset(&item.monitor);
                 self.address_checks.scheduler.remove(&item.monitor);
             }
             if has_new_interval {
@@ -271,6 +272,7 @@ impl Core {
             self.pause_limits.remove(monitor);
             self.slow_detector.remove(monitor);
             self.era_checks.reset(monitor);
+            self.widget_checks.reset(monitor);
             self.address_checks.scheduler.remove(monitor);
             self.auth_checks.forget(monitor);
             self.tool_lists.remove(monitor);

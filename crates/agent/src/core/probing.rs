@@ -302,6 +302,10 @@ impl Core {
         let response = response.filter(|_| is_failure && self.items.contains(&item.monitor));
         self.responses
             .attach(&mut outcome, response.map(|it| *it), now());
+        if item.spec.template.checks_widgets {
+            self.widget_checks.attach(&mut outcome, started);
+            self.check_widgets(&item, &report, is_slot, change.as_ref());
+        }
         // Failures and confirmations are urgent. A verdict waits for a confirmation, whatever its
         // outcome.
         let seq = self.spool(item.lane, outcome, is_failure || !is_slot);

@@ -8,6 +8,7 @@ use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, W
 use axum::Json;
 use axum::extract::State;
 use model::Monitor;
+use model::internal::WidgetReport;
 use model::internal::login::ONLY_LOGIN;
 use model::monitor::{FieldError, OutageRule};
 use model::verdict::{Flag, Verdict};
@@ -49,6 +50,9 @@ pub(super) struct FullStatus {
     network_findings: Vec<NetworkFinding>,
     /// The target's IP addresses that agents have tried recently, with the state of each.
     addresses: Vec<AddressStatus>,
+    /// The server's widgets as most agents see them. Absent unless the monitor sets `widgets` and has a current report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    widgets: Option<Box<WidgetReport>>,
 }
 
 fn without_regions<S: Serializer>(status: &Status, out: S) -> Result<S::Ok, S::Error> {
@@ -125,12 +129,8 @@ pub(super) async fn build(
     let current = view.verdict;
     let evidence = current.evidence;
     let contract_drift = view.contract.as_ref().and_then(contract::drift);
-    let flags = present_flags(
-        current.flags,
-        monitor,
-        view.quorum,
-        contract_drift.is_some(),
-    );
+    let is_drifting = contract_drift.is_some();
+    let flags = present_flags(current.flags, monitor, view.quorum, is_drifting);
     let wall = telemetry::clock::wall();
     let credentials = &state.monitors.credentials;
     let status = Status {
@@ -176,6 +176,7 @@ pub(super) async fn build(
         phases: view.phases.get(&status.region).copied().unwrap_or_default(),
         status,
     });
+    let summaries = state.monitors.status.summaries();
     Ok(FullStatus {
         status,
         regions: regions.collect(),
@@ -183,6 +184,7 @@ pub(super) async fn build(
         place: view.place,
         network_findings: view.network_findings,
         addresses: view.addresses,
+        widgets: summaries.widgets(monitor.id.as_str()),
     })
 }
 

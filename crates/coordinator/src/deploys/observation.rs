@@ -50,6 +50,11 @@ impl Deploys {
                 }
                 let (agent, took) = (&probe.from.agent, Duration::from_micros(probe.total_us));
                 watch.handle_probe(agent, probe.seq, probe.at_ms, &probe.outcome, took, now_ms);
+                if let Some((began, report)) = probe.widgets() {
+                    watch.handle_widgets(agent, began, &report);
+                } else if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
+                    watch.discard_widgets(agent);
+                }
             }
             Stored::SelfTest { agent, of_seq } => watch.handle_self_test(agent, of_seq),
         };
@@ -76,14 +81,12 @@ impl Deploys {
         let end = refusals.baseline_end(watch.deployed_ms);
         let earlier = end.saturating_sub(BASELINE_MS)..end.min(range.start);
         if !earlier.is_empty() {
-            let add = |probe: StoredProbe<'_>| {
-                refusals.add(&probe.from.agent, probe.at_ms, &probe.outcome)
-            };
+            let add = |probe: StoredProbe<'_>| add_to_baseline(&mut refusals, &probe);
             probes::read(&self.store, monitor, earlier, add).await?;
         }
         let mut durations: BTreeMap<String, Distribution> = BTreeMap::new();
         let add = |probe: StoredProbe<'_>| {
-            refusals.add(&probe.from.agent, probe.at_ms, &probe.outcome);
+            add_to_baseline(&mut refusals, &probe);
             if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. })
                 && !skipped.iter().any(|period| period.contains(&probe.at_ms))
             {
@@ -126,10 +129,13 @@ impl Deploys {
             server_version: None,
         };
         let budgets = &self.assigner.budgets;
+        let assignments = &self.assigner.assignments;
         Observation {
             agents: witnesses.iter().map(state).collect(),
             interval: budgets.gate_interval(id).or(budgets.interval(id)),
             is_strict: monitor.is_some_and(|it| it.spec.policy.is_strict()),
+            checks_widgets: assignments.options.get(id.as_str()).widgets
+                && !assignments.checks_only_login(id),
             ..Observation::default()
         }
     }
@@ -177,5 +183,12 @@ impl Deploys {
             deploys: self.deploys.read_all(&markers).await?,
             gates: self.gates.read_all(&gates).await?,
         })
+    }
+}
+
+fn add_to_baseline(usual: &mut UsualRefusals, probe: &StoredProbe<'_>) {
+    usual.add(&probe.from.agent, probe.at_ms, &probe.outcome);
+    if let Some((_, report)) = probe.widgets() {
+        usual.add_widgets(probe.at_ms, &report);
     }
 }

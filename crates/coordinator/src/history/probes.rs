@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use api_types::internal::ByPhase;
+use model::internal::WidgetReport;
 use model::{MonitorId, Outcome};
 use prost::Message as _;
 use rpc::internal::v1::record::Kind;
@@ -42,6 +43,16 @@ pub(crate) struct StoredProbe<'a> {
     pub(crate) phases_us: ByPhase<u64>,
     pub(crate) timing: Option<&'a v1::ProbeTiming>,
     pub(crate) quota: Option<v1::StatedQuota>,
+    widgets: Option<&'a v1::WidgetCheck>,
+}
+
+impl StoredProbe<'_> {
+    /// Returns when the agent's latest check of the widgets began, and its report.
+    pub(crate) fn widgets(&self) -> Option<(u64, WidgetReport)> {
+        let check = self.widgets?;
+        let report = WidgetReport::from_json(&check.report_json)?;
+        Some((self.at_ms.saturating_sub(check.age_ms), report))
+    }
 }
 
 /// A stored record of a monitor.
@@ -211,6 +222,7 @@ fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) 
                 phases_us: phase_times(probe),
                 timing: probe.timing.as_ref(),
                 quota: probe.quota,
+                widgets: probe.widgets.as_ref(),
             }));
         } else if let Some(Kind::Attestation(test)) = &record.kind
             && test.monitor_id == monitor

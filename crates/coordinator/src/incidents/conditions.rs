@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use alerting::internal::{AgentState, Findings, PeerPath, ToolChange, warning};
 use api_types::incidents::IncidentKind;
-use incident::internal::finding_in;
+use incident::internal::{finding_in, widgets_monitor, widgets_subject};
 use incident::{Condition, Group, Ms, Signal, Subject};
 use jiff::Timestamp;
 use model::contract::ChangeClass;
@@ -171,6 +171,33 @@ impl Scan {
                 self.findings
                     .network
                     .insert(name.to_string(), *summary.network.unwrap_or_default());
+            }
+        }
+    }
+
+    /// Finds broken widgets. `known` are the subjects that already have a problem.
+    pub(super) fn scan_widgets(&mut self, sources: &Sources, known: &BTreeSet<Subject>) {
+        let summaries = sources.status.summaries();
+        let checked = BTreeSet::from_iter(sources.assignments.options.names(|it| it.widgets));
+        let warned = BTreeSet::from_iter(known.iter().filter_map(|it| widgets_monitor(&it.name)));
+        for name in &checked {
+            if let Some(report) = summaries.widgets(name)
+                && (report.broken().next().is_some() || warned.contains(name.as_str()))
+            {
+                self.examined += 1;
+                self.findings.widgets.insert(name.clone(), *report);
+            }
+        }
+        for name in warned {
+            let Some(row) = summaries.get(name).filter(|row| !row.is_stale) else {
+                continue;
+            };
+            // Probes that end at the login bring no report that could end the warning.
+            let is_only_login = name
+                .parse()
+                .is_ok_and(|id| sources.assignments.checks_only_login(&id));
+            if !checked.contains(name) || is_only_login && row.summary.widgets.is_none() {
+                self.findings.edited.push(widgets_subject(name));
             }
         }
     }

@@ -150,6 +150,7 @@ impl Incidents {
             let expiries = credentials.into_iter();
             let expiries = expiries.filter_map(|(id, at, ..)| Some((id.to_string(), at?)));
             scan.scan_network(summaries, known);
+            scan.scan_widgets(sources, known);
             scan.scan_contracts(summaries, known, now);
             scan.scan_expiries(summaries, &expiries.collect(), known, now);
         }

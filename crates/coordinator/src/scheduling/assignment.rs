@@ -113,7 +113,8 @@ impl Assigner {
         let shortest = idle.unwrap_or_default() + Duration::from_secs(1);
         let interval = interval.map(|interval| interval.max(shortest));
         self.budgets.request_gate_interval(id, interval);
-        if self.assignments.options.get(id.as_str()).login_check {
+        let options = self.assignments.options.get(id.as_str());
+        if options.login_check || options.widgets {
             // Agents must learn of the gate even if their interval stays the same.
             self.assignments.touch(id);
         }

@@ -30,6 +30,7 @@ mod shards;
 mod slow_probes;
 mod small_map;
 mod twin;
+mod widgets;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use alerting::internal::NetworkState;
 use model::contract::ChangeClass;
+use model::internal::WidgetReport;
 use model::verdict::Verdict;
 use model::{Monitor, MonitorId};
 use parking_lot::{Mutex, MutexGuard};
@@ -59,6 +60,9 @@ pub(crate) struct Summary {
     /// `false` from replicas up to release 0.5.0, which do not send `network`.
     #[serde(default)]
     pub(crate) lists_findings: bool,
+    /// The widgets as most agents see them. `None` without a current report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) widgets: Option<Box<WidgetReport>>,
 }
 
 impl Summary {
@@ -78,6 +82,7 @@ impl Summary {
             certificate_lifetime: None,
             network: None,
             lists_findings: true,
+            widgets: None,
         }
     }
 }
@@ -177,6 +182,13 @@ impl Summaries {
     /// Returns a monitor's row, or `None` if the monitor does not exist.
     pub(crate) fn get(&self, monitor: &str) -> Option<Row> {
         self.table.lock().rows.get(monitor).cloned()
+    }
+
+    /// Returns the report on a monitor's widgets, unless its row is stale.
+    pub(crate) fn widgets(&self, monitor: &str) -> Option<Box<WidgetReport>> {
+        let table = self.table.lock();
+        let row = table.rows.get(monitor).filter(|row| !row.is_stale)?;
+        row.summary.widgets.clone()
     }
 
     /// Returns `true` if the monitor exists.

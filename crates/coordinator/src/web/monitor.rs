@@ -93,6 +93,7 @@ async fn page(visit: Visit, name: &str) -> Page {
         maintenance: &maintenance.periods,
         network_findings: &findings.network_findings,
         addresses: &findings.addresses,
+        widgets: findings.widgets.as_ref(),
         page,
         reviews: &reviews,
         tab: Some(tab),

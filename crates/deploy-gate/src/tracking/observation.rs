@@ -62,4 +62,6 @@ pub struct Observation {
     pub downtime: Option<Downtime>,
     /// Since when the tool list has had a breaking change.
     pub breaking_since: Option<Ms>,
+    /// Whether the agents check the monitor's widgets.
+    pub checks_widgets: bool,
 }

@@ -1,15 +1,17 @@
-//! Measures how often a monitor's probes were refused, or found a broken era or login, before a deploy.
+//! Measures how often a monitor's probes were refused, or found a broken era, login or widget, before a deploy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use api_types::gate_evidence::Decision;
+use model::internal::WidgetReport;
 use model::{CheckId, Outcome};
 
 use super::harms::harmful_checks;
 use super::history::History;
 use super::queue::QueuedResult;
 use super::unix_ms;
+use super::widgets::UsualWidgets;
 use crate::statistics::Count;
 use crate::{MIN_BASELINE_PROBES, Ms};
 
@@ -33,6 +35,7 @@ pub struct UsualRefusals {
     runs: BTreeMap<String, u64>,
     /// For the latest minutes with probes, their number, and their failed checks that show a harm.
     harms: BTreeMap<Ms, (usize, Vec<CheckId>)>,
+    pub(super) widgets: UsualWidgets,
 }
 
 impl UsualRefusals {
@@ -100,6 +103,13 @@ impl UsualRefusals {
             if self.harms.len() > ERA_MINUTES {
                 self.harms.pop_first();
             }
+        }
+    }
+
+    /// Counts the report on widgets in a probe that started at `started`, before the deploy.
+    pub fn add_widgets(&mut self, started: Ms, report: &WidgetReport) {
+        if !self.skipped.iter().any(|period| period.contains(&started)) {
+            self.widgets.add(started, report);
         }
     }
 

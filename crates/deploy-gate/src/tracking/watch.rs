@@ -9,6 +9,7 @@ use std::time::Duration;
 use api_types::Time;
 use api_types::gate_evidence::Decision;
 use model::Outcome;
+use model::internal::WidgetReport;
 use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +19,7 @@ use super::observation::{AgentState, Observation};
 use super::queue::{QueuedProbe, QueuedResult, take_ready};
 use super::refusals::UsualRefusals;
 use super::unix_ms;
+use super::widgets::WidgetChecks;
 use crate::missing::{MAX_UPLOAD_WAIT, waiting_for};
 use crate::{Agent, Gate, Ms, Probe};
 
@@ -42,6 +44,8 @@ pub struct Watch {
     had_partial_fault: bool,
     #[serde(default)]
     harms: Harms,
+    #[serde(default, skip_serializing_if = "WidgetChecks::is_empty")]
+    widgets: WidgetChecks,
     /// Whether the pipeline has yet to report the result of its deploy.
     #[serde(default)]
     awaits_deploy: bool,
@@ -86,6 +90,7 @@ impl Watch {
             was_compatible: false,
             had_partial_fault: false,
             harms: Harms::default(),
+            widgets: WidgetChecks::default(),
             awaits_deploy: true,
             deployer: None,
             queue: Vec::new(),
@@ -111,6 +116,7 @@ impl Watch {
         self.baseline = Some(p95s);
         self.core.usual_refusals = refusals.share();
         self.harms.usual = refusals.harmful_checks();
+        self.widgets.set_baseline(&refusals.widgets);
     }
 
     /// Returns whether [`Self::tick`] needs the marker with this ID and time.
@@ -155,6 +161,19 @@ impl Watch {
         }
     }
 
+    /// Records an agent's check of the widgets, which began at `began`. Set the baseline first.
+    pub fn handle_widgets(&mut self, agent: &str, began: Ms, report: &WidgetReport) {
+        let is_watched = self.core.armed_until.is_none_or(|until| began <= until);
+        if !self.awaits_deploy && began >= self.core.warmup_until && is_watched {
+            self.widgets.add(agent, began, report);
+        }
+    }
+
+    /// Discards an agent's check of the widgets, because its latest successful probe has no report.
+    pub fn discard_widgets(&mut self, agent: &str) {
+        self.widgets.remove(agent);
+    }
+
     /// Reports that an agent has run the self-test for its failed probe `seq`.
     pub fn handle_self_test(&mut self, agent: &str, seq: u64) {
         let mut newest_first = self.queue.iter_mut().rev();
@@ -191,6 +210,7 @@ impl Watch {
             let is_backlog = self.gap_end.take().is_some();
             self.count_probes(seen, is_backlog, now);
             self.observe_monitor(seen, now);
+            self.observe_widgets(seen, now);
             self.observe_schedule(seen, now);
             self.core.advance(now);
             self.enforce_deadline(now);

@@ -1,5 +1,6 @@
 //! The warnings about a monitor's network findings. Each symptom is a subject of its own, named
 //! `SYMPTOM MONITOR`. An older release takes that for a deleted monitor, and closes its incident.
+//! The warning about a monitor's widgets is named `widgets MONITOR` in the same way.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
 use assessment::internal::{Cause, Part, Symptom};
@@ -13,6 +14,7 @@ use crate::{Details, MINUTE, Ms, Observation, Subject};
 pub(super) const LOSSY_FAILURE_DELAY: Ms = 5 * MINUTE;
 /// A verdict about a share of failures can outlast the finding that explains it by this long.
 const SHARE_LAG: Ms = 10 * MINUTE;
+const WIDGETS_PREFIX: &str = "widgets ";
 
 /// Returns the subject of one finding of a monitor.
 #[must_use]
@@ -30,10 +32,26 @@ pub fn finding_in(name: &str) -> Option<(Symptom, &str)> {
     Some((Symptom::parse(word)?, monitor))
 }
 
+/// Returns the subject of the warning about a monitor's widgets.
+#[must_use]
+pub fn widgets_subject(monitor: &str) -> Subject {
+    Subject::new(
+        IncidentKind::Availability,
+        format!("{WIDGETS_PREFIX}{monitor}"),
+    )
+}
+
+/// Returns the monitor in the name of a [`widgets_subject`].
+#[must_use]
+pub fn widgets_monitor(name: &str) -> Option<&str> {
+    name.strip_prefix(WIDGETS_PREFIX)
+}
+
 /// Returns the name that users see for a subject's name.
 #[must_use]
 pub fn member_name(name: &str) -> &str {
-    finding_in(name).map_or(name, |(_, monitor)| monitor)
+    let monitor = finding_in(name).map(|(_, monitor)| monitor);
+    monitor.or_else(|| widgets_monitor(name)).unwrap_or(name)
 }
 
 /// Returns the description of a subject that is failing in an incident.

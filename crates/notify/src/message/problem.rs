@@ -9,7 +9,7 @@ use assessment::internal::{
     Area, Assessment, Cause, EVERYWHERE, Part, Symptom, address_symptom, regional_sides,
 };
 use model::Reason;
-use model::internal::{login, next_step, phrase};
+use model::internal::{WIDGET_BROKEN, login, next_step, phrase};
 use model::verdict::Verdict;
 
 use super::{Message, elapsed};
@@ -86,7 +86,9 @@ pub(super) struct Problem<'a> {
 
 impl<'a> Problem<'a> {
     pub(super) fn of(incident: &'a Incident, context: &'a Context) -> Self {
-        let is_probed = incident.kind == IncidentKind::Availability && !incident.drill;
+        let is_probed = incident.kind == IncidentKind::Availability
+            && !incident.drill
+            && incident.reason.as_deref() != Some(WIDGET_BROKEN);
         let own = incident.reason.as_ref().filter(|_| is_probed);
         let own: Option<Reason> = own.and_then(|code| code.parse().ok());
         let why = incident.evidence.as_ref().map_or("", |it| &it.why);

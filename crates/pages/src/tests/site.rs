@@ -212,6 +212,14 @@ impl Site {
         let addresses: Option<Vec<_>> = finding
             .is_some()
             .then(|| self.decoder.decode(sample::addresses()));
+        let widgets = json!({ "items": [
+            { "tool": "search", "uri": "ui://docs/results", "state": "ok" },
+            {
+                "tool": "show_page", "uri": "ui://docs/page", "state": "broken",
+                "url": "https://cdn.example.com/page.js", "problem": "the script is missing; deploy it",
+            },
+        ] });
+        let widgets = finding.is_some().then(|| self.decoder.decode(widgets));
         let view = internal::MonitorView {
             region_phases: Some(internal::Phases {
                 current: &current,
@@ -221,6 +229,7 @@ impl Site {
             maintenance: &[],
             network_findings: finding.as_slice(),
             addresses: addresses.as_deref().unwrap_or_default(),
+            widgets: widgets.as_ref(),
             routes: None,
             reviews: &[],
             tab: None,

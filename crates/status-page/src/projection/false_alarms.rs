@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use api_types::incidents::{Incident, IncidentKind, MemberState};
 use assessment::internal::{address_symptom, is_path};
+use model::internal::WIDGET_BROKEN;
 use verdict::Ms;
 
 use super::log::{Entry, Service};
@@ -18,9 +19,10 @@ pub fn failing_periods(incident: &Incident) -> BTreeMap<String, Range<Ms>> {
         .members
         .iter()
         .filter(|it| is_measured && it.state != MemberState::Moved);
-    // A real outage can occur during a network finding, and has another incident.
+    // A real outage can occur during a network finding or a widget fault, and has another incident.
     let members = members.filter(|it| {
         address_symptom(it.reason.as_deref()).is_none()
+            && it.reason.as_deref() != Some(WIDGET_BROKEN)
             && !is_path(it.reason.as_deref(), it.scope.as_deref())
     });
     let periods = members.filter_map(|member| {
@@ -67,6 +69,14 @@ mod tests {
         assert_eq!(super::failing_periods(&incident).len(), 1);
         incident.members[0].reason = Some("latency".into());
         incident.members[0].scope = Some("region:eu".into());
+        assert!(super::failing_periods(&incident).is_empty());
+    }
+
+    #[test]
+    fn a_false_widget_warning_retracts_no_outage() {
+        let mut incident = incident::example();
+        incident.resolved_at = Some(incident.opened_at);
+        incident.members[0].reason = Some("widget_broken".into());
         assert!(super::failing_periods(&incident).is_empty());
     }
 }

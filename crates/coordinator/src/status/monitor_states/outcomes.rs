@@ -27,12 +27,7 @@ impl MonitorStates {
     ) -> Result<(), ConvertError> {
         let monitor = monitor_name(&record.monitor_id)?;
         let outcome = convert::outcome_from(record)?;
-        if record.total_us > 600_000_000 {
-            return Err(ConvertError::new("total_us", "exceeds 10 minutes"));
-        }
-        if record.confirmation_id.len() > 64 {
-            return Err(ConvertError::new("confirmation_id", "is too long"));
-        }
+        check_limits(record)?;
         let now = self.clock.ms(context.received);
         self.last_evidence.fetch_max(now, Ordering::Relaxed);
         let responder = Responder::in_record(record);
@@ -86,8 +81,11 @@ impl MonitorStates {
         }
         let evaluations = evaluator.evaluations();
         evaluator.handle_response(agent, &seen, status(record), &state.mesh, now);
+        let published = entry.published.as_ref();
         let is_unchanged = evaluator.evaluations() == evaluations
             && record.answerer.is_none()
+            && record.widgets.is_none()
+            && published.is_none_or(|summary| summary.widgets.is_none())
             && !evaluator.has_output()
             && evaluator.poll_timeout() == entry.due;
         state.record_lag(context, record.total_us, &self.clock);
@@ -207,6 +205,16 @@ impl MonitorEntry {
             responder.and_then(Responder::instance_name),
         ))
     }
+}
+
+fn check_limits(record: &v1::ProbeOutcome) -> Result<(), ConvertError> {
+    if record.total_us > 600_000_000 {
+        return Err(ConvertError::new("total_us", "exceeds 10 minutes"));
+    }
+    if record.confirmation_id.len() > 64 {
+        return Err(ConvertError::new("confirmation_id", "is too long"));
+    }
+    Ok(())
 }
 
 /// Converts an outcome record to the evaluator's input, without the responder.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use model::Outcome;
+use model::internal::WidgetReport;
 use rpc::internal::v1;
 use smallvec::SmallVec;
 
@@ -114,6 +115,7 @@ pub(super) struct Probe {
     detail: Option<Box<str>>,
     facts: Option<Box<ProbeFacts>>,
     failing_part: Option<Box<FailingPart>>,
+    pub(super) widgets: Option<Box<WidgetReport>>,
     pub(super) responder: Option<Arc<Responder>>,
     /// Start time of the probe that reported `responder`, on the agent process's clock.
     responder_at_us: Option<u64>,
@@ -135,6 +137,7 @@ impl Probe {
             detail: None,
             facts: None,
             failing_part: None,
+            widgets: None,
             responder: None,
             responder_at_us: None,
             boot_id: shared.names.share(context.boot_id),
@@ -169,6 +172,10 @@ impl Probe {
         self.detail = detail.map(|text| model::text::line(text, 200).into());
         self.facts = ProbeFacts::of(record);
         self.failing_part = FailingPart::of(record);
+        let check = record.widgets.as_ref();
+        self.widgets = check
+            .and_then(|check| WidgetReport::from_json(&check.report_json))
+            .map(Box::new);
         self.outcome.clone_from(report.outcome);
         (self.started_at, self.observed) = (context.started_at, context.observed);
         self.started_at_us = record.started_at_us;

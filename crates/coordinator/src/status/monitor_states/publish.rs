@@ -6,12 +6,12 @@ use alerting::internal::{NetworkState, lead_in};
 use model::RegionState;
 use verdict::internal::{finding_list, overdue_evidence};
 
-use super::{MonitorStates, State};
+use super::{MonitorStates, State, widgets};
 use crate::status::summaries::{Summaries, Summary};
 
 impl State {
     /// Updates a monitor's summary if it has changed. Call this after a change to the monitor's
-    /// verdict, region states, certificates or contract.
+    /// verdict, region states, certificates, contract or widgets.
     pub(super) fn publish(&mut self, monitor: &str) {
         // A replay changes the state many times, and publishes once when it ends.
         let entry = self.monitors.get_mut(monitor);
@@ -39,11 +39,18 @@ impl State {
                 })
             }),
             lists_findings: true,
+            widgets: None,
         };
         // Without a current result, the certificate may have been renewed unseen.
         let views = evaluator.regions(&self.mesh, self.latest);
         let current = views.iter().filter(|it| it.state != RegionState::Unknown);
-        for region in current.filter_map(|view| entry.regions.get(view.region.as_str())) {
+        let regions = current.filter_map(|view| entry.regions.get(view.region.as_str()));
+        let probes = regions.clone().flat_map(|region| region.probes.iter());
+        let reports = probes.map(|probe| (probe.observed, probe.widgets.as_deref()));
+        summary.widgets = widgets::majority(reports, evaluator.policy().interval)
+            .cloned()
+            .map(Box::new);
+        for region in regions {
             // Agents omit an unchanged responder, so a short replay may not have restored it.
             summary.is_probed |= region.probes.iter().any(|probe| probe.responder.is_some());
             let expiry = region.certificate_expires_at().map(|at| at.as_second());

@@ -52,6 +52,9 @@ impl Stored {
         if spec.options.login_check {
             values.add("login_check", "true");
         }
+        if spec.options.widgets {
+            values.add("widgets", "true");
+        }
         advanced::describe(spec, &mut values);
         credential::describe(spec, &mut values);
         values
@@ -195,6 +198,7 @@ fn read(
     form.update_pairs("labels", &mut spec.labels)?;
     spec.options.display_name = form.text("display_name");
     spec.options.login_check = form.get("login_check") == "true";
+    spec.options.widgets = form.get("widgets") == "true";
     spec.calls = calls::read(form, &spec.calls)?;
     advanced::apply(form, spec.spec_mut())?;
     credential::apply(form, &mut spec)?;

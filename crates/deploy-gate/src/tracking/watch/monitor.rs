@@ -4,6 +4,7 @@ use api_types::gate_evidence::Decision;
 use assessment::internal::{DEPARTURE_TIMEOUT, Downtime};
 
 use super::Watch;
+use crate::tracking::widgets::Finding;
 use crate::tracking::{AgentState, Interruption, Observation, set_fleet, unix_ms};
 use crate::{Ms, ms};
 
@@ -63,6 +64,31 @@ impl Watch {
                 self.core.handle_breaking_drift(now);
             }
             Some(_) => {}
+        }
+    }
+
+    /// Rolls back if the deploy has broken a widget, and delays a promotion until the widgets are checked.
+    pub(super) fn observe_widgets(&mut self, seen: &Observation, now: Ms) {
+        self.core.missing_widgets = None;
+        if !seen.checks_widgets {
+            return;
+        }
+        let mut voters = self.included(seen);
+        voters.retain(|agent| {
+            agent.may_vote && agent.absent_since.is_none() && self.core.has_agent(&agent.name)
+        });
+        let is_of_release = |agent: &str, began: Ms| {
+            self.gate.expect_version.as_ref().is_none_or(|expected| {
+                let known = self.versions.get(agent);
+                known.is_some_and(|(version, since)| version == expected && began >= *since)
+            })
+        };
+        match self.widgets.assess(&voters, is_of_release) {
+            Finding::Broken(reason) => self.core.decide(Decision::Rollback, reason, now),
+            Finding::Missing(sentence) if self.core.decision() == Decision::Pending => {
+                self.core.missing_widgets = Some(sentence)
+            }
+            Finding::Missing(_) | Finding::Passed => {}
         }
     }
 

@@ -36,6 +36,7 @@ pub(super) async fn declare(form: &mut Form<'_>, mode: Mode<'_>) -> Result<(), F
     }
     let tools = tools.unwrap_or_default();
     calls::declare(form, stored.map_or(&[], |it| &it.calls), &tools);
+    declare_widgets(form);
     let defaults = MonitorDefinition::new(EXAMPLE_URL.parse().map_err(Failure::internal)?);
     declare_name(form, mode, url.as_ref(), &defaults);
     advanced::declare(form, &defaults);
@@ -68,6 +69,15 @@ fn declare_login(form: &mut Form<'_>, stored: Option<&MonitorDefinition>) {
     let check = Input::Checks(options([("true", "Check the login")]));
     let hint = "Checks that a new user can begin a login. This needs no credential.";
     form.row([field("login_check", "OAuth", check, hint)]);
+}
+
+fn declare_widgets(form: &mut Form<'_>) {
+    let is_set = form.get("widgets") == "true";
+    form.section("Widgets", "For a server whose tools show HTML widgets.")
+        .is_folded = !is_set;
+    let check = Input::Checks(options([("true", "Check the widgets")]));
+    let hint = "Warns if a widget, or one of its scripts or style sheets, cannot load.";
+    form.row([field("widgets", "MCP Apps", check, hint)]);
 }
 
 fn declare_name(
