@@ -254,7 +254,7 @@ fn apply_reports_all_invalid_files_and_applies_nothing() {
         "monitors: {b: {url: 'ftp://b', x: '${PARALLAX_NO_SUCH}'}}",
     );
     let worse = file("worse.json", "{");
-    let unknown = file("unknown.txt", "");
+    let unknown = file("unknown.ini", "");
     let missing = dir.path().join("missing.toml");
     let missing = missing.to_str().unwrap();
     let table: [(&[&str], i32, &[&str]); 6] = [
@@ -273,7 +273,7 @@ fn apply_reports_all_invalid_files_and_applies_nothing() {
         (
             &["-f", &unknown],
             2,
-            &["unknown.txt: cannot detect the format", "--format toml"],
+            &["unknown.ini: cannot detect the format", "--format toml"],
         ),
         (&["-f", "-"], 2, &["-f -: cannot detect the format"]),
         (&["-f", &good, &good], 7, &["good.yaml: monitor a: /name: "]),

@@ -214,11 +214,10 @@ fn new_name(form: &Form<'_>, url: &TargetUrl) -> Result<MonitorId, Failure> {
     let words = shown.split(|it: char| !it.is_ascii_alphanumeric());
     let mut name = Vec::from_iter(words.filter(|it| !it.is_empty())).join("-");
     name.truncate(63);
-    let existing = &form.visit.state().scheduling.assignments;
     Ok(name
         .trim_end_matches('-')
         .parse()
-        .unwrap_or_else(|_| api_types::internal::monitor_name(url, |it| existing.contains(it))))
+        .unwrap_or_else(|_| MonitorId::of_url(url)))
 }
 
 /// Replaces the markers in a clone with the original's secrets, under the rules of an edit.
