@@ -61,9 +61,9 @@ pub struct Standing {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     declared: Option<String>,
     sightings: BTreeMap<String, Sighting>,
-    /// The agents currently assigned to the monitor. `None` means that all agents count.
+    /// The agents currently assigned to the monitor, sorted. `None` means that all agents count.
     #[serde(skip)]
-    assigned: Option<BTreeSet<String>>,
+    assigned: Option<Box<[String]>>,
     /// The recently seen tool lists, oldest first.
     known: Vec<Known>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -173,7 +173,7 @@ impl Standing {
     /// until they are assigned again. An empty set leaves the assignment unchanged.
     pub fn assign(&mut self, agents: BTreeSet<String>, now: u64) {
         if !agents.is_empty() {
-            self.assigned = Some(agents);
+            self.assigned = Some(agents.into_iter().collect());
         }
         self.update_drift_start(now);
     }
@@ -184,12 +184,18 @@ impl Standing {
         for sighting in self.sightings.values_mut() {
             sighting.at_ms = sighting.at_ms.min(now);
         }
+        self.known.shrink_to_fit();
+        self.history.shrink_to_fit();
     }
 
     /// Returns whether an agent is assigned. All agents count until the first assignment.
     fn is_assigned(&self, agent: &str) -> bool {
         let assigned = self.assigned.as_ref();
-        assigned.is_none_or(|assigned| assigned.contains(agent))
+        assigned.is_none_or(|assigned| {
+            assigned
+                .binary_search_by(|name| name.as_str().cmp(agent))
+                .is_ok()
+        })
     }
 
     /// Returns the observations of the assigned agents.

@@ -1,8 +1,8 @@
 //! Control-plane state, and the database helpers that read and write it.
 //!
 //! Monitors, ordinals and most entries are small and are read for every agent's schedule, so they
-//! are cached in memory. Tool lists, traces, the audit log, the record of secrets sent to agents
-//! and named collections are read from disk on demand.
+//! are cached in memory. Contracts, tool lists, traces, the audit log, the record of secrets sent to
+//! agents and named collections are read from disk on demand.
 
 use std::collections::BTreeMap;
 
@@ -76,9 +76,9 @@ pub(crate) fn scan_prefix(db: &DB, name: &str, prefix: &[u8]) -> Result<Vec<Row>
 pub(crate) const fn cached_kind(collection: Collection) -> Option<Kind> {
     match collection {
         Collection::Named(_)
-        | Collection::Builtin(Kind::Surface | Kind::Trace | Kind::SecretsSent | Kind::Audit) => {
-            None
-        }
+        | Collection::Builtin(
+            Kind::Contract | Kind::Surface | Kind::Trace | Kind::SecretsSent | Kind::Audit,
+        ) => None,
         Collection::Builtin(kind) => Some(kind),
     }
 }

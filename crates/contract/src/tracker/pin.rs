@@ -95,6 +95,7 @@ impl Standing {
             self.drift_since_ms = None;
         }
         self.revision += 1;
+        self.history.reserve_exact(1);
         self.history.push(Pinned {
             fingerprint,
             by,

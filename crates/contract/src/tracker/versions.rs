@@ -51,6 +51,8 @@ impl Standing {
     /// and an agent can now upload it.
     pub(super) fn record_version(&mut self, facts: Known) -> bool {
         let Some(known) = self.entry_mut(&facts.fingerprint) else {
+            // Most servers only ever have one list, and a plain push would allocate four.
+            self.known.reserve_exact(1);
             self.known.push(facts);
             return true;
         };

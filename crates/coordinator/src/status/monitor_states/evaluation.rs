@@ -128,7 +128,10 @@ impl MonitorStates {
         if let Some(entry) = monitors.get_mut(monitor) {
             let before = entry.evaluator.panel().witnesses().to_vec();
             let shared = witnesses.into_iter().map(|witness| mesh.share(witness));
-            entry.evaluator.assign(shared.collect(), at);
+            // `collect` reuses the allocation of `witnesses`, which is many times too large.
+            let mut shared: Vec<_> = shared.collect();
+            shared.shrink_to_fit();
+            entry.evaluator.assign(shared, at);
             let after = entry.evaluator.panel().witnesses().to_vec();
             let agents = after.iter().map(|witness| &witness.agent[..]);
             entry.contract.assign(agents, at);
