@@ -20,7 +20,7 @@ use crate::rows::{self, BatchRow};
 
 /// The size of the journal at which a segment ends. Larger segments need more memory, and smaller
 /// ones need more files and more seeks to read a lane.
-const SEGMENT_BYTES: usize = 16 << 20;
+const SEGMENT_BYTES: usize = 8 << 20;
 /// A segment also ends with this many pairs of an hour and a lane. Each takes a few kilobytes of
 /// memory, and a slow mesh would collect those of days.
 const MAX_HOUR_LANES: usize = 1024;

@@ -25,12 +25,13 @@ const OLDEST_FORMAT: u64 = 1;
 pub(crate) const DOWNGRADE_HINT: &str = "a newer release wrote it; run that release, or downgrade by running `restore` with a backup from before the upgrade";
 /// Maximum total size of all memtables.
 const MAX_MEMTABLE_BYTES: usize = 64 << 20;
-/// Size of the memtable for applied sequence numbers. Each segment overwrites its few keys.
-const APPLIED_MEMTABLE_BYTES: usize = 4 << 20;
+/// Size of the memtable for data that is written rarely, or that overwrites a few keys. A larger one
+/// would hold a burst of changes in memory long after it ended.
+const SMALL_MEMTABLE_BYTES: usize = 4 << 20;
 /// Size of the memtable for rollups, which leaves room for two segments of evidence.
 const ROLLUP_MEMTABLE_BYTES: usize = 16 << 20;
 /// Size of the block cache, which all column families share.
-const BLOCK_CACHE_BYTES: usize = 16 << 20;
+const BLOCK_CACHE_BYTES: usize = 8 << 20;
 /// Size of a block of evidence or rollups. Both are read in runs, and large blocks compress better.
 const HISTORY_BLOCK_BYTES: usize = 16 << 10;
 /// Size of the write-ahead log at which memtables are flushed, so that the log can be truncated.
@@ -251,8 +252,9 @@ fn family_options(name: &str, cache: &Cache) -> rocksdb::Options {
             options.set_level_zero_file_num_compaction_trigger(8);
             table.set_block_size(HISTORY_BLOCK_BYTES);
         }
-        keys::APPLIED => options.set_write_buffer_size(APPLIED_MEMTABLE_BYTES),
-        _ => {}
+        // The journal is flushed when a segment ends.
+        keys::JOURNAL => {}
+        _ => options.set_write_buffer_size(SMALL_MEMTABLE_BYTES),
     }
     options.set_block_based_table_factory(&table);
     options
