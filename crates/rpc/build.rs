@@ -10,11 +10,12 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 23] = [
+const ADDED: [(&str, &str); 25] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("Heartbeat", "dns_us"),
     ("Heartbeat", "proxy_fault"),
+    ("LatencyWindow", "parts"),
     ("ProbeOutcome", "address_checks"),
     ("ProbeOutcome", "breaks_modern_era"),
     ("ProbeOutcome", "certificate_lifetime_seconds"),
@@ -29,6 +30,7 @@ const ADDED: [(&str, &str); 23] = [
     ("ProbeSpec", "options_json"),
     ("ProbeSpec", "skips_address_checks"),
     ("ProbeSpec", "uses_oauth"),
+    ("ReportOpened", "accepts_window_parts"),
     ("ScheduleItem", "deploy_mark"),
     ("ScheduleItem", "is_gated"),
     ("TraceRequest", "address"),
@@ -36,7 +38,7 @@ const ADDED: [(&str, &str); 23] = [
     ("WatchHello", "probe_options"),
 ];
 /// The messages that only those fields use. Each follows the released messages of its file.
-const ADDED_MESSAGES: [&str; 7] = [
+const ADDED_MESSAGES: [&str; 8] = [
     "AddressCheck",
     "DnsFacts",
     "FailingCheck",
@@ -44,6 +46,7 @@ const ADDED_MESSAGES: [&str; 7] = [
     "ProbeTiming",
     "StatedQuota",
     "WidgetCheck",
+    "WindowPart",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

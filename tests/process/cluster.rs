@@ -26,6 +26,7 @@ async fn killing_the_leader_loses_no_result_and_no_page() {
     let (folder, binaries) = (tempfile::tempdir().unwrap(), Binaries::default());
     let measured = faults::run(folder.path(), &binaries, postgres, Fault::Kill, true).await;
     println!("{measured:?}");
+    assert!(measured.window_parts > 0, "a new cluster accepts parts");
 }
 
 fn set_tool(server: &Server, name: &str) {

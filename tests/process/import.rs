@@ -112,7 +112,7 @@ fn migrate_creates_the_schema_once() {
         return;
     };
     let migrate = ["migrate", "--database-url", &database.url()];
-    assert_exits(&migrate, 0, "Created schema version 1");
+    assert_exits(&migrate, 0, "Created schema version 2");
     assert_exits(&migrate, 0, "nothing was changed");
     assert_exits(&["migrate"], 1, "database-url: is not set");
 }

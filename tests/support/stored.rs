@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use prost::Message as _;
-use rpc::v1;
+use rpc::internal::v1;
 use store::Store;
 use store_rocksdb::{Durability, Options, RocksStore};
 
@@ -51,6 +51,8 @@ pub struct StoredEvidence {
     pub lost: BTreeMap<String, u64>,
     /// Number of windows encoded as HdrHistogram V2.
     pub hdr_windows: u64,
+    /// Number of windows that are stored as a part of another one.
+    pub window_parts: usize,
 }
 
 impl StoredEvidence {
@@ -126,17 +128,16 @@ impl StoredEvidence {
                 });
                 stored.count += 1;
             }
-            v1::record::Kind::Window(window)
-                if !window.hdr_v2.is_empty() && window.step() != v1::Step::Probe =>
-            {
-                self.hdr_windows += 1;
-            }
-            v1::record::Kind::Window(window) if window.step() == v1::Step::Probe => {
-                self.hdr_windows += u64::from(!window.hdr_v2.is_empty());
-                self.windows.push((lane.clone(), window));
+            v1::record::Kind::Window(window) => {
+                let parts = window.parts.iter().map(|part| &part.hdr_v2);
+                let histograms = parts.chain([&window.hdr_v2]);
+                self.hdr_windows += histograms.filter(|bytes| !bytes.is_empty()).count() as u64;
+                self.window_parts += window.parts.len();
+                if window.step() == v1::Step::Probe {
+                    self.windows.push((lane.clone(), window));
+                }
             }
             v1::record::Kind::Gap(_)
-            | v1::record::Kind::Window(_)
             | v1::record::Kind::Missed(_)
             | v1::record::Kind::SurfaceSeen(_)
             | v1::record::Kind::SurfacePart(_)

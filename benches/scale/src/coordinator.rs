@@ -115,6 +115,9 @@ pub(crate) struct Options {
     /// `restart` time a page for each monitor, so only `large-outage` suits it
     #[arg(long)]
     storm_grouping: bool,
+    /// Send each latency window as its own record, as agents of release 0.5.0 do
+    #[arg(long)]
+    separate_windows: bool,
     /// Phases to run after registration and warm-up, separated by commas
     #[arg(
         long,
@@ -149,6 +152,9 @@ impl Options {
         if let Some(replicas) = self.replicas {
             heading += &format!(", {replicas} on PostgreSQL");
         }
+        if self.separate_windows {
+            heading += ", separate windows";
+        }
         if self.aged {
             heading += ", aged";
         }
@@ -178,6 +184,7 @@ impl Options {
         let interval = Duration::from_secs(self.interval_seconds);
         let mut workload = Workload::new(self.monitors, self.agents, origins, interval);
         workload.groups_storms = self.storm_grouping;
+        workload.separates_windows = self.separate_windows;
         Ok(workload)
     }
 }

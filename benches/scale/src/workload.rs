@@ -34,6 +34,8 @@ pub(crate) struct Workload {
     pub(crate) agents: u32,
     pub(crate) interval: Duration,
     pub(crate) groups_storms: bool,
+    /// Whether each latency window is a record even if the coordinator accepts parts.
+    pub(crate) separates_windows: bool,
     /// The tool list of each origin, which is built when it is first needed.
     tool_lists: Vec<OnceLock<ToolList>>,
 }
@@ -52,6 +54,7 @@ impl Workload {
             agents,
             interval,
             groups_storms: false,
+            separates_windows: false,
             tool_lists: (0..origins).map(|_| OnceLock::new()).collect(),
         }
     }

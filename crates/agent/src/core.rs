@@ -99,6 +99,8 @@ struct Core {
     responders: ResponderLog,
     responses: responses::ResponseLog,
     windows: Recorder,
+    /// Whether the coordinator accepted window parts when it last opened a report stream.
+    sends_window_parts: bool,
     spool: Spool,
     disk: Option<Disk>,
     /// The epoch and stream token that this process has stored on disk. Records are sent only on a
@@ -277,6 +279,7 @@ impl Core {
             responses: responses::ResponseLog::default(),
             pause_limits: backoff::PauseLimits::default(),
             windows: Recorder::default(),
+            sends_window_parts: false,
             spool: restored.spool,
             disk: restored.disk,
             stored_epoch: None,

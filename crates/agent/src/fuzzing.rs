@@ -115,7 +115,7 @@ pub fn spool(bytes: &[u8], folder: &Path) {
     }
     assert_eq!(agent.waiting(), 0, "{coordinator:?}");
     // Now feed the agent arbitrary coordinator messages.
-    if let Ok(opened) = v1::ReportOpened::decode(bytes) {
+    if let Ok(opened) = rpc::v1::ReportOpened::decode(bytes) {
         agent.handle_opened(opened, now);
     }
     if let Ok(ack) = v1::ReportAck::decode(bytes) {
@@ -132,7 +132,7 @@ struct FakeCoordinator(BTreeMap<u32, Applied>);
 
 impl FakeCoordinator {
     /// Opens a stream, skipping the records that the agent no longer has.
-    fn open(&mut self, hello: v1::ReportHello) -> v1::ReportOpened {
+    fn open(&mut self, hello: v1::ReportHello) -> rpc::v1::ReportOpened {
         for start in hello.lanes {
             let below = Span {
                 first: 0,
@@ -141,7 +141,7 @@ impl FakeCoordinator {
             let lane = self.0.entry(start.lane).or_default();
             lane.apply(below).expect("a prefix opens no run");
         }
-        v1::ReportOpened {
+        rpc::v1::ReportOpened {
             session: 1,
             epoch: 7,
             token: 1,

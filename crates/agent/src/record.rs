@@ -1,5 +1,6 @@
 //! Converts probe results into the records that the agent uploads.
 
+mod latency;
 mod timing;
 
 use std::net::SocketAddr;
@@ -7,11 +8,12 @@ use std::time::Duration;
 
 use model::check::CheckId;
 use model::report::{CheckReport, Tls};
-use model::{Outcome, Phase, Report, Step, TraceId};
+use model::{Outcome, Report, Step, TraceId};
 use probe::internal::{Readings, check_naming_clients};
 use rpc::internal::{convert, v1};
 use rpc::limits;
-use window::{Closed, Latencies, Series};
+
+pub(crate) use latency::{latencies, windows};
 
 use crate::item::Item;
 use crate::self_test::{Failure, Masks};
@@ -251,71 +253,6 @@ fn detail(report: &Report) -> v1::OutcomeDetail {
         retry_after_seconds: report
             .retry_after_seconds
             .map_or(0, |seconds| u32::try_from(seconds).unwrap_or(u32::MAX)),
-    }
-}
-
-/// Returns a probe's latencies by series. Only `ok` and `degraded` probes have any, so that the
-/// totals match the outcome counts.
-///
-/// A series with a step but no phase is that step's exchange, from the first byte of the request to
-/// the end of the response.
-pub(crate) fn latencies(monitor: &str, report: &Report) -> Vec<(Series, u64)> {
-    if !matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
-        return Vec::new();
-    }
-    let series = |step: Option<Step>, phase, warm| Series {
-        monitor: monitor.to_owned(),
-        step,
-        phase,
-        warm,
-    };
-    let mut all = vec![(series(None, None, false), report.total_us)];
-    for step in &report.steps {
-        for (phase, us) in &step.phases_us {
-            all.push((series(Some(step.step), Some(*phase), step.warm), *us));
-        }
-        // The series is labelled with the step's own method, which a read does not use.
-        let is_read = step.tool.is_some() && step.step != Step::ToolsCall;
-        if step.step.method().is_some() && !is_read {
-            let exchange = [Phase::Send, Phase::Wait, Phase::Receive];
-            let phases = exchange
-                .iter()
-                .filter_map(|phase| step.phases_us.get(phase));
-            all.push((series(Some(step.step), None, false), phases.sum()));
-        }
-    }
-    all
-}
-
-/// Builds the record of a closed latency window.
-pub(crate) fn window(closed: Closed) -> v1::Record {
-    let (sparse_us, hdr_v2) = match closed.latencies {
-        Latencies::Sparse(values) => (values, Vec::new()),
-        Latencies::Hdr(bytes) => (Vec::new(), bytes),
-    };
-    let window = v1::LatencyWindow {
-        monitor_id: closed.series.monitor,
-        step: closed
-            .series
-            .step
-            .map_or(v1::Step::Probe, convert::step)
-            .into(),
-        phase: closed
-            .series
-            .phase
-            .map_or(v1::Phase::Unspecified, convert::phase)
-            .into(),
-        warm: closed.series.warm,
-        first_seq: closed.first_seq,
-        end_seq: closed.end_seq,
-        sum_us: closed.sum_us,
-        count: closed.count,
-        sparse_us,
-        hdr_v2,
-    };
-    v1::Record {
-        kind: Some(v1::record::Kind::Window(window)),
-        ..Default::default()
     }
 }
 

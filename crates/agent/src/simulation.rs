@@ -176,7 +176,12 @@ impl Reporter {
 
     fn open(&mut self, opened: &v1::ReportOpened, now: Instant) {
         self.streams += 1;
-        self.frames = Some(Frames::open(self.streams, opened, &self.spool, now));
+        self.frames = Some(Frames::open(
+            self.streams,
+            &recode(opened),
+            &self.spool,
+            now,
+        ));
         for state in &opened.lanes {
             if let Ok(lane) = u16::try_from(state.lane) {
                 let end = state.prefix_end.min(self.spool.end(lane));

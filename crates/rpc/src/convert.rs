@@ -51,11 +51,12 @@ macro_rules! enum_conversions {
             /// # Errors
             /// Fails if this version does not know the number.
             pub fn $from(number: i32) -> Result<$model, ConvertError> {
-                let wire = v1::$wire::try_from(number).unwrap_or_default();
-                let prefix = concat!($field, "_");
-                let name = wire.as_str_name().to_ascii_lowercase();
-                let value = name.strip_prefix(prefix).unwrap_or_default();
-                value.parse().map_err(|_| {
+                // Every latency window has these numbers, so do not parse their names each time.
+                static TABLE: LazyLock<Vec<(i32, $model)>> = LazyLock::new(|| {
+                    Vec::from_iter(<$model>::ALL.iter().map(|value| ($to(*value).into(), *value)))
+                });
+                let found = TABLE.iter().find(|(known, _)| *known == number);
+                found.map(|(_, value)| *value).ok_or_else(|| {
                     ConvertError::new($field, format!("{number} is not a value that this version of Parallax knows"))
                 })
             }

@@ -12,6 +12,7 @@ mod outcome;
 mod probe_spec;
 mod quota;
 mod response;
+mod window_parts;
 
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
@@ -23,6 +24,7 @@ pub mod internal {
     pub use crate::response::{
         attach_response, failure_key, finding_of, response_of, without_response,
     };
+    pub use crate::window_parts::{MAX_WINDOW_PARTS, combine_windows};
 
     /// [`crate::convert`], for the messages in [`v1`].
     pub mod convert {

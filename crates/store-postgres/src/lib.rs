@@ -50,7 +50,7 @@ pub use schema::{Migration, migrate};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::rotation::rotate_key;
-    pub use crate::schema::migrate_and_repair;
+    pub use crate::schema::{allow_window_parts, allows_window_parts, migrate_and_repair};
 }
 
 #[cfg(test)]

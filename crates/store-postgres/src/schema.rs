@@ -3,15 +3,19 @@
 //! A migration that only adds to the schema (*expand*) leaves `oldest_program` unchanged, so that
 //! the previous release keeps running during a rolling upgrade. A later release removes what is no
 //! longer used (*contract*) and raises it.
+//!
+//! A *deferred* step excludes the previous release, but this release also runs without it. A new
+//! database gets it at once. For an existing one, the replicas apply it after all are upgraded.
 
 use std::time::Duration;
 
+use store::StoreError;
 use tokio_postgres::Row;
 
 use crate::database::{Database, QUERY_TIMEOUT};
 use crate::keys::Keys;
 use crate::sql::{Columns as _, Statement, sql};
-use crate::{DatabaseUrl, OpenError};
+use crate::{DatabaseUrl, OpenError, PostgresStore};
 
 /// One change to the schema.
 pub(crate) struct Step {
@@ -21,10 +25,19 @@ pub(crate) struct Step {
 }
 
 /// The step at index `n` leads to version `n + 1`.
-pub(crate) const STEPS: &[Step] = &[Step {
-    script: include_str!("../migrations/1.sql"),
-    oldest_program: 1,
-}];
+pub(crate) const STEPS: &[Step] = &[
+    Step {
+        script: include_str!("../migrations/1.sql"),
+        oldest_program: 1,
+    },
+    Step {
+        script: "",
+        oldest_program: WINDOW_PARTS_VERSION,
+    },
+];
+
+/// The deferred version from which stored latency windows can have parts. It changes no table.
+const WINDOW_PARTS_VERSION: u32 = 2;
 
 /// Adds what the first release of schema 1 lacked. It can be repeated.
 const PRIMARY_KEYS: &str = include_str!("../migrations/primary_keys.sql");
@@ -113,7 +126,7 @@ pub(crate) async fn prepare(
         keys.follow(stored)?;
     }
     let (found, needed) = (info.version, version_of(STEPS));
-    if found < needed {
+    if needs_migration(found, needed) {
         if !may_migrate {
             return Err(OpenError::SchemaTooOld { found, needed });
         }
@@ -169,7 +182,7 @@ fn reject_import(key_id: &str) -> Result<(), OpenError> {
 pub(crate) async fn upgrade(database: &Database, steps: &[Step]) -> Result<Migration, OpenError> {
     let latest = version_of(steps);
     let from = inspect(database, steps).await?.version;
-    if from >= latest {
+    if !needs_migration(from, latest) {
         return Ok(Migration { from, to: from });
     }
     let mut transaction = database.begin(Vec::new()).await?;
@@ -197,6 +210,37 @@ pub(crate) async fn upgrade(database: &Database, steps: &[Step]) -> Result<Migra
         from,
         to: from.max(latest),
     })
+}
+
+/// Returns whether a database of version `found` lacks a step that is not deferred.
+const fn needs_migration(found: u32, latest: u32) -> bool {
+    let lacks_only_deferred = latest == WINDOW_PARTS_VERSION && found + 1 == latest;
+    found < latest && !lacks_only_deferred
+}
+
+/// Applies the deferred step, after which releases that ignore window parts refuse the database.
+pub(crate) fn allow_window_parts_statement() -> Statement<'static> {
+    sql("UPDATE parallax.schema_info SET version = $1, oldest_program = $1 WHERE version < $1")
+        .bind(WINDOW_PARTS_VERSION)
+}
+
+/// Allows the parts of latency windows in the database. Release 0.5.0 then refuses to start.
+///
+/// # Errors
+/// Fails if the database does.
+pub async fn allow_window_parts(store: &PostgresStore) -> Result<(), StoreError> {
+    let statements = vec![allow_window_parts_statement()];
+    store.shared.database.write(Vec::new(), statements).await?;
+    Ok(())
+}
+
+/// Returns whether the database may hold the parts of latency windows.
+///
+/// # Errors
+/// Fails if the database does.
+pub async fn allows_window_parts(store: &PostgresStore) -> Result<bool, StoreError> {
+    let version: u32 = store.read(read_info()).await?.number(0)?;
+    Ok(version >= WINDOW_PARTS_VERSION)
 }
 
 fn version_of(steps: &[Step]) -> u32 {

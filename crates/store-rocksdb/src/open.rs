@@ -16,7 +16,8 @@ use crate::{keys, sealing};
 /// | 1 | Initial format |
 /// | 2 | Each encrypted value has its own data key and carries the ID of its master key |
 /// | 3 | Evidence is in a journal and in blocks. Rows with a single batch stay readable |
-pub(crate) const FORMAT: u64 = 3;
+/// | 4 | A latency window can have parts, which an older release would leave out of its rollups |
+pub(crate) const FORMAT: u64 = 4;
 /// The first format that has data keys.
 pub(crate) const DATA_KEY_FORMAT: u64 = 2;
 /// The oldest format version that this release can read.

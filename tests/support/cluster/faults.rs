@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 use super::{Binaries, Cluster, REPLICAS, STALE_HEADER, oracle, try_fetch, until};
 use crate::http_client::client;
 use crate::processes::wall_ms;
+use crate::stored::StoredEvidence;
 
 const AGENTS: [&str; 4] = ["ap", "eu", "sa", "us"];
 /// Number of monitors. Every agent probes each of them every 10 s.
@@ -70,6 +71,8 @@ impl Fault {
 pub struct Measured {
     /// Number of successful probes in the targets' logs.
     pub produced: usize,
+    /// Number of latency windows that were stored as parts. Older agents send none.
+    pub window_parts: usize,
     /// Number of stored results that were compared with the rollups.
     pub rolled_up: u64,
     /// The longest time for which a monitor's owner had received fewer results than its target had
@@ -306,10 +309,12 @@ pub async fn run(
     let window = fault_ms..wall_ms();
     cluster.drain_agents().await;
     let store = oracle::open(&database.url(), &key_file).await;
-    let (produced, results_delay_ms) =
-        oracle::check_results(&store, &targets, broken, window).await;
+    let stored = StoredEvidence::read_from(&store).await;
+    let window_parts = stored.window_parts;
+    let (produced, results_delay_ms) = oracle::check_results(stored, &targets, broken, window);
     Measured {
         produced,
+        window_parts,
         rolled_up: oracle::check_rollups(&store, targets.keys(), broken).await,
         results_delay_ms,
         status_gap_ms,

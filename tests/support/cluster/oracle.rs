@@ -63,13 +63,12 @@ pub(super) async fn check_pages(
 ///
 /// Returns the number of those probes, and the longest delay in milliseconds of one that finished
 /// during `window`.
-pub(super) async fn check_results(
-    store: &PostgresStore,
+pub(super) fn check_results(
+    mut stored: StoredEvidence,
     targets: &BTreeMap<String, Server>,
     broken: &str,
     window: Range<u64>,
 ) -> (usize, u64) {
-    let mut stored = StoredEvidence::read_from(store).await;
     assert_eq!(stored.gaps(), 0, "records were lost: {:?}", stored.lost);
     for (slot, outcome) in &stored.outcomes {
         assert_eq!(outcome.count, 1, "{slot:?} is stored more than once");

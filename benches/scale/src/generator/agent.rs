@@ -45,6 +45,7 @@ pub(super) struct Agent {
     pub(super) spool: Spool,
     /// Number of report streams that have been opened.
     streams: u64,
+    sends_window_parts: bool,
     next_heartbeat: Instant,
     is_in_snapshot: bool,
     /// Holds the counts that the spool does not.
@@ -65,6 +66,7 @@ impl Agent {
             confirmations: Vec::new(),
             spool: Spool::new(),
             streams: 0,
+            sends_window_parts: false,
             next_heartbeat: now,
             is_in_snapshot: false,
             counts: Counts::default(),
@@ -78,7 +80,8 @@ impl Agent {
         self.counts.add(self.spool.counts)
     }
 
-    pub(super) fn handle_opened(&mut self) {
+    pub(super) fn handle_opened(&mut self, opened: &v1::ReportOpened) {
+        self.sends_window_parts = opened.accepts_window_parts && !self.workload.separates_windows;
         self.streams += 1;
         self.next_heartbeat = Instant::now();
     }
@@ -267,8 +270,13 @@ impl Agent {
             // The coordinator accepts four samples per interval. The default interval needs fewer.
             samples: full.min(4 * probes_left + 3),
         });
-        for series in &SERIES {
-            let window = Content::Window {
+        let series_per_record = if self.sends_window_parts {
+            SERIES.len()
+        } else {
+            1
+        };
+        for series in SERIES.chunks(series_per_record) {
+            let window = Content::Windows {
                 series,
                 samples,
                 seqs: first_seq..seq + 1,

@@ -173,7 +173,7 @@ async fn report(channel: Channel, agent: &Mutex<Agent>) -> anyhow::Result<()> {
         match message {
             report_response::Message::Opened(opened) => {
                 agent.spool.open(&opened, requests.clone());
-                agent.handle_opened();
+                agent.handle_opened(&opened);
             }
             report_response::Message::Ack(ack) => agent.spool.handle_ack(&ack),
             report_response::Message::NotOwner(_) => bail!("the coordinator does not own a lane"),

@@ -1,6 +1,8 @@
 //! The records of a simulated agent. They have the fields that a real agent fills in for a modern
 //! server with tools over HTTPS.
 
+use std::ops::Range;
+
 use rpc::internal::v1::record::Kind;
 use rpc::internal::v1::{self, Phase, Step};
 
@@ -46,10 +48,11 @@ pub(crate) enum Content {
     Attestation {
         of_seq: u64,
     },
-    Window {
-        series: &'static Series,
+    /// The windows of these series, in one record.
+    Windows {
+        series: &'static [Series],
         samples: u8,
-        seqs: std::ops::Range<u64>,
+        seqs: Range<u64>,
     },
     ToolListSeen {
         at_us: u64,
@@ -88,24 +91,15 @@ impl Entry {
                 canaries_ok: CANARY_MASK,
                 ..Default::default()
             }),
-            Content::Window {
-                series: (step, phase, warm, lowest),
+            Content::Windows {
+                series,
                 samples,
                 seqs,
             } => {
-                let sparse_us: Vec<u64> = (0..*samples).map(|_| latency(*lowest)).collect();
-                Kind::Window(v1::LatencyWindow {
-                    monitor_id,
-                    step: (*step).into(),
-                    phase: (*phase).into(),
-                    warm: *warm,
-                    first_seq: seqs.start,
-                    end_seq: seqs.end,
-                    sum_us: sparse_us.iter().sum(),
-                    count: (*samples).into(),
-                    sparse_us,
-                    hdr_v2: Vec::new(),
-                })
+                let windows = series
+                    .iter()
+                    .map(|series| window(&monitor_id, series, *samples, seqs));
+                Kind::Window(rpc::internal::combine_windows(windows).swap_remove(0))
             }
             Content::ToolListSeen { at_us } => Kind::SurfaceSeen(v1::SurfaceSeen {
                 monitor_id,
@@ -152,6 +146,23 @@ impl Outcome {
             }
         }
         message
+    }
+}
+
+fn window(monitor: &str, series: &Series, samples: u8, seqs: &Range<u64>) -> v1::LatencyWindow {
+    let (step, phase, warm, lowest) = *series;
+    let sparse_us: Vec<u64> = (0..samples).map(|_| latency(lowest)).collect();
+    v1::LatencyWindow {
+        monitor_id: monitor.to_owned(),
+        step: step.into(),
+        phase: phase.into(),
+        warm,
+        first_seq: seqs.start,
+        end_seq: seqs.end,
+        sum_us: sparse_us.iter().sum(),
+        count: samples.into(),
+        sparse_us,
+        ..Default::default()
     }
 }
 

@@ -172,7 +172,7 @@ impl Pair {
         })];
         if (slot + self.offset_ms).is_multiple_of(WINDOW_SAMPLES.into()) {
             let first = std::mem::replace(&mut self.first_seq, seq + 1);
-            contents.extend(SERIES.iter().map(|series| Content::Window {
+            contents.extend(SERIES.chunks(SERIES.len()).map(|series| Content::Windows {
                 series,
                 samples: WINDOW_SAMPLES,
                 seqs: first..seq + 1,

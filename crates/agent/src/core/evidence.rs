@@ -63,16 +63,13 @@ impl Core {
     }
 
     pub(super) fn spool_windows(&mut self) {
-        while let Some(closed) = self.windows.poll_closed() {
-            self.spool_window(closed);
-        }
+        let closed = std::iter::from_fn(|| self.windows.poll_closed()).collect();
+        self.spool_closed_windows(closed);
     }
 
-    fn spool_window(&mut self, closed: window::Closed) {
-        let id: Result<model::MonitorId, _> = closed.series.monitor.parse();
-        // The lane is derived from the monitor ID, so this also works for a removed monitor.
-        if let Ok(id) = id {
-            self.spool(id.lane(), record::window(closed), false);
+    fn spool_closed_windows(&mut self, closed: Vec<window::Closed>) {
+        for (lane, record) in record::windows(closed, self.sends_window_parts) {
+            self.spool(lane, record, false);
         }
     }
 
@@ -191,10 +188,14 @@ impl Core {
         // The outcomes behind the open windows were renumbered or left on disk, so clear the
         // windows' sequence ranges.
         self.windows.close_all();
-        while let Some(mut closed) = self.windows.poll_closed() {
-            (closed.first_seq, closed.end_seq) = (0, 0);
-            self.spool_window(closed);
-        }
+        let closed = std::iter::from_fn(|| self.windows.poll_closed());
+        let cleared = closed.map(|window| window::Closed {
+            first_seq: 0,
+            end_seq: 0,
+            ..window
+        });
+        let cleared = cleared.collect();
+        self.spool_closed_windows(cleared);
         self.publish_claim();
         self.relink.notify_one();
     }

@@ -100,6 +100,7 @@ impl Core {
         requests: mpsc::Sender<v1::ReportRequest>,
     ) {
         self.streams += 1;
+        self.sends_window_parts = opened.accepts_window_parts;
         self.tool_lists.handle_opened();
         self.responders.handle_opened();
         self.responses.handle_opened();

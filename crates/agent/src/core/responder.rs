@@ -138,7 +138,10 @@ mod tests {
         let same = answerer("1", "");
         let is_due = |core: &mut Core| core.responders.should_report("a", 1, &same, false, now());
         assert_eq!([is_due(&mut core), is_due(&mut core)], [true, false]);
-        core.open(v1::ReportOpened::default(), tokio::sync::mpsc::channel(1).0);
+        core.open(
+            rpc::internal::v1::ReportOpened::default(),
+            tokio::sync::mpsc::channel(1).0,
+        );
         assert!(is_due(&mut core));
     }
 }

@@ -10,6 +10,7 @@ mod leases;
 mod routing;
 pub(crate) mod settings;
 mod term;
+mod window_parts;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -110,6 +111,7 @@ pub(super) async fn run(
     let contact = Contact {
         address: (cluster.advertise.clone()).unwrap_or(peer_socket.local_addr()?.to_string()),
         endpoint: config.agent_endpoint(addresses.grpc),
+        reads_window_parts: true,
     };
     let Some(store) = shutdown
         .run_until_cancelled(first_connection(&config, &cluster))

@@ -4,58 +4,123 @@ use api_types::internal::ByPhase;
 use model::{Outcome, Phase, Step};
 use rpc::convert::{self, ConvertError};
 use rpc::internal::v1;
-use window::{Latencies, Samples};
+use window::{Latencies, Rollup, Samples};
 
-/// A latency window whose count and sum are consistent with its samples.
+/// What a latency window measures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Measured {
+    /// The duration of whole probes.
+    Probe,
+    /// A step's request and response, without the time to connect.
+    Operation(Step),
+    /// One phase of a step.
+    Phase(Step, Phase),
+}
+
+/// One series of a window record. Its sum is consistent with its samples.
 #[derive(Debug)]
 pub(crate) struct ParsedWindow {
-    /// The step and phase that were measured. `None` for the duration of whole probes.
-    pub(crate) series: Option<(Step, Phase)>,
+    pub(crate) measured: Measured,
     pub(crate) samples: Samples,
     pub(crate) sum_us: u64,
 }
 
-/// Parses and validates a window.
-///
-/// # Errors
-/// Returns an error that names the invalid field. The window comes from an agent and is untrusted.
-pub(crate) fn parse_window(record: v1::LatencyWindow) -> Result<ParsedWindow, ConvertError> {
-    let series = if record.step() == v1::Step::Probe {
-        None
-    } else {
-        Some((
-            convert::step_from(record.step)?,
-            convert::phase_from(record.phase)?,
-        ))
-    };
-    let sum_us = record.sum_us;
-    Ok(ParsedWindow {
-        series,
-        samples: samples(record)?,
-        sum_us,
-    })
+/// The series of one window record, which comes from an agent and is untrusted.
+#[derive(Debug)]
+pub(crate) struct ParsedWindows {
+    pub(crate) monitor: String,
+    /// The valid series. An invalid one does not affect the others, as if each had its own record.
+    pub(crate) series: Vec<ParsedWindow>,
+    /// Why each of the other series is invalid.
+    pub(crate) errors: Vec<ConvertError>,
 }
 
-/// Decodes and validates the samples of a window, ignoring its step and phase.
-///
-/// # Errors
-/// See [`parse_window`].
-pub(crate) fn samples(record: v1::LatencyWindow) -> Result<Samples, ConvertError> {
-    let latencies = if record.hdr_v2.is_empty() {
-        Latencies::Sparse(record.sparse_us)
+impl ParsedWindows {
+    /// Parses and validates a window and its parts.
+    pub(crate) fn parse(record: v1::LatencyWindow) -> Self {
+        let mut parsed = Self {
+            monitor: record.monitor_id,
+            series: Vec::with_capacity(1 + record.parts.len()),
+            errors: Vec::new(),
+        };
+        let own = v1::WindowPart {
+            step: record.step,
+            phase: record.phase,
+            warm: record.warm,
+            sum_us: record.sum_us,
+            sparse_us: record.sparse_us,
+            hdr_v2: record.hdr_v2,
+        };
+        match parse_series(own) {
+            Ok(own) if own.samples.count() != record.count => parsed.errors.push(wrong_count()),
+            own => parsed.add(own),
+        }
+        for part in record.parts {
+            // Admission limits the samples of whole probes by `count`, which parts do not have.
+            if part.step() == v1::Step::Probe {
+                let problem = "a part cannot hold the duration of whole probes";
+                parsed.errors.push(ConvertError::new("parts", problem));
+            } else {
+                parsed.add(parse_series(part));
+            }
+        }
+        parsed
+    }
+
+    fn add(&mut self, series: Result<ParsedWindow, ConvertError>) {
+        match series {
+            Ok(series) => self.series.push(series),
+            Err(error) => self.errors.push(error),
+        }
+    }
+
+    /// Adds the series of single phases to a rollup. Its total durations come from outcomes instead.
+    pub(crate) fn add_phases_to(&self, rollup: &mut Rollup) {
+        for window in &self.series {
+            if let Measured::Phase(step, phase) = window.measured {
+                let latencies = rollup.phases.entry((step, phase)).or_default();
+                latencies.add_all(window.samples.values(), window.sum_us);
+            }
+        }
+    }
+
+    /// Returns whether [`Self::add_phases_to`] would add anything.
+    pub(crate) fn has_phases(&self) -> bool {
+        let mut series = self.series.iter();
+        series.any(|window| matches!(window.measured, Measured::Phase(..)))
+    }
+}
+
+fn parse_series(part: v1::WindowPart) -> Result<ParsedWindow, ConvertError> {
+    let measured = if part.step() == v1::Step::Probe {
+        Measured::Probe
+    } else if part.phase == i32::from(v1::Phase::Unspecified) {
+        Measured::Operation(convert::step_from(part.step)?)
     } else {
-        Latencies::Hdr(record.hdr_v2)
+        Measured::Phase(
+            convert::step_from(part.step)?,
+            convert::phase_from(part.phase)?,
+        )
+    };
+    let latencies = if part.hdr_v2.is_empty() {
+        Latencies::Sparse(part.sparse_us)
+    } else {
+        Latencies::Hdr(part.hdr_v2)
     };
     let samples = Samples::read(&latencies)
         .map_err(|error| ConvertError::new("window", error.to_string()))?;
-    let max_sum_us = samples.count().saturating_mul(window::HIGHEST_US);
-    if samples.count() != record.count || record.sum_us > max_sum_us {
-        return Err(ConvertError::new(
-            "count",
-            "the count or sum does not match the samples",
-        ));
+    if part.sum_us > samples.count().saturating_mul(window::HIGHEST_US) {
+        return Err(wrong_count());
     }
-    Ok(samples)
+    Ok(ParsedWindow {
+        measured,
+        samples,
+        sum_us: part.sum_us,
+    })
+}
+
+fn wrong_count() -> ConvertError {
+    ConvertError::new("count", "the count or sum does not match the samples")
 }
 
 /// Returns whether the durations of a probe with this outcome count as latency.

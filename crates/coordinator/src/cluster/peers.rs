@@ -198,7 +198,7 @@ mod tests {
             incarnation: 1,
             contact: Contact {
                 address: listener.local_addr().unwrap().to_string(),
-                endpoint: None,
+                ..Contact::default()
             },
             is_draining: false,
             is_expired: false,

@@ -14,6 +14,9 @@ pub(crate) struct Contact {
     pub(crate) address: String,
     /// The `host:port` at which agents reach the replica, if it is known.
     pub(crate) endpoint: Option<String>,
+    /// Whether the replica reads the parts of latency windows. Release 0.5.0 does not.
+    #[serde(default)]
+    pub(crate) reads_window_parts: bool,
 }
 
 /// One member of the cluster.

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use rpc::{limits, v1};
+use rpc::internal::v1;
+use rpc::limits;
 use store::Position;
 use tokio::sync::{mpsc, watch};
 use tonic::Status;

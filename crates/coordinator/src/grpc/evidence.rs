@@ -121,6 +121,7 @@ async fn open_spool(
             .map(|(lane, applied)| lane_state(*lane, applied))
             .collect(),
         credit_records: limits::CREDIT_RECORDS,
+        accepts_window_parts: true,
     };
     Ok((spool, opened))
 }

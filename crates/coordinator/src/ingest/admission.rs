@@ -320,10 +320,8 @@ impl MonitorAdmission {
         }
         let is_within_budget = match (slot, &record.kind) {
             (Some(_), _) => spend(&mut budget.results, interval / 2, now),
-            // Latencies cost less than results, because they also include confirmation probes.
-            (None, Some(Kind::Window(window))) if window.step() == v1::Step::Probe => {
-                let cost = (interval / 4).saturating_mul(window.count);
-                spend(&mut budget.totals, cost, now)
+            (None, Some(Kind::Window(window))) => {
+                spend_on_window(budget, window, interval, other_cost, now)
             }
             (None, _) => spend(&mut budget.other, other_cost, now),
         };
@@ -356,6 +354,34 @@ fn slot_of(record: &v1::Record) -> Option<(&str, u64)> {
         Some(Kind::Missed(missed)) => Some((&missed.monitor_id, missed.slot)),
         Some(_) | None => None,
     }
+}
+
+/// Spends what a window and its parts would cost as separate records, or nothing if they exceed a
+/// budget. `series_cost` is the cost of each series other than the duration of whole probes.
+fn spend_on_window(
+    budget: &mut AgentBudget,
+    window: &v1::LatencyWindow,
+    interval: Ms,
+    series_cost: Ms,
+    now: Ms,
+) -> bool {
+    if window.parts.len() > rpc::internal::MAX_WINDOW_PARTS {
+        return false;
+    }
+    let parts_cost = series_cost * window.parts.len() as u64;
+    if window.step() != v1::Step::Probe {
+        return spend(&mut budget.other, series_cost + parts_cost, now);
+    }
+    // Latencies cost less than results, because they also include confirmation probes. An empty
+    // window is stored too, so it must not be free.
+    let totals_cost = (interval / 4).saturating_mul(window.count.max(1));
+    let mut totals = budget.totals;
+    let is_affordable =
+        spend(&mut totals, totals_cost, now) && spend(&mut budget.other, parts_cost, now);
+    if is_affordable {
+        budget.totals = totals;
+    }
+    is_affordable
 }
 
 /// Spends `cost` from a time budget. Returns `false` if the budget is too small.

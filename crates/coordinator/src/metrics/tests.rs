@@ -1,5 +1,7 @@
 //! Tests of the detail levels, the series limit and the two formats.
 
+mod window_parts;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::verdict::Verdict;

@@ -60,7 +60,8 @@ pub(crate) use small_map::SmallMap;
 pub(crate) use twin::TwinState;
 
 use crate::base::clock::MonotonicClock;
-use crate::base::{gate_slots, latencies};
+use crate::base::gate_slots;
+use crate::base::latencies::ParsedWindows;
 use crate::fleet::connections::Identity;
 use crate::fleet::regions::RegionFilter;
 use crate::status::operations::Operations;
@@ -232,22 +233,26 @@ impl MonitorStates {
         self.lock().monitors.len()
     }
 
-    /// Adds a latency window to the region's histograms.
+    /// Adds the series of a window record to the region's histograms, and counts its operations.
+    ///
+    /// # Errors
+    /// Returns the error of one invalid series. The valid ones are still applied.
     pub(crate) fn apply_window(
         &self,
-        region: &str,
-        mut record: v1::LatencyWindow,
+        identity: &Identity,
+        record: v1::LatencyWindow,
         received: Instant,
     ) -> Result<(), ConvertError> {
-        let monitor = std::mem::take(&mut record.monitor_id);
-        monitor_name(&monitor)?;
-        let window = latencies::parse_window(record)?;
+        let mut windows = ParsedWindows::parse(record);
+        let monitor = monitor_name(&windows.monitor)?;
+        self.operations.count_windows(identity, &windows);
         let received = self.clock.ms(received);
-        if let Some((_, region)) = self.lock().region(&monitor, region, received) {
-            let buckets = region.buckets(window.series);
-            buckets.add(&window.samples, window.sum_us);
+        if !windows.series.is_empty()
+            && let Some((_, region)) = self.lock().region(monitor, &identity.region, received)
+        {
+            region.add_windows(&windows.series);
         }
-        Ok(())
+        windows.errors.pop().map_or(Ok(()), Err)
     }
 
     /// Counts a missed slot. A `held` slot also goes to the evaluator, because it shows that probes

@@ -9,10 +9,9 @@ use foldhash::fast::RandomState;
 use model::{Monitor, Outcome, Phase, Revision, Step};
 use parking_lot::{Mutex, MutexGuard};
 use push::Operation;
-use rpc::internal::v1::record::Kind;
 use rpc::internal::{convert, v1};
 
-use crate::base::latencies;
+use crate::base::latencies::{Measured, ParsedWindows};
 use crate::fleet::connections::{AgentView, Identity};
 
 /// Operation durations since the coordinator started.
@@ -97,30 +96,14 @@ impl Operations {
         });
     }
 
-    /// Counts the operations in a record. Returns `true` if the record contains nothing else.
-    pub(crate) fn count_record(&self, identity: &Identity, record: &v1::Record) -> bool {
-        match &record.kind {
-            Some(Kind::Window(window)) => {
-                let is_operation =
-                    window.step() != v1::Step::Probe && window.phase() == v1::Phase::Unspecified;
-                if is_operation {
-                    self.update(|state| state.window(identity, window));
-                }
-                is_operation
-            }
-            Some(Kind::Outcome(outcome)) => {
-                self.update(|state| state.outcome(identity, outcome));
-                false
-            }
-            Some(
-                Kind::Attestation(_)
-                | Kind::Gap(_)
-                | Kind::Missed(_)
-                | Kind::SurfaceSeen(_)
-                | Kind::SurfacePart(_),
-            )
-            | None => false,
-        }
+    /// Counts the operations of successful probes.
+    pub(crate) fn count_windows(&self, identity: &Identity, windows: &ParsedWindows) {
+        self.update(|state| state.windows(identity, windows));
+    }
+
+    /// Counts the operation at which a probe failed, if it did.
+    pub(crate) fn count_outcome(&self, identity: &Identity, outcome: &v1::ProbeOutcome) {
+        self.update(|state| state.outcome(identity, outcome));
     }
 
     /// Deletes the series of agents that are not in `agents`, and returns a copy of the rest.
@@ -155,7 +138,10 @@ impl Operations {
 impl State {
     /// Returns an operation's series, or `None` if counting is off or the monitor does not exist.
     fn operation(&self, identity: &Identity, monitor: &str, step: Step) -> Option<Operation> {
-        let server = self.servers.get(monitor).filter(|_| self.is_enabled)?;
+        if !self.is_enabled {
+            return None;
+        }
+        let server = self.servers.get(monitor)?;
         let by_monitor = self.revisions.get(&identity.agent);
         let version = by_monitor.and_then(|revisions| revisions.get(monitor));
         Some(Operation {
@@ -170,21 +156,18 @@ impl State {
         })
     }
 
-    /// Counts the operations of successful probes. Agents are not trusted, so an inconsistent
-    /// window is ignored.
-    fn window(&mut self, identity: &Identity, window: &v1::LatencyWindow) {
-        let step = convert::step_from(window.step).ok();
-        let operation = step.and_then(|step| self.operation(identity, &window.monitor_id, step));
-        let Some(operation) = operation else {
-            return;
-        };
-        if let Ok(samples) = latencies::samples(window.clone()) {
-            let values = samples.values().map(|(us, count)| (seconds(us), count));
-            self.pending.push(Update::Add {
-                operation: Box::new(operation),
-                samples: values.collect(),
-                sum: seconds(window.sum_us),
-            });
+    fn windows(&mut self, identity: &Identity, windows: &ParsedWindows) {
+        for window in &windows.series {
+            if let Measured::Operation(step) = window.measured
+                && let Some(operation) = self.operation(identity, &windows.monitor, step)
+            {
+                let values = window.samples.values();
+                self.pending.push(Update::Add {
+                    operation: Box::new(operation),
+                    samples: values.map(|(us, count)| (seconds(us), count)).collect(),
+                    sum: seconds(window.sum_us),
+                });
+            }
         }
     }
 

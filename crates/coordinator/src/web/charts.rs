@@ -22,7 +22,7 @@ use super::failure::Failure;
 use super::visit::Visit;
 use crate::api::sessions::{Aggregate, ByRegion, summary};
 use crate::base::clock::unix_ms;
-use crate::base::latencies::parse_window;
+use crate::base::latencies::ParsedWindows;
 use crate::state::AppState;
 
 /// Number of evidence batches read at a time.
@@ -188,11 +188,8 @@ fn add_windows(total: &mut Rollup, batch: &Kept, monitor: &MonitorId) {
     for (_, bytes) in &batch.records {
         if let Ok(Some(Kind::Window(window))) = Record::decode(&bytes[..]).map(|it| it.kind)
             && window.monitor_id == monitor.as_str()
-            && let Ok(window) = parse_window(window)
-            && let Some(series) = window.series
         {
-            let phase = total.phases.entry(series).or_default();
-            phase.add_all(window.samples.values(), window.sum_us);
+            ParsedWindows::parse(window).add_phases_to(total);
         }
     }
 }

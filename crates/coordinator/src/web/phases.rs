@@ -19,7 +19,7 @@ use crate::base::latencies::has_latency;
 use crate::history::probes::{StoredProbe, read_newest};
 use crate::state::AppState;
 
-/// Number of records after which the read stops. A monitor with four agents writes about 20,000 a day.
+/// Number of records after which the read stops. A monitor with four agents writes about 7,000 a day.
 const BUDGET: usize = 25_000;
 
 /// The probes of one region in one step of the chart.

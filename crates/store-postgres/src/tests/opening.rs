@@ -8,7 +8,7 @@ use store::Kind;
 
 use super::*;
 use crate::database::{Database, QUERY_TIMEOUT};
-use crate::schema::{STEPS, Step, upgrade};
+use crate::schema::{STEPS, Step, allow_window_parts, allows_window_parts, upgrade};
 use crate::testing::{self, PASSWORD};
 use crate::{Migration, OpenError, migrate};
 
@@ -130,6 +130,27 @@ async fn an_older_release_runs_after_an_expansion_but_not_after_a_contraction() 
         "upgrade this coordinator",
     );
     assert_rejected(migrate(&url).await, "upgrade this coordinator");
+}
+
+/// Release 0.5.0 knows only the first step.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_previous_release_runs_until_window_parts_are_allowed() {
+    let Some(server) = Server::start_or_skip() else {
+        return;
+    };
+    let url = server.url().parse().unwrap();
+    let database = Database::new(&url, 1, QUERY_TIMEOUT).unwrap();
+    upgrade(&database, &STEPS[..1]).await.unwrap();
+    assert_eq!(migrate(&url).await.unwrap(), Migration { from: 1, to: 1 });
+    let store = open(&server).await;
+    assert_eq!(allows_window_parts(&store).await, Ok(false));
+    upgrade(&database, &STEPS[..1]).await.unwrap();
+
+    allow_window_parts(&store).await.unwrap();
+    assert_eq!(allows_window_parts(&store).await, Ok(true));
+    let refused = upgrade(&database, &STEPS[..1]).await;
+    assert_rejected(refused, "upgrade this coordinator");
+    open(&server).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -95,9 +95,9 @@ fn windows(monitor: &MonitorId, n: u64) -> Vec<v1::Record> {
     let whole = (v1::Step::Probe, v1::Phase::Unspecified);
     let phases = PHASES.map(|(step, phase)| (convert::step(step), convert::phase(phase)));
     let series = [whole].into_iter().chain(phases);
-    let window = series.map(|(step, phase)| {
+    let windows = series.map(|(step, phase)| {
         let values: Vec<u64> = (n - 5..n).map(|_| next_latency() / 9).collect();
-        let window = v1::LatencyWindow {
+        v1::LatencyWindow {
             monitor_id: monitor.to_string(),
             step: step.into(),
             phase: phase.into(),
@@ -107,13 +107,14 @@ fn windows(monitor: &MonitorId, n: u64) -> Vec<v1::Record> {
             count: 5,
             sparse_us: values,
             ..Default::default()
-        };
-        v1::Record {
-            kind: Some(Kind::Window(window)),
-            ..Default::default()
         }
     });
-    window.collect()
+    let record = |window| v1::Record {
+        kind: Some(Kind::Window(window)),
+        ..Default::default()
+    };
+    let combined = rpc::internal::combine_windows(windows);
+    combined.into_iter().map(record).collect()
 }
 
 /// Flushes a column family and returns the size of its files in bytes.

@@ -145,17 +145,19 @@ async fn adds_increments_to_a_plain_minute_rollup() {
     );
 }
 
-/// An older release would overlook the journal and discard the blocks.
+/// An older release would overlook the journal and discard the blocks, or ignore window parts.
 #[test]
-fn opening_raises_format_2() {
+fn opening_raises_formats_2_and_3() {
     let folder = tempfile::tempdir().unwrap();
     let open = || RocksStore::open(folder.path(), &tests::options()).unwrap();
-    let store = open();
-    let counters = family(&store.db, keys::CONTROL).unwrap();
-    store
-        .db
-        .put_cf(counters, keys::FORMAT, 2_u64.to_be_bytes())
-        .unwrap();
-    drop(store);
-    assert_eq!(control::counter(&open().db, keys::FORMAT), Ok(Some(3)));
+    for format in [2_u64, 3] {
+        let store = open();
+        let counters = family(&store.db, keys::CONTROL).unwrap();
+        store
+            .db
+            .put_cf(counters, keys::FORMAT, format.to_be_bytes())
+            .unwrap();
+        drop(store);
+        assert_eq!(control::counter(&open().db, keys::FORMAT), Ok(Some(4)));
+    }
 }

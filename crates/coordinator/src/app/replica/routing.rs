@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use store::DynStore;
+use store_postgres::PostgresStore;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::Process;
+use super::{Process, window_parts};
 use crate::access::callers::Access;
 use crate::api::front::Front;
 use crate::app::listeners::Incoming;
@@ -109,11 +110,16 @@ pub(super) struct OtherReplicas {
     peers: Arc<Peers>,
     view: watch::Receiver<Arc<View>>,
     names: watch::Receiver<BTreeSet<String>>,
+    accepts_window_parts: watch::Receiver<bool>,
 }
 
 impl OtherReplicas {
     /// Starts following the members of the cluster.
-    pub(super) fn start(process: &Process, tasks: &mut TaskGroup) -> Arc<Self> {
+    pub(super) fn start(
+        process: &Process,
+        store: &PostgresStore,
+        tasks: &mut TaskGroup,
+    ) -> Arc<Self> {
         let (id, mut view) = (process.peers.id().to_owned(), process.view.subscribe());
         let others = move |view: &View| -> BTreeSet<String> {
             view.live().filter(|it| it.id != id).map(name).collect()
@@ -125,7 +131,11 @@ impl OtherReplicas {
                 sender.send_if_modified(|names| std::mem::replace(names, latest.clone()) != latest);
             }
         });
+        let (accepts, accepts_window_parts) = watch::channel(false);
+        let negotiation = window_parts::negotiate(store.clone(), process.view.subscribe(), accepts);
+        tasks.spawn("window-parts", negotiation);
         Arc::new(Self {
+            accepts_window_parts,
             peers: Arc::clone(&process.peers),
             view: process.view.subscribe(),
             names,
@@ -140,6 +150,10 @@ fn name(replica: &Replica) -> String {
 impl Replicas for OtherReplicas {
     fn others(&self) -> watch::Receiver<BTreeSet<String>> {
         self.names.clone()
+    }
+
+    fn accepts_window_parts(&self) -> watch::Receiver<bool> {
+        self.accepts_window_parts.clone()
     }
 
     fn open(&self, replica: &str) -> Pipe {

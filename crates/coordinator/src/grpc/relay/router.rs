@@ -108,11 +108,16 @@ impl Router {
     pub(super) fn handle_lanes(&mut self, id: BackendId, mut lanes: Lanes, now: Instant) {
         self.merge_states(&std::mem::take(&mut lanes.states));
         if !lanes.claims.is_empty() {
-            self.next_session_at.get_or_insert(now + RESEND_DELAY);
+            self.schedule_session(now);
         }
         if let Some(backend) = self.backends.get_mut(&id) {
             (backend.lanes, backend.progress_at) = (Some(lanes), now);
         }
+    }
+
+    /// Schedules a new session, unless one is already scheduled.
+    pub(super) fn schedule_session(&mut self, now: Instant) {
+        self.next_session_at.get_or_insert(now + RESEND_DELAY);
     }
 
     /// Records a backend's acknowledgement of its oldest part.

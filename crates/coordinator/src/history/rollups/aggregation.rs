@@ -13,7 +13,8 @@ use window::{Counted, Level, MissedReason, Rollup};
 
 use super::timestamps::{TimestampResolver, by_age};
 use super::{PAGE_SIZE, Sources};
-use crate::base::{gate_slots, latencies};
+use crate::base::gate_slots;
+use crate::base::latencies::ParsedWindows;
 use crate::ingest::ledger::is_window;
 
 /// Maximum number of rollups buffered before they are written.
@@ -292,12 +293,11 @@ impl<'a> Aggregator<'a> {
         let covered = (origin.spool, window.first_seq)..(origin.spool, end_seq);
         let last = self.outcome_times.range(covered).next_back();
         let at = last.map_or(from.received_at_ms / 1000, |(_, at)| *at);
-        if let Ok(read) = latencies::parse_window(window)
-            && let Some(series) = read.series
+        let windows = ParsedWindows::parse(window);
+        if windows.has_phases()
             && let Some(rollup) = self.rollup(monitor, origin, at)
         {
-            let phase = rollup.phases.entry(series).or_default();
-            phase.add_all(read.samples.values(), read.sum_us);
+            windows.add_phases_to(rollup);
         }
         Ok(())
     }

@@ -192,6 +192,26 @@ fn limits_latency_samples_to_the_possible_number_of_probes() {
     assert!(!admission.admits("a", 1, lane, &window(1000, v1::Step::Probe), now));
 }
 
+/// One interval allows four whole probes and 512 other series, whether those are records or parts.
+#[test]
+fn parts_and_empty_windows_spend_the_budget() {
+    let admission = with_one_agent();
+    let admitted = |step: v1::Step, parts| {
+        let window = record_of(Kind::Window(v1::LatencyWindow {
+            monitor_id: "docs".into(),
+            step: step.into(),
+            parts: vec![v1::WindowPart::default(); parts],
+            ..Default::default()
+        }));
+        let attempts = (0..100).map(|_| admission.admits("a", 1, docs().lane(), &window, NOW));
+        attempts.filter(|is_admitted| *is_admitted).count()
+    };
+    assert_eq!(admitted(v1::Step::Discover, 33), 0, "too many parts");
+    assert_eq!(admitted(v1::Step::Discover, 31), 16);
+    assert_eq!(admitted(v1::Step::Probe, 1), 0);
+    assert_eq!(admitted(v1::Step::Probe, 0), 4, "rejections cost nothing");
+}
+
 /// A restarted coordinator does not know when agents were assigned, so it accepts all of their
 /// backlogs.
 #[test]

@@ -19,13 +19,13 @@ pub(super) fn dispatch_record(
     seq: u64,
     record: v1::Record,
 ) {
-    if !delivery.is_replayed && states.operations.count_record(delivery.identity, &record) {
-        return;
-    }
     let other_boot_id = record.other_boot_id;
     let context = |started_at_us| context(delivery, seq, &other_boot_id, started_at_us);
     let result = match record.kind {
         Some(v1::record::Kind::Outcome(outcome)) => {
+            if !delivery.is_replayed {
+                states.operations.count_outcome(delivery.identity, &outcome);
+            }
             let context = context(outcome.started_at_us);
             states.operations.record_trace(&context, &outcome);
             states.apply_outcome(&context, &outcome)
@@ -35,7 +35,7 @@ pub(super) fn dispatch_record(
         }
         Some(v1::record::Kind::Window(_)) if delivery.is_replayed => Ok(()),
         Some(v1::record::Kind::Window(window)) => {
-            states.apply_window(&delivery.identity.region, window, delivery.received)
+            states.apply_window(delivery.identity, window, delivery.received)
         }
         Some(v1::record::Kind::Missed(missed)) => {
             states.apply_missed(&context(missed.missed_at_us), &missed)

@@ -11,7 +11,7 @@ use super::counters::{Exemplars, ProbeCounter, ProbeExemplar};
 use super::probes::{LastProbe, Probes};
 use super::recent::{Percentiles, Recent};
 use super::{SmallMap, reason_label};
-use crate::base::latencies::has_latency;
+use crate::base::latencies::{Measured, ParsedWindow, has_latency};
 
 /// Probe counts by outcome and reason.
 pub(crate) type Results = SmallMap<(&'static str, &'static str), ProbeCounter>;
@@ -135,6 +135,18 @@ impl Region {
 
     pub(crate) fn count_missed(&mut self, reason: &'static str) {
         *self.missed.get_or_default(reason) += 1;
+    }
+
+    /// Adds the latencies of whole probes and of their phases to the histograms.
+    pub(super) fn add_windows(&mut self, windows: &[ParsedWindow]) {
+        for window in windows {
+            let series = match window.measured {
+                Measured::Probe => None,
+                Measured::Phase(step, phase) => Some((step, phase)),
+                Measured::Operation(_) => continue,
+            };
+            self.buckets(series).add(&window.samples, window.sum_us);
+        }
     }
 
     /// Returns the histogram of one phase of one step, or of whole probes if `series` is `None`.

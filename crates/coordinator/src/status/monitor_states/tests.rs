@@ -374,7 +374,7 @@ fn invalid_records_are_rejected_with_the_field_name() {
     };
     let error = fixture
         .states
-        .apply_window("eu", window, fixture.now)
+        .apply_window(context.identity, window, fixture.now)
         .unwrap_err();
     assert_eq!(error.field, "count");
 }

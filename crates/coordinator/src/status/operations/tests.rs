@@ -9,15 +9,8 @@ fn identity() -> Identity {
     }
 }
 
-fn record(kind: Kind) -> v1::Record {
-    v1::Record {
-        kind: Some(kind),
-        ..v1::Record::default()
-    }
-}
-
-fn window(step: v1::Step, phase: v1::Phase) -> v1::Record {
-    record(Kind::Window(v1::LatencyWindow {
+fn window(step: v1::Step, phase: v1::Phase) -> ParsedWindows {
+    ParsedWindows::parse(v1::LatencyWindow {
         monitor_id: "docs".to_owned(),
         step: step.into(),
         phase: phase.into(),
@@ -25,7 +18,7 @@ fn window(step: v1::Step, phase: v1::Phase) -> v1::Record {
         count: 2,
         sparse_us: vec![1_000_000, 2_000_000],
         ..v1::LatencyWindow::default()
-    }))
+    })
 }
 
 fn monitor() -> Monitor {
@@ -78,10 +71,7 @@ fn counts_operations_with_their_protocol_version() {
     let operations = Operations::default();
     operations.set(&monitor());
     let exchange = window(v1::Step::ToolsList, v1::Phase::Unspecified);
-    assert!(
-        operations.count_record(&identity(), &exchange),
-        "the window contains nothing else"
-    );
+    operations.count_windows(&identity(), &exchange);
     assert_eq!(
         operations.collect(&agents(), 1).iter().count(),
         0,
@@ -90,15 +80,15 @@ fn counts_operations_with_their_protocol_version() {
     operations.enable();
     for (is_confirmation, us) in [(true, 1), (false, 500_000)] {
         let outcome = failed_call(is_confirmation, us);
-        assert!(!operations.count_record(&identity(), &record(Kind::Outcome(outcome))));
+        operations.count_outcome(&identity(), &outcome);
     }
-    assert!(operations.count_record(&identity(), &exchange));
+    operations.count_windows(&identity(), &exchange);
     let other_windows = [
         window(v1::Step::Probe, v1::Phase::Unspecified),
         window(v1::Step::ToolsList, v1::Phase::Wait),
     ];
     for other in other_windows {
-        assert!(!operations.count_record(&identity(), &other));
+        operations.count_windows(&identity(), &other);
     }
     let all = operations.collect(&agents(), 1);
     let all: Vec<_> = all.iter().collect();
@@ -133,7 +123,7 @@ fn records_are_counted_while_a_collection_is_paused() {
     let exchange = window(v1::Step::ToolsList, v1::Phase::Unspecified);
     // This is the only lock that `collect` holds while it copies the histograms.
     let collecting = operations.totals.lock();
-    assert!(operations.count_record(&identity(), &exchange));
+    operations.count_windows(&identity(), &exchange);
     assert_eq!(collecting.iter().count(), 0);
     drop(collecting);
     let all = operations.collect(&agents(), 1);
