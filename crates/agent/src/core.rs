@@ -35,7 +35,6 @@ use schedule::Timetable;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::{Id, JoinSet};
 use tokio_util::sync::CancellationToken;
-use window::Recorder;
 
 use crate::builder::Settings;
 use crate::confirmation_limit::ConfirmationLimit;
@@ -49,6 +48,7 @@ use crate::metrics::Metrics;
 use crate::origins::Origins;
 use crate::other_monitors::OtherMonitors;
 use crate::peers::Peers;
+use crate::record::LatencyWindows;
 use crate::self_test::SelfTest;
 use crate::spool::{Spool, Ticket};
 use crate::tool_lists::ToolLists;
@@ -98,9 +98,7 @@ struct Core {
     eras: EraCache,
     responders: ResponderLog,
     responses: responses::ResponseLog,
-    windows: Recorder,
-    /// Whether the coordinator accepted window parts when it last opened a report stream.
-    sends_window_parts: bool,
+    windows: LatencyWindows,
     spool: Spool,
     disk: Option<Disk>,
     /// The epoch and stream token that this process has stored on disk. Records are sent only on a
@@ -278,8 +276,7 @@ impl Core {
             responders: ResponderLog::default(),
             responses: responses::ResponseLog::default(),
             pause_limits: backoff::PauseLimits::default(),
-            windows: Recorder::default(),
-            sends_window_parts: false,
+            windows: LatencyWindows::default(),
             spool: restored.spool,
             disk: restored.disk,
             stored_epoch: None,
@@ -365,7 +362,7 @@ impl Core {
         let frame = frame.map(|due| due.max(self.blocked_until));
         let deadlines = [
             self.timetable.poll_timeout(),
-            self.windows.poll_timeout(),
+            self.windows.recorder.poll_timeout(),
             self.self_test.poll_timeout(),
             self.poll_slow(),
             self.address_checks.poll_timeout(),
@@ -384,7 +381,7 @@ impl Core {
         self.check_lease_expiry(at);
         self.start_due(at);
         self.record_missed_slots();
-        self.windows.handle_timeout(at);
+        self.windows.recorder.handle_timeout(at);
         self.spool_windows();
         self.run_self_test(at);
         self.report_slow(at);

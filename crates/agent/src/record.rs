@@ -13,7 +13,7 @@ use probe::internal::{Readings, check_naming_clients};
 use rpc::internal::{convert, v1};
 use rpc::limits;
 
-pub(crate) use latency::{latencies, windows};
+pub(crate) use latency::{LatencyWindows, latencies};
 
 use crate::item::Item;
 use crate::self_test::{Failure, Masks};

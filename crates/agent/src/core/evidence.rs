@@ -63,12 +63,7 @@ impl Core {
     }
 
     pub(super) fn spool_windows(&mut self) {
-        let closed = std::iter::from_fn(|| self.windows.poll_closed()).collect();
-        self.spool_closed_windows(closed);
-    }
-
-    fn spool_closed_windows(&mut self, closed: Vec<window::Closed>) {
-        for (lane, record) in record::windows(closed, self.sends_window_parts) {
+        for (lane, record) in self.windows.take_records() {
             self.spool(lane, record, false);
         }
     }
@@ -187,15 +182,9 @@ impl Core {
         };
         // The outcomes behind the open windows were renumbered or left on disk, so clear the
         // windows' sequence ranges.
-        self.windows.close_all();
-        let closed = std::iter::from_fn(|| self.windows.poll_closed());
-        let cleared = closed.map(|window| window::Closed {
-            first_seq: 0,
-            end_seq: 0,
-            ..window
-        });
-        let cleared = cleared.collect();
-        self.spool_closed_windows(cleared);
+        for (lane, record) in self.windows.take_unnumbered_records() {
+            self.spool(lane, record, false);
+        }
         self.publish_claim();
         self.relink.notify_one();
     }

@@ -100,7 +100,7 @@ impl Core {
         requests: mpsc::Sender<v1::ReportRequest>,
     ) {
         self.streams += 1;
-        self.sends_window_parts = opened.accepts_window_parts;
+        self.windows.handle_opened(&opened);
         self.tool_lists.handle_opened();
         self.responders.handle_opened();
         self.responses.handle_opened();
@@ -183,7 +183,7 @@ impl Core {
                 self.items.insert(item);
                 continue;
             }
-            self.windows.close_monitor(&item.monitor);
+            self.windows.recorder.close_monitor(&item.monitor);
             if !same_generation {
                 // The target may have changed, so its last unauthenticated check no longer applies.
                 self.auth_checks.forget(&item.monitor);
@@ -263,7 +263,7 @@ impl Core {
         for monitor in monitors {
             self.timetable.remove(monitor);
             // Close and spool the monitor's latency windows before removing it.
-            self.windows.close_monitor(monitor);
+            self.windows.recorder.close_monitor(monitor);
             self.spool_windows();
             self.items.remove(monitor);
             self.restored.remove(monitor);

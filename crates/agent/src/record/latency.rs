@@ -2,7 +2,7 @@
 
 use model::{Outcome, Phase, Report, Step};
 use rpc::internal::{convert, v1};
-use window::{Closed, Latencies, Series};
+use window::{Closed, Latencies, Recorder, Series};
 
 /// Returns a probe's latencies by series. Only `ok` and `degraded` probes have any, so that the
 /// totals match the outcome counts.
@@ -37,19 +37,47 @@ pub(crate) fn latencies(monitor: &str, report: &Report) -> Vec<(Series, u64)> {
     all
 }
 
-/// Builds the records of closed latency windows, each with its lane. If `use_parts` is set, the
-/// windows of a monitor share a record.
-pub(crate) fn windows(
-    closed: Vec<Closed>,
-    use_parts: bool,
-) -> impl Iterator<Item = (u16, v1::Record)> {
-    let separate = closed.into_iter().map(window);
+/// An agent's latency windows, and the form in which the coordinator accepts them.
+#[derive(Debug, Default)]
+pub(crate) struct LatencyWindows {
+    pub(crate) recorder: Recorder,
+    /// Whether the coordinator accepted parts when it last opened a report stream.
+    uses_parts: bool,
+}
+
+impl LatencyWindows {
+    pub(crate) const fn handle_opened(&mut self, opened: &v1::ReportOpened) {
+        self.uses_parts = opened.accepts_window_parts;
+    }
+
+    /// Removes the closed windows, and returns their records, each with its lane.
+    pub(crate) fn take_records(&mut self) -> Vec<(u16, v1::Record)> {
+        let closed = std::iter::from_fn(|| self.recorder.poll_closed());
+        records(closed, self.uses_parts)
+    }
+
+    /// Like [`Self::take_records`], but closes all windows first and clears their sequence numbers.
+    pub(crate) fn take_unnumbered_records(&mut self) -> Vec<(u16, v1::Record)> {
+        self.recorder.close_all();
+        let closed = std::iter::from_fn(|| self.recorder.poll_closed());
+        let cleared = closed.map(|window| Closed {
+            first_seq: 0,
+            end_seq: 0,
+            ..window
+        });
+        records(cleared, self.uses_parts)
+    }
+}
+
+/// Builds the records of closed windows. If `use_parts` is set, those of a monitor share a record.
+fn records(closed: impl Iterator<Item = Closed>, use_parts: bool) -> Vec<(u16, v1::Record)> {
+    let separate = closed.map(window);
     let windows = if use_parts {
         rpc::internal::combine_windows(separate)
     } else {
         separate.collect()
     };
-    windows.into_iter().filter_map(|window| {
+    let records = windows.into_iter().filter_map(|window| {
         // The lane is derived from the monitor ID, so this also works for a removed monitor.
         let monitor: model::MonitorId = window.monitor_id.parse().ok()?;
         let record = v1::Record {
@@ -57,7 +85,8 @@ pub(crate) fn windows(
             ..Default::default()
         };
         Some((monitor.lane(), record))
-    })
+    });
+    records.collect()
 }
 
 fn window(closed: Closed) -> v1::LatencyWindow {

@@ -66,9 +66,9 @@ async fn windows_share_a_record_only_after_the_coordinator_accepts_parts() {
                 phase: None,
                 warm: false,
             };
-            core.windows.record(&series, 900, before, now());
+            core.windows.recorder.record(&series, 900, before, now());
         }
-        core.windows.close_all();
+        core.windows.recorder.close_all();
         core.spool_windows();
         core.spool.end(lane) - before
     };

@@ -62,7 +62,7 @@ async fn confirmation_runs_immediately_and_is_spooled_with_an_attestation() {
         (attestation.canaries_asked, attestation.others_asked),
         (0, 0)
     );
-    assert!(core.windows.poll_timeout().is_none() && core.running.is_empty());
+    assert!(core.windows.recorder.poll_timeout().is_none() && core.running.is_empty());
 }
 
 /// A slot that becomes due during a confirmation still runs, and is recorded separately.
