@@ -41,6 +41,7 @@ unexport ROCKSDB_LIB_DIR ROCKSDB_STATIC AWS_LC_SYS_NO_JITTER_ENTROPY
 ALL := --workspace --features tests/rocksdb
 # Adds the programs of the stress tests, which no other test runs.
 SCENARIOS := --features tests/scenarios
+BUILD_SCENARIO = $(cargo) build --locked $(ALL) $(SCENARIOS) --profile $(PROFILE) --bin
 # The crates that can be built without HTTP/3.
 LEAN := -p parallax-dial -p parallax-probe -p parallax-cli -p parallax-agent --no-default-features
 
@@ -52,8 +53,7 @@ BIN = $(TARGET_DIR)/$(PROFILE)
 
 .PHONY: help run up demo down build where env prepare prepare-build prepare-test prepare-lint rocksdb tools real real-long postfix \
   check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver deny build-tests nextest nextest-long test-releases test-seeds test-unity \
-  generate captures screenshots debs release packages installs containers \
-  live fuzz simulate simulate-paging soak-verdict alert-latency kill-cycles mixed cluster-faults flood page-load away push-away bench
+  generate captures screenshots debs release packages installs containers bench
 
 define HELP
 Run a mesh on this machine
@@ -115,10 +115,10 @@ unexport TARGET ALLOW
 run: export RUN_TARGETS := $(value TARGET)
 run: export RUN_ALLOW := $(value ALLOW)
 run:
-	@deploy/run.sh --check
-	@deploy/prepare.sh
+	@scripts/run.sh --check
+	@scripts/prepare.sh
 	@$(MAKE) --no-print-directory build
-	@exec deploy/run.sh "$(BIN)"
+	@exec scripts/run.sh "$(BIN)"
 
 # --- The demonstration mesh
 
@@ -133,7 +133,7 @@ CLUSTER_ERROR = $(if $(filter-out 1 2 3 4 5 6 7 8 9,$(CLUSTER))$(word 2,$(CLUSTE
 
 # `build` runs in a second make so that it finds a ccache that `prepare` has just installed.
 up:
-	@$(CLUSTER_ERROR)deploy/prepare.sh $(if $(CLUSTER),initdb:postgresql)
+	@$(CLUSTER_ERROR)scripts/prepare.sh $(if $(CLUSTER),initdb:postgresql)
 	@$(MAKE) --no-print-directory build
 	@$(BIN)/parallax-testbed up --folder $(FOLDER) --bin $(BIN) --observe $(OBSERVE) $(if $(CLUSTER),--cluster $(CLUSTER)) \
 	  $(foreach url,$(TARGET),--target $(url))
@@ -147,10 +147,10 @@ down:
 # --- Building
 
 prepare-build:
-	@deploy/prepare.sh
+	@scripts/prepare.sh
 
 prepare: prepare-build
-	@deploy/cargo-tools.sh $(TOOLS) fmt clippy
+	@scripts/cargo-tools.sh $(TOOLS) fmt clippy
 
 # COMMAND:PACKAGE for each Debian package that the tests run.
 TEST_PACKAGES := npm:npm python3:python3 faketime:faketime ps:procps ip:iproute2 systemd-analyze:systemd curl:curl \
@@ -161,17 +161,17 @@ TEST_PACKAGES := npm:npm python3:python3 faketime:faketime ps:procps ip:iproute2
 TEST_PACKAGES += $(if $(wildcard /usr/lib/nginx/modules/ngx_stream_module.so),,ngx_stream_module:libnginx-mod-stream)
 
 prepare-test:
-	@deploy/prepare.sh $(TEST_PACKAGES)
+	@scripts/prepare.sh $(TEST_PACKAGES)
 
 prepare-lint: prepare
-	@deploy/prepare.sh npm:npm python3:python3 shellcheck:shellcheck
+	@scripts/prepare.sh npm:npm python3:python3 shellcheck:shellcheck
 
 rocksdb:
 ifeq ($(ROCKSDB),auto)
-	@$(if $(UNITY_FITS),[ -e $(UNITY)/complete ] ||) deploy/prebuilt-rocksdb.sh $(ROCKSDB_VERSION) $(PREBUILT)
-	@$(if $(UNITY_FITS),[ -e $(PREBUILT)/complete ] || deploy/unity-rocksdb.sh $(UNITY))
+	@$(if $(UNITY_FITS),[ -e $(UNITY)/complete ] ||) scripts/prebuilt-rocksdb.sh $(ROCKSDB_VERSION) $(PREBUILT)
+	@$(if $(UNITY_FITS),[ -e $(PREBUILT)/complete ] || scripts/unity-rocksdb.sh $(UNITY))
 else ifeq ($(ROCKSDB),unity)
-	@deploy/unity-rocksdb.sh $(UNITY)
+	@scripts/unity-rocksdb.sh $(UNITY)
 else ifneq ($(ROCKSDB),bundled)
 	$(error ROCKSDB: "$(ROCKSDB)" is not valid; use auto, unity or bundled)
 endif
@@ -189,7 +189,7 @@ env: rocksdb
 	@[ -z "$(CCACHE_DIR)" ] || echo "export CC='$(CC)' CXX='$(CXX)' CCACHE_DIR='$(CCACHE_DIR)'"
 
 tools:
-	@deploy/cargo-tools.sh $(TOOLS) nextest
+	@scripts/cargo-tools.sh $(TOOLS) nextest
 
 real:
 	tests/fixtures/install.sh
@@ -241,7 +241,7 @@ fmt:
 
 # `make packages` checks the scripts that are shipped.
 shellcheck:
-	shellcheck .ci/run deploy/cargo-tools.sh deploy/*-rocksdb.sh deploy/prepare.sh deploy/run.sh tests/run.sh tests/stages.sh \
+	shellcheck .ci/run scripts/*.sh tests/run.sh tests/stages.sh \
 	  tests/compatibility/*.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
 	shellcheck --external-sources tests/deploy/*.sh
 
@@ -252,7 +252,7 @@ lint-deploy:
 	@for script in tests/deploy/lint-*.sh; do $$script || exit; done
 
 test-deploy: build
-	@deploy/prepare.sh python3:python3 curl:curl jq:jq ip:iproute2 ps:procps openssl:openssl mmdebstrap:mmdebstrap \
+	@scripts/prepare.sh python3:python3 curl:curl jq:jq ip:iproute2 ps:procps openssl:openssl mmdebstrap:mmdebstrap \
 	  buildah:buildah busybox:busybox-static
 	@for script in tests/deploy/test-*.sh; do echo "$$script"; $$script $(BIN) || exit; done
 
@@ -276,12 +276,12 @@ doctest: rocksdb
 # The commit of release 0.5.0. The arguments are those of `doc`, so both use the same dependencies.
 RELEASE := dca3ea37992b
 semver: rocksdb
-	@deploy/prepare.sh jq:jq
-	@deploy/cargo-tools.sh $(TOOLS) semver-checks
+	@scripts/prepare.sh jq:jq
+	@scripts/cargo-tools.sh $(TOOLS) semver-checks
 	@$(BUILD_ENV) CARGO="$(CARGO)" tests/compatibility/exports.sh $(RELEASE) $(CACHE)/semver $(ALL) --profile $(PROFILE)
 
 deny:
-	@deploy/cargo-tools.sh $(TOOLS) deny
+	@scripts/cargo-tools.sh $(TOOLS) deny
 	cargo-deny --locked check bans licenses sources
 	@if output=$$(cargo-deny --locked check advisories 2>&1); then \
 	  echo "advisories: none"; \
@@ -333,7 +333,7 @@ captures: build
 # Every page at two widths and in both themes goes to SCREENSHOTS_DIR, and a few to docs/images.
 SCREENSHOTS_DIR ?= $(CACHE)/screenshots
 screenshots: build
-	@deploy/prepare.sh npm:npm python3:python3 faketime:faketime chromium:chromium
+	@scripts/prepare.sh npm:npm python3:python3 faketime:faketime chromium:chromium
 	@tests/fixtures/install.sh
 	$(BUILD_SCENARIO) screenshots
 	@$(BIN)/screenshots $(SCREENSHOTS_DIR) docs/images
@@ -347,39 +347,39 @@ BUNDLED_BIN = $(TARGET_DIR)/bundled/$(PROFILE)
 
 # Writes static binaries, packages and checksums to DIST (default: dist/).
 release:
-	@deploy/prepare.sh python3:python3 jq:jq dh:debhelper x86_64-linux-gnu-objdump:binutils-x86-64-linux-gnu \
+	@scripts/prepare.sh python3:python3 jq:jq dh:debhelper x86_64-linux-gnu-objdump:binutils-x86-64-linux-gnu \
 	  aarch64-linux-gnu-objdump:binutils-aarch64-linux-gnu
-	@deploy/release.sh
+	@scripts/release.sh
 
 # Like `release`, but only for this host's architecture.
 debs:
-	@deploy/prepare.sh python3:python3 jq:jq dh:debhelper
-	@ARCHITECTURES=$$(uname -m) deploy/release.sh
+	@scripts/prepare.sh python3:python3 jq:jq dh:debhelper
+	@ARCHITECTURES=$$(uname -m) scripts/release.sh
 
 # Writes only the files for the coordinator's --release-dir: the agent, the CLI, install.sh and their checksums.
 .PHONY: release-agent
 release-agent:
-	@deploy/prepare.sh python3:python3
-	@deploy/release.sh agent
+	@scripts/prepare.sh python3:python3
+	@scripts/release.sh agent
 
 PACKAGE_TOOLS := python3:python3 curl:curl ip:iproute2 ps:procps dh:debhelper lintian:lintian \
   mmdebstrap:mmdebstrap openssl:openssl pebble:pebble shellcheck:shellcheck tinyproxy:tinyproxy-bin
 
 packages:
-	@deploy/prepare.sh $(PACKAGE_TOOLS)
+	@scripts/prepare.sh $(PACKAGE_TOOLS)
 	@$(BUILD_BUNDLED)
 	@tests/packages/packages.sh $(BUNDLED_BIN)
 
 # The first part of `packages`: installs them and enrols an agent. The unity build is static too, and
 # saves half an hour.
 installs:
-	@deploy/prepare.sh $(PACKAGE_TOOLS)
+	@scripts/prepare.sh $(PACKAGE_TOOLS)
 	@$(MAKE_UNITY) build
 	@tests/packages/packages.sh $(TARGET_DIR)/unity/$(PROFILE) quick
 
 # Starts a Docker engine if none is running.
 containers:
-	@deploy/prepare.sh dockerd:docker.io docker-compose:docker-compose jq:jq curl:curl
+	@scripts/prepare.sh dockerd:docker.io docker-compose:docker-compose jq:jq curl:curl
 	@$(BUILD_BUNDLED)
 	@tests/packages/containers.sh $(BUNDLED_BIN)
 
@@ -389,112 +389,10 @@ containers:
 BENCH_ARGS ?=
 bench: PROFILE = release
 bench: rocksdb
-	@deploy/prepare.sh nginx:nginx-light \
+	@scripts/prepare.sh nginx:nginx-light \
 	  prometheus-blackbox-exporter:prometheus-blackbox-exporter \
 	  $(if $(findstring --replicas,$(BENCH_ARGS)),pg_ctlcluster:postgresql)
 	$(cargo) build --locked --profile $(PROFILE) -p parallax-coordinator -p parallax-agent -p scale-bench
 	@$(BIN)/scale-bench --bin $(BIN) $(BENCH_ARGS)
 
-# --- Stress tests
-
-live simulate alert-latency kill-cycles mixed cluster-faults flood page-load away push-away: PROFILE = stress
-
-LIVE_RUNS ?= 10
-LIVE_FAULTS ?=
-LIVE_DIR ?= $(CACHE)/live
-# Half of the agents run a second build that differs only in the revision that it reports.
-live: rocksdb
-	@deploy/prepare.sh ip:iproute2 nft:nftables iptables:iptables
-	@PARALLAX_REVISION=next $(cargo) build --locked --workspace --profile $(PROFILE) --bin parallax-agent
-	@cp $(BIN)/parallax-agent $(BIN)/parallax-agent-next
-	@$(MAKE) --no-print-directory build PROFILE=$(PROFILE)
-	@$(BIN)/parallax-testbed live --folder $(LIVE_DIR) --bin $(BIN) --runs $(LIVE_RUNS) \
-	  $(foreach fault,$(LIVE_FAULTS),--fault $(fault))
-
-# The corpus is stored in FUZZ_DIR.
-fuzz:
-	@fuzz/run.sh
-
-# The seeds that have run are recorded in SIMULATE_DIR.
-simulate:
-	@PROFILE=$(PROFILE) tests/simulation/simulate.sh
-
-# Runs on one thread, and stores nothing. One history also prints its trace if it fails.
-PAGING_HISTORIES ?= 5000
-PAGING_FIRST_SEED ?= 0
-simulate-paging:
-	$(CARGO) run --locked --release -p paging-simulation -- $(PAGING_HISTORIES) $(PAGING_FIRST_SEED)
-
-# Runs on one thread. The totals are stored in SOAK_DIR.
-SOAK_DIR ?= $(CACHE)/soak-verdict
-SOAK_SECONDS ?= 600
-soak-verdict:
-	$(CARGO) build --locked --release -p benches --bin verdict_quality
-	@date -u +%F
-	@$(TARGET_DIR)/release/verdict_quality --soak $(SOAK_DIR) --seconds $(SOAK_SECONDS)
-
-BUILD_SCENARIO = $(cargo) build --locked $(ALL) $(SCENARIOS) --profile $(PROFILE) --bin
-
-# Each round of 20 kills adds a line to KILL_DIR/ledger.jsonl.
-KILL_DIR ?= $(CACHE)/kill-cycles
-KILL_CYCLES ?= 40
-# Monitors for each of three agents, probed every 10 s.
-KILL_MONITORS ?= 800
-kill-cycles: build
-	$(BUILD_SCENARIO) kill-cycles
-	@$(BIN)/kill-cycles $(KILL_DIR) $(KILL_CYCLES) $(KILL_MONITORS)
-
-# The build of REVISION is cached in MIXED_DIR.
-REVISION ?= HEAD~1
-MIXED_KILLS ?= 20
-mixed: build
-	$(BUILD_SCENARIO) kill-cycles
-	@CARGO="$(CARGO)" BIN=$(BIN) tests/mixed.sh $(REVISION) $(MIXED_KILLS) $(KILL_MONITORS)
-
-# Continues until CLUSTER_DIR/ledger.jsonl has CLUSTER_RUNS passed runs of each fault.
-CLUSTER_DIR ?= $(CACHE)/cluster-faults
-CLUSTER_RUNS ?= 5
-# Further options, such as `--faults kill,freeze` or `--agent-bin DIRECTORY`.
-CLUSTER_ARGS ?=
-cluster-faults: build
-	@deploy/prepare.sh pg_ctlcluster:postgresql
-	$(BUILD_SCENARIO) cluster-faults
-	@$(BIN)/cluster-faults $(CLUSTER_DIR) --runs $(CLUSTER_RUNS) $(CLUSTER_ARGS)
-
-# Each run adds a line to FLOOD_DIR/ledger.jsonl. It measures FLOOD_SECONDS without the flood first.
-FLOOD_DIR ?= $(CACHE)/flood
-FLOOD_SECONDS ?= 60
-# Monitors for each of three agents, probed every 10 s. A fourth agent uploads 50 times as much.
-FLOOD_MONITORS ?= 300
-flood: build
-	$(BUILD_SCENARIO) full-flood
-	@$(BIN)/full-flood $(FLOOD_DIR) $(FLOOD_SECONDS) $(FLOOD_MONITORS)
-
-# Measures PAGE_SECONDS without load, and then the same time with load.
-PAGE_SECONDS ?= 20
-PAGE_MONITORS ?= 10000
-page-load: build
-	$(BUILD_SCENARIO) page-load
-	@$(BIN)/page-load $(PAGE_SECONDS) $(PAGE_MONITORS)
-
-ALERT_INCIDENTS ?= 300
-alert-latency: build
-	$(BUILD_SCENARIO) alert-latency
-	@$(BIN)/alert-latency $(ALERT_INCIDENTS)
-
-# Each run adds a line to AWAY_DIR/ledger.jsonl.
-AWAY_DIR ?= $(CACHE)/away
-AWAY_SECONDS ?= 600
-# Monitors for each of four agents, probed every 10 s: 300 results a second in total.
-AWAY_MONITORS ?= 750
-away: build
-	$(BUILD_SCENARIO) away
-	@$(BIN)/away $(AWAY_DIR) $(AWAY_SECONDS) $(AWAY_MONITORS)
-
-# Each run adds a line to PUSH_AWAY_DIR/ledger.jsonl.
-PUSH_AWAY_DIR ?= $(CACHE)/push-away
-PUSH_AWAY_MINUTES ?= 10
-PUSH_AWAY_MONITORS ?= 100
-push-away: build
-	$(BUILD_SCENARIO) push-away
-	@$(BIN)/push-away $(PUSH_AWAY_DIR) $(PUSH_AWAY_MINUTES) $(PUSH_AWAY_MONITORS)
+include tests/stress.mk

@@ -28,7 +28,7 @@ jobs:
           path: /github/home/fuzz/corpus
           key: fuzz-corpus-${{ github.run_id }}
           restore-keys: fuzz-corpus-
-      - run: deploy/prepare.sh
+      - run: scripts/prepare.sh
       - run: make fuzz FUZZ_SECONDS=600
       # Keep failing inputs, so that they can be turned into tests.
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1

@@ -3,7 +3,7 @@
 #
 #   IMAGES=ghcr.io/example/ deploy/images/push.sh DIST VERSION
 #
-# DIST is the output directory of deploy/release.sh. Prints one NAME=DIGEST line per image. Requires
+# DIST is the output directory of scripts/release.sh. Prints one NAME=DIGEST line per image. Requires
 # buildah, logged in to the registry.
 set -euo pipefail
 dist=$(realpath --canonicalize-existing "$1")

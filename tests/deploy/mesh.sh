@@ -109,7 +109,7 @@ start_coordinator() {
   key=$(cat "$work/data/admin.key")
 }
 
-# start_release PACKAGE BINARY: serves an archive at $release, laid out as deploy/release.sh does.
+# start_release PACKAGE BINARY: serves an archive at $release, laid out as scripts/release.sh does.
 start_release() {
   local port name
   name=$1-$(uname -m)

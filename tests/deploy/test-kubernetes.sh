@@ -6,8 +6,8 @@
 #
 # Each STEP names a function of kubernetes/scenario.sh. By default, all steps run.
 #
-# PARALLAX_CRD_DIR (default: ../shared/ecosystem/schemas) is an optional directory of third-party
-# CustomResourceDefinitions. Manifests whose definitions are not there are reported as skipped.
+# PARALLAX_CRD_DIR is an optional directory of third-party CustomResourceDefinitions.
+# Manifests whose definitions are not there are reported as skipped.
 set -euo pipefail
 bin=$(realpath "${1:?usage: test-kubernetes.sh BIN_DIR [STEP...]}")
 cd "$(dirname "$0")/../.."
@@ -20,7 +20,7 @@ if ! command -v micromamba >/dev/null; then
   echo "skipped: the Kubernetes cluster needs micromamba (https://mamba.readthedocs.io)"
   exit
 fi
-deploy/prepare.sh containerd:containerd runc:runc nft:nftables iptables:iptables busybox:busybox-static ip:iproute2 \
+scripts/prepare.sh containerd:containerd runc:runc nft:nftables iptables:iptables busybox:busybox-static ip:iproute2 \
   jq:jq curl:curl openssl:openssl strip:binutils initdb:postgresql
 exec tests/deploy/kubernetes/cluster.sh tests/deploy/kubernetes/scenario.sh "$bin" \
-  "$(realpath -m "${PARALLAX_CRD_DIR:-../shared/ecosystem/schemas}")" "${@:2}"
+  "${PARALLAX_CRD_DIR:+$(realpath -m "$PARALLAX_CRD_DIR")}" "${@:2}"

@@ -92,7 +92,7 @@ for name in parallax-agent parallax-coordinator parallax; do
 done
 for version in "${releases[@]}"; do
   install -D -m 644 <(echo "$version") "$work/served/SHA256SUMS"
-  SERVED_FILES=$work/served PACKAGE_VERSION=$version deploy/package.sh "$work/stripped" "$root/packages/$version" > /dev/null
+  SERVED_FILES=$work/served PACKAGE_VERSION=$version scripts/package.sh "$work/stripped" "$root/packages/$version" > /dev/null
 done
 
 step "boot"

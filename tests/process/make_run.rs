@@ -29,7 +29,7 @@ impl Host {
         let mut command = Command::new("sh");
         command
             .args(["-c", "exec \"$0\" \"$1\" >&2"])
-            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/run.sh"))
+            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/run.sh"))
             .arg(binary("parallax").parent().unwrap())
             .env("RUN_TARGETS", target)
             .env("PARALLAX_CANARIES", "")

@@ -303,12 +303,12 @@ replicated_mesh() {
 accepted() {
   kubectl apply --server-side --force-conflicts --dry-run=server --warnings-as-errors -n "$2" -f - >"$work/applied" 2>"$work/errors" && return
   ! grep -vE 'no matches for kind|^ensure CRDs are installed' "$work/errors" || fail "$1 was rejected"
-  echo "skipped in $1, because $crds has no definition: $(grep -oP 'no matches for kind "\K\w+' "$work/errors" | sort -u | xargs)"
+  echo "skipped in $1, because PARALLAX_CRD_DIR supplies no definition: $(grep -oP 'no matches for kind "\K\w+' "$work/errors" | sort -u | xargs)"
 }
 
 dry_runs() {
   step "the API server accepts every manifest"
-  if compgen -G "$crds/*.yaml" >/dev/null; then
+  if [ -n "$crds" ] && compgen -G "$crds/*.yaml" >/dev/null; then
     run kubectl apply --server-side -f "$crds"
     run kubectl wait --for condition=Established --timeout 2m crd --all
   fi

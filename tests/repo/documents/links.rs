@@ -33,6 +33,7 @@ fn links_resolve() {
         "CONTRIBUTING.md",
         "docs",
         "deploy",
+        "tests/README.md",
     ];
     let known = pages(&[&places[..], &["benches"]].concat());
     let known: BTreeMap<&Path, &Page> = known

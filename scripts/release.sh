@@ -69,7 +69,7 @@ pack() {
 # bill NAME TRIPLE: prints a bill of materials of the crates linked into a package.
 bill() {
   cargo tree --locked --package "$1" --target "$2" --edges normal --prefix none --format '{p}|{l}' |
-    jq --raw-input --null-input --arg name "$1" --arg revision "$PARALLAX_REVISION" --from-file deploy/sbom.jq
+    jq --raw-input --null-input --arg name "$1" --arg revision "$PARALLAX_REVISION" --from-file scripts/sbom.jq
 }
 
 # add_installer DIRECTORY: adds the install script and the checksums.
@@ -129,7 +129,7 @@ add_installer "$built/served"
 here=$built/binaries-$(uname -m)
 for architecture in $architectures; do
   case $architecture in x86_64) debian=amd64 ;; aarch64) debian=arm64 ;; esac
-  PAGES_BY=$here SERVED_FILES=$built/served deploy/package.sh "$built/binaries-$architecture" "$dist" "$debian"
+  PAGES_BY=$here SERVED_FILES=$built/served scripts/package.sh "$built/binaries-$architecture" "$dist" "$debian"
 done
 # Debian file names contain a tilde (1.0.0~rc.1), which GitHub would replace with a dot.
 for package in "$dist"/*~*.deb; do

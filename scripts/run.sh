@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # `make run`: runs a coordinator with its local agent until it is interrupted.
 #
-#   RUN_TARGETS="URL..." RUN_ALLOW="NETWORK,..." deploy/run.sh BINARIES|--check
+#   RUN_TARGETS="URL..." RUN_ALLOW="NETWORK,..." scripts/run.sh BINARIES|--check
 #
 # --check only reports the mistakes that show without a build. If this script is already running with
 # the same data directory, it adds the targets there and prints a new login link.
 set -euo pipefail
-bin=${1:?usage: deploy/run.sh BINARIES|--check}
+bin=${1:?usage: scripts/run.sh BINARIES|--check}
 data=$(realpath -m "${PARALLAX_DATA_DIR:-${XDG_STATE_HOME:-$HOME/.local/state}/parallax}")
 http=${PARALLAX_HTTP_LISTEN:-127.0.0.1:7080}
 grpc=${PARALLAX_GRPC_LISTEN:-127.0.0.1:7443}

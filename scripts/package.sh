@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds Debian packages from prebuilt binaries:
 #
-#   deploy/package.sh BINARIES PACKAGES [ARCHITECTURE]
+#   scripts/package.sh BINARIES PACKAGES [ARCHITECTURE]
 #
 # BINARIES is a directory with one or more of parallax-agent, parallax-coordinator and parallax.
 # PACKAGES is the output directory. ARCHITECTURE is a Debian architecture name (default: the host's).

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs conda-forge's build of RocksDB for development and CI:
 #
-#   deploy/prebuilt-rocksdb.sh VERSION PREFIX
+#   scripts/prebuilt-rocksdb.sh VERSION PREFIX
 #
 # Creates PREFIX/complete on success. Failure is not an error: `make` then compiles RocksDB.
 set -euo pipefail

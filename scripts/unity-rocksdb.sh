@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Compiles the RocksDB in the librocksdb-sys crate for development, without optimisation:
 #
-#   deploy/unity-rocksdb.sh PREFIX
+#   scripts/unity-rocksdb.sh PREFIX
 #
 # Writes PREFIX/lib/librocksdb.a, and then PREFIX/complete. The crate's own build parses the same
 # headers for each of about 350 files. This unity build joins them into four.
 set -euo pipefail
-mkdir -p "${1:?usage: deploy/unity-rocksdb.sh PREFIX}/lib"
+mkdir -p "${1:?usage: scripts/unity-rocksdb.sh PREFIX}/lib"
 prefix=$(realpath "$1")
 cd "$(dirname "$0")/.."
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the named Cargo subcommands unless they are already available:
 #
-#   deploy/cargo-tools.sh PREFIX fmt|clippy|deny|nextest|semver-checks...
+#   scripts/cargo-tools.sh PREFIX fmt|clippy|deny|nextest|semver-checks...
 #
 # fmt and clippy are rustup components. The others go into PREFIX/bin: conda-forge's build if
 # micromamba can install it, and otherwise one that is compiled here.
