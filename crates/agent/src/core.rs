@@ -37,6 +37,7 @@ use tokio::task::{Id, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::builder::Settings;
+use crate::clock::{Clock, now};
 use crate::confirmation_limit::ConfirmationLimit;
 use crate::disk::{Disk, DiskEvent, OpenError};
 use crate::frames::Frames;
@@ -78,12 +79,7 @@ const FIRST_ROUND_JITTER: Duration = Duration::from_secs(1);
 struct Core {
     config: Arc<Settings>,
     dialer: Dialer,
-    /// When the process started, moved back by the time that the machine has since been suspended.
-    boot: Instant,
-    /// The same moment on the spool's clock, in seconds.
-    boot_at: u64,
-    /// Total time that the machine had been suspended when this was last checked.
-    slept: Duration,
+    clock: Clock,
     items: Items,
     timetable: Timetable,
     /// Back-off state and request budgets per origin. Shared with the exporter.
@@ -161,10 +157,6 @@ struct Core {
     /// Whether the service manager has been notified that the agent is ready.
     was_ready: bool,
     is_draining: bool,
-}
-
-fn now() -> Instant {
-    tokio::time::Instant::now().into_std()
 }
 
 /// Channels on which the link task and the disk thread send events to the core.
@@ -262,9 +254,7 @@ impl Core {
             logins: logins::Logins::restore(&restored),
             config,
             dialer,
-            boot,
-            boot_at: restored.spool.now(),
-            slept: telemetry::clock::slept(),
+            clock: Clock::new(boot, restored.spool.now(), telemetry::clock::slept()),
             items: Items::default(),
             timetable: Timetable::default(),
             origins: outputs.origins,
@@ -375,7 +365,7 @@ impl Core {
     }
 
     fn handle_time(&mut self) {
-        self.handle_suspend(telemetry::clock::slept());
+        self.clock.handle_suspend(telemetry::clock::slept());
         let at = now();
         self.expire_records(at);
         self.check_lease_expiry(at);

@@ -40,6 +40,7 @@
 mod address_checks;
 mod builder;
 mod canary;
+mod clock;
 mod config;
 mod confirmation_limit;
 mod core;

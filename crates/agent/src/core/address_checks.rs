@@ -98,7 +98,7 @@ impl Core {
                     .failure
                     .map_or(v1::Reason::Unspecified, convert::reason)
                     .into(),
-                started_at_us: record::micros(result.started.saturating_duration_since(self.boot)),
+                started_at_us: record::micros(self.clock.since_boot(result.started)),
                 is_request: result.kind == Kind::Request,
                 is_part_of_probe: result.kind == Kind::PartOfProbe,
             });

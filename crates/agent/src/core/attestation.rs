@@ -10,9 +10,9 @@ use futures_util::FutureExt as _;
 use model::Report;
 use tokio::task::JoinError;
 
-use super::state::wall_ms;
 use super::{Core, now};
 use crate::canary::{self, Lookup, Reached};
+use crate::clock::wall_ms;
 use crate::record;
 use crate::self_test::{Failure, RoundId, may_be_resolver_fault};
 
@@ -382,11 +382,12 @@ mod tests {
             phase: model::Phase::Dns,
             reason,
         });
+        let at = now();
         let failure = Failure {
             monitor: "docs".into(),
             lane: 5,
             seq: 0,
-            began: core.boot,
+            began: at - core.clock.since_boot(at),
         };
         core.attest_failure(failure, &report);
         run_until(core, inbox, |core| attestation(core).is_some()).await;

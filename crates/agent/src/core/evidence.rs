@@ -1,6 +1,6 @@
 //! Moves records through the agent: into the spool, onto disk and into frames for the coordinator.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rpc::internal::v1;
 use rpc::limits;
@@ -11,9 +11,6 @@ use crate::link::SpoolClaim;
 use crate::record;
 use crate::self_test::Masks;
 
-/// Suspensions shorter than this are not corrected for until they add up to it.
-const MIN_SUSPEND: Duration = Duration::from_secs(1);
-
 impl Core {
     /// Records the slots that the timetable has skipped.
     pub(super) fn record_missed_slots(&mut self) {
@@ -23,23 +20,6 @@ impl Core {
                 schedule::MissedReason::Absent => v1::MissedReason::Absent,
             };
             self.record_missed(&missed.monitor, missed.slot, reason);
-        }
-    }
-
-    /// Corrects for a system suspend. `slept` is the total time suspended since the machine booted.
-    ///
-    /// The monotonic clock stops during a suspend, which would make earlier records look too
-    /// recent. Records and frames are stamped relative to `boot`, so moving `boot` back restores
-    /// their age.
-    pub(super) fn handle_suspend(&mut self, slept: Duration) {
-        let additional = slept.saturating_sub(self.slept);
-        if additional >= MIN_SUSPEND
-            && let Some(boot) = self.boot.checked_sub(additional)
-        {
-            (self.boot, self.slept) = (boot, slept);
-            // The spool's clock counts only running time, so cancel out the shift. This can wrap
-            // below zero; the addition in `expire_records` wraps back.
-            self.boot_at = self.boot_at.wrapping_sub(additional.as_secs());
         }
     }
 
@@ -56,7 +36,7 @@ impl Core {
     ) {
         self.metrics.missed(reason);
         if let Some(lane) = self.items.get(monitor).map(|item| item.lane) {
-            let noticed = now().saturating_duration_since(self.boot);
+            let noticed = self.clock.since_boot(now());
             let missed = record::missed(monitor, slot, reason, noticed, limited);
             self.spool(lane, missed, false);
         }
@@ -87,8 +67,7 @@ impl Core {
 
     /// Drops spooled records that are too old, and periodically logs how many records were dropped.
     pub(super) fn expire_records(&mut self, at: Instant) {
-        let since = at.saturating_duration_since(self.boot).as_secs();
-        let dropped = self.spool.handle_time(self.boot_at.wrapping_add(since));
+        let dropped = self.spool.handle_time(self.clock.spool_time(at));
         if dropped > 0 {
             tracing::warn!(
                 records = dropped,
@@ -217,7 +196,7 @@ impl Core {
                 self.blocked_until = at + RETRY_DELAY;
                 return;
             };
-            let sent_at_us = record::micros(at.saturating_duration_since(self.boot));
+            let sent_at_us = record::micros(self.clock.since_boot(at));
             let frame = frames.poll_frame(&self.spool, sent_at_us, at);
             let is_last = frame.is_none();
             if frame
@@ -243,7 +222,7 @@ impl Core {
         let Some((_, requests)) = self.frames.as_ref() else {
             return;
         };
-        let since_boot = |at: Instant| record::micros(at.saturating_duration_since(self.boot));
+        let since_boot = |at: Instant| record::micros(self.clock.since_boot(at));
         let (tested_at, canaries) = match self.self_test.last() {
             Some((began, canaries)) => (since_boot(began), canaries),
             // Without canaries, report an empty round as of now. With canaries, report nothing

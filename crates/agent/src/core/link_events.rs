@@ -7,8 +7,8 @@ use rpc::internal::v1;
 use rpc::internal::v1::watch_request::Message;
 use tokio::sync::{mpsc, watch};
 
-use super::state::wall_ms;
 use super::{Core, now};
+use crate::clock::wall_ms;
 use crate::frames::Frames;
 use crate::item::{self, Item};
 use crate::link::{LinkEvent, SpoolClaim};

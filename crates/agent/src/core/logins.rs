@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use probe::internal::{Extras, LoginMemory};
 
-use super::state::{RestoredState, wall_ms};
+use super::state::RestoredState;
+use crate::clock::wall_ms;
 use crate::disk::Disk;
 
 /// How often an endpoint's success is written again.

@@ -295,7 +295,7 @@ impl Core {
         }
         let is_slot = matches!(cause, Cause::Slot(_));
         let is_failure = matches!(report.outcome, Outcome::Failed(_));
-        let age = started.saturating_duration_since(self.boot);
+        let age = self.clock.since_boot(started);
         let answerer = self.answerer(&item, &report);
         let mut outcome = record::outcome(&item, cause, age, trace, &report, answerer, &readings);
         self.attach_address_checks(&mut outcome, &item, &report, &readings.addresses, started);

@@ -73,7 +73,7 @@ impl Core {
 
     /// Reports the probes that have become slow to the coordinator.
     pub(super) fn report_slow(&mut self, at: Instant) {
-        let since_boot = |at: Instant| micros(at.saturating_duration_since(self.boot));
+        let since_boot = |at: Instant| micros(self.clock.since_boot(at));
         for run in self.running.values_mut() {
             let is_due = run.slow_at.take_if(|due| *due <= at).is_some();
             if !is_due || !self.slow_detector.try_report(at) {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 use super::{Core, Inbox, now};
+use crate::clock::wall_ms;
 use crate::config::Config;
 use crate::disk::{Disk, DiskEvent, Lease, OpenError};
 use crate::item;
@@ -85,11 +86,6 @@ pub(super) fn open(
         }
         Err(error) => Err(error),
     }
-}
-
-/// Returns the wall-clock time in milliseconds since the Unix epoch.
-pub(super) fn wall_ms() -> u64 {
-    u64::try_from(telemetry::clock::wall().as_millisecond()).unwrap_or_default()
 }
 
 fn millis(duration: Duration) -> u64 {
@@ -345,9 +341,9 @@ mod tests {
         }
         drop(disk);
         let (mut core, inbox) = core(config_with(folder.path()));
-        core.expire_records(core.boot + 24 * HOUR);
+        core.expire_records(now() + 24 * HOUR);
         assert_eq!(core.spool.len(), 3);
-        core.expire_records(core.boot + Config::SPOOL_AGE + 2 * HOUR);
+        core.expire_records(now() + Config::SPOOL_AGE + 2 * HOUR);
         assert_eq!(core.spool.len(), 0, "running time does expire records");
         core.close(inbox).await;
     }

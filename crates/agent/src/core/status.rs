@@ -14,7 +14,7 @@ const SCHEDULE_TIMEOUT: Duration = Duration::from_secs(30);
 impl Core {
     /// Updates the metrics, and notifies the service manager once the agent is ready.
     pub(super) fn publish_status(&mut self) {
-        let is_late = now() >= self.boot + SCHEDULE_TIMEOUT;
+        let is_late = self.clock.since_boot(now()) >= SCHEDULE_TIMEOUT;
         if !self.was_ready && (self.lease.is_some() || is_late) {
             self.was_ready = true;
             if !embedded::is_embedded() {

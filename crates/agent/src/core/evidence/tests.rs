@@ -1,6 +1,9 @@
+use std::time::Duration;
+
 use rpc::internal::v1::record::Kind;
 
 use super::*;
+use crate::clock::Clock;
 use crate::config::Config;
 use crate::core::tests::{config, core, schedule, spooled};
 
@@ -36,10 +39,11 @@ async fn falls_back_to_memory_when_the_disk_falls_behind() {
 async fn suspend_time_counts_towards_record_timestamps() {
     let (mut core, _inbox) = core(config());
     schedule(&mut core, URL, &["docs"]);
+    core.clock = Clock::new(now(), core.spool.now(), Duration::ZERO);
     let hour = Duration::from_secs(3600);
     core.record_missed("docs", 1, v1::MissedReason::Absent);
-    core.handle_suspend(core.slept + hour);
-    core.handle_suspend(core.slept);
+    core.clock.handle_suspend(hour);
+    core.clock.handle_suspend(hour);
     core.record_missed("docs", 2, v1::MissedReason::Absent);
     let missed = spooled(&core);
     let [Kind::Missed(before), Kind::Missed(after)] = &missed[..] else {
@@ -47,7 +51,7 @@ async fn suspend_time_counts_towards_record_timestamps() {
     };
     assert!(after.missed_at_us - before.missed_at_us >= record::micros(hour));
     // Expiry counts only the time for which the agent was running.
-    core.handle_suspend(core.slept + 1000 * hour);
+    core.clock.handle_suspend(1000 * hour);
     core.expire_records(now());
     assert_eq!(spooled(&core).len(), 2);
 }
