@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use resource::{ChannelSpec, ChannelType};
+use resource::ChannelSpec;
 
-use crate::smtp;
+use crate::channels::descriptor;
 
 /// Which notifications a channel takes, and how fast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,24 +39,33 @@ pub struct Resend {
     pub after_resolution: Duration,
 }
 
-pub(crate) const ALERTMANAGER_RESEND: Resend = Resend {
-    every: Duration::from_secs(60),
-    after_resolution: Duration::from_secs(300),
-};
+impl RateLimit {
+    /// The rate for a service that documents no limit.
+    pub(crate) const UNDOCUMENTED: Self = Self::new(100, 10);
+
+    pub(crate) const fn new(burst: u32, interval_ms: u64) -> Self {
+        Self {
+            burst,
+            interval: Duration::from_millis(interval_ms),
+        }
+    }
+}
 
 impl Capabilities {
     /// Returns the capabilities of a channel.
     #[must_use]
     pub fn of(spec: &ChannelSpec) -> Self {
-        let kind = spec.channel_type();
-        let is_alertmanager = kind == ChannelType::Alertmanager;
-        let repeats = is_alertmanager || kind == ChannelType::PagerDuty;
+        descriptor(spec).capabilities()
+    }
+
+    /// Returns the capabilities of a channel that takes every kind of notification and needs no resends.
+    pub(crate) const fn new(rate: RateLimit) -> Self {
         Self {
-            rate: rate(spec),
-            gets_digests: !repeats && kind != ChannelType::Webhook,
-            gets_reminders: !repeats,
-            gets_changes: !is_alertmanager,
-            resend: is_alertmanager.then_some(ALERTMANAGER_RESEND),
+            rate,
+            gets_digests: true,
+            gets_reminders: true,
+            gets_changes: true,
+            resend: None,
         }
     }
 }
@@ -73,46 +82,16 @@ pub(crate) struct Pacing {
 
 impl Pacing {
     pub(crate) fn of(spec: &ChannelSpec) -> Self {
-        let kind = spec.channel_type();
-        // The openings, their resolutions and a digest a minute must fit into the rate of Teams.
-        let (max_openings, seconds) = if kind == ChannelType::Teams {
-            (3, 120)
-        } else {
-            (10, 60)
-        };
-        Self {
-            // Exchange Online allows 3 connections, and a test needs one of them.
-            max_in_flight: if kind == ChannelType::Email { 2 } else { 8 },
-            max_openings,
-            opening_window: Duration::from_secs(seconds),
-        }
+        descriptor(spec).pacing()
     }
 }
 
-/// Returns a bucket that stays within the service's limit in every sliding window.
-fn rate(spec: &ChannelSpec) -> RateLimit {
-    let (burst, milliseconds) = match spec {
-        // One message a second, and 50 edits a minute.
-        ChannelSpec::Slack(spec) if spec.token.is_some() => (1, 1_250),
-        ChannelSpec::Slack(_) => (1, 1_000),
-        // 120 events a minute.
-        ChannelSpec::PagerDuty(_) => (10, 550),
-        // 4 requests a second, and a workflow posts 25 cards in 5 minutes.
-        ChannelSpec::Teams(_) => (4, 14_000),
-        // 5 requests in 2 seconds, and 30 a minute.
-        ChannelSpec::Discord(_) => (3, 2_250),
-        // 20 messages a minute in a group, and one a second in any chat.
-        ChannelSpec::Telegram(spec) if spec.chat_id.starts_with(['-', '@']) => (1, 3_100),
-        ChannelSpec::Telegram(_) => (1, 1_000),
-        ChannelSpec::Ntfy(_) => (60, 5_000),
-        // Exchange Online takes 30 mails a minute. A long list of recipients needs two.
-        ChannelSpec::Email(spec) if spec.to.len() > smtp::MAX_RECIPIENTS => (5, 6_000),
-        ChannelSpec::Email(_) => (10, 3_000),
-        // The others document no limit.
-        ChannelSpec::Webhook(_) | ChannelSpec::Alertmanager(_) => (100, 10),
-    };
-    RateLimit {
-        burst,
-        interval: Duration::from_millis(milliseconds),
+impl Default for Pacing {
+    fn default() -> Self {
+        Self {
+            max_in_flight: 8,
+            max_openings: 10,
+            opening_window: Duration::from_secs(60),
+        }
     }
 }

@@ -6,7 +6,7 @@ use http::StatusCode;
 use resource::ChannelSpec;
 use serde_json::{Value, json};
 
-use crate::channels::{Sent, alertmanager, pagerduty, webhook};
+use crate::channels::{Sent, alertmanager, descriptor, pagerduty, webhook};
 use crate::context::Context;
 use crate::message::Message;
 use crate::sender::initial_state;
@@ -75,7 +75,7 @@ fn respond(spec: &ChannelSpec, reply: Reply) -> Sent<Response> {
     let (status, retry_after) = reply.ok_or_else(|| Outcome::retry("no response in time"))?;
     Ok(Response {
         status: StatusCode::from_u16(status).map_err(|error| Outcome::retry(error.to_string()))?,
-        service: spec.channel_type(),
+        rules: descriptor(spec).reply_rules(),
         text: String::new(),
         json: Value::Null,
         retry_after,

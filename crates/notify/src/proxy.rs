@@ -7,21 +7,9 @@ use dial::{Endpoint, Origin, Proxy};
 use model::Reason;
 use url::{Host, Position, Url};
 
+use crate::channels::SERVICE_DOMAINS;
 use crate::outcome::Outcome;
 use crate::transport::{Post, Transport};
-
-/// Domains of the hosted services. Their names are not resolved, because no user of the API can
-/// point them at a private address, and a network with a proxy often has no public DNS.
-const SERVICE_DOMAINS: [&str; 8] = [
-    "slack.com",
-    "pagerduty.com",
-    "api.powerplatform.com",
-    "discord.com",
-    "discordapp.com",
-    "api.telegram.org",
-    "ntfy.sh",
-    "login.microsoftonline.com",
-];
 
 /// An HTTP proxy for notifications, and the hosts that are reached without it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,9 +46,8 @@ fn is_within(url: &Url, domain: &str) -> bool {
 }
 
 fn is_hosted_service(url: &Url) -> bool {
-    url.scheme() == "https"
-        && url.port().is_none()
-        && SERVICE_DOMAINS.iter().any(|domain| is_within(url, domain))
+    let mut domains = SERVICE_DOMAINS.iter().copied().flatten();
+    url.scheme() == "https" && url.port().is_none() && domains.any(|domain| is_within(url, domain))
 }
 
 /// Applies the address policy to the destination of `post`, and returns the request for the proxy.

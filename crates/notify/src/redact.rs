@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     fn redactor(url: &str) -> Redactor {
-        let spec = json!({ "type": "ntfy", "url": url, "token": "tk_t0kent0ken" });
+        let spec = json!({ "type": "webhook", "url": url, "secrets": ["tk_t0kent0ken"] });
         Redactor::of(&serde_json::from_value(spec).unwrap())
     }
 

@@ -3,85 +3,22 @@
 //! The status is not enough. Several services report a dead credential or destination with 400,
 //! and some report a failure in the body of a 200.
 
-use resource::ChannelType;
-
 use crate::outcome::Outcome;
 use crate::transport::Response;
 
-/// Phrases, in lower case, by which a service rejects every message of a channel, and the fix.
-/// JSON is matched in its compact form.
-const fn dead_channel(service: ChannelType) -> (&'static [&'static str], &'static str) {
-    match service {
-        ChannelType::Slack => (
-            &[
-                "invalid_token",
-                "no_service",
-                "no_active_hooks",
-                "no_team",
-                "team_disabled",
-                "user_not_found",
-                "channel_not_found",
-                "channel_is_archived",
-                "action_prohibited",
-                "posting_to_general_channel_denied",
-            ],
-            "create a new incoming webhook for a channel that exists",
-        ),
-        ChannelType::PagerDuty => (
-            &["routing key", "routing_key", "integration key"],
-            "set `routing_key` to the key of an Events API v2 integration, and `base_url` to the \
-             account's region",
-        ),
-        ChannelType::Teams => (
-            &[
-                "workflowtriggerisnotenabled",
-                "workflownotfound",
-                "apiversion",
-                "triggerrequestmethodnotvalid",
-                "triggerinputschemamismatch",
-            ],
-            "turn the workflow on, or create a new one, and copy its whole URL",
-        ),
-        // An unknown channel or webhook, a bad token, an archived or locked thread, a forum without
-        // a thread, and an ID that is not a number.
-        ChannelType::Discord => (
-            &[
-                "\"code\":10003",
-                "\"code\":10015",
-                "\"code\":50027",
-                "\"code\":50083",
-                "\"code\":160005",
-                "\"code\":220001",
-                "is not snowflake",
-            ],
-            "check the webhook's URL; a forum needs `?thread_id=ID` of an open thread",
-        ),
-        ChannelType::Telegram => (
-            &[
-                "chat not found",
-                "user not found",
-                "thread not found",
-                "topic_closed",
-                "topic_deleted",
-                "not enough rights",
-                "have no rights",
-                "need administrator rights",
-                "chat_admin_required",
-                "chat_restricted",
-                "_forbidden",
-                "channel_private",
-                "peer_id_invalid",
-                "deactivated",
-            ],
-            "check `chat_id`, and let the bot post in that chat or topic",
-        ),
-        // An invalid topic, and a reserved one.
-        ChannelType::Ntfy => (
-            &["\"code\":40009", "\"code\":40010"],
-            "choose another topic",
-        ),
-        ChannelType::Email | ChannelType::Webhook | ChannelType::Alertmanager => (&[], ""),
-    }
+/// How one service's replies are interpreted.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ReplyRules {
+    /// Phrases, in lower case, by which the service rejects every message of a channel. JSON is
+    /// matched in its compact form.
+    pub(crate) dead_channel: &'static [&'static str],
+    /// The advice that is added to an error with one of those phrases.
+    pub(crate) fix: &'static str,
+    /// Whether a 404 is retried. Set it for a service that is usually self-hosted, because a proxy
+    /// such as Traefik answers 404 while the service restarts.
+    pub(crate) retries_not_found: bool,
+    /// Whether a 2xx status means success regardless of the body.
+    pub(crate) accepts_any_body: bool,
 }
 
 /// Returns the failure that `response` reports, if any.
@@ -95,14 +32,14 @@ pub(crate) fn check(response: &Response) -> Result<(), Outcome> {
         status => status,
     };
     let error = response.description.clone();
-    let (phrases, fix) = dead_channel(response.service);
+    let rules = response.rules;
+    let phrases = rules.dead_channel;
     Err(match status {
         408 | 429 | 500.. => response.retry(),
         _ if phrases.iter().any(|phrase| text.contains(phrase)) => {
-            Outcome::disable(format!("{error}; {fix}"))
+            Outcome::disable(format!("{error}; {}", rules.fix))
         }
-        // These are usually self-hosted, and a proxy such as Traefik answers 404 while they restart.
-        404 if [ChannelType::Ntfy, ChannelType::Alertmanager].contains(&response.service) => {
+        404 if rules.retries_not_found => {
             Outcome::retry(format!("{error}; if this lasts, check the channel's URL"))
         }
         401..=405 | 410 => {
@@ -116,8 +53,7 @@ pub(crate) fn check(response: &Response) -> Result<(), Outcome> {
 
 /// Returns the status to act on if the body of a 2xx response shows that nothing was delivered.
 fn failure_in_body(response: &Response, text: &str) -> Option<u16> {
-    // The specification lets a webhook's receiver answer with any body.
-    if response.service == ChannelType::Webhook {
+    if response.rules.accepts_any_body {
         return None;
     }
     let (json, text) = (&response.json, text.trim_start());
@@ -131,12 +67,12 @@ fn failure_in_body(response: &Response, text: &str) -> Option<u16> {
     if let Some((_, rest)) = text.split_once("returned http error ") {
         let status = rest.get(..3).and_then(|digits| digits.parse().ok());
         return status
-            .filter(|it| matches!(it, 403 | 404 | 410 | 413))
+            .filter(|status| matches!(status, 403 | 404 | 410 | 413))
             .or(Some(200));
     }
     // No service answers with a web page. One comes from a sign-in gateway or a wrong URL.
     let is_page = text.starts_with("<!doctype html") || text.starts_with("<html");
-    let (phrases, _) = dead_channel(response.service);
+    let phrases = response.rules.dead_channel;
     let is_refusal = text.contains("delivery failed") || phrases.contains(&text.trim_end());
     (is_page || is_refusal).then_some(200)
 }

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use dial::Dialer;
 use resource::ChannelSpec;
 
-use crate::channels::{self, Job};
+use crate::channels::{self, Job, descriptor};
 use crate::context::Context;
 use crate::message::Message;
 use crate::notification::Notification;
@@ -96,8 +96,7 @@ impl Sender {
             message: Message::with(notification, context),
         };
         let outcome = match Box::pin(channels::send(spec, &job, &mut state)).await {
-            Ok(()) if matches!(spec, ChannelSpec::Teams(_)) => Outcome::Accepted,
-            Ok(()) => Outcome::Delivered,
+            Ok(()) => descriptor(spec).success(),
             Err(failure) => failure,
         };
         if outcome.is_success() {
@@ -129,20 +128,7 @@ pub(crate) fn initial_state(
 
 /// Returns a hash of the settings that determine where stored message IDs are valid.
 fn destination(spec: &ChannelSpec) -> String {
-    let place = match spec {
-        ChannelSpec::Slack(spec) => format!("{} {:?}", spec.base(), spec.channel),
-        ChannelSpec::PagerDuty(spec) => spec.routing_key.expose().to_owned(),
-        ChannelSpec::Telegram(spec) => {
-            let bot = spec.token.expose().split(':').next().unwrap_or_default();
-            format!("{} {bot} {}", spec.base(), spec.chat_id)
-        }
-        ChannelSpec::Teams(_)
-        | ChannelSpec::Discord(_)
-        | ChannelSpec::Ntfy(_)
-        | ChannelSpec::Email(_)
-        | ChannelSpec::Webhook(_)
-        | ChannelSpec::Alertmanager(_) => String::new(),
-    };
-    let identity = format!("{} {place}", spec.channel_type());
+    let scope = descriptor(spec).message_id_scope();
+    let identity = format!("{} {scope}", spec.channel_type());
     STANDARD_NO_PAD.encode(&digest(&SHA256, identity.as_bytes()).as_ref()[..6])
 }

@@ -9,14 +9,15 @@ use dial::{DialError, Dialer, Origin};
 use fetch::{Client, ClientOptions, Fetch, FetchError};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use model::Reason;
-use resource::{ChannelSpec, ChannelType};
+use resource::ChannelSpec;
 use serde_json::Value;
 use url::Url;
 
+use crate::channels::descriptor;
 use crate::outcome::Outcome;
 use crate::proxy::{self, NotificationProxy};
 use crate::redact::{Redactor, login};
-use crate::replies;
+use crate::replies::{self, ReplyRules};
 
 /// Time limit for one HTTP request.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
@@ -71,7 +72,7 @@ pub(crate) fn parse_url(url: &str) -> Result<Url, Outcome> {
 
 /// A response with any status.
 pub(crate) struct Response {
-    pub(crate) service: ChannelType,
+    pub(crate) rules: ReplyRules,
     pub(crate) status: StatusCode,
     /// The body, with JSON in its compact form. It can contain secrets.
     pub(crate) text: String,
@@ -109,7 +110,7 @@ impl Response {
 pub(crate) struct Transport {
     pub(crate) dialer: Dialer,
     proxy: Option<NotificationProxy>,
-    service: ChannelType,
+    reply_rules: ReplyRules,
     pub(crate) redactor: Redactor,
     /// The wall clock, in Unix milliseconds.
     pub(crate) now_ms: u64,
@@ -127,7 +128,7 @@ impl Transport {
         Self {
             dialer,
             proxy,
-            service: spec.channel_type(),
+            reply_rules: descriptor(spec).reply_rules(),
             redactor,
             now_ms,
         }
@@ -186,7 +187,7 @@ impl Transport {
         let status = answer.status.as_u16();
         let now = UNIX_EPOCH.checked_add(Duration::from_millis(self.now_ms));
         Response {
-            service: self.service,
+            rules: self.reply_rules,
             status: answer.status,
             retry_after: answer.retry_after(now),
             description: match self.redactor.quote(&body) {

@@ -1,10 +1,18 @@
-//! Notification channels.
+//! Notification channels. Each type has a module with its spec, secrets and validation.
 //!
 //! Tokens, keys and URLs that receive messages are [`Secret`]s, which `Debug` and `Serialize` hide.
 
-pub(crate) mod options;
+mod alertmanager;
+mod discord;
+pub(crate) mod email;
+mod ntfy;
+mod pagerduty;
 mod secrets;
+mod slack;
+mod teams;
+pub(crate) mod telegram;
 mod validation;
+mod webhook;
 
 use model::fields;
 use model::monitor::{FieldError, Secret};
@@ -12,7 +20,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::options::{describe_ack_links, describe_time_zone};
+pub use self::alertmanager::AlertmanagerSpec;
+pub use self::discord::DiscordSpec;
+pub use self::email::EmailSpec;
+pub use self::ntfy::NtfySpec;
+pub use self::pagerduty::PagerDutySpec;
+pub use self::slack::SlackSpec;
+pub use self::teams::TeamsSpec;
+pub use self::telegram::TelegramSpec;
+pub use self::webhook::WebhookSpec;
+use crate::checks::Checks;
 use crate::spec::field_error;
 
 /// An unknown field with a longer name is more likely a secret than a misspelling.
@@ -66,166 +83,39 @@ pub enum ChannelSpec {
     Alertmanager(AlertmanagerSpec),
 }
 
-/// A Slack channel. Set either `url`, or `token` and `channel`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
-pub struct SlackSpec {
-    /// URL of an incoming webhook. Write-only.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub url: Option<Secret>,
-    /// Bot token with the `chat:write` scope. Write-only.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub token: Option<Secret>,
-    /// ID or name of the channel in which the bot posts.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub channel: Option<String>,
-    /// Base URL of the Web API, for `token`. Default: `https://slack.com/api`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub base_url: Option<String>,
-}
+/// The rules that the spec of each channel type provides.
+trait Settings {
+    /// Adds an error for each invalid field. No error may quote a value, because most are secrets.
+    fn validate(&self, checks: &mut Checks);
 
-/// A PagerDuty service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(transform = describe_time_zone)]
-pub struct PagerDutySpec {
-    /// Integration key of an Events API v2 integration. Write-only.
-    pub routing_key: Secret,
-    /// Base URL of the Events API. Default: `https://events.pagerduty.com`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub base_url: Option<String>,
-}
+    /// Returns every secret that is set, with its JSON Pointer.
+    fn secrets_mut(&mut self) -> Vec<(String, &mut Secret)>;
 
-/// A Microsoft Teams workflow.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
-pub struct TeamsSpec {
-    /// URL of the workflow's webhook trigger. Write-only.
-    pub url: Secret,
-}
+    /// Returns the base URL of a hosted service's API, if the type has one.
+    fn base_url(&self) -> Option<&str> {
+        None
+    }
 
-/// A Discord webhook.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
-pub struct DiscordSpec {
-    /// URL of the webhook. Write-only.
-    pub url: Secret,
-}
-
-/// A Telegram chat.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
-pub struct TelegramSpec {
-    /// Token of the bot. Write-only.
-    pub token: Secret,
-    /// Numeric ID of the chat, or `@name` of a public channel. Append `/` and a topic's number to
-    /// post in that topic.
-    pub chat_id: String,
-    /// Base URL of the Bot API. Default: `https://api.telegram.org`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub base_url: Option<String>,
-}
-
-/// An ntfy topic.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
-pub struct NtfySpec {
-    /// URL of the topic, such as `https://ntfy.sh/TOPIC`. Write-only.
-    pub url: Secret,
-    /// Access token, if the topic requires one. Write-only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub token: Option<Secret>,
-}
-
-/// A list of email recipients.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
-pub struct EmailSpec {
-    /// The mail server: `smtp://USER:PASSWORD@HOST:587` for STARTTLS, or `smtps://…:465` for
-    /// implicit TLS. `?tenant_id=…&client_id=…&client_secret=…` replaces the password with OAuth,
-    /// and `?tls=none` turns TLS off for a private relay. Write-only.
-    pub url: Secret,
-    /// The sender, as `address` or `Name <address>`.
-    pub from: String,
-    /// The recipients, 1 to 100, in the same form as `from`.
-    pub to: Vec<String>,
-}
-
-/// A webhook that follows the Standard Webhooks specification.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(transform = describe_time_zone)]
-pub struct WebhookSpec {
-    /// URL that receives the requests. Write-only.
-    pub url: Secret,
-    /// Signing secrets, at most 4. Each is `whsec_` followed by 24 to 64 bytes in base64. Without
-    /// any, requests are not signed. Write-only.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub secrets: Vec<Secret>,
-}
-
-/// An Alertmanager cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(transform = describe_time_zone)]
-pub struct AlertmanagerSpec {
-    /// Base URL of every peer, 1 to 8, such as `http://alertmanager:9093`. Write-only.
-    pub urls: Vec<Secret>,
+    /// Returns an error if the channel uses an interface that its service has retired.
+    fn retirement(&self) -> Option<FieldError> {
+        None
+    }
 }
 
 fn base_or<'a>(base_url: Option<&'a str>, default: &'a str) -> &'a str {
     base_url.unwrap_or(default).trim_end_matches('/')
 }
 
-impl SlackSpec {
-    /// Returns the base URL without a trailing slash. Append `/chat.postMessage`, for example.
-    #[must_use]
-    pub fn base(&self) -> &str {
-        base_or(self.base_url.as_deref(), "https://slack.com/api")
-    }
-}
-
-impl PagerDutySpec {
-    /// Returns the base URL without a trailing slash. Append `/v2/enqueue`, for example.
-    #[must_use]
-    pub fn base(&self) -> &str {
-        base_or(self.base_url.as_deref(), "https://events.pagerduty.com")
-    }
-}
-
-impl TelegramSpec {
-    /// Returns the base URL without a trailing slash. Append `/botTOKEN/sendMessage`, for example.
-    #[must_use]
-    pub fn base(&self) -> &str {
-        base_or(self.base_url.as_deref(), "https://api.telegram.org")
-    }
-}
-
-impl WebhookSpec {
-    /// Returns the decoded HMAC key of each valid secret.
-    #[must_use]
-    pub fn signing_keys(&self) -> Vec<Vec<u8>> {
-        let secrets = self.secrets.iter();
-        secrets.filter_map(validation::signing_key).collect()
-    }
-}
-
 impl ChannelType {
     /// Returns whether people read the messages, and not a program.
-    pub(crate) const fn is_for_people(self) -> bool {
+    const fn is_for_people(self) -> bool {
         !matches!(self, Self::PagerDuty | Self::Webhook | Self::Alertmanager)
+    }
+
+    /// Adds an error if a channel of this type cannot have the option `ack_links`.
+    pub(crate) fn check_ack_links(self, checks: &mut Checks) {
+        let detail = "applies only to chat, ntfy and email channels; remove it";
+        checks.require(self.is_for_people(), "/ack_links", detail);
     }
 }
 
@@ -243,6 +133,34 @@ impl ChannelSpec {
             Self::Email(_) => ChannelType::Email,
             Self::Webhook(_) => ChannelType::Webhook,
             Self::Alertmanager(_) => ChannelType::Alertmanager,
+        }
+    }
+
+    fn settings(&self) -> &dyn Settings {
+        match self {
+            Self::Slack(spec) => spec,
+            Self::PagerDuty(spec) => spec,
+            Self::Teams(spec) => spec,
+            Self::Discord(spec) => spec,
+            Self::Telegram(spec) => spec,
+            Self::Ntfy(spec) => spec,
+            Self::Email(spec) => spec,
+            Self::Webhook(spec) => spec,
+            Self::Alertmanager(spec) => spec,
+        }
+    }
+
+    fn settings_mut(&mut self) -> &mut dyn Settings {
+        match self {
+            Self::Slack(spec) => spec,
+            Self::PagerDuty(spec) => spec,
+            Self::Teams(spec) => spec,
+            Self::Discord(spec) => spec,
+            Self::Telegram(spec) => spec,
+            Self::Ntfy(spec) => spec,
+            Self::Email(spec) => spec,
+            Self::Webhook(spec) => spec,
+            Self::Alertmanager(spec) => spec,
         }
     }
 
@@ -286,7 +204,7 @@ impl ChannelSpec {
             .map_err(|error| error.with_valid_fields(options))
             .map_err(|error| field_error(&error))?;
         // Secrets that were read from a file or pasted often end with a newline.
-        for (_, secret) in spec.secrets_mut() {
+        for (_, secret) in spec.settings_mut().secrets_mut() {
             *secret = Secret::new(secret.expose().trim());
         }
         Ok(spec)

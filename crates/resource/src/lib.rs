@@ -33,7 +33,8 @@ pub use status_page::{ComponentSpec, StatusPageSpec};
 /// Items that only other Parallax crates use. They can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::channel::options::{MailOptions, OAuthClient, telegram_chat};
+    pub use crate::channel::email::options::{MailOptions, OAuthClient};
+    pub use crate::channel::telegram::telegram_chat;
     pub use crate::file::{FullDefinition, parse_with_maintenance, parse_with_options};
     pub use crate::options::page::{ComponentOptions, Logo};
     pub use crate::options::{OptionSet, Options, take_options};

@@ -72,14 +72,11 @@ impl Options {
         let options: Self = options.map_err(|error| vec![field_error(&error)])?;
         let spec = Spec::decode(kind, value).map_err(|error| vec![error])?;
         let mut checks = Checks(spec.problems());
-        let is_for_programs =
-            matches!(&spec, Spec::Channel(it) if !it.channel_type().is_for_people());
-        let detail = "applies only to chat, ntfy and email channels; remove it";
-        checks.require(
-            !(options.ack_links && is_for_programs),
-            "/ack_links",
-            detail,
-        );
+        if options.ack_links
+            && let Spec::Channel(channel) = &spec
+        {
+            channel.channel_type().check_ack_links(&mut checks);
+        }
         if let Some(Err(problem)) = options
             .time_zone
             .as_deref()

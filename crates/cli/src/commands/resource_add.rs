@@ -2,7 +2,8 @@
 
 use api_types::resources::Resource;
 use clap::Args;
-use resource::Kind;
+use clap::builder::PossibleValuesParser;
+use resource::{ChannelType, Kind};
 use serde_json::{Map, Value, json};
 
 use super::resource::{NO_SUCH_RESOURCE, path};
@@ -17,7 +18,7 @@ pub(crate) struct AddChannelArgs {
     /// Name of the channel
     name: String,
     /// The service
-    #[arg(long = "type", value_name = "TYPE", value_parser = ["slack", "pagerduty", "teams", "discord", "telegram", "ntfy", "email", "webhook", "alertmanager"])]
+    #[arg(long = "type", value_name = "TYPE", value_parser = channel_types())]
     kind: String,
     /// URL of the webhook, topic, mail server or Alertmanager
     #[arg(long, env = "PARALLAX_CHANNEL_URL", hide_env_values = true)]
@@ -46,6 +47,10 @@ pub(crate) struct AddChannelArgs {
     output: DataFormat,
     #[command(flatten)]
     api: Options,
+}
+
+fn channel_types() -> PossibleValuesParser {
+    PossibleValuesParser::new(ChannelType::ALL.iter().map(|kind| kind.as_str()))
 }
 
 /// Arguments of `parallax route add`.

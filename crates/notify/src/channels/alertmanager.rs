@@ -13,11 +13,13 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Job, Sent};
-use crate::capabilities::ALERTMANAGER_RESEND;
+use super::{Descriptor, Job, Sent};
+use crate::capabilities::{Capabilities, RateLimit, Resend};
+use crate::destination::location;
 use crate::message::Message;
 use crate::notification::{Change, Event, Notification};
 use crate::outcome::Outcome;
+use crate::replies::ReplyRules;
 use crate::state::{ChannelState, Labels};
 use crate::transport::{Post, TIMEOUT, Transport};
 
@@ -30,6 +32,35 @@ const PEER_GRACE: Duration = Duration::from_secs(2);
 const MAX_ENDED: usize = 8;
 /// The label that distinguishes a later page from an alert with otherwise equal labels.
 const PAGE_LABEL: &str = "parallax_page";
+
+const RESEND: Resend = Resend {
+    every: Duration::from_secs(60),
+    after_resolution: Duration::from_secs(300),
+};
+
+impl Descriptor for AlertmanagerSpec {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            rate: RateLimit::UNDOCUMENTED,
+            gets_digests: false,
+            gets_reminders: false,
+            gets_changes: false,
+            resend: Some(RESEND),
+        }
+    }
+
+    fn reply_rules(&self) -> ReplyRules {
+        ReplyRules {
+            retries_not_found: true,
+            ..ReplyRules::default()
+        }
+    }
+
+    fn places(&self) -> Vec<String> {
+        // One common peer is enough: peers share their alerts, and a new one receives the next resend.
+        self.urls.iter().map(|url| location(url.expose())).collect()
+    }
+}
 
 pub(super) async fn send(spec: &AlertmanagerSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
     let alerts = body(job.notification, &job.message, state, job.transport.now_ms)?;
@@ -125,7 +156,7 @@ fn alerts(
 ) -> Value {
     state.ended.retain(|(labels, at_ms)| {
         let age = Duration::from_millis(now_ms.saturating_sub(*at_ms));
-        *labels != state.labels && age <= ALERTMANAGER_RESEND.after_resolution
+        *labels != state.labels && age <= RESEND.after_resolution
     });
     state.ended.truncate(MAX_ENDED);
     let ended = state.ended.iter().map(|(labels, at_ms)| (labels, *at_ms));

@@ -5,14 +5,57 @@ use resource::DiscordSpec;
 use serde_json::{Value, json};
 use url::Url;
 
-use super::{Job, Sent};
+use super::{Descriptor, Job, Sent};
+use crate::capabilities::{Capabilities, RateLimit};
+use crate::destination::location;
 use crate::message::{Message, Tone};
+use crate::replies::ReplyRules;
 use crate::text::escape_and_fit;
 use crate::transport::{Post, parse_url};
 
 const MAX_CONTENT: usize = 2_000;
 /// The limit of an embed's description. One embed therefore stays below the total of 6,000.
 const MAX_DESCRIPTION: usize = 4_096;
+
+pub(super) const DOMAINS: &[&str] = &["discord.com", "discordapp.com"];
+
+impl Descriptor for DiscordSpec {
+    fn capabilities(&self) -> Capabilities {
+        // 5 requests in 2 seconds, and 30 a minute.
+        Capabilities::new(RateLimit::new(3, 2_250))
+    }
+
+    fn reply_rules(&self) -> ReplyRules {
+        ReplyRules {
+            // An unknown channel or webhook, a bad token, an archived or locked thread, a forum without
+            // a thread, and an ID that is not a number.
+            dead_channel: &[
+                "\"code\":10003",
+                "\"code\":10015",
+                "\"code\":50027",
+                "\"code\":50083",
+                "\"code\":160005",
+                "\"code\":220001",
+                "is not snowflake",
+            ],
+            fix: "check the webhook's URL; a forum needs `?thread_id=ID` of an open thread",
+            ..ReplyRules::default()
+        }
+    }
+
+    fn places(&self) -> Vec<String> {
+        vec![without_token(&location(self.url.expose()))]
+    }
+}
+
+/// Removes the token from the [`location`] of `…/webhooks/ID/TOKEN`.
+fn without_token(location: &str) -> String {
+    let parts = location.split_once(' ').and_then(|(url, query)| {
+        let (base, rest) = url.split_once("/webhooks/")?;
+        Some(format!("{base} {} {query}", rest.split_once('/')?.0))
+    });
+    parts.unwrap_or_else(|| location.to_owned())
+}
 
 pub(super) async fn send(spec: &DiscordSpec, job: &Job<'_>) -> Sent {
     // Without `wait=true`, Discord reports success before it has saved the message.

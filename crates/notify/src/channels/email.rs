@@ -5,9 +5,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use lettre::address::Envelope;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue, Headers, To};
 use lettre::message::{Mailbox, Mailboxes};
-use resource::EmailSpec;
+use resource::{ChannelSpec, EmailSpec};
+use url::Url;
 
-use super::{Job, Sent};
+use super::{Descriptor, Job, Sent};
+use crate::capabilities::{Capabilities, Pacing, RateLimit};
+use crate::destination::Move;
 use crate::notification::Event;
 use crate::outcome::Outcome;
 use crate::smtp;
@@ -17,6 +20,58 @@ use crate::transport::parse_url;
 
 const MAX_SUBJECT_BYTES: usize = 250;
 const MAX_BODY_BYTES: usize = 32_000;
+
+/// The host of Microsoft's OAuth token endpoint.
+pub(super) const DOMAINS: &[&str] = &["login.microsoftonline.com"];
+
+impl Descriptor for EmailSpec {
+    fn capabilities(&self) -> Capabilities {
+        // Exchange Online takes 30 mails a minute. A long list of recipients needs two.
+        let rate = if self.to.len() > smtp::MAX_RECIPIENTS {
+            RateLimit::new(5, 6_000)
+        } else {
+            RateLimit::new(10, 3_000)
+        };
+        Capabilities::new(rate)
+    }
+
+    fn pacing(&self) -> Pacing {
+        Pacing {
+            // Exchange Online allows 3 connections, and a test needs one of them.
+            max_in_flight: 2,
+            ..Pacing::default()
+        }
+    }
+
+    fn places(&self) -> Vec<String> {
+        self.to.iter().map(|to| address(to)).collect()
+    }
+
+    fn partial_move(&self, new: &ChannelSpec) -> Move {
+        let ChannelSpec::Email(new) = new else {
+            return Move::default();
+        };
+        let before = self.places();
+        let after = new.places();
+        let removed = self.to.iter().filter(|to| !after.contains(&address(to)));
+        let to: Vec<String> = removed.cloned().collect();
+        let host = |spec: &Self| {
+            let url = Url::parse(spec.url.expose()).ok()?;
+            Some((url.host_str()?.to_owned(), url.port()))
+        };
+        Move {
+            // The previous mail server may have accepted the mails and lost them.
+            is_new: after.iter().any(|to| !before.contains(to)) || host(self) != host(new),
+            former: (!to.is_empty()).then(|| ChannelSpec::Email(Self { to, ..new.clone() })),
+        }
+    }
+}
+
+/// Returns the address in `address` or `Name <address>`.
+fn address(mailbox: &str) -> String {
+    let address = mailbox.rsplit('<').next().unwrap_or_default();
+    address.trim_end_matches('>').trim().to_lowercase()
+}
 
 pub(super) async fn send(spec: &EmailSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
     let from = mailbox("from", &spec.from)?;

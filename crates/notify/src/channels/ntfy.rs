@@ -4,9 +4,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use resource::NtfySpec;
 
-use super::{Job, Sent};
+use super::{Descriptor, Job, Sent};
+use crate::capabilities::{Capabilities, RateLimit};
+use crate::destination::location;
 use crate::message::Tone;
 use crate::notification::Change;
+use crate::replies::ReplyRules;
 use crate::state::ChannelState;
 use crate::text::fit;
 use crate::transport::Post;
@@ -14,6 +17,28 @@ use crate::transport::Post;
 /// ntfy turns a body of 4,096 bytes or more into an attachment.
 const MAX_BODY_BYTES: usize = 4_000;
 const MAX_TITLE_BYTES: usize = 250;
+
+pub(super) const DOMAINS: &[&str] = &["ntfy.sh"];
+
+impl Descriptor for NtfySpec {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::new(RateLimit::new(60, 5_000))
+    }
+
+    fn reply_rules(&self) -> ReplyRules {
+        ReplyRules {
+            // An invalid topic, and a reserved one.
+            dead_channel: &["\"code\":40009", "\"code\":40010"],
+            fix: "choose another topic",
+            retries_not_found: true,
+            ..ReplyRules::default()
+        }
+    }
+
+    fn places(&self) -> Vec<String> {
+        vec![location(self.url.expose())]
+    }
+}
 
 pub(super) async fn send(spec: &NtfySpec, job: &Job<'_>, state: &ChannelState) -> Sent {
     let message = &job.message;

@@ -8,9 +8,11 @@ use api_types::incidents::{Incident, IncidentSeverity, IncidentState};
 use resource::PagerDutySpec;
 use serde_json::{Map, Value, json};
 
-use super::{Job, Sent};
+use super::{Descriptor, Job, Sent};
+use crate::capabilities::{Capabilities, RateLimit};
 use crate::message::{MAX_NAMES, Message};
 use crate::notification::{Change, Event, Notification};
+use crate::replies::ReplyRules;
 use crate::state::{ChannelState, Page, Pages, alert_key};
 use crate::text::fit;
 use crate::transport::Post;
@@ -21,6 +23,38 @@ const MAX_FIELD: usize = 255;
 const MAX_MONITOR_LIST: usize = 10_000;
 const ALERTS: &str = "/v2/enqueue";
 const CHANGES: &str = "/v2/change/enqueue";
+
+pub(super) const DOMAINS: &[&str] = &["pagerduty.com"];
+
+impl Descriptor for PagerDutySpec {
+    fn capabilities(&self) -> Capabilities {
+        // 120 events a minute.
+        let rate = RateLimit::new(10, 550);
+        Capabilities {
+            gets_digests: false,
+            gets_reminders: false,
+            ..Capabilities::new(rate)
+        }
+    }
+
+    fn reply_rules(&self) -> ReplyRules {
+        ReplyRules {
+            dead_channel: &["routing key", "routing_key", "integration key"],
+            fix: "set `routing_key` to the key of an Events API v2 integration, and `base_url` \
+                  to the account's region",
+            ..ReplyRules::default()
+        }
+    }
+
+    fn places(&self) -> Vec<String> {
+        // Only the key that triggered an alert can resolve it.
+        vec![format!("{} {}", self.base(), self.routing_key.expose())]
+    }
+
+    fn message_id_scope(&self) -> String {
+        self.routing_key.expose().to_owned()
+    }
+}
 
 /// One request of an attempt.
 pub(crate) struct Step {

@@ -4,10 +4,13 @@ use api_types::incidents::IncidentSeverity;
 use resource::SlackSpec;
 use serde_json::{Value, json};
 
-use super::{Job, Sent};
+use super::{Descriptor, Job, Sent};
+use crate::capabilities::{Capabilities, RateLimit};
+use crate::destination::location;
 use crate::message::{Message, Tone};
 use crate::notification::Change;
 use crate::outcome::Outcome;
+use crate::replies::ReplyRules;
 use crate::state::ChannelState;
 use crate::text::escape_and_fit;
 use crate::transport::{Post, Response};
@@ -44,6 +47,46 @@ const MISCONFIGURED: &str = "invalid_auth not_authed account_inactive token_revo
 /// Web API errors that concern only a reply, so that a new message can still be posted.
 const NO_REPLIES: &str = "thread_not_found cannot_reply_to_message restricted_action_thread_locked \
                           restricted_action_non_threadable_channel";
+
+pub(super) const DOMAINS: &[&str] = &["slack.com"];
+
+impl Descriptor for SlackSpec {
+    fn capabilities(&self) -> Capabilities {
+        // One message a second, and 50 edits a minute.
+        let interval_ms = if self.token.is_some() { 1_250 } else { 1_000 };
+        Capabilities::new(RateLimit::new(1, interval_ms))
+    }
+
+    fn reply_rules(&self) -> ReplyRules {
+        ReplyRules {
+            dead_channel: &[
+                "invalid_token",
+                "no_service",
+                "no_active_hooks",
+                "no_team",
+                "team_disabled",
+                "user_not_found",
+                "channel_not_found",
+                "channel_is_archived",
+                "action_prohibited",
+                "posting_to_general_channel_denied",
+            ],
+            fix: "create a new incoming webhook for a channel that exists",
+            ..ReplyRules::default()
+        }
+    }
+
+    fn places(&self) -> Vec<String> {
+        match &self.url {
+            Some(url) => vec![location(url.expose())],
+            None => vec![self.message_id_scope()],
+        }
+    }
+
+    fn message_id_scope(&self) -> String {
+        format!("{} {:?}", self.base(), self.channel)
+    }
+}
 
 pub(super) async fn send(spec: &SlackSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
     if let Some(url) = &spec.url {

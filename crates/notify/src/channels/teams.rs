@@ -1,15 +1,61 @@
 //! Microsoft Teams, through a workflow that posts an Adaptive Card.
 
+use std::time::Duration;
+
 use resource::TeamsSpec;
 use serde_json::{Value, json};
 
-use super::{Job, Sent};
+use super::{Descriptor, Job, Sent};
+use crate::capabilities::{Capabilities, Pacing, RateLimit};
+use crate::destination::location;
 use crate::message::{Message, Tone};
+use crate::outcome::Outcome;
+use crate::replies::ReplyRules;
 use crate::text::escape_and_fit;
 use crate::transport::Post;
 
 /// Teams allows 28 KB, and may measure that after it has expanded the card.
 const MAX_BODY_BYTES: usize = 16_000;
+
+pub(super) const DOMAINS: &[&str] = &["api.powerplatform.com"];
+
+impl Descriptor for TeamsSpec {
+    fn capabilities(&self) -> Capabilities {
+        // 4 requests a second, and a workflow posts 25 cards in 5 minutes.
+        Capabilities::new(RateLimit::new(4, 14_000))
+    }
+
+    fn pacing(&self) -> Pacing {
+        // The openings, their resolutions and a digest a minute must fit into the rate.
+        Pacing {
+            max_openings: 3,
+            opening_window: Duration::from_secs(120),
+            ..Pacing::default()
+        }
+    }
+
+    fn reply_rules(&self) -> ReplyRules {
+        ReplyRules {
+            dead_channel: &[
+                "workflowtriggerisnotenabled",
+                "workflownotfound",
+                "apiversion",
+                "triggerrequestmethodnotvalid",
+                "triggerinputschemamismatch",
+            ],
+            fix: "turn the workflow on, or create a new one, and copy its whole URL",
+            ..ReplyRules::default()
+        }
+    }
+
+    fn success(&self) -> Outcome {
+        Outcome::Accepted
+    }
+
+    fn places(&self) -> Vec<String> {
+        vec![location(self.url.expose())]
+    }
+}
 
 pub(super) async fn send(spec: &TeamsSpec, job: &Job<'_>) -> Sent {
     let mut max_facts = 8_000;

@@ -1,13 +1,16 @@
 //! Telegram, through the Bot API.
 
 use http::StatusCode;
-use resource::TelegramSpec;
 use resource::internal::telegram_chat;
+use resource::{ChannelSpec, TelegramSpec};
 use serde_json::{Value, json};
 
-use super::{Job, Sent};
+use super::{Descriptor, Job, Sent};
+use crate::capabilities::{Capabilities, RateLimit};
+use crate::destination::Move;
 use crate::message::Message;
 use crate::outcome::Outcome;
+use crate::replies::ReplyRules;
 use crate::state::ChannelState;
 use crate::text::fit;
 use crate::transport::{Post, Response};
@@ -15,6 +18,64 @@ use crate::transport::{Post, Response};
 const MAX_TEXT: usize = 4_096;
 /// A forum's General topic. The Bot API rejects its number, and posts there without one.
 const GENERAL_TOPIC: u32 = 1;
+
+pub(super) const DOMAINS: &[&str] = &["api.telegram.org"];
+
+impl Descriptor for TelegramSpec {
+    fn capabilities(&self) -> Capabilities {
+        // 20 messages a minute in a group, and one a second in any chat.
+        let is_group = self.chat_id.starts_with(['-', '@']);
+        let interval_ms = if is_group { 3_100 } else { 1_000 };
+        Capabilities::new(RateLimit::new(1, interval_ms))
+    }
+
+    fn reply_rules(&self) -> ReplyRules {
+        ReplyRules {
+            dead_channel: &[
+                "chat not found",
+                "user not found",
+                "thread not found",
+                "topic_closed",
+                "topic_deleted",
+                "not enough rights",
+                "have no rights",
+                "need administrator rights",
+                "chat_admin_required",
+                "chat_restricted",
+                "_forbidden",
+                "channel_private",
+                "peer_id_invalid",
+                "deactivated",
+            ],
+            fix: "check `chat_id`, and let the bot post in that chat or topic",
+            ..ReplyRules::default()
+        }
+    }
+
+    fn places(&self) -> Vec<String> {
+        vec![format!("{} {}", self.base(), self.chat_id)]
+    }
+
+    fn partial_move(&self, new: &ChannelSpec) -> Move {
+        let ChannelSpec::Telegram(new) = new else {
+            return Move::default();
+        };
+        Move {
+            // A bot cannot edit another bot's messages.
+            is_new: bot(self) != bot(new),
+            former: None,
+        }
+    }
+
+    fn message_id_scope(&self) -> String {
+        format!("{} {} {}", self.base(), bot(self), self.chat_id)
+    }
+}
+
+/// Returns the ID of the bot, which is the first part of its token.
+fn bot(spec: &TelegramSpec) -> &str {
+    spec.token.expose().split(':').next().unwrap_or_default()
+}
 
 pub(super) async fn send(spec: &TelegramSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
     let chat = state.chat.clone();

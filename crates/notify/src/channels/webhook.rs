@@ -8,10 +8,13 @@ use http::StatusCode;
 use resource::WebhookSpec;
 use serde_json::{Map, Value, json};
 
-use super::{Job, Sent};
+use super::{Descriptor, Job, Sent};
+use crate::capabilities::{Capabilities, RateLimit};
 use crate::context::Context;
+use crate::destination::location;
 use crate::ending::Ending;
 use crate::notification::{Change, Event, Notification};
+use crate::replies::ReplyRules;
 use crate::state::{ChannelState, alert_key};
 use crate::text::fit;
 use crate::transport::{Post, Response};
@@ -28,6 +31,27 @@ const REDUCTIONS: [(usize, usize); 7] = [
     (1, 256),
     (0, 128),
 ];
+
+impl Descriptor for WebhookSpec {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            gets_digests: false,
+            ..Capabilities::new(RateLimit::UNDOCUMENTED)
+        }
+    }
+
+    fn reply_rules(&self) -> ReplyRules {
+        ReplyRules {
+            // The specification lets a receiver answer with any body.
+            accepts_any_body: true,
+            ..ReplyRules::default()
+        }
+    }
+
+    fn places(&self) -> Vec<String> {
+        vec![location(self.url.expose())]
+    }
+}
 
 pub(super) async fn send(spec: &WebhookSpec, job: &Job<'_>, state: &ChannelState) -> Sent {
     let body = body(job.notification, job.context, state);

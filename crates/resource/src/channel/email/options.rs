@@ -1,4 +1,4 @@
-//! Settings that are carried inside a channel's `url` or `chat_id`.
+//! Settings that are carried inside a mail server's URL.
 //!
 //! The spec types cannot gain fields, because an older replica rejects a stored spec with an unknown
 //! field. A mail URL is also a secret as a whole, so its parameters are encrypted and write-only.
@@ -110,25 +110,4 @@ impl OAuthClient {
             scope: scope.unwrap_or_else(|| EXCHANGE_SCOPE.to_owned()),
         })
     }
-}
-
-/// Splits a Telegram `chat_id` of the form `CHAT/TOPIC`. Without a valid topic, the whole text is
-/// the chat.
-#[must_use]
-pub fn telegram_chat(chat_id: &str) -> (&str, Option<u32>) {
-    let parts = chat_id.split_once('/');
-    match parts.map(|(chat, topic)| (chat, topic.parse())) {
-        Some((chat, Ok(topic @ 1..))) => (chat, Some(topic)),
-        Some(_) | None => (chat_id, None),
-    }
-}
-
-/// Returns `true` for the URL of an Office 365 connector, which Microsoft has replaced with
-/// workflows.
-pub(crate) fn is_teams_connector(url: &Secret) -> bool {
-    Url::parse(url.expose()).is_ok_and(|url| {
-        let host = url.host_str().unwrap_or_default().trim_end_matches('.');
-        format!(".{host}").ends_with(".webhook.office.com")
-            || matches!(host, "outlook.office.com" | "outlook.office365.com")
-    })
 }

@@ -1,0 +1,30 @@
+//! The settings of a Discord channel.
+
+use model::monitor::Secret;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Settings;
+use super::validation::http_url;
+use crate::checks::Checks;
+use crate::options::{describe_ack_links, describe_time_zone};
+
+/// A Discord webhook.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(transform = describe_ack_links)]
+#[schemars(transform = describe_time_zone)]
+pub struct DiscordSpec {
+    /// URL of the webhook. Write-only.
+    pub url: Secret,
+}
+
+impl Settings for DiscordSpec {
+    fn validate(&self, checks: &mut Checks) {
+        http_url("/url", &self.url, checks);
+    }
+
+    fn secrets_mut(&mut self) -> Vec<(String, &mut Secret)> {
+        vec![("/url".into(), &mut self.url)]
+    }
+}

@@ -1,0 +1,44 @@
+//! The settings of an ntfy channel.
+
+use model::monitor::Secret;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Settings;
+use super::validation::{http_url, parse, token};
+use crate::checks::Checks;
+use crate::options::{describe_ack_links, describe_time_zone};
+
+/// An ntfy topic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(transform = describe_ack_links)]
+#[schemars(transform = describe_time_zone)]
+pub struct NtfySpec {
+    /// URL of the topic, such as `https://ntfy.sh/TOPIC`. Write-only.
+    pub url: Secret,
+    /// Access token, if the topic requires one. Write-only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<Secret>,
+}
+
+impl Settings for NtfySpec {
+    fn validate(&self, checks: &mut Checks) {
+        http_url("/url", &self.url, checks);
+        let url = parse(self.url.expose(), &["https", "http"]);
+        let has_topic = url.is_none_or(|url| !url.path().trim_matches('/').is_empty());
+        let detail = "must end with the topic, as in https://ntfy.sh/TOPIC";
+        checks.require(has_topic, "/url", detail);
+        if let Some(secret) = &self.token {
+            token("/token", secret, checks);
+        }
+    }
+
+    fn secrets_mut(&mut self) -> Vec<(String, &mut Secret)> {
+        let mut secrets = vec![("/url".into(), &mut self.url)];
+        if let Some(token) = &mut self.token {
+            secrets.push(("/token".into(), token));
+        }
+        secrets
+    }
+}
