@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use api_types::Time;
 use api_types::deploys::{DeployKind, DeployRequest, DeployResult};
-use clap::builder::Resettable;
-use clap::{ArgGroup, Args};
+use clap::builder::{PossibleValuesParser, Resettable, TypedValueParser};
+use clap::{ArgGroup, Args, ValueEnum as _};
 use model::{MonitorId, Period};
 
 use super::prefixed::{Prefix, Prefixed};
@@ -17,6 +17,24 @@ use crate::commands::probe;
 use crate::output::Format;
 use crate::output::verify::Destinations;
 
+/// The formats of `parallax probe` that `verify` supports.
+const FORMATS: [Format; 4] = [Format::Human, Format::Json, Format::Junit, Format::Github];
+
+/// Returns a parser that lists only [`FORMATS`]. It parses the other formats too, so that
+/// [`VerifyArgs::check`] rejects them with a fix and the report files are still written.
+fn format_parser() -> impl TypedValueParser<Value = Format> {
+    let values = Format::value_variants().iter().filter_map(|format| {
+        let value = format.to_possible_value()?;
+        // The descriptions are about the output of `parallax probe`.
+        Some(
+            value
+                .help(Resettable::Reset)
+                .hide(!FORMATS.contains(format)),
+        )
+    });
+    PossibleValuesParser::new(values).try_map(|name| Format::from_str(&name, true))
+}
+
 /// Arguments of `parallax verify`.
 #[derive(Debug, Args)]
 #[command(
@@ -24,6 +42,7 @@ use crate::output::verify::Destinations;
     mut_arg("wait", |arg| arg.default_value("2m")),
     mut_arg("consecutive", |arg| arg.requires(Resettable::Reset)),
     mut_arg("output", |arg| arg
+        .value_parser(format_parser())
         .hide_possible_values(true)
         .help("Output format: human, json, junit or github")),
     after_help = "\
@@ -157,8 +176,7 @@ impl VerifyArgs {
 
     /// Checks what clap cannot, so that the error does not follow a long wait.
     pub(super) fn check(&self) -> Result<(), String> {
-        let formats = [Format::Human, Format::Json, Format::Junit, Format::Github];
-        if !formats.contains(&self.probe.output) {
+        if !FORMATS.contains(&self.probe.output) {
             let fix = "use human, json, junit or github, or run `parallax probe`";
             return Err(format!("--output: `verify` lacks this format; {fix}"));
         }
@@ -175,5 +193,31 @@ impl VerifyArgs {
             );
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{CommandFactory as _, FromArgMatches as _};
+
+    use super::*;
+
+    #[test]
+    fn lists_exactly_the_formats_that_it_accepts() {
+        let cli = crate::Cli::command();
+        let verify = cli.find_subcommand("verify").unwrap();
+        let output = verify.get_arguments().find(|arg| arg.get_id() == "output");
+        let mut listed = Vec::new();
+        for value in output.unwrap().get_possible_values() {
+            let name = value.get_name();
+            let words = ["verify", "https://mcp.example.com/", "--output", name];
+            let matches = verify.clone().try_get_matches_from(words).unwrap();
+            let args = VerifyArgs::from_arg_matches(&matches).unwrap();
+            assert_eq!(args.check().is_err(), value.is_hide_set(), "{name}");
+            if !value.is_hide_set() {
+                listed.push(name.to_owned());
+            }
+        }
+        assert_eq!(listed, ["human", "json", "junit", "github"]);
     }
 }
