@@ -1,6 +1,8 @@
 //! Generates the command and option tables of `docs/reference/cli.md`, and checks that they are
 //! current.
 
+mod reasons;
+
 use std::path::Path;
 
 use clap::{Command, CommandFactory as _};
