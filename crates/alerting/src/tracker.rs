@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api_types::incidents::IncidentKind;
+use api_types::incidents::{IncidentKind, IncidentSeverity};
 use assessment::internal::Closure;
-use incident::internal::{TeamRule, member_name, set_storm_channels, set_teams};
+use incident::internal::{
+    TeamRule, member_name, set_storm_channels, set_teams, set_warning_channels,
+};
 use incident::{Engine, MINUTE, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
 use resource::{ChannelType, ResourceSet};
@@ -87,6 +89,7 @@ impl Tracker {
                     channels.map(|it| it.name.clone()).collect()
                 });
             set_storm_channels(&mut self.engine, routers, pagers);
+            set_warning_channels(&mut self.engine, warning_channels(Arc::clone(&resources)));
             let rule: TeamRule = Arc::new(move |kind, monitor, labels| {
                 notify::internal::team(&resources, kind, monitor, labels)
             });
@@ -301,4 +304,15 @@ impl Tracker {
         }
         Ok(())
     }
+}
+
+/// Returns the rule that lists the channels that a monitor's warnings of one kind reach.
+fn warning_channels(resources: Arc<ResourceSet>) -> TeamRule {
+    Arc::new(move |kind, monitor, labels| {
+        notify::internal::recipients(&resources, kind, monitor, labels)
+            .into_iter()
+            .filter(|recipient| recipient.min_severity == IncidentSeverity::Warning)
+            .map(|recipient| recipient.channel)
+            .collect()
+    })
 }

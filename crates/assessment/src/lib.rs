@@ -32,7 +32,8 @@ pub mod internal {
     pub use crate::title::{UNACCEPTED, finding_headline, names};
     pub use crate::usual::{access, first_denial, needs_history, shows_success};
     pub use verdict::internal::{
-        Area, CONTRACT_SCOPE, DEPARTURE_TIMEOUT, EVERYWHERE, Harm, MAX_DEPLOY_DURATION, Symptom,
+        Area, CERTIFICATE_SCOPE, CONTRACT_SCOPE, DEPARTURE_TIMEOUT, EVERYWHERE, Harm,
+        MAX_DEPLOY_DURATION, Symptom,
     };
 }
 

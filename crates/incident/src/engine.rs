@@ -4,6 +4,7 @@ pub(crate) mod actions;
 mod attention;
 mod changes;
 mod endings;
+pub(crate) mod expiries;
 pub(crate) mod facts;
 pub(crate) mod findings;
 mod grouping;
@@ -119,6 +120,8 @@ pub struct Engine {
     /// The incidents that each group key of each team leads to.
     groups: BTreeSet<(IncidentKind, String, u64)>,
     teams: Teams,
+    /// Like `teams`, without the routes that match only critical incidents.
+    warning_channels: Teams,
     storms: storms::StormPolicy,
     /// A timer is not removed when its deadline changes. It is checked when it fires.
     timers: BTreeSet<(Ms, Timer)>,

@@ -13,6 +13,7 @@ pub mod affected {
 use assessment::internal::Closure;
 
 pub use crate::engine::actions::{DEFAULT_SNOOZE, MAX_SNOOZE};
+pub use crate::engine::expiries::set_warning_channels;
 pub use crate::engine::facts::{edit_window, offer_facts};
 pub use crate::engine::findings::{
     failing_details, finding_in, finding_subject, member_name, widgets_monitor, widgets_subject,

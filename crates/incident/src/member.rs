@@ -163,7 +163,10 @@ impl Member {
         });
         // An unknown verdict has no evidence that would describe the problem better.
         let is_unknown = seen.lacks_evidence() && condition.severity < IncidentSeverity::Critical;
-        let onset = if active.is_none() || condition.severity > member.severity {
+        // A credential shares its subject with the certificate, whose warning can be weeks old.
+        let is_other_expiry =
+            member.details.is_certificate_expiry() && !condition.details.is_certificate_expiry();
+        let onset = if active.is_none() || is_other_expiry || condition.severity > member.severity {
             member.begin(condition, seen.at);
             Onset::New
         } else if condition.severity < member.severity

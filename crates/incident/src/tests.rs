@@ -4,6 +4,7 @@ mod access;
 mod attention;
 mod changes;
 mod endings;
+mod expiries;
 mod grouping;
 mod lifecycle;
 mod paths;

@@ -292,6 +292,16 @@ impl Details {
         self.scope.as_deref() == Some(assessment::internal::CONTRACT_SCOPE)
     }
 
+    /// Returns whether only an expiring certificate degrades the monitor.
+    pub(crate) fn is_certificate_check(&self) -> bool {
+        self.scope.as_deref() == Some(assessment::internal::CERTIFICATE_SCOPE)
+    }
+
+    /// Returns whether this is the scan's warning about a certificate, and not about a credential.
+    pub(crate) fn is_certificate_expiry(&self) -> bool {
+        self.reason.as_deref() == Some("certificate_expiry")
+    }
+
     /// Returns the assessment of a stored problem.
     pub(crate) fn assess(&self, verdict: Verdict) -> Assessment {
         Assessment::of_verdict(verdict, self.reason.as_deref(), self.scope.as_deref(), true)

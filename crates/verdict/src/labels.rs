@@ -123,6 +123,9 @@ impl Harm {
 /// The scope of a verdict whose only failing check is about the tool list.
 pub const CONTRACT_SCOPE: &str = "contract";
 
+/// The scope of a verdict whose only failing check is about a certificate's expiry.
+pub const CERTIFICATE_SCOPE: &str = "certificate";
+
 /// Why an agent that the target singles out abstains.
 pub(crate) const SINGLED_OUT: &str = "singled_out";
 

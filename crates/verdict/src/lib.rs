@@ -59,7 +59,8 @@ pub mod internal {
     pub use crate::evaluator::overdue::overdue_evidence;
     pub use crate::finding::{EVERYWHERE, Finding, FindingList, Symptom};
     pub use crate::labels::{
-        CONTRACT_SCOPE, Cause, Harm, RuleId, is_path_finding, is_refusal, lacks_quorum,
+        CERTIFICATE_SCOPE, CONTRACT_SCOPE, Cause, Harm, RuleId, is_path_finding, is_refusal,
+        lacks_quorum,
     };
     pub use crate::mesh::silence::restore_agent;
     pub use crate::pause::{PAUSED_EXPLANATION, pause};

@@ -14,10 +14,8 @@ use model::verdict::Verdict;
 use super::Sources;
 use crate::control::voters::live_voters;
 use crate::identity::acme::Renewal;
-use crate::status::summaries::{Summaries, Summary};
+use crate::status::summaries::{Row, Summaries};
 
-/// How long before its expiry a certificate opens an incident, in seconds.
-const CERTIFICATE_NOTICE: i64 = 7 * 86_400;
 /// How long before its expiry a credential opens an incident, in seconds.
 const CREDENTIAL_NOTICE: i64 = 3 * 86_400;
 
@@ -107,7 +105,8 @@ impl Scan {
         let mut names: BTreeSet<Arc<str>> = own.map(|it| it.name.as_str().into()).collect();
         names.extend(summaries.drifting());
         for name in names {
-            let summary = self.current(summaries, IncidentKind::Contract, &name);
+            let row = self.current(summaries, IncidentKind::Contract, &name);
+            let summary = row.map(|row| row.summary);
             let Some(class) = summary.filter(|it| it.is_drifting).map(|it| it.drift_class) else {
                 continue;
             };
@@ -136,20 +135,20 @@ impl Scan {
         let wall = telemetry::clock::wall();
         let known = known.iter().filter(|it| it.kind == IncidentKind::Expiry);
         let mut names: BTreeSet<Arc<str>> = known.map(|it| it.name.as_str().into()).collect();
-        names.extend(summaries.expiring(wall.as_second() + CERTIFICATE_NOTICE));
+        names.extend(summaries.expiring(wall.as_second()));
         names.extend(credentials.keys().map(|name| name.as_str().into()));
         for name in names {
-            let Some(summary) = self.current(summaries, IncidentKind::Expiry, &name) else {
+            let Some(row) = self.current(summaries, IncidentKind::Expiry, &name) else {
                 continue;
             };
+            let summary = &row.summary;
             let certificate = summary.certificate_expires_at;
             // An edit or a restart can leave the verdict `up` until the next probe.
             let is_reached = summary.verdict == Verdict::Up && summary.is_probed;
-            // Clients renew when a half or a third of the lifetime is left.
-            let notice = summary
-                .certificate_lifetime
-                .map_or(CERTIFICATE_NOTICE, |it| i64::from(it / 4));
-            let overdue = certificate.filter(|at| *at <= wall.as_second() + notice);
+            let is_due = row
+                .certificate_due_at()
+                .is_some_and(|at| at <= wall.as_second());
+            let overdue = if is_due { certificate } else { None };
             let signal = match expiry(overdue, credentials.get(&*name).copied(), wall, now) {
                 Some(condition) => Signal::Failing(condition),
                 // A server that cannot be reached shows no certificate.
@@ -166,7 +165,8 @@ impl Scan {
             .iter()
             .filter_map(|it| Some(finding_in(&it.name)?.1.into()));
         for name in BTreeSet::from_iter(summaries.with_findings().chain(warned)) {
-            let summary = self.current(summaries, IncidentKind::Availability, &name);
+            let row = self.current(summaries, IncidentKind::Availability, &name);
+            let summary = row.map(|row| row.summary);
             if let Some(summary) = summary.filter(|it| it.lists_findings) {
                 self.findings
                     .network
@@ -202,37 +202,31 @@ impl Scan {
         }
     }
 
-    /// Returns a monitor's summary. If that is stale, skips the subject and returns `None`.
-    fn current(
-        &mut self,
-        summaries: &Summaries,
-        kind: IncidentKind,
-        name: &str,
-    ) -> Option<Summary> {
+    /// Returns a monitor's row. If that is stale, skips the subject and returns `None`.
+    fn current(&mut self, summaries: &Summaries, kind: IncidentKind, name: &str) -> Option<Row> {
         self.examined += 1;
         let row = summaries.get(name)?;
         if row.is_stale {
             self.findings.skipped.insert(Subject::new(kind, name));
         }
-        (!row.is_stale).then_some(row.summary)
+        (!row.is_stale).then_some(row)
     }
 }
 
 /// Returns the problem of a monitor whose certificate and credential expire at the given seconds.
+/// `certificate` is `None` unless its warning is due.
 fn expiry(
     certificate: Option<i64>,
     credential: Option<i64>,
     wall: Timestamp,
     now: Ms,
 ) -> Option<Condition> {
-    let candidates = [
-        (certificate, CERTIFICATE_NOTICE, "certificate"),
-        (credential, CREDENTIAL_NOTICE, "credential"),
-    ];
-    let due = candidates.into_iter().filter_map(|(at, notice, noun)| {
-        let at = at.filter(|at| at.saturating_sub(wall.as_second()) <= notice)?;
-        Some((Timestamp::from_second(at).ok()?, noun))
-    });
+    let credential =
+        credential.filter(|at| at.saturating_sub(wall.as_second()) <= CREDENTIAL_NOTICE);
+    let candidates = [(certificate, "certificate"), (credential, "credential")];
+    let due = candidates
+        .into_iter()
+        .filter_map(|(at, noun)| Some((Timestamp::from_second(at?).ok()?, noun)));
     let mut due: Vec<_> = due.collect();
     due.sort_unstable();
     let verb = |at: Timestamp| if at <= wall { "expired" } else { "expires" };
@@ -250,13 +244,14 @@ fn expiry(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::status::summaries::Summary;
 
     #[test]
-    fn certificates_have_seven_days_of_notice_and_credentials_three() {
+    fn names_the_earliest_expiry_and_gives_credentials_three_days_of_notice() {
         let wall: Timestamp = "2026-12-01T00:00:00Z".parse().unwrap();
         let day = |days: i64| Some(wall.as_second() + days * 86_400);
         let table = [
-            (day(8), day(4), None),
+            (None, day(4), None),
             (day(7), None, Some("certificate that expires on 2026-12-08")),
             (None, day(3), Some("credential that expires on 2026-12-04")),
             (
@@ -283,7 +278,7 @@ mod tests {
                 spec: model::MonitorSpec::new("https://mcp.example.com/".parse().unwrap()),
             };
             summaries.declare(&monitor, 0);
-            let days = [60, 3, 60, 60, 60, 3, 1].get(number).unwrap_or(&60);
+            let days = [15, 13, 60, 60, 60, 3, 1].get(number).unwrap_or(&60);
             let summary = Summary {
                 is_drifting: number == 2,
                 certificate_lifetime: matches!(number, 5 | 6).then_some(6 * 86_400),
@@ -304,6 +299,6 @@ mod tests {
         let found: BTreeSet<Subject> = scan.findings.signals.into_keys().collect();
         assert_eq!(found, [expiry("m1"), expiry("m6"), contract("m2")].into());
         assert_eq!(scan.findings.skipped, [expiry("m3"), contract("m3")].into());
-        assert_eq!(scan.examined, 7);
+        assert_eq!(scan.examined, 6);
     }
 }

@@ -4,6 +4,7 @@
 //! parts. The [`Declaration`] comes from the monitor's spec. The [`Summary`] comes from its
 //! evaluator, which may run on another replica.
 
+mod certificate;
 mod changes;
 mod search;
 mod table;
@@ -21,6 +22,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use verdict::Ms;
 
+use certificate::ExpiryCheck;
 pub(crate) use changes::Changes;
 use table::Table;
 
@@ -99,6 +101,7 @@ pub(crate) struct Declaration {
     /// Whether the name was derived from the URL, and so contains the host.
     pub(crate) is_named_after_url: bool,
     shard: u16,
+    expiry_check: ExpiryCheck,
 }
 
 /// A copy of one monitor's row.
@@ -119,6 +122,13 @@ impl Row {
         } else {
             self.summary.verdict
         }
+    }
+
+    /// Returns when the warning about the certificate is due, in seconds since the Unix epoch.
+    pub(crate) fn certificate_due_at(&self) -> Option<i64> {
+        let lifetime = self.summary.certificate_lifetime;
+        let notice = self.monitor.expiry_check.notice(lifetime);
+        Some(self.summary.certificate_expires_at?.saturating_sub(notice))
     }
 
     fn class(&self) -> Class {
@@ -154,6 +164,7 @@ impl Summaries {
             url: spec.url.to_string().into(),
             is_named_after_url: monitor.id == MonitorId::of_url(&spec.url),
             shard: monitor.id.shard(),
+            expiry_check: ExpiryCheck::of(spec),
         };
         self.table.lock().declare(declaration, now);
     }
@@ -256,8 +267,8 @@ impl Summaries {
         self.keys(|table| Some(&table.with_findings))
     }
 
-    /// Returns the names of the monitors whose certificate expires at or before `until`, in seconds
-    /// since the Unix epoch.
+    /// Returns the names of the monitors whose certificate is due for a warning at `until`, in
+    /// seconds since the Unix epoch.
     pub(crate) fn expiring(&self, until: i64) -> impl Iterator<Item = Arc<str>> {
         let keys = self.keys(|table| Some(&table.by_expiry));
         keys.map_while(move |(at, name)| (at <= until).then_some(name))

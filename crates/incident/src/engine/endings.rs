@@ -32,6 +32,7 @@ impl Engine {
                     && condition.keeps_severity;
             let is_lesser = condition.severity < it.severity
                 || condition.details.is_about_tools() && !it.details.is_about_tools()
+                || self.is_covered_by_expiry(seen, seen.at) && !it.details.is_certificate_check()
                 || condition.delay > 0
                     && !condition.keeps_severity
                     && rank(seen.verdict) < rank(it.worst.0);

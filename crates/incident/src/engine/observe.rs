@@ -172,6 +172,7 @@ impl Engine {
             due: running,
             observation: previous,
         }) = self.tracks.get(&observation.subject)
+            && !self.is_covered_by_expiry(previous, observation.at)
             && let Some(previous) = previous.condition()
             && previous.delay == condition.delay
             && previous.details.is_about_tools() == condition.details.is_about_tools()

@@ -20,7 +20,7 @@ pub type TeamRule =
 
 /// Finds the team of a monitor. Without a rule, all monitors are in one team.
 #[derive(Default)]
-pub(super) struct Teams(Option<TeamRule>);
+pub(super) struct Teams(pub(super) Option<TeamRule>);
 
 impl Teams {
     pub(super) fn of(&self, subject: &Subject, monitor: Option<&MonitorInfo>) -> Team {

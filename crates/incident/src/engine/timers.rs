@@ -91,7 +91,8 @@ impl Engine {
                 || observation.verdict == Some(Verdict::Degraded)
                     && self.is_explained_by_loss(&observation, now)
                 || self.is_explained_by_address(&observation, now)
-                || self.is_covered_by_change(&observation, now);
+                || self.is_covered_by_change(&observation, now)
+                || self.is_covered_by_expiry(&observation, now);
             if let Some(condition) = observation.condition().filter(|_| is_covered) {
                 let due = now + condition.delay.max(MINUTE);
                 self.put_track(subject, Some(Track::Pending { due, observation }));

@@ -3,7 +3,7 @@
 
 use model::report::ServerInfo;
 use model::verdict::Flag;
-use model::{Failure, Outcome, Phase, Reason, RegionState, Step};
+use model::{CheckId, Failure, Outcome, Phase, Reason, RegionState, Step};
 use proptest::prelude::*;
 
 use super::*;
@@ -74,6 +74,8 @@ enum Behavior {
     Slow,
     /// The probe succeeds after this many milliseconds.
     Takes(Ms),
+    /// The probe succeeds, but violates these checks.
+    Violates(&'static [CheckId]),
     /// The agent skips the slot because the origin rate-limited it.
     Paused,
     /// The agent skips the slot because the coordinator asked it to back off.
@@ -237,6 +239,10 @@ impl World {
                 timeout,
             ),
             Behavior::Takes(took) => (Outcome::Ok, took),
+            Behavior::Violates(checks) => {
+                let checks = checks.to_vec();
+                (Outcome::Degraded { checks }, 100)
+            }
             Behavior::Refused => (failed(Step::Initialize, Reason::TcpRefused), 20),
             Behavior::Hangs | Behavior::Offline => {
                 let step_timeout = self.evaluator.policy.timeout.min(10 * SECOND);

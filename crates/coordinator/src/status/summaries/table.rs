@@ -17,7 +17,7 @@ pub(super) struct Table {
     pub(super) by_label: BTreeSet<(u64, Arc<str>)>,
     pub(super) drifting: BTreeSet<Arc<str>>,
     pub(super) with_findings: BTreeSet<Arc<str>>,
-    /// The monitors that have a certificate, by its expiry.
+    /// The monitors that have a certificate, by the time at which its warning is due.
     pub(super) by_expiry: BTreeSet<(i64, Arc<str>)>,
     /// Each distinct set of labels, and the number of monitors that have it.
     pub(super) labels: BTreeMap<Arc<Labels>, usize>,
@@ -95,7 +95,7 @@ impl Table {
         if row.summary.is_drifting {
             self.drifting.insert(name());
         }
-        if let Some(at) = row.summary.certificate_expires_at {
+        if let Some(at) = row.certificate_due_at() {
             self.by_expiry.insert((at, name()));
         }
     }
@@ -107,7 +107,7 @@ impl Table {
         }
         self.drifting.remove(name);
         self.with_findings.remove(name);
-        if let Some(at) = row.summary.certificate_expires_at {
+        if let Some(at) = row.certificate_due_at() {
             self.by_expiry.remove(&(at, Arc::clone(name)));
         }
     }

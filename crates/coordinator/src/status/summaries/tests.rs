@@ -48,8 +48,13 @@ fn counts_and_indexes_follow_updates_and_deletions() {
     assert_eq!(count(&summaries, Verdict::Up), 2);
     assert_eq!(count(&summaries, Verdict::Outage), 1);
     assert_eq!(summaries.drifting().collect::<Vec<_>>(), ["b".into()]);
-    assert_eq!(summaries.expiring(99).count(), 0);
-    assert_eq!(summaries.expiring(100).collect::<Vec<_>>(), ["b".into()]);
+    let due = 100 - 14 * 86_400 + 540;
+    assert_eq!(summaries.expiring(due - 1).count(), 0);
+    assert_eq!(summaries.expiring(due).collect::<Vec<_>>(), ["b".into()]);
+    let mut edited = monitor("b", "billing");
+    edited.spec.expect.certificate_days = Some(30);
+    summaries.declare(&edited, 3);
+    assert_eq!(summaries.expiring(due - 16 * 86_400).count(), 1);
 
     summaries.remove("b");
     summaries.update("b", troubled);

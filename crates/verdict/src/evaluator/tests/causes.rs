@@ -213,3 +213,32 @@ fn reports_the_state_of_each_region() {
     );
     assert!(views[1].since.is_some_and(|time| time >= 60 * SECOND));
 }
+
+#[test]
+fn the_scope_is_certificate_only_if_no_other_check_would_degrade_the_target() {
+    let certificate = Behavior::Violates(&[CheckId::NetCertExpiry]);
+    let both = Behavior::Violates(&[CheckId::NetCertExpiry, CheckId::HttpSize]);
+    let degraded = |scope| (Verdict::Degraded, scope);
+    // All agents see the certificate at first. Then some of them change.
+    for (agents, behavior, expected) in [
+        (0, both, degraded(Some("certificate"))),
+        (1, both, degraded(Some("certificate"))),
+        (4, both, degraded(None)),
+        (8, both, degraded(None)),
+        (7, Behavior::Healthy, UP),
+    ] {
+        let mut world = World::new(8, move |agent, now| {
+            if agent < agents && now >= 120 * SECOND {
+                behavior
+            } else {
+                certificate
+            }
+        });
+        world.run(400 * SECOND);
+        assert_eq!(
+            world.verdicts().last(),
+            Some(&expected),
+            "{agents} {behavior:?}"
+        );
+    }
+}

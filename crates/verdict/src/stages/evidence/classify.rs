@@ -44,6 +44,9 @@ pub(crate) fn classify(policy: &Policy, seen: &Seen) -> Option<Observations> {
         Outcome::Degraded { checks } if checks[..] == [CheckId::ContractBaseline] => {
             return success(Checks::Contract);
         }
+        Outcome::Degraded { checks } if checks[..] == [CheckId::NetCertExpiry] => {
+            return success(Checks::Certificate);
+        }
         Outcome::Degraded { checks } => {
             let is_unnoticed = !checks.is_empty() && checks.iter().copied().all(is_unnoticed);
             return success(failed(is_unnoticed, Harm::shown_by(checks)));

@@ -41,6 +41,8 @@ pub(crate) enum Checks {
     Passed,
     /// Only the tool list is not as approved or required.
     Contract,
+    /// The only failed check is that a certificate expires soon.
+    Certificate,
     /// Only checks that users do not notice have failed.
     Unnoticed(Option<Harm>),
     Failed(Option<Harm>),
@@ -63,6 +65,10 @@ impl Observation {
 
     pub(crate) const fn fails_only_contract(self) -> bool {
         matches!(self, Self::Ok(Checks::Contract))
+    }
+
+    pub(crate) const fn fails_only_certificate(self) -> bool {
+        matches!(self, Self::Ok(Checks::Certificate))
     }
 
     pub(crate) const fn is_ok(self) -> bool {

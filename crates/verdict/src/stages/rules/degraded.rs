@@ -3,7 +3,7 @@
 use model::verdict::Verdict;
 
 use super::{Memory, Proposal};
-use crate::labels::{CONTRACT_SCOPE, Cause, Harm, RuleId, Scope};
+use crate::labels::{CERTIFICATE_SCOPE, CONTRACT_SCOPE, Cause, Harm, RuleId, Scope};
 use crate::stages::evidence::{Gauge, Measure, Path, Trend};
 use crate::stages::findings::with;
 use crate::stages::view::{Tally, View};
@@ -54,7 +54,19 @@ pub(super) fn unnoticed_checks(view: &View, tally: &Tally, _: &Memory) -> Option
             .fails_only_contract()
     });
     let agents = tally.levels[0].degraded & !contract;
-    widespread(view, tally, agents, RuleId::Unnoticed, Cause::Checks)
+    let mut proposal = widespread(view, tally, agents, RuleId::Unnoticed, Cause::Checks)?;
+    let certificate = view.set_of(|index| {
+        view.ballots.votes(index)[0]
+            .observation
+            .fails_only_certificate()
+    });
+    // The certificate has its own incident, which must not hide checks that would warn without it.
+    if is_widespread(view, tally, agents & certificate)
+        && !is_widespread(view, tally, tally.levels[0].degraded & !certificate)
+    {
+        proposal.scope = Some(Scope::parse(CERTIFICATE_SCOPE));
+    }
+    Some(proposal)
 }
 
 /// The tool list degrades the target. A change has its own incident, so every other problem leads.
