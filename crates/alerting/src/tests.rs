@@ -1,5 +1,8 @@
 //! Monitors without evidence, from the scan to the dispatch.
 
+mod escalation;
+mod expiries;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};

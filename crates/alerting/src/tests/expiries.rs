@@ -1,0 +1,51 @@
+//! The warning about a certificate replaces that of its verdict only if no channel loses by it.
+
+use assessment::internal::CERTIFICATE_SCOPE;
+use serde_json::Value;
+
+use super::*;
+
+/// Returns the number of incidents about one certificate, with these routes.
+fn incidents(routes: &[&Value]) -> u64 {
+    let mut resources = ResourceSet::default();
+    for (index, spec) in routes.iter().copied().enumerate() {
+        let name = format!("route-{index}");
+        let route = Resource::new(name.as_str(), from_value(spec.clone()).unwrap(), START);
+        resources.routes.insert(name, route.into());
+    }
+    let mut tracker = Tracker::default();
+    tracker.handle_resources(Arc::new(resources), START);
+    let expiry = warning("certificate_expiry", String::new(), String::new(), START);
+    let mut degraded = warning("checks", String::new(), String::new(), START);
+    degraded.details.scope = Some(CERTIFICATE_SCOPE.to_owned());
+    degraded.delay = 10 * MINUTE;
+    for (kind, condition) in [
+        (IncidentKind::Availability, degraded),
+        (IncidentKind::Expiry, expiry),
+    ] {
+        let mut seen = Observation::new(
+            Subject::new(kind, "docs"),
+            Signal::Failing(condition),
+            START,
+        );
+        seen.monitor = Some(MonitorInfo::default());
+        tracker.engine.handle_observation(seen, START);
+    }
+    tracker.engine.handle_timeout(START + 10 * MINUTE);
+    tracker.engine.last_id()
+}
+
+#[test]
+fn a_channel_without_expiry_warnings_still_gets_that_of_the_verdict() {
+    let everything = json!({ "channels": ["ops"] });
+    let availability = json!({ "match": { "kinds": ["availability"] }, "channels": ["ops"] });
+    let critical = json!({ "match": { "min_severity": "critical" }, "channels": ["ops"] });
+    let outages = json!({
+        "match": { "kinds": ["availability"], "min_severity": "critical" },
+        "channels": ["pager"],
+    });
+    assert_eq!(incidents(&[&everything]), 1);
+    assert_eq!(incidents(&[&everything, &outages]), 1);
+    assert_eq!(incidents(&[&availability]), 2);
+    assert_eq!(incidents(&[&availability, &critical]), 2);
+}
