@@ -29,7 +29,6 @@ use std::time::{Duration, Instant};
 use dial::Dialer;
 use mcp::EraCache;
 use rpc::internal::v1;
-use rpc::limits;
 use schedule::Timetable;
 
 use tokio::sync::{Notify, mpsc, watch};
@@ -40,7 +39,6 @@ use crate::builder::Settings;
 use crate::clock::{Clock, now};
 use crate::confirmation_limit::ConfirmationLimit;
 use crate::disk::{Disk, DiskEvent, OpenError};
-use crate::frames::Frames;
 use crate::identity::Identity;
 use crate::item::Items;
 use crate::lag::Lag;
@@ -50,6 +48,7 @@ use crate::origins::Origins;
 use crate::other_monitors::OtherMonitors;
 use crate::peers::Peers;
 use crate::record::LatencyWindows;
+use crate::report_stream::ReportStream;
 use crate::self_test::SelfTest;
 use crate::spool::{Spool, Ticket};
 use crate::tool_lists::ToolLists;
@@ -68,8 +67,6 @@ const QUEUE_CAPACITY: usize = 64;
 /// Capacity of the queue for the watch stream. Every schedule update has a reply, and updates
 /// arrive in bursts.
 const WATCH_QUEUE_CAPACITY: usize = 1024;
-/// Delay before retrying when the link's send queue is full.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The disk is treated as failed if a write is still not durable after this long, even if earlier
 /// writes are completing.
 const DISK_STALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -97,29 +94,13 @@ struct Core {
     windows: LatencyWindows,
     spool: Spool,
     disk: Option<Disk>,
-    /// The epoch and stream token that this process has stored on disk. Records are sent only on a
-    /// stream with these values.
-    stored_epoch: Option<(u64, u64)>,
-    /// A new report stream that cannot be used until its epoch is stored on disk.
-    opening: Option<(v1::ReportOpened, mpsc::Sender<v1::ReportRequest>)>,
-    /// The spool state that the link announces when it opens a report stream.
-    claim: SpoolClaim,
-    claims: watch::Sender<SpoolClaim>,
+    stream: ReportStream,
     /// The change that the core is waiting to become durable, and when the wait started.
     disk_pending: (Ticket, Instant),
     /// When [`Core::persist`] last ran.
     persisted_at: Instant,
-    /// Number of report streams opened so far.
-    streams: u64,
-    /// Makes the link reconnect.
-    relink: Arc<Notify>,
-    /// The framing state and the sender of the report stream, while one is open.
-    frames: Option<(Frames, mpsc::Sender<v1::ReportRequest>)>,
     /// Sends messages to the coordinator on the watch stream.
     watch_sender: mpsc::Sender<v1::watch_request::Message>,
-    next_heartbeat: Instant,
-    /// When to retry after the link's send queue was full.
-    blocked_until: Instant,
     /// When the last message from the coordinator arrived.
     last_contact: Instant,
     /// How long after `last_contact` the schedule remains valid.
@@ -152,8 +133,6 @@ struct Core {
     confirmation_limit: ConfirmationLimit,
     /// The values served at `/metrics`.
     metrics: Arc<Metrics>,
-    /// When the coordinator last acknowledged records, in seconds since the Unix epoch.
-    acknowledged: Option<f64>,
     /// Whether the service manager has been notified that the agent is ready.
     was_ready: bool,
     is_draining: bool,
@@ -250,6 +229,11 @@ impl Core {
         // Add jitter so that agents that start together do not all check the canaries at once.
         let first_at = boot + FIRST_ROUND_JITTER.mul_f64(fastrand::f64());
         let self_test = SelfTest::new(&config.canaries, &ages, first_at, boot);
+        let claim = SpoolClaim {
+            epoch: restored.epoch,
+            token: restored.token,
+            ..SpoolClaim::default()
+        };
         Self {
             logins: logins::Logins::restore(&restored),
             config,
@@ -269,22 +253,10 @@ impl Core {
             windows: LatencyWindows::default(),
             spool: restored.spool,
             disk: restored.disk,
-            stored_epoch: None,
-            opening: None,
-            claim: SpoolClaim {
-                epoch: restored.epoch,
-                token: restored.token,
-                ..SpoolClaim::default()
-            },
-            claims: outputs.claims,
+            stream: ReportStream::new(claim, outputs.claims, outputs.relink, boot),
             disk_pending: (0, boot),
             persisted_at: boot,
-            streams: 0,
-            relink: outputs.relink,
-            frames: None,
             watch_sender: outputs.watch_sender,
-            next_heartbeat: boot,
-            blocked_until: boot,
             last_contact: boot,
             lease: None,
             lease_stored_at: None,
@@ -305,7 +277,6 @@ impl Core {
             lag: Lag::new(boot),
             confirmation_limit: ConfirmationLimit::default(),
             metrics: outputs.metrics,
-            acknowledged: None,
             was_ready: false,
             is_draining: false,
         }
@@ -345,23 +316,17 @@ impl Core {
 
     /// Returns the earliest time at which a timer is due.
     fn poll_timeout(&self) -> Instant {
-        let frame = self
-            .frames
-            .as_ref()
-            .and_then(|(frames, _)| frames.poll_timeout());
-        let frame = frame.map(|due| due.max(self.blocked_until));
         let deadlines = [
             self.timetable.poll_timeout(),
             self.windows.recorder.poll_timeout(),
             self.self_test.poll_timeout(),
             self.poll_slow(),
             self.address_checks.poll_timeout(),
-            frame,
         ];
         deadlines
             .into_iter()
             .flatten()
-            .fold(self.next_heartbeat, Instant::min)
+            .fold(self.stream.poll_timeout(), Instant::min)
     }
 
     fn handle_time(&mut self) {
@@ -376,8 +341,7 @@ impl Core {
         self.run_self_test(at);
         self.report_slow(at);
         self.start_address_checks(at);
-        if self.next_heartbeat <= at {
-            self.next_heartbeat = at + limits::HEARTBEAT;
+        if self.stream.poll_heartbeat(at) {
             self.send_heartbeat(at);
             self.store_lease(at);
             self.notify_watchdog();

@@ -63,6 +63,7 @@ mod other_monitors;
 mod peers;
 mod probe_proxy;
 mod record;
+mod report_stream;
 mod resolvers;
 mod self_test;
 #[cfg(any(test, feature = "simulation"))]

@@ -3,7 +3,8 @@
 use std::mem::take;
 use std::time::Duration;
 
-use super::{Core, Inbox, RETRY_DELAY, now};
+use super::{Core, Inbox, now};
+use crate::report_stream::RETRY_DELAY;
 
 /// Maximum time to wait at shutdown for running probes and for acknowledgements.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,7 +48,7 @@ impl Core {
                 self.persist();
                 self.flush(true);
                 let is_persisted = self.spool.has_disk() && !self.spool.is_waiting();
-                if is_persisted && self.frames.is_none() && self.opening.is_none() {
+                if is_persisted && !self.stream.is_open() && !self.stream.is_opening() {
                     return;
                 }
                 self.handle_next_event(inbox, now() + RETRY_DELAY).await;

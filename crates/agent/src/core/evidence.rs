@@ -5,9 +5,8 @@ use std::time::Instant;
 use rpc::internal::v1;
 use rpc::limits;
 
-use super::{Core, DISK_STALL_TIMEOUT, RETRY_DELAY, now};
+use super::{Core, DISK_STALL_TIMEOUT, now};
 use crate::disk::DiskEvent;
-use crate::link::SpoolClaim;
 use crate::record;
 use crate::self_test::Masks;
 
@@ -55,12 +54,10 @@ impl Core {
         let seq = self.spool.push(lane, record, urgent);
         self.spool.enforce_size_limit();
         if is_new {
-            self.publish_claim();
+            self.stream.publish_claim(&self.spool);
         }
-        if !self.spool.has_disk()
-            && let Some((frames, _)) = self.frames.as_mut()
-        {
-            frames.handle_added(lane, &self.spool, urgent, now());
+        if !self.spool.has_disk() {
+            self.stream.handle_added(lane, &self.spool, urgent, now());
         }
         seq
     }
@@ -90,7 +87,7 @@ impl Core {
         let was_stopped = at.saturating_duration_since(self.persisted_at) > 2 * limits::HEARTBEAT;
         self.persisted_at = at;
         let (pending, since) = self.disk_pending;
-        if was_stopped || (self.spool.is_durable(pending) && self.opening.is_none()) {
+        if was_stopped || (self.spool.is_durable(pending) && !self.stream.is_opening()) {
             self.disk_pending = (self.spool.last_ticket(), at);
         } else if at.saturating_duration_since(since) > DISK_STALL_TIMEOUT {
             // Records cannot be sent until they are durable, so they would pile up in memory.
@@ -113,26 +110,17 @@ impl Core {
         match event {
             DiskEvent::Durable(ticket) => {
                 for durable in self.spool.handle_durable(ticket) {
-                    if let Some((frames, _)) = self.frames.as_mut() {
-                        frames.handle_added(durable.lane, &self.spool, durable.urgent, now());
-                    }
+                    self.stream
+                        .handle_added(durable.lane, &self.spool, durable.urgent, now());
                 }
             }
             DiskEvent::EpochStored(epoch, token) => {
-                self.stored_epoch = Some((epoch, token));
-                // A newer stream, with a different epoch or token, may be waiting by now.
-                let is_match =
-                    |opened: &v1::ReportOpened| (opened.epoch, opened.token) == (epoch, token);
-                let opening = self.opening.take_if(|(opened, _)| is_match(opened));
-                if let Some((opened, requests)) = opening {
-                    self.open(opened, requests);
+                if let Some(stream) = self.stream.handle_epoch_stored(epoch, token) {
+                    self.open(stream);
                 }
             }
             DiskEvent::Loaded { id, records } => {
-                if let Some((frames, _)) = self.frames.as_mut() {
-                    frames.handle_loaded(id, records);
-                }
-                self.load();
+                self.stream.handle_loaded(id, records, self.disk.as_ref());
             }
             DiskEvent::Failed(problem) => self.fall_back_to_memory(&problem),
         }
@@ -154,74 +142,25 @@ impl Core {
              already on disk will be uploaded after a restart; free space or repair the disk, then \
              restart the agent"
         );
-        (self.frames, self.opening, self.stored_epoch) = (None, None, None);
-        self.claim = SpoolClaim {
-            spool_id: self.claim.spool_id + 1,
-            ..SpoolClaim::default()
-        };
+        self.stream.reset();
         // The outcomes behind the open windows were renumbered or left on disk, so clear the
         // windows' sequence ranges.
         for (lane, record) in self.windows.take_unnumbered_records() {
             self.spool(lane, record, false);
         }
-        self.publish_claim();
-        self.relink.notify_one();
-    }
-
-    /// Requests the next records to send from the disk thread.
-    fn load(&mut self) {
-        if let (Some((frames, _)), Some(disk)) = (self.frames.as_mut(), &self.disk)
-            && let Some((id, lane, span)) = frames.poll_load()
-        {
-            disk.load(id, lane, span);
-        }
+        self.stream.reconnect(&self.spool);
     }
 
     /// Sends the frames that are due, or all pending records if `everything` is set.
-    ///
-    /// Stops when the link's queue is full. The core never blocks on the link, because that would
-    /// delay slots.
     pub(super) fn flush(&mut self, everything: bool) {
-        loop {
-            let Some((frames, requests)) = self.frames.as_mut() else {
-                return;
-            };
-            let at = now();
-            let due = frames.poll_timeout().is_some_and(|due| due <= at);
-            if !due && !everything {
-                return;
-            }
-            // The queue is full or closed. If it is closed, a `Down` event will follow.
-            let Ok(permit) = requests.try_reserve() else {
-                self.blocked_until = at + RETRY_DELAY;
-                return;
-            };
-            let sent_at_us = record::micros(self.clock.since_boot(at));
-            let frame = frames.poll_frame(&self.spool, sent_at_us, at);
-            let is_last = frame.is_none();
-            if frame
-                .as_ref()
-                .is_some_and(|frame| self.spool.handle_sent(frame))
-            {
-                // Update the claim now, so that the next stream announces these records as sent
-                // even if this stream breaks immediately.
-                self.claim.publish(&self.spool, &self.claims);
-            }
-            match frame.map(v1::report_request::Message::Frame) {
-                message @ Some(_) => permit.send(v1::ReportRequest { message }),
-                None => drop(permit),
-            }
-            self.load();
-            if is_last {
-                return;
-            }
-        }
+        self.stream
+            .flush(&mut self.spool, self.disk.as_ref(), &self.clock, everything);
     }
 
     pub(super) fn send_heartbeat(&mut self, at: Instant) {
-        let Some((_, requests)) = self.frames.as_ref() else {
+        if !self.stream.is_open() {
             return;
-        };
+        }
         let since_boot = |at: Instant| record::micros(self.clock.since_boot(at));
         let (tested_at, canaries) = match self.self_test.last() {
             Some((began, canaries)) => (since_boot(began), canaries),
@@ -256,9 +195,7 @@ impl Core {
                 .map(|proxy| proxy.0.fault().unwrap_or_default()),
             diskless: self.config.state_dir.is_none(),
         };
-        let message = Some(v1::report_request::Message::Heartbeat(heartbeat));
-        // Skip the heartbeat if the link is congested or down.
-        let _ = requests.try_send(v1::ReportRequest { message });
+        self.stream.send_heartbeat(heartbeat);
     }
 }
 

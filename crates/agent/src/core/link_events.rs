@@ -5,14 +5,12 @@ use std::time::{Duration, Instant};
 
 use rpc::internal::v1;
 use rpc::internal::v1::watch_request::Message;
-use tokio::sync::{mpsc, watch};
 
 use super::{Core, now};
 use crate::clock::wall_ms;
-use crate::frames::Frames;
 use crate::item::{self, Item};
-use crate::link::{LinkEvent, SpoolClaim};
-use crate::spool::Spool;
+use crate::link::LinkEvent;
+use crate::report_stream::OpenedStream;
 
 /// Slots are resynchronized when they differ from the coordinator's by more than this. It exceeds
 /// normal message delay.
@@ -26,46 +24,28 @@ impl Core {
             self.last_contact = now();
         }
         match event {
-            LinkEvent::Opened { spool_id, .. } if spool_id != self.claim.spool_id => {
-                // The stream was opened for the previous spool. The link is about to reconnect.
-            }
             LinkEvent::Opened {
-                mut opened,
+                spool_id,
+                opened,
                 requests,
-                ..
             } => {
-                if opened.token == 0 {
-                    // Older coordinators do not issue a token, so keep the previous one.
-                    opened.token = self.claim.token;
-                }
-                match &self.disk {
-                    // Store the epoch and token before sending anything, so that they are still
-                    // known after a restart.
-                    Some(disk) if Some((opened.epoch, opened.token)) != self.stored_epoch => {
-                        disk.epoch(opened.epoch, opened.token);
-                        self.opening = Some((opened, requests));
-                    }
-                    Some(_) | None => self.open(opened, requests),
+                let stream = OpenedStream { opened, requests };
+                if let Some(stream) =
+                    self.stream
+                        .handle_opened(spool_id, stream, self.disk.as_ref())
+                {
+                    self.open(stream);
                 }
             }
-            LinkEvent::Ack(ack) => {
-                if !ack.lanes.is_empty() {
-                    let at = telemetry::clock::wall().as_duration();
-                    self.acknowledged = Some(at.as_secs_f64());
-                }
-                if let Some((frames, _)) = self.frames.as_mut() {
-                    frames.handle_ack(&ack, &mut self.spool);
-                    self.publish_claim();
-                }
-            }
+            LinkEvent::Ack(ack) => self.stream.handle_ack(&ack, &mut self.spool),
             LinkEvent::Down => {
-                (self.frames, self.opening) = (None, None);
+                self.stream.close();
                 // The coordinator has already reported this agent as lost to the callers.
                 self.on_demand.cancel(None);
                 self.traces.cancel();
             }
             LinkEvent::Revoked => {
-                (self.frames, self.opening) = (None, None);
+                self.stream.close();
                 self.on_demand.cancel(None);
                 self.traces.cancel();
                 let all: Vec<String> = self.items.monitors().cloned().collect();
@@ -94,28 +74,12 @@ impl Core {
     }
 
     /// Starts uploading records on a newly opened report stream.
-    pub(super) fn open(
-        &mut self,
-        opened: v1::ReportOpened,
-        requests: mpsc::Sender<v1::ReportRequest>,
-    ) {
-        self.streams += 1;
-        self.windows.handle_opened(&opened);
+    pub(super) fn open(&mut self, stream: OpenedStream) {
+        self.windows.handle_opened(&stream.opened);
         self.tool_lists.handle_opened();
         self.responders.handle_opened();
         self.responses.handle_opened();
-        let frames = Frames::open(self.streams, &opened, &self.spool, now());
-        for state in &opened.lanes {
-            // Release the records that the coordinator has already applied.
-            if let Ok(lane) = u16::try_from(state.lane) {
-                let end = state.prefix_end.min(self.spool.end(lane));
-                self.spool.release(lane, end, state.lost);
-            }
-        }
-        (self.claim.epoch, self.claim.token) = (opened.epoch, opened.token);
-        self.publish_claim();
-        self.frames = Some((frames, requests));
-        self.next_heartbeat = now();
+        self.stream.open(stream, &mut self.spool, now());
     }
 
     /// Applies one message of a schedule update. After the last part of a snapshot, removes the
@@ -281,23 +245,5 @@ impl Core {
                 disk.item(monitor, None);
             }
         }
-    }
-
-    /// Publishes the current spool state, which the link announces on the next stream.
-    pub(super) fn publish_claim(&mut self) {
-        self.claim.publish(&self.spool, &self.claims);
-    }
-}
-
-impl SpoolClaim {
-    /// Updates the lane positions from `spool` and sends the claim to the link.
-    pub(super) fn publish(&mut self, spool: &Spool, claims: &watch::Sender<Self>) {
-        let starts = spool.lanes().map(|lane| v1::LaneStart {
-            lane: lane.into(),
-            oldest_seq: spool.released(lane),
-            end_seq: Some(spool.sent(lane)),
-        });
-        self.lanes = starts.collect();
-        claims.send_replace(self.clone());
     }
 }

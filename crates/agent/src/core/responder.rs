@@ -130,18 +130,4 @@ mod tests {
         }
         assert_eq!(responders.0.len(), 1);
     }
-
-    #[tokio::test]
-    async fn unchanged_responder_is_reported_again_on_a_new_stream() {
-        use crate::core::{Core, now, tests};
-        let (mut core, _inbox) = tests::core(tests::config());
-        let same = answerer("1", "");
-        let is_due = |core: &mut Core| core.responders.should_report("a", 1, &same, false, now());
-        assert_eq!([is_due(&mut core), is_due(&mut core)], [true, false]);
-        core.open(
-            rpc::internal::v1::ReportOpened::default(),
-            tokio::sync::mpsc::channel(1).0,
-        );
-        assert!(is_due(&mut core));
-    }
 }

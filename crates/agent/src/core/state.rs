@@ -115,7 +115,7 @@ impl Core {
     /// Downtime does not count against the lease, because this machine's clock may be wrong and
     /// there may be no coordinator to correct it.
     pub(super) fn resume(&mut self, items: Vec<(String, Option<Vec<u8>>)>, lease: Lease) {
-        self.publish_claim();
+        self.stream.publish_claim(&self.spool);
         let (at, mut at_ms) = (now(), wall_ms());
         // Older releases did not store the write time. For them, use the current clock.
         let written_ms = match lease.written_ms {

@@ -23,8 +23,8 @@ impl Core {
         }
         self.metrics.set_state(metrics::State {
             updated_at: Some(now()),
-            is_connected: self.frames.is_some(),
-            acknowledged_at: self.acknowledged,
+            is_connected: self.stream.is_open(),
+            acknowledged_at: self.stream.acknowledged_at(),
             monitors: self.items.len(),
             lag: self.lag.worst(now()),
             spool_records: self.spool.len(),
@@ -41,9 +41,10 @@ impl Core {
         if embedded::is_embedded() {
             return;
         }
-        let coordinator = match &self.frames {
-            Some(_) => "connected",
-            None => "not connected",
+        let coordinator = if self.stream.is_open() {
+            "connected"
+        } else {
+            "not connected"
         };
         service::alive(format!(
             "{coordinator}, monitors: {}, records to upload: {}",

@@ -6,6 +6,7 @@ use super::*;
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::core::tests::{config, core, schedule, spooled};
+use crate::report_stream::OpenedStream;
 
 const URL: &str = "http://127.0.0.1:9/mcp";
 
@@ -81,7 +82,8 @@ async fn windows_share_a_record_only_after_the_coordinator_accepts_parts() {
             accepts_window_parts,
             ..Default::default()
         };
-        core.open(opened, tokio::sync::mpsc::channel(1).0);
+        let requests = tokio::sync::mpsc::channel(1).0;
+        core.open(OpenedStream { opened, requests });
     };
     assert_eq!(records_for_three_windows(&mut core), 3);
     open(&mut core, true);
@@ -90,4 +92,20 @@ async fn windows_share_a_record_only_after_the_coordinator_accepts_parts() {
     assert_eq!(records_for_three_windows(&mut core), 1);
     open(&mut core, false);
     assert_eq!(records_for_three_windows(&mut core), 3);
+}
+
+#[tokio::test]
+async fn unchanged_responder_is_reported_again_on_a_new_stream() {
+    let (mut core, _inbox) = core(config());
+    let same = v1::Answerer {
+        server_version: "1".to_owned(),
+        ..Default::default()
+    };
+    let is_due = |core: &mut Core| core.responders.should_report("a", 1, &same, false, now());
+    assert_eq!([is_due(&mut core), is_due(&mut core)], [true, false]);
+    core.open(OpenedStream {
+        opened: v1::ReportOpened::default(),
+        requests: tokio::sync::mpsc::channel(1).0,
+    });
+    assert!(is_due(&mut core));
 }
