@@ -38,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 use crate::builder::Settings;
 use crate::clock::{Clock, now};
 use crate::confirmation_limit::ConfirmationLimit;
-use crate::disk::{Disk, DiskEvent, OpenError};
+use crate::disk::{DiskEvent, OpenError};
 use crate::identity::Identity;
 use crate::item::Items;
 use crate::lag::Lag;
@@ -47,10 +47,11 @@ use crate::metrics::Metrics;
 use crate::origins::Origins;
 use crate::other_monitors::OtherMonitors;
 use crate::peers::Peers;
+use crate::persistence::Persistence;
 use crate::record::LatencyWindows;
 use crate::report_stream::ReportStream;
 use crate::self_test::SelfTest;
-use crate::spool::{Spool, Ticket};
+use crate::spool::Spool;
 use crate::tool_lists::ToolLists;
 use crate::widget_checks::WidgetChecks;
 use attestation::CanaryResult;
@@ -67,9 +68,6 @@ const QUEUE_CAPACITY: usize = 64;
 /// Capacity of the queue for the watch stream. Every schedule update has a reply, and updates
 /// arrive in bursts.
 const WATCH_QUEUE_CAPACITY: usize = 1024;
-/// The disk is treated as failed if a write is still not durable after this long, even if earlier
-/// writes are completing.
-const DISK_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The first self-test round starts at a random time within this period after startup.
 const FIRST_ROUND_JITTER: Duration = Duration::from_secs(1);
 
@@ -93,12 +91,8 @@ struct Core {
     responses: responses::ResponseLog,
     windows: LatencyWindows,
     spool: Spool,
-    disk: Option<Disk>,
+    persistence: Persistence,
     stream: ReportStream,
-    /// The change that the core is waiting to become durable, and when the wait started.
-    disk_pending: (Ticket, Instant),
-    /// When [`Core::persist`] last ran.
-    persisted_at: Instant,
     /// Sends messages to the coordinator on the watch stream.
     watch_sender: mpsc::Sender<v1::watch_request::Message>,
     /// When the last message from the coordinator arrived.
@@ -252,10 +246,8 @@ impl Core {
             pause_limits: backoff::PauseLimits::default(),
             windows: LatencyWindows::default(),
             spool: restored.spool,
-            disk: restored.disk,
+            persistence: Persistence::new(restored.disk, boot),
             stream: ReportStream::new(claim, outputs.claims, outputs.relink, boot),
-            disk_pending: (0, boot),
-            persisted_at: boot,
             watch_sender: outputs.watch_sender,
             last_contact: boot,
             lease: None,
@@ -299,7 +291,7 @@ impl Core {
     async fn handle_next_event(&mut self, inbox: &mut Inbox, wake_at: Instant) {
         tokio::select! {
             biased;
-            event = inbox.disk.recv(), if self.disk.is_some() => {
+            event = inbox.disk.recv(), if self.persistence.disk().is_some() => {
                 self.handle_disk_or_end(event);
             }
             Some(event) = inbox.link.recv() => self.handle_link(event),
@@ -346,7 +338,7 @@ impl Core {
             self.store_lease(at);
             self.notify_watchdog();
         }
-        self.persist();
+        self.persist(now());
         self.flush(false);
     }
 }

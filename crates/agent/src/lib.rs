@@ -61,6 +61,7 @@ mod module;
 mod origins;
 mod other_monitors;
 mod peers;
+mod persistence;
 mod probe_proxy;
 mod record;
 mod report_stream;

@@ -72,7 +72,7 @@ impl Core {
             );
         }
         while let Some(name) = self.self_test.poll_canary_to_store() {
-            if let Some(disk) = &self.disk {
+            if let Some(disk) = self.persistence.disk() {
                 disk.canary(&name, Some(wall_ms()));
             }
         }

@@ -38,14 +38,14 @@ impl Core {
                 || !self.widget_checks.is_idle()
             {
                 self.run_self_test(now());
-                self.persist();
+                self.persist(now());
                 self.flush(true);
                 self.handle_next_event(inbox, now() + RETRY_DELAY).await;
             }
             self.windows.recorder.close_all();
             self.spool_windows();
             while self.spool.len() + self.spool.gaps() > 0 {
-                self.persist();
+                self.persist(now());
                 self.flush(true);
                 let is_persisted = self.spool.has_disk() && !self.spool.is_waiting();
                 if is_persisted && !self.stream.is_open() && !self.stream.is_opening() {

@@ -3,9 +3,8 @@
 use std::time::Instant;
 
 use rpc::internal::v1;
-use rpc::limits;
 
-use super::{Core, DISK_STALL_TIMEOUT, now};
+use super::{Core, now};
 use crate::disk::DiskEvent;
 use crate::record;
 use crate::self_test::Masks;
@@ -76,20 +75,12 @@ impl Core {
 
     /// Passes pending spool changes to the disk thread, and falls back to memory if the disk
     /// stalls.
-    pub(super) fn persist(&mut self) {
-        if let Some(disk) = &self.disk {
-            while let Some((ticket, change, urgent)) = self.spool.poll_change() {
-                disk.change(ticket, change, urgent);
-            }
-        }
-        let at = now();
-        // If the whole process was paused, the delay is not the disk's fault.
-        let was_stopped = at.saturating_duration_since(self.persisted_at) > 2 * limits::HEARTBEAT;
-        self.persisted_at = at;
-        let (pending, since) = self.disk_pending;
-        if was_stopped || (self.spool.is_durable(pending) && !self.stream.is_opening()) {
-            self.disk_pending = (self.spool.last_ticket(), at);
-        } else if at.saturating_duration_since(since) > DISK_STALL_TIMEOUT {
+    pub(super) fn persist(&mut self, at: Instant) {
+        self.persistence.write(&mut self.spool);
+        if self
+            .persistence
+            .poll_stalled(&self.spool, self.stream.is_opening(), at)
+        {
             // Records cannot be sent until they are durable, so they would pile up in memory.
             self.fall_back_to_memory("writes are too slow or have stalled");
         }
@@ -97,7 +88,7 @@ impl Core {
 
     /// Handles an event from the disk thread, or its exit (`None`).
     ///
-    /// Call this only while `self.disk` is set. Late events from a failed disk refer to the old
+    /// Call this only while the agent has a disk. Late events from a failed disk refer to the old
     /// spool.
     pub(super) fn handle_disk_or_end(&mut self, event: Option<DiskEvent>) {
         match event {
@@ -120,7 +111,8 @@ impl Core {
                 }
             }
             DiskEvent::Loaded { id, records } => {
-                self.stream.handle_loaded(id, records, self.disk.as_ref());
+                self.stream
+                    .handle_loaded(id, records, self.persistence.disk());
             }
             DiskEvent::Failed(problem) => self.fall_back_to_memory(&problem),
         }
@@ -128,11 +120,11 @@ impl Core {
 
     /// Abandons a failed disk. Probing and uploading continue with a new in-memory spool.
     fn fall_back_to_memory(&mut self, problem: &str) {
-        let Some(disk) = self.disk.take() else {
+        if self.persistence.disk().is_none() {
             return;
-        };
+        }
         // Do not join the thread, because it may be stuck.
-        drop(disk.finish());
+        drop(self.persistence.close());
         let fallback = self.spool.fall_back_to_memory();
         self.self_test.handle_renumbered(&fallback.new_bases);
         tracing::error!(
@@ -153,8 +145,12 @@ impl Core {
 
     /// Sends the frames that are due, or all pending records if `everything` is set.
     pub(super) fn flush(&mut self, everything: bool) {
-        self.stream
-            .flush(&mut self.spool, self.disk.as_ref(), &self.clock, everything);
+        self.stream.flush(
+            &mut self.spool,
+            self.persistence.disk(),
+            &self.clock,
+            everything,
+        );
     }
 
     pub(super) fn send_heartbeat(&mut self, at: Instant) {

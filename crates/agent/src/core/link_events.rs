@@ -32,7 +32,7 @@ impl Core {
                 let stream = OpenedStream { opened, requests };
                 if let Some(stream) =
                     self.stream
-                        .handle_opened(spool_id, stream, self.disk.as_ref())
+                        .handle_opened(spool_id, stream, self.persistence.disk())
                 {
                     self.open(stream);
                 }
@@ -135,7 +135,7 @@ impl Core {
             if !is_moved && has_same_auth {
                 continue; // Unchanged, as in the snapshot after a reconnect.
             }
-            if let Some(disk) = &self.disk {
+            if let Some(disk) = self.persistence.disk() {
                 disk.item(
                     &item.monitor,
                     Some(item::encode_stored(received, wall_ms())),
@@ -241,7 +241,7 @@ impl Core {
             self.address_checks.scheduler.remove(monitor);
             self.auth_checks.forget(monitor);
             self.tool_lists.remove(monitor);
-            if let Some(disk) = &self.disk {
+            if let Some(disk) = self.persistence.disk() {
                 disk.item(monitor, None);
             }
         }

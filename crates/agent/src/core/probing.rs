@@ -256,7 +256,7 @@ impl Core {
             Ok((_, done)) => {
                 let item = Arc::clone(&done.item);
                 let is_slot = matches!(done.cause, Cause::Slot(_));
-                if let Some(disk) = &self.disk {
+                if let Some(disk) = self.persistence.disk() {
                     self.logins.save(disk);
                 }
                 self.record_result(done);

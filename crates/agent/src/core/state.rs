@@ -136,7 +136,7 @@ impl Core {
             let (Some(stored), Some(item)) = (stored, item) else {
                 // Delete the unusable item, which may contain a credential. The coordinator sends
                 // it again if the monitor is still assigned.
-                if let Some(disk) = &self.disk {
+                if let Some(disk) = self.persistence.disk() {
                     disk.item(&monitor, None);
                 }
                 continue;
@@ -175,7 +175,7 @@ impl Core {
         let is_due = self.lease_stored_at.is_none_or(|stored_at| {
             at.saturating_duration_since(stored_at) >= LEASE_WRITE_INTERVAL
         });
-        if let (Some(lease), Some(disk), true) = (self.lease, &self.disk, is_due) {
+        if let (Some(lease), Some(disk), true) = (self.lease, self.persistence.disk(), is_due) {
             let silence = at.saturating_duration_since(self.last_contact);
             let (remaining, written_ms) = (lease.saturating_sub(silence), wall_ms());
             disk.lease(Lease {
@@ -189,8 +189,8 @@ impl Core {
     /// Flushes pending changes and closes the disk. Gives up after [`CLOSE_TIMEOUT`].
     pub(super) async fn close(mut self, mut inbox: Inbox) {
         let deadline = tokio::time::Instant::now() + CLOSE_TIMEOUT;
-        while self.disk.is_some() && self.spool.is_waiting() {
-            self.persist();
+        while self.persistence.disk().is_some() && self.spool.is_waiting() {
+            self.persist(now());
             match tokio::time::timeout_at(deadline, inbox.disk.recv()).await {
                 Ok(event) => self.handle_disk_or_end(event),
                 Err(_) => break,
@@ -198,7 +198,7 @@ impl Core {
         }
         // Close the event channel so that the disk thread cannot block on it.
         drop(inbox);
-        let Some(thread) = self.disk.take().and_then(Disk::finish) else {
+        let Some(thread) = self.persistence.close() else {
             return;
         };
         while !thread.is_finished() {

@@ -21,19 +21,22 @@ async fn falls_back_to_memory_when_the_disk_falls_behind() {
     schedule(&mut core, URL, &["docs"]);
     let busy = v1::MissedReason::Busy;
     core.record_missed("docs", 1, busy);
-    core.persist();
-    let long = DISK_STALL_TIMEOUT + Duration::from_secs(1);
+    let start = now();
+    let run = |core: &mut Core, seconds: std::ops::RangeInclusive<u64>| {
+        for second in seconds {
+            core.persist(start + Duration::from_secs(second));
+        }
+    };
+    run(&mut core, 0..=60);
     // The write from a minute ago completes, so the later writes get a new timeout.
     core.record_missed("docs", 2, busy);
     core.record_missed("docs", 3, busy);
-    core.disk_pending.1 -= long;
     core.handle_disk(DiskEvent::Durable(1));
-    core.persist();
+    run(&mut core, 61..=121);
     assert!(core.spool.has_disk());
-    core.disk_pending.1 -= long;
     core.handle_disk(DiskEvent::Durable(2));
-    core.persist();
-    assert!(!core.spool.has_disk() && core.disk.is_none());
+    run(&mut core, 122..=122);
+    assert!(!core.spool.has_disk() && core.persistence.disk().is_none());
 }
 
 #[tokio::test]
