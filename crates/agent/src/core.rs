@@ -21,7 +21,7 @@ mod tool_lists;
 mod traceroute;
 mod widgets;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -29,7 +29,6 @@ use std::time::{Duration, Instant};
 use dial::Dialer;
 use mcp::EraCache;
 use rpc::internal::v1;
-use schedule::Timetable;
 
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::{Id, JoinSet};
@@ -40,9 +39,9 @@ use crate::clock::{Clock, now};
 use crate::confirmation_limit::ConfirmationLimit;
 use crate::disk::{DiskEvent, OpenError};
 use crate::identity::Identity;
-use crate::item::Items;
 use crate::lag::Lag;
 use crate::link::{Link, LinkEvent, Route, SpoolClaim};
+use crate::local_schedule::LocalSchedule;
 use crate::metrics::Metrics;
 use crate::origins::Origins;
 use crate::other_monitors::OtherMonitors;
@@ -75,8 +74,7 @@ struct Core {
     config: Arc<Settings>,
     dialer: Dialer,
     clock: Clock,
-    items: Items,
-    timetable: Timetable,
+    schedule: LocalSchedule,
     /// Back-off state and request budgets per origin. Shared with the exporter.
     origins: Arc<Origins>,
     pause_limits: backoff::PauseLimits,
@@ -95,19 +93,6 @@ struct Core {
     stream: ReportStream,
     /// Sends messages to the coordinator on the watch stream.
     watch_sender: mpsc::Sender<v1::watch_request::Message>,
-    /// When the last message from the coordinator arrived.
-    last_contact: Instant,
-    /// How long after `last_contact` the schedule remains valid.
-    lease: Option<Duration>,
-    /// When the lease was last written to disk.
-    lease_stored_at: Option<Instant>,
-    /// Monitors restored from disk. Their slots follow this machine's wall clock until the
-    /// coordinator sends them again.
-    restored: BTreeSet<String>,
-    /// The monitors listed so far by a schedule snapshot that is arriving in several messages.
-    partial_snapshot: Option<BTreeSet<String>>,
-    /// The earliest time at which another schedule update is logged at the level `info`.
-    next_update_log: Instant,
     running: BTreeMap<Id, RunningProbe>,
     /// Detects probes that take much longer than usual.
     slow_detector: SlowDetector,
@@ -233,8 +218,7 @@ impl Core {
             config,
             dialer,
             clock: Clock::new(boot, restored.spool.now(), telemetry::clock::slept()),
-            items: Items::default(),
-            timetable: Timetable::default(),
+            schedule: LocalSchedule::new(boot),
             origins: outputs.origins,
             probes: JoinSet::new(),
             on_demand: OnDemand::default(),
@@ -249,12 +233,6 @@ impl Core {
             persistence: Persistence::new(restored.disk, boot),
             stream: ReportStream::new(claim, outputs.claims, outputs.relink, boot),
             watch_sender: outputs.watch_sender,
-            last_contact: boot,
-            lease: None,
-            lease_stored_at: None,
-            restored: BTreeSet::new(),
-            partial_snapshot: None,
-            next_update_log: boot,
             running: BTreeMap::new(),
             slow_detector: SlowDetector::default(),
             era_checks: era_checks::EraChecks::default(),
@@ -309,7 +287,7 @@ impl Core {
     /// Returns the earliest time at which a timer is due.
     fn poll_timeout(&self) -> Instant {
         let deadlines = [
-            self.timetable.poll_timeout(),
+            self.schedule.timetable.poll_timeout(),
             self.windows.recorder.poll_timeout(),
             self.self_test.poll_timeout(),
             self.poll_slow(),
@@ -335,7 +313,7 @@ impl Core {
         self.start_address_checks(at);
         if self.stream.poll_heartbeat(at) {
             self.send_heartbeat(at);
-            self.store_lease(at);
+            self.schedule.lease.store(self.persistence.disk(), at);
             self.notify_watchdog();
         }
         self.persist(now());

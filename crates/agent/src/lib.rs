@@ -56,6 +56,7 @@ mod identity;
 mod item;
 mod lag;
 mod link;
+mod local_schedule;
 mod metrics;
 mod module;
 mod origins;

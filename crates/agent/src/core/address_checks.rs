@@ -66,7 +66,8 @@ impl Core {
         let Some(v1::record::Kind::Outcome(outcome)) = &mut record.kind else {
             return;
         };
-        if !self.is_current(item) || matches!(report.outcome, Outcome::Inconclusive { .. }) {
+        if !self.schedule.is_current(item) || matches!(report.outcome, Outcome::Inconclusive { .. })
+        {
             return;
         }
         self.traces.record_resolved(item, &log.allowed);
@@ -108,7 +109,7 @@ impl Core {
     pub(super) fn start_address_checks(&mut self, at: Instant) {
         while self.address_checks.running.len() < MAX_RUNNING {
             let is_paused = |monitor: &str| {
-                let item = self.items.get(monitor);
+                let item = self.schedule.items.get(monitor);
                 item.is_none_or(|item| self.origins.held(&item.requester(), at).is_some())
             };
             let Some(checks) = self.address_checks.scheduler.poll_checks(at, is_paused) else {
@@ -121,7 +122,7 @@ impl Core {
     }
 
     fn start_address_check(&mut self, check: Check, at: Instant) {
-        let Some(item) = self.items.get(&check.monitor).cloned() else {
+        let Some(item) = self.schedule.items.get(&check.monitor).cloned() else {
             return;
         };
         let is_request = check.kind == Kind::Request;
@@ -173,17 +174,11 @@ impl Core {
         }
         let is_local =
             done.failure == Some(Reason::TcpUnreachable) && !dial::has_route(done.check.address);
-        if self.is_current(&done.item) && !is_local {
+        if self.schedule.is_current(&done.item) && !is_local {
             self.address_checks
                 .scheduler
                 .handle_check(&done.check, done.failure, now());
         }
-    }
-
-    /// Returns `false` if the monitor has been edited or removed.
-    pub(super) fn is_current(&self, item: &Item) -> bool {
-        let current = self.items.get(&item.monitor);
-        current.is_some_and(|current| current.generation == item.generation)
     }
 }
 

@@ -44,7 +44,7 @@ impl Core {
     /// Starts a check if the coordinator assigned it to this agent and the last one was at least an
     /// hour ago. Called after each of the monitor's scheduled probes.
     pub(super) fn check_auth(&mut self, monitor: &str) {
-        let (at, item) = (now(), self.items.get(monitor));
+        let (at, item) = (now(), self.schedule.items.get(monitor));
         let Some(item) = item.filter(|item| item.checks_auth && !self.is_draining) else {
             return;
         };

@@ -98,7 +98,7 @@ impl Core {
 
     /// Records whether a monitor's probe failed or succeeded. A refusal shows neither.
     pub(super) fn track_failure(&mut self, monitor: &str, report: &Report) {
-        if is_failure(report) && self.items.contains(monitor) {
+        if is_failure(report) && self.schedule.items.contains(monitor) {
             self.pause_limits
                 .failed_at
                 .insert(monitor.to_owned(), now());
@@ -122,7 +122,7 @@ impl Core {
     /// It is just under the shortest interval among the origin's monitors, because they all pause
     /// regardless of which one was rate-limited.
     fn default_pause(&self, item: &Item, report: &Report) -> Duration {
-        let shortest = self.items.intervals(&item.origin).next();
+        let shortest = self.schedule.items.intervals(&item.origin).next();
         let shortest = shortest.unwrap_or(item.interval);
         // End the pause before the next slot. Slots are measured from the start of a probe, so
         // subtract the time that this probe took.
@@ -133,7 +133,7 @@ impl Core {
     /// Returns the longest interval among `item` and the monitors of `origin`. Each of them has at
     /// least one slot in that time.
     fn longest_interval(&self, origin: &str, item: &Item) -> Duration {
-        let longest = self.items.intervals(origin).next_back();
+        let longest = self.schedule.items.intervals(origin).next_back();
         longest.unwrap_or_default().max(item.interval)
     }
 
@@ -172,7 +172,7 @@ impl Core {
     pub(super) fn hold(&mut self, hold: &v1::Hold) {
         let pause = Duration::from_millis(hold.for_ms.into());
         for monitor in hold.monitor_ids.iter().take(limits::MAX_ITEMS) {
-            if let Some(item) = self.items.get(monitor) {
+            if let Some(item) = self.schedule.items.get(monitor) {
                 self.origins
                     .hold_from_coordinator(&item.origin, pause, now());
             }
@@ -224,8 +224,10 @@ mod tests {
     }
 
     async fn slot(core: &mut Core, monitor: &str, slot: u64) {
-        let interval = core.items.get(monitor).unwrap().interval;
-        core.timetable.upsert(monitor, interval, slot, now());
+        let interval = core.schedule.items.get(monitor).unwrap().interval;
+        core.schedule
+            .timetable
+            .upsert(monitor, interval, slot, now());
         core.handle_time();
         while let Some(done) = core.probes.join_next_with_id().await {
             core.handle_done(done);
@@ -305,12 +307,13 @@ mod tests {
         ] {
             let (mut core, _inbox) = core(config());
             schedule(&mut core, &format!("{base}/mcp"), &["docs"]);
-            core.items
+            core.schedule
+                .items
                 .change("docs", |item| item.interval = Duration::from_secs(10));
             for outcome in outcomes {
                 core.track_failure("docs", &report(outcome, None));
             }
-            let item = Arc::clone(core.items.get("docs").unwrap());
+            let item = Arc::clone(core.schedule.items.get("docs").unwrap());
             let start = now();
             let limit = core.max_pause(&item, start + Duration::from_secs(age));
             assert_eq!(limit.as_secs(), expected);
@@ -326,9 +329,10 @@ mod tests {
         for (interval, gap) in [(10, 300), (60, 300), (120, 240), (300, 300), (900, 900)] {
             let (mut core, _inbox) = core(config());
             schedule(&mut core, "http://127.0.0.1:1/mcp", &["docs"]);
-            core.items
+            core.schedule
+                .items
                 .change("docs", |item| item.interval = Duration::from_secs(interval));
-            let item = Arc::clone(core.items.get("docs").unwrap());
+            let item = Arc::clone(core.schedule.items.get("docs").unwrap());
             core.origins
                 .hold_from_coordinator(&item.origin, Duration::from_secs(3600), now());
             let used = (1..100).filter(|slot| !core.is_held(&item, *slot));
@@ -352,7 +356,7 @@ mod tests {
             });
             let mut report = report(Outcome::Ok, None);
             report.health = Some(serde_json::from_value(health).unwrap());
-            let item = Arc::clone(core.items.get("docs").unwrap());
+            let item = Arc::clone(core.schedule.items.get("docs").unwrap());
             core.handle_health_rate_limit(&item, &report);
             assert_eq!(core.origins.held(&item.requester(), now()), None);
         }
@@ -365,18 +369,20 @@ mod tests {
         let names = ["quick", "slow", "slower"];
         schedule(&mut core, "http://127.0.0.1:1/mcp", &names);
         for (name, seconds) in names.into_iter().zip([10, 600, 3600]) {
-            core.items
+            core.schedule
+                .items
                 .change(name, |item| item.interval = Duration::from_secs(seconds));
         }
         let mut report = report(Outcome::Ok, None);
         report.total_us = 500_000;
         for name in names {
-            let default_pause = core.default_pause(core.items.get(name).unwrap(), &report);
+            let default_pause = core.default_pause(core.schedule.items.get(name).unwrap(), &report);
             assert_eq!(default_pause, Duration::from_millis(8500), "{name}");
         }
-        core.items
+        core.schedule
+            .items
             .change("quick", |item| item.origin = "https://other.example".into());
-        let default_pause = core.default_pause(core.items.get("slower").unwrap(), &report);
+        let default_pause = core.default_pause(core.schedule.items.get("slower").unwrap(), &report);
         assert_eq!(default_pause, Duration::from_millis(539_500));
     }
 
@@ -390,7 +396,7 @@ mod tests {
         let (mut core, _inbox) = core(config());
         schedule(&mut core, &format!("{base}/mcp"), &["docs"]);
         let spec = serde_json::json!({ "url": format!("{page}/health") });
-        core.items.change("docs", |item| {
+        core.schedule.items.change("docs", |item| {
             Arc::make_mut(&mut item.spec).template.health = serde_json::from_value(spec).unwrap();
         });
         slot(&mut core, "docs", 7).await;
@@ -403,7 +409,8 @@ mod tests {
             (1, vec![])
         );
         // A paused page on the target's own origin pauses the target too.
-        core.items
+        core.schedule
+            .items
             .change("docs", |item| item.origin.clone_from(&page));
         slot(&mut core, "docs", 9).await;
         let held = ("docs".to_owned(), 9, v1::MissedReason::Held, true);
@@ -456,26 +463,30 @@ mod tests {
         };
         core.handle_link(delta(schedule_item(60_000, 100, 0)));
         core.handle_time();
-        assert_eq!(core.timetable.next_slot("docs"), Some(101));
-        let before = core.timetable.poll_timeout().unwrap();
+        assert_eq!(core.schedule.timetable.next_slot("docs"), Some(101));
+        let before = core.schedule.timetable.poll_timeout().unwrap();
         // With a two-minute interval, slot 50 would start in ten seconds, too soon after the
         // previous probe.
         core.handle_link(delta(schedule_item(120_000, 50, 10_000)));
         assert_eq!(
-            core.items.get("docs").unwrap().interval,
+            core.schedule.items.get("docs").unwrap().interval,
             Duration::from_secs(120)
         );
-        assert_eq!(core.timetable.next_slot("docs"), Some(51));
-        let after = core.timetable.poll_timeout().unwrap();
+        assert_eq!(core.schedule.timetable.next_slot("docs"), Some(51));
+        let after = core.schedule.timetable.poll_timeout().unwrap();
         assert!(after >= before, "the next slot must not move earlier");
         assert_eq!(core.probes.len(), 1, "the running probe continues");
-        let slot = core.timetable.poll_timeout();
+        let slot = core.schedule.timetable.poll_timeout();
         // Slot 51 starts in 130 s. The extra 3 s simulate message delay.
         core.handle_link(delta(schedule_item(120_000, 51, 133_000)));
-        assert_eq!(core.timetable.poll_timeout(), slot, "nothing changed");
+        assert_eq!(
+            core.schedule.timetable.poll_timeout(),
+            slot,
+            "nothing changed"
+        );
         core.handle_link(delta(schedule_item(120_000, 77, 90_000)));
         assert_eq!(
-            core.timetable.next_slot("docs"),
+            core.schedule.timetable.next_slot("docs"),
             Some(77),
             "resynchronized after a suspend"
         );

@@ -20,8 +20,8 @@ impl Core {
         );
         self.is_draining = true;
         self.send_heartbeat(now());
-        for monitor in take(&mut self.items).monitors() {
-            self.timetable.remove(monitor);
+        for monitor in take(&mut self.schedule.items).monitors() {
+            self.schedule.timetable.remove(monitor);
         }
         // Cancelled probes end quickly, after closing their sessions on the target.
         self.cancel.cancel();

@@ -12,7 +12,7 @@ use crate::self_test::Masks;
 impl Core {
     /// Records the slots that the timetable has skipped.
     pub(super) fn record_missed_slots(&mut self) {
-        while let Some(missed) = self.timetable.poll_missed() {
+        while let Some(missed) = self.schedule.timetable.poll_missed() {
             let reason = match missed.reason {
                 schedule::MissedReason::Overrun => v1::MissedReason::Overrun,
                 schedule::MissedReason::Absent => v1::MissedReason::Absent,
@@ -33,7 +33,7 @@ impl Core {
         limited: bool,
     ) {
         self.metrics.missed(reason);
-        if let Some(lane) = self.items.get(monitor).map(|item| item.lane) {
+        if let Some(lane) = self.schedule.items.get(monitor).map(|item| item.lane) {
             let noticed = self.clock.since_boot(now());
             let missed = record::missed(monitor, slot, reason, noticed, limited);
             self.spool(lane, missed, false);

@@ -1,6 +1,5 @@
 //! Handles events from the link: stream changes, acknowledgements and schedule updates.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use rpc::internal::v1;
@@ -15,13 +14,11 @@ use crate::report_stream::OpenedStream;
 /// Slots are resynchronized when they differ from the coordinator's by more than this. It exceeds
 /// normal message delay.
 const MAX_DRIFT: Duration = Duration::from_secs(5);
-/// Minimum time between two schedule updates that are logged at the level `info`.
-const UPDATE_LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Core {
     pub(super) fn handle_link(&mut self, event: LinkEvent) {
         if !matches!(event, LinkEvent::Down | LinkEvent::Revoked) {
-            self.last_contact = now();
+            self.schedule.lease.handle_contact(now());
         }
         match event {
             LinkEvent::Opened {
@@ -48,15 +45,12 @@ impl Core {
                 self.stream.close();
                 self.on_demand.cancel(None);
                 self.traces.cancel();
-                let all: Vec<String> = self.items.monitors().cloned().collect();
-                self.remove(&all);
-                self.lease = None;
+                self.clear_schedule();
             }
             LinkEvent::Snapshot(snapshot) => {
-                self.lease = Some(Duration::from_secs(snapshot.lease_seconds.into()));
-                self.lease_stored_at = None;
-                self.store_lease(now());
-                self.partial_snapshot = Some(BTreeSet::new());
+                let lease = Duration::from_secs(snapshot.lease_seconds.into());
+                self.schedule
+                    .begin_snapshot(lease, self.persistence.disk(), now());
                 self.apply_schedule_part(snapshot.revision, &snapshot.items, snapshot.more);
             }
             LinkEvent::Confirm(request) => self.confirm(request),
@@ -85,17 +79,8 @@ impl Core {
     /// Applies one message of a schedule update. After the last part of a snapshot, removes the
     /// monitors that the snapshot did not list.
     fn apply_schedule_part(&mut self, revision: u64, items: &[v1::ScheduleItem], more: bool) {
-        if let Some(listed) = self.partial_snapshot.as_mut() {
-            listed.extend(items.iter().map(|item| item.monitor_id.clone()));
-        }
-        if !more && let Some(listed) = self.partial_snapshot.take() {
-            let removed = self
-                .items
-                .monitors()
-                .filter(|existing| !listed.contains(*existing));
-            let removed: Vec<String> = removed.cloned().collect();
-            self.remove(&removed);
-        }
+        let unlisted = self.schedule.handle_listed(items, more);
+        self.remove(&unlisted);
         self.upsert(revision, items);
     }
 
@@ -116,21 +101,23 @@ impl Core {
                     continue;
                 }
             };
-            let existing = self.items.get(&item.monitor);
-            self.era_checks.handle_item(existing.map(|it| &**it), &item);
+            let existing = self.schedule.items.get(&item.monitor);
+            self.era_checks
+                .handle_item(existing.map(AsRef::as_ref), &item);
             let has_same_auth = existing.is_some_and(|existing| existing.has_same_auth(&item));
             let existing = existing.map(|existing| (existing.generation, existing.interval));
-            let is_restored = self.restored.remove(&item.monitor);
+            let is_restored = self.schedule.take_restored(&item.monitor);
             let same_generation =
                 existing.is_some_and(|(generation, _)| generation == item.generation);
             let has_new_interval =
                 same_generation && existing.is_some_and(|(_, interval)| interval != item.interval);
             let next_at = now() + Duration::from_millis(received.next_slot_in_ms.into());
             // After a suspend, the local clock is behind the coordinator's slots.
-            let has_drifted = self
-                .timetable
-                .drift(&item.monitor, received.next_slot, next_at)
-                > MAX_DRIFT;
+            let has_drifted =
+                self.schedule
+                    .timetable
+                    .drift(&item.monitor, received.next_slot, next_at)
+                    > MAX_DRIFT;
             let is_moved = !same_generation || has_new_interval || is_restored || has_drifted;
             if !is_moved && has_same_auth {
                 continue; // Unchanged, as in the snapshot after a reconnect.
@@ -144,7 +131,7 @@ impl Core {
             if !is_moved {
                 // Only the authentication settings changed. A running probe finishes with the old
                 // ones.
-                self.items.insert(item);
+                self.schedule.items.insert(item);
                 continue;
             }
             self.windows.recorder.close_monitor(&item.monitor);
@@ -160,40 +147,34 @@ impl Core {
                 // Only the interval changed. Start the slots that are due first, so that none is
                 // lost.
                 self.start_due(now());
-                self.timetable
-                    .repace(&item.monitor, item.interval, received.next_slot, next_at);
+                self.schedule.timetable.repace(
+                    &item.monitor,
+                    item.interval,
+                    received.next_slot,
+                    next_at,
+                );
             } else {
-                self.schedule(&item, received.next_slot, next_at, same_generation);
+                self.align_slots(&item, received.next_slot, next_at, same_generation);
             }
-            self.items.insert(item);
+            self.schedule.items.insert(item);
         }
         self.spool_windows();
-        self.log_update(revision, rejected.len());
+        self.schedule.log_update(revision, rejected.len(), now());
         let result = v1::ScheduleResult { revision, rejected };
         // The reply is dropped if the link is down. The snapshot after the reconnect gets one.
         let _ = self.watch_sender.try_send(Message::Result(result));
     }
 
-    /// Logs a schedule update. Only the first of a burst, and those with rejected items, are logged
-    /// at the level `info`.
-    fn log_update(&mut self, revision: u64, rejected: usize) {
-        let (monitors, at) = (self.items.len(), now());
-        if rejected > 0 || at >= self.next_update_log {
-            self.next_update_log = at + UPDATE_LOG_INTERVAL;
-            tracing::info!(revision, monitors, rejected, "schedule updated");
-        } else {
-            tracing::debug!(revision, monitors, rejected, "schedule updated");
-        }
-    }
-
     /// Puts an item on the coordinator's slots. A monitor that is new to this agent is also probed
     /// now. A changed one is not, because the coordinator limits the rate of a monitor's results.
-    fn schedule(&mut self, item: &Item, slot: u64, at: Instant, is_resumed: bool) {
+    fn align_slots(&mut self, item: &Item, slot: u64, at: Instant, is_resumed: bool) {
         let (slot, at) = self.next_slot(item, slot, at, is_resumed);
-        self.timetable
+        self.schedule
+            .timetable
             .upsert(&item.monitor, item.interval, slot, at);
-        if !self.items.contains(&item.monitor) {
-            self.timetable
+        if !self.schedule.items.contains(&item.monitor) {
+            self.schedule
+                .timetable
                 .plan_first_probe(&item.monitor, &item.origin, now());
         }
     }
@@ -210,7 +191,7 @@ impl Core {
         remote_at: Instant,
         is_resumed: bool,
     ) -> (u64, Instant) {
-        let local = self.timetable.next_slot(&item.monitor);
+        let local = self.schedule.timetable.next_slot(&item.monitor);
         let Some(local) = local.filter(|_| is_resumed) else {
             return (remote, remote_at);
         };
@@ -223,14 +204,19 @@ impl Core {
         (remote, remote_at)
     }
 
+    /// Removes all monitors and ends the lease.
+    pub(super) fn clear_schedule(&mut self) {
+        let all: Vec<String> = self.schedule.items.monitors().cloned().collect();
+        self.remove(&all);
+        self.schedule.lease.end();
+    }
+
     pub(super) fn remove(&mut self, monitors: &[String]) {
         for monitor in monitors {
-            self.timetable.remove(monitor);
             // Close and spool the monitor's latency windows before removing it.
             self.windows.recorder.close_monitor(monitor);
             self.spool_windows();
-            self.items.remove(monitor);
-            self.restored.remove(monitor);
+            self.schedule.remove(monitor, self.persistence.disk());
             self.other_monitors.remove(monitor);
             self.responders.remove(monitor);
             self.responses.remove(monitor);
@@ -241,9 +227,6 @@ impl Core {
             self.address_checks.scheduler.remove(monitor);
             self.auth_checks.forget(monitor);
             self.tool_lists.remove(monitor);
-            if let Some(disk) = self.persistence.disk() {
-                disk.item(monitor, None);
-            }
         }
     }
 }

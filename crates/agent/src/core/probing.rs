@@ -72,7 +72,7 @@ impl RunningProbe {
 
 impl Core {
     pub(super) fn start_due(&mut self, at: Instant) {
-        while let Some(due) = self.timetable.poll_due(at) {
+        while let Some(due) = self.schedule.timetable.poll_due(at) {
             self.lag.handle_slot(due.lag, at);
             if due.lag >= LATE_THRESHOLD {
                 self.metrics.record_late_probe();
@@ -84,17 +84,17 @@ impl Core {
     /// Starts the probe for a slot. Records a missed slot if the monitor is paused or no permit is
     /// free.
     pub(super) fn start(&mut self, monitor: &str, slot: u64) {
-        let Some(item) = self.items.get(monitor).cloned() else {
-            self.timetable.finished(monitor);
+        let Some(item) = self.schedule.items.get(monitor).cloned() else {
+            self.schedule.timetable.finished(monitor);
             return;
         };
         if self.is_held(&item, slot) {
-            self.timetable.finished(monitor);
+            self.schedule.timetable.finished(monitor);
             return;
         }
         let (free, _) = self.free_permits();
         if free == 0 || self.exceeds_fair_share(&item.origin, free) {
-            self.timetable.finished(monitor);
+            self.schedule.timetable.finished(monitor);
             self.record_missed(monitor, slot, v1::MissedReason::Busy);
             return;
         }
@@ -119,7 +119,7 @@ impl Core {
     fn exceeds_fair_share(&self, origin: &str, free: usize) -> bool {
         let running = self.running.values().filter(|run| !run.is_confirmation);
         let of_origin = running.filter(|run| run.item.origin == origin).count();
-        of_origin >= free && self.items.has_other_origin(origin)
+        of_origin >= free && self.schedule.items.has_other_origin(origin)
     }
 
     /// Starts a confirmation. A refusal is not reported: the coordinator asks another agent when it
@@ -150,7 +150,7 @@ impl Core {
 
     /// Returns the item to probe, or the reason for ignoring the request.
     fn may_confirm(&self, request: &v1::ConfirmationRequest) -> Result<&Arc<Item>, &'static str> {
-        let item = self.items.get(&request.monitor_id);
+        let item = self.schedule.items.get(&request.monitor_id);
         let item = item.filter(|item| item.generation == request.generation);
         let item = item.ok_or("this agent does not have this version of the monitor")?;
         if self.is_draining {
@@ -249,7 +249,7 @@ impl Core {
             let outcome = done.as_ref().ok().map(|(_, done)| &done.report.outcome);
             self.metrics.ended(ended.cause(), outcome);
             if !ended.is_confirmation {
-                self.timetable.finished(&ended.item.monitor);
+                self.schedule.timetable.finished(&ended.item.monitor);
             }
         }
         match done {
@@ -289,7 +289,7 @@ impl Core {
             ..
         } = done;
         tracing::debug!(monitor = %item.monitor, ?cause, summary = %report.summary, "probed");
-        if self.items.contains(&item.monitor) {
+        if self.schedule.items.contains(&item.monitor) {
             let other_monitors = &mut self.other_monitors;
             other_monitors.handle_probe(&item.monitor, &item.hosting, &report, started);
         }
@@ -299,7 +299,8 @@ impl Core {
         let answerer = self.answerer(&item, &report);
         let mut outcome = record::outcome(&item, cause, age, trace, &report, answerer, &readings);
         self.attach_address_checks(&mut outcome, &item, &report, &readings.addresses, started);
-        let response = response.filter(|_| is_failure && self.items.contains(&item.monitor));
+        let response =
+            response.filter(|_| is_failure && self.schedule.items.contains(&item.monitor));
         self.responses
             .attach(&mut outcome, response.map(|it| *it), now());
         if item.spec.template.checks_widgets {
@@ -347,7 +348,7 @@ impl Core {
         let should_report =
             self.responders
                 .should_report(&item.monitor, item.generation, &answerer, !is_ok, now());
-        if !self.items.contains(&item.monitor) {
+        if !self.schedule.items.contains(&item.monitor) {
             self.responders.remove(&item.monitor);
         }
         should_report.then_some(answerer)

@@ -1,6 +1,4 @@
 //! Persistent state: opens it at startup, resumes the stored schedule and closes it at shutdown.
-//!
-//! The lease is the time for which a schedule stays valid without contact with the coordinator.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,13 +9,8 @@ use super::{Core, Inbox, now};
 use crate::clock::wall_ms;
 use crate::config::Config;
 use crate::disk::{Disk, DiskEvent, Lease, OpenError};
-use crate::item;
 use crate::spool::Spool;
 
-/// How often the remaining lease is written to disk.
-const LEASE_WRITE_INTERVAL: Duration = Duration::from_secs(600);
-/// Upper limit on a restored lease, whatever the stored timestamps imply.
-const MAX_LEASE: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Maximum time to wait at shutdown for the last changes to reach the disk.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -88,10 +81,6 @@ pub(super) fn open(
     }
 }
 
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
 /// Returns how long ago each configured canary last responded, if known. Deletes the stored entries
 /// of canaries that are no longer configured.
 pub(super) fn canary_ages(config: &Config, restored: &RestoredState) -> BTreeMap<String, Duration> {
@@ -109,47 +98,13 @@ pub(super) fn canary_ages(config: &Config, restored: &RestoredState) -> BTreeMap
 }
 
 impl Core {
-    /// Resumes the stored schedule. It stays in effect until the coordinator replaces it or the
-    /// lease expires.
-    ///
-    /// Downtime does not count against the lease, because this machine's clock may be wrong and
-    /// there may be no coordinator to correct it.
+    /// Resumes the stored schedule, and announces the stored spool to the link.
     pub(super) fn resume(&mut self, items: Vec<(String, Option<Vec<u8>>)>, lease: Lease) {
         self.stream.publish_claim(&self.spool);
-        let (at, mut at_ms) = (now(), wall_ms());
-        // Older releases did not store the write time. For them, use the current clock.
-        let written_ms = match lease.written_ms {
-            0 => at_ms,
-            known => known,
-        };
-        let remaining = Duration::from_millis(lease.ends_ms.saturating_sub(written_ms));
-        let remaining = remaining.min(MAX_LEASE);
-        if at_ms > lease.ends_ms {
-            // The clock may be far ahead. Slot numbers derived from it could come up again later
-            // and would count only once, so continue from the last slots that ran instead.
-            at_ms = written_ms.saturating_add(millis(LEASE_WRITE_INTERVAL));
-        }
-        for (monitor, bytes) in items {
-            let stored = bytes.and_then(|bytes| item::decode_stored(&bytes, at_ms));
-            let stored = stored.filter(|_| !remaining.is_zero());
-            let item = stored.as_ref().and_then(|stored| item::read(stored).ok());
-            let (Some(stored), Some(item)) = (stored, item) else {
-                // Delete the unusable item, which may contain a credential. The coordinator sends
-                // it again if the monitor is still assigned.
-                if let Some(disk) = self.persistence.disk() {
-                    disk.item(&monitor, None);
-                }
-                continue;
-            };
-            self.restored.insert(item.monitor.clone());
-            let next_at = at + Duration::from_millis(stored.next_slot_in_ms.into());
-            self.timetable
-                .upsert(&item.monitor, item.interval, stored.next_slot, next_at);
-            self.items.insert(item);
-        }
-        self.lease = (!self.items.is_empty()).then_some(remaining);
+        self.schedule
+            .resume(items, lease, self.persistence.disk(), now());
         tracing::info!(
-            monitors = self.items.len(),
+            monitors = self.schedule.items.len(),
             records = self.spool.len(),
             "resumed"
         );
@@ -157,33 +112,14 @@ impl Core {
 
     /// Stops all probing if the coordinator has been out of contact for the whole lease.
     pub(super) fn check_lease_expiry(&mut self, at: Instant) {
-        let silence = at.saturating_duration_since(self.last_contact);
-        if self.lease.is_none_or(|lease| silence <= lease) {
+        if !self.schedule.lease.has_expired(at) {
             return;
         }
         tracing::warn!(
             "the schedule expired without contact with the coordinator; probing stops until it \
              sends a new one"
         );
-        let all: Vec<String> = self.items.monitors().cloned().collect();
-        self.remove(&all);
-        self.lease = None;
-    }
-
-    /// Writes the remaining lease to disk, at most once per [`LEASE_WRITE_INTERVAL`].
-    pub(super) fn store_lease(&mut self, at: Instant) {
-        let is_due = self.lease_stored_at.is_none_or(|stored_at| {
-            at.saturating_duration_since(stored_at) >= LEASE_WRITE_INTERVAL
-        });
-        if let (Some(lease), Some(disk), true) = (self.lease, self.persistence.disk(), is_due) {
-            let silence = at.saturating_duration_since(self.last_contact);
-            let (remaining, written_ms) = (lease.saturating_sub(silence), wall_ms());
-            disk.lease(Lease {
-                ends_ms: written_ms.saturating_add(millis(remaining)),
-                written_ms,
-            });
-            self.lease_stored_at = Some(at);
-        }
+        self.clear_schedule();
     }
 
     /// Flushes pending changes and closes the disk. Gives up after [`CLOSE_TIMEOUT`].
@@ -240,10 +176,16 @@ mod tests {
     async fn probing_stops_when_the_lease_expires() {
         let (mut core, _inbox) = core(config());
         schedule(&mut core, "http://127.0.0.1:9/mcp", &["docs"]);
-        core.check_lease_expiry(core.last_contact + HOUR);
-        assert_eq!(core.items.len(), 1, "valid until the end of the lease");
-        core.check_lease_expiry(core.last_contact + HOUR + Duration::from_millis(1));
-        assert!(core.items.is_empty() && core.timetable.poll_timeout().is_none());
+        let contact = now();
+        core.schedule.lease.handle_contact(contact);
+        core.check_lease_expiry(contact + HOUR);
+        assert_eq!(
+            core.schedule.items.len(),
+            1,
+            "valid until the end of the lease"
+        );
+        core.check_lease_expiry(contact + HOUR + Duration::from_millis(1));
+        assert!(core.schedule.items.is_empty() && core.schedule.timetable.poll_timeout().is_none());
     }
 
     /// Reads the state in a directory and closes it again.
@@ -266,7 +208,7 @@ mod tests {
             // The clock is ten days ahead now, or was behind when the lease was written.
             (at - 10 * DAY_MS, at - 9 * DAY_MS, Some(24 * HOUR)),
             (at + 9 * DAY_MS, at + 10 * DAY_MS, Some(24 * HOUR)),
-            (at, at + 365 * DAY_MS, Some(MAX_LEASE)),
+            (at, at + 365 * DAY_MS, Some(30 * 24 * HOUR)),
             (at, at, None),
             (at, at + DAY_MS, None),
         ];
@@ -280,8 +222,8 @@ mod tests {
                     written_ms,
                 },
             );
-            assert_eq!(core.lease, expected);
-            assert_eq!(core.items.len(), usize::from(expected.is_some()));
+            assert_eq!(core.schedule.lease.duration(), expected);
+            assert_eq!(core.schedule.items.len(), usize::from(expected.is_some()));
             core.close(inbox).await;
         }
     }
@@ -302,8 +244,13 @@ mod tests {
                     written_ms,
                 },
             );
-            assert_eq!(core.lease.is_some(), is_valid);
-            assert!(core.lease.is_none_or(|remaining| remaining <= 24 * HOUR));
+            assert_eq!(core.schedule.lease.duration().is_some(), is_valid);
+            assert!(
+                core.schedule
+                    .lease
+                    .duration()
+                    .is_none_or(|remaining| remaining <= 24 * HOUR)
+            );
             core.close(inbox).await;
         }
     }
@@ -313,12 +260,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (mut core, inbox) = core(config_with(folder.path()));
         schedule(&mut core, "http://127.0.0.1:9/mcp", &["docs"]);
-        let later = core.last_contact + HOUR / 4;
-        core.lease_stored_at = None;
-        core.store_lease(later);
+        let contact = now();
+        core.schedule.lease.handle_contact(contact);
+        let later = contact + HOUR / 4;
+        core.schedule.lease.store(core.persistence.disk(), later);
         core.close(inbox).await;
         let lease = restored(folder.path()).lease;
-        assert_eq!(lease.ends_ms - lease.written_ms, millis(HOUR * 3 / 4));
+        assert_eq!(lease.ends_ms - lease.written_ms, 45 * 60_000);
     }
 
     /// Records do not expire because the clock is a month ahead now, or was behind when they were

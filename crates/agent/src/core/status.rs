@@ -15,7 +15,7 @@ impl Core {
     /// Updates the metrics, and notifies the service manager once the agent is ready.
     pub(super) fn publish_status(&mut self) {
         let is_late = self.clock.since_boot(now()) >= SCHEDULE_TIMEOUT;
-        if !self.was_ready && (self.lease.is_some() || is_late) {
+        if !self.was_ready && (self.schedule.lease.duration().is_some() || is_late) {
             self.was_ready = true;
             if !embedded::is_embedded() {
                 service::ready();
@@ -25,7 +25,7 @@ impl Core {
             updated_at: Some(now()),
             is_connected: self.stream.is_open(),
             acknowledged_at: self.stream.acknowledged_at(),
-            monitors: self.items.len(),
+            monitors: self.schedule.items.len(),
             lag: self.lag.worst(now()),
             spool_records: self.spool.len(),
             spool_bytes: self.spool.bytes(),
@@ -48,7 +48,7 @@ impl Core {
         };
         service::alive(format!(
             "{coordinator}, monitors: {}, records to upload: {}",
-            self.items.len(),
+            self.schedule.items.len(),
             self.spool.len()
         ));
     }

@@ -27,8 +27,7 @@ impl Core {
             return;
         };
         // Ignore the result if the monitor was removed or changed during the probe.
-        let known = self.items.get(&item.monitor);
-        if known.is_none_or(|known| known.generation != item.generation) {
+        if !self.schedule.is_current(item) {
             return;
         }
         let field = |text: Option<String>| truncate(text.unwrap_or_default());
@@ -50,7 +49,12 @@ impl Core {
 
     /// Spools the tool list that the coordinator requested.
     pub(super) fn upload_tool_list(&mut self, request: v1::SurfaceRequest) {
-        let Some(lane) = self.items.get(&request.monitor_id).map(|item| item.lane) else {
+        let Some(lane) = self
+            .schedule
+            .items
+            .get(&request.monitor_id)
+            .map(|item| item.lane)
+        else {
             return;
         };
         let records = self.tool_lists.handle_request(request);

@@ -90,7 +90,7 @@ impl Core {
     }
 
     fn may_trace(&self, monitor: &str) -> Result<&Item, &'static str> {
-        let item = self.items.get(monitor);
+        let item = self.schedule.items.get(monitor);
         let item = item.ok_or("the monitor is not assigned to this agent")?;
         if self.is_draining {
             return Err("this agent is shutting down");

@@ -20,7 +20,7 @@ impl Core {
         is_slot: bool,
         change: Option<&ListChange>,
     ) {
-        let current = self.items.get(&probed.monitor);
+        let current = self.schedule.items.get(&probed.monitor);
         let Some(item) = current.filter(|item| item.generation == probed.generation) else {
             return;
         };
@@ -54,8 +54,7 @@ impl Core {
         if let Some(session) = &done.check.session {
             self.handle_rate_limit(item, &item.requester(), session);
         }
-        let current = self.items.get(&item.monitor);
-        if current.is_some_and(|current| current.generation == item.generation) {
+        if self.schedule.is_current(item) {
             self.widget_checks.record(done);
         }
     }

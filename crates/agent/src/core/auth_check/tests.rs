@@ -76,8 +76,10 @@ fn core_with_item(item: v1::ScheduleItem) -> (Core, WatchReceiver) {
 }
 
 async fn slot(core: &mut Core, slot: u64) {
-    let interval = core.items.get("docs").unwrap().interval;
-    core.timetable.upsert("docs", interval, slot, now());
+    let interval = core.schedule.items.get("docs").unwrap().interval;
+    core.schedule
+        .timetable
+        .upsert("docs", interval, slot, now());
     core.handle_time();
     while let Some(done) = core.probes.join_next_with_id().await {
         core.handle_done(done);
@@ -239,8 +241,8 @@ async fn shutdown_waits_for_auth_checks() {
 async fn renewed_token_is_used_by_the_next_probe_without_moving_slots() {
     let (url, requests) = server_responding_with("HTTP/1.1 401 Unauthorized\r\n");
     let (mut core, _said) = core_with_monitor(&url, false);
-    let due = core.timetable.poll_timeout();
-    let slot_before = core.timetable.next_slot("docs");
+    let due = core.schedule.timetable.poll_timeout();
+    let slot_before = core.schedule.timetable.next_slot("docs");
     let mut renewed = item(&url, false);
     renewed.probe.as_mut().unwrap().access_token = b"hunter3".to_vec();
     // Slot 1 is due in 50 s. The extra 3 s simulate message delay.
@@ -249,8 +251,8 @@ async fn renewed_token_is_used_by_the_next_probe_without_moving_slots() {
         upserts: vec![renewed],
         ..Default::default()
     }));
-    assert_eq!(core.timetable.poll_timeout(), due);
-    assert_eq!(core.timetable.next_slot("docs"), slot_before);
+    assert_eq!(core.schedule.timetable.poll_timeout(), due);
+    assert_eq!(core.schedule.timetable.next_slot("docs"), slot_before);
     slot(&mut core, 1).await;
     let requests = requests.lock();
     assert!(

@@ -15,7 +15,7 @@ impl Core {
     /// Records the probe's check of the other era, and adds any known fault of that era to its report.
     pub(super) fn apply_other_era(&mut self, done: &mut FinishedProbe) {
         let (item, report) = (&done.item, &mut done.report);
-        if !self.is_current(item) {
+        if !self.schedule.is_current(item) {
             return;
         }
         if let Some((found, requests)) = done.other_era.take() {

@@ -72,11 +72,13 @@ async fn confirmation_does_not_affect_slots() {
     let url = closed();
     schedule(&mut core, &url, &["docs", "shop"]);
     core.handle_link(LinkEvent::Confirm(request("docs")));
-    let item = core.items.get("docs").unwrap().clone();
-    core.timetable.upsert("docs", item.interval, 9, now());
+    let item = core.schedule.items.get("docs").unwrap().clone();
+    core.schedule
+        .timetable
+        .upsert("docs", item.interval, 9, now());
     core.handle_time();
     assert_eq!(core.probes.len(), 2, "both run although max_probes is 1");
-    assert_eq!(core.timetable.next_slot("docs"), Some(10));
+    assert_eq!(core.schedule.timetable.next_slot("docs"), Some(10));
     core.handle_link(LinkEvent::Confirm(request("shop")));
     assert_eq!(core.probes.len(), 3);
     finish(&mut core).await;
@@ -123,15 +125,15 @@ async fn hanging_origins_leave_permits_for_other_origins() {
 
     let mut core = core_with_limit(8);
     schedule(&mut core, &url, &names);
-    let mut other = Item::clone(core.items.get("m9").unwrap());
+    let mut other = Item::clone(core.schedule.items.get("m9").unwrap());
     (other.monitor, other.origin) = ("other".to_owned(), "https://other.example".to_owned());
-    core.items.insert(other);
+    core.schedule.items.insert(other);
     names.iter().for_each(|name| core.start(name, 1));
     assert_eq!((core.probes.len(), busy(&core).len()), (4, 6));
     // A second hanging origin gets only half of the remaining permits.
     for name in &names[4..] {
         let second = |item: &mut Item| item.origin = "https://second.example".to_owned();
-        core.items.change(name, second);
+        core.schedule.items.change(name, second);
         core.start(name, 2);
     }
     assert_eq!((core.probes.len(), busy(&core).len()), (6, 10));
@@ -207,13 +209,13 @@ async fn confirmation_is_refused_when_invalid_or_redundant() {
     core.is_draining = true;
     assert!(core.may_confirm(&request("docs")).is_err());
     core.is_draining = false;
-    let item = core.items.get("docs").unwrap().clone();
+    let item = core.schedule.items.get("docs").unwrap().clone();
     core.probe(item.clone(), item.plan(), Cause::Slot(1));
     let error = core.may_confirm(&request("docs")).map(|_| ()).unwrap_err();
     assert!(error.contains("is running"), "{error}");
     let idle = Some(Duration::from_secs(50));
     let wait = |item: &mut Item| Arc::make_mut(&mut item.spec).template.plan.idle = idle;
-    core.items.change("docs", wait);
+    core.schedule.items.change("docs", wait);
     assert!(core.may_confirm(&request("docs")).is_ok());
     finish(&mut core).await;
     assert!(core.may_confirm(&request("docs")).is_ok());

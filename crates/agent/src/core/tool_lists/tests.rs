@@ -26,7 +26,7 @@ fn report() -> Report {
 async fn tool_list_is_spooled_like_other_records() {
     let (mut core, _inbox) = core(config());
     schedule(&mut core, &closed(), &["docs"]);
-    let mut item = Item::clone(core.items.get("docs").unwrap());
+    let mut item = Item::clone(core.schedule.items.get("docs").unwrap());
     let compare = async |comparer: ListComparer| {
         let tools = vec![json!({ "name": "a" })];
         let listing = Listing::Whole {
