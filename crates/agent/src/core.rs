@@ -6,15 +6,12 @@ mod attestation;
 mod auth_check;
 mod backoff;
 mod draining;
-mod era_checks;
 mod evidence;
 mod link_events;
 mod logins;
 mod on_demand;
 mod probing;
-mod responder;
-mod responses;
-mod slow;
+mod slow_probes;
 mod state;
 mod status;
 mod tool_lists;
@@ -43,22 +40,19 @@ use crate::lag::Lag;
 use crate::link::{Link, LinkEvent, Route, SpoolClaim};
 use crate::local_schedule::LocalSchedule;
 use crate::metrics::Metrics;
+use crate::monitor_memory::MonitorMemory;
 use crate::origins::Origins;
-use crate::other_monitors::OtherMonitors;
 use crate::peers::Peers;
 use crate::persistence::Persistence;
 use crate::record::LatencyWindows;
 use crate::report_stream::ReportStream;
 use crate::self_test::SelfTest;
 use crate::spool::Spool;
-use crate::tool_lists::ToolLists;
 use crate::widget_checks::WidgetChecks;
 use attestation::CanaryResult;
 use auth_check::AuthChecks;
 use on_demand::OnDemand;
 use probing::{FinishedProbe, RunningProbe};
-use responder::ResponderLog;
-use slow::SlowDetector;
 use state::RestoredState;
 use traceroute::Traces;
 
@@ -77,7 +71,6 @@ struct Core {
     schedule: LocalSchedule,
     /// Back-off state and request budgets per origin. Shared with the exporter.
     origins: Arc<Origins>,
-    pause_limits: backoff::PauseLimits,
     probes: JoinSet<FinishedProbe>,
     /// On-demand probes requested through the coordinator.
     on_demand: OnDemand,
@@ -85,8 +78,7 @@ struct Core {
     traces: Traces,
     cancel: CancellationToken,
     eras: EraCache,
-    responders: ResponderLog,
-    responses: responses::ResponseLog,
+    memory: MonitorMemory,
     windows: LatencyWindows,
     spool: Spool,
     persistence: Persistence,
@@ -94,20 +86,15 @@ struct Core {
     /// Sends messages to the coordinator on the watch stream.
     watch_sender: mpsc::Sender<v1::watch_request::Message>,
     running: BTreeMap<Id, RunningProbe>,
-    /// Detects probes that take much longer than usual.
-    slow_detector: SlowDetector,
-    era_checks: era_checks::EraChecks,
     logins: logins::Logins,
     self_test: SelfTest,
     /// Running canary checks.
     canary_checks: JoinSet<CanaryResult>,
     peers: Peers,
-    other_monitors: OtherMonitors,
     /// Hourly checks of how targets treat unauthenticated clients.
     auth_checks: AuthChecks,
     address_checks: address_checks::AddressChecks,
     widget_checks: WidgetChecks,
-    tool_lists: ToolLists,
     lag: Lag,
     confirmation_limit: ConfirmationLimit,
     /// The values served at `/metrics`.
@@ -225,25 +212,19 @@ impl Core {
             traces: Traces::default(),
             cancel: CancellationToken::new(),
             eras: EraCache::default(),
-            responders: ResponderLog::default(),
-            responses: responses::ResponseLog::default(),
-            pause_limits: backoff::PauseLimits::default(),
+            memory: MonitorMemory::default(),
             windows: LatencyWindows::default(),
             spool: restored.spool,
             persistence: Persistence::new(restored.disk, boot),
             stream: ReportStream::new(claim, outputs.claims, outputs.relink, boot),
             watch_sender: outputs.watch_sender,
             running: BTreeMap::new(),
-            slow_detector: SlowDetector::default(),
-            era_checks: era_checks::EraChecks::default(),
             self_test,
             canary_checks: JoinSet::new(),
             peers: outputs.peers,
-            other_monitors: OtherMonitors::default(),
             auth_checks: AuthChecks::default(),
             address_checks: address_checks::AddressChecks::default(),
             widget_checks: WidgetChecks::default(),
-            tool_lists: ToolLists::default(),
             lag: Lag::new(boot),
             confirmation_limit: ConfirmationLimit::default(),
             metrics: outputs.metrics,

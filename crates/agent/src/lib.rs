@@ -59,6 +59,7 @@ mod link;
 mod local_schedule;
 mod metrics;
 mod module;
+mod monitor_memory;
 mod origins;
 mod other_monitors;
 mod peers;

@@ -60,7 +60,10 @@ impl Core {
             self.check_canaries(round);
         }
         while let Some((failure, canaries)) = self.self_test.poll_attested() {
-            let other_monitors = self.other_monitors.count(&failure.monitor, failure.began);
+            let other_monitors = self
+                .memory
+                .other_monitors
+                .count(&failure.monitor, failure.began);
             let lane = failure.lane;
             let peers = self.peers.reached(failure.began, at);
             let lag = self.lag.worst(at);

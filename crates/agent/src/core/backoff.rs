@@ -5,8 +5,7 @@
 //! A 5xx is a failure and never causes a pause, because
 //! the coordinator needs further probes to confirm the outage and to see it end.
 
-use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use model::expect::HealthSpec;
 use model::{Class, Outcome, Reason, Report, TargetUrl};
@@ -17,32 +16,6 @@ use schedule::Held;
 use super::{Core, now};
 use crate::item::Item;
 use crate::origins::{BackoffPolicy, Requester, requests};
-
-/// The longest time that pauses may put between two probes of a monitor.
-const MAX_PROBE_GAP: Duration = Duration::from_secs(300);
-
-/// What keeps pauses from hiding an outage or its end.
-#[derive(Debug, Default)]
-pub(super) struct PauseLimits {
-    /// When each monitor last failed, if it has not succeeded since.
-    failed_at: BTreeMap<String, Instant>,
-    /// The length of the slots that each paused monitor has skipped in a row.
-    skipped: BTreeMap<String, Duration>,
-}
-
-impl PauseLimits {
-    pub(super) fn remove(&mut self, monitor: &str) {
-        self.failed_at.remove(monitor);
-        self.skipped.remove(monitor);
-    }
-
-    /// Counts a skipped slot. Returns `false` if the next one would be too late.
-    fn skip(&mut self, item: &Item) -> bool {
-        let skipped = self.skipped.entry(item.monitor.to_string()).or_default();
-        *skipped += item.interval;
-        *skipped + item.interval <= MAX_PROBE_GAP
-    }
-}
 
 impl Item {
     /// Returns the identity under which rate limits of this monitor's target are tracked.
@@ -65,11 +38,11 @@ impl Core {
     pub(super) fn is_held(&mut self, item: &Item, slot: u64) -> bool {
         // Pauses of the monitor, its origin and the coordinator can follow each other.
         let held = self.origins.held(&item.requester(), now());
-        let Some(held) = held.filter(|_| self.pause_limits.skip(item)) else {
-            self.pause_limits.skipped.remove(item.monitor.as_str());
+        if held.is_none() || !self.memory.pause_limits.try_skip(item) {
+            self.memory.pause_limits.reset_skipped(&item.monitor);
             return false;
-        };
-        let is_limited = held == Held::Limited;
+        }
+        let is_limited = held == Some(Held::Limited);
         self.record_missed_with_limit(&item.monitor, slot, v1::MissedReason::Held, is_limited);
         true
     }
@@ -82,7 +55,7 @@ impl Core {
         // The limit of an authorization server must not pause the target's other monitors.
         let is_login = report
             .failed_step()
-            .is_some_and(|it| it.step == model::Step::Authorize);
+            .is_some_and(|failed| failed.step == model::Step::Authorize);
         if report.outcome.reason() != Some(Reason::RateLimited) || is_login {
             return;
         }
@@ -90,7 +63,9 @@ impl Core {
             default_pause: self.default_pause(item, report),
             probe_cycle: self.longest_interval(&item.origin, item),
             // The check without a credential detects no outage, so it waits for the full time.
-            max_pause: requester.is_monitor().then(|| self.max_pause(item, at)),
+            max_pause: requester
+                .is_monitor()
+                .then(|| self.memory.pause_limits.max_pause(item, at)),
         };
         self.origins
             .handle_rate_limit(requester, report, backoff, at);
@@ -99,22 +74,10 @@ impl Core {
     /// Records whether a monitor's probe failed or succeeded. A refusal shows neither.
     pub(super) fn track_failure(&mut self, monitor: &str, report: &Report) {
         if is_failure(report) && self.schedule.items.contains(monitor) {
-            self.pause_limits
-                .failed_at
-                .insert(monitor.to_owned(), now());
+            self.memory.pause_limits.handle_failure(monitor, now());
         } else if matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
-            self.pause_limits.failed_at.remove(monitor);
+            self.memory.pause_limits.handle_success(monitor);
         }
-    }
-
-    /// Limits the pause of a monitor that has not succeeded since it failed, because a long pause
-    /// would hide the recovery. The limit is the time since the failure, so the pauses double until
-    /// they reach the requested time or [`MAX_PROBE_GAP`].
-    fn max_pause(&self, item: &Item, now: Instant) -> Duration {
-        let failed_at = self.pause_limits.failed_at.get(item.monitor.as_str());
-        let since_failure =
-            failed_at.map_or(Duration::MAX, |at| now.saturating_duration_since(*at));
-        since_failure.max(item.interval).min(MAX_PROBE_GAP)
     }
 
     /// Returns the pause to apply when a rate-limit response has no `Retry-After`.
@@ -144,10 +107,7 @@ impl Core {
         let retry_after = health.retry_after_seconds.map(Duration::from_secs);
         // The pause must not stop the probes of a target that is failing.
         let would_hide_failure = health.url.origin() == item.origin
-            && self
-                .pause_limits
-                .failed_at
-                .contains_key(item.monitor.as_str());
+            && self.memory.pause_limits.is_failing(&item.monitor);
         if health.http_status == Some(429) && !would_hide_failure {
             let origin = health.url.origin();
             let pause = retry_after.unwrap_or(item.interval * 9 / 10);
@@ -315,12 +275,15 @@ mod tests {
             }
             let item = Arc::clone(core.schedule.items.get("docs").unwrap());
             let start = now();
-            let limit = core.max_pause(&item, start + Duration::from_secs(age));
+            let limit = core
+                .memory
+                .pause_limits
+                .max_pause(&item, start + Duration::from_secs(age));
             assert_eq!(limit.as_secs(), expected);
             slot(&mut core, "docs", 7).await;
             let until = core.origins.until(&item.requester(), start).unwrap();
             assert_eq!(until - start >= Duration::from_secs(300), expected == 300);
-            assert!(until <= now() + MAX_PROBE_GAP);
+            assert!(until <= now() + Duration::from_secs(300));
         }
     }
 

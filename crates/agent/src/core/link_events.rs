@@ -70,9 +70,7 @@ impl Core {
     /// Starts uploading records on a newly opened report stream.
     pub(super) fn open(&mut self, stream: OpenedStream) {
         self.windows.handle_opened(&stream.opened);
-        self.tool_lists.handle_opened();
-        self.responders.handle_opened();
-        self.responses.handle_opened();
+        self.memory.handle_opened();
         self.stream.open(stream, &mut self.spool, now());
     }
 
@@ -102,7 +100,8 @@ impl Core {
                 }
             };
             let existing = self.schedule.items.get(&item.monitor);
-            self.era_checks
+            self.memory
+                .era_checks
                 .handle_item(existing.map(AsRef::as_ref), &item);
             let has_same_auth = existing.is_some_and(|existing| existing.has_same_auth(&item));
             let existing = existing.map(|existing| (existing.generation, existing.interval));
@@ -138,12 +137,12 @@ impl Core {
             if !same_generation {
                 // The target may have changed, so its last unauthenticated check no longer applies.
                 self.auth_checks.forget(&item.monitor);
-                self.era_checks.reset(&item.monitor);
+                self.memory.era_checks.reset(&item.monitor);
                 self.widget_checks.reset(&item.monitor);
                 self.address_checks.scheduler.remove(&item.monitor);
             }
             if has_new_interval {
-                self.era_checks.recheck(&item.monitor);
+                self.memory.era_checks.recheck(&item.monitor);
                 // Only the interval changed. Start the slots that are due first, so that none is
                 // lost.
                 self.start_due(now());
@@ -217,16 +216,10 @@ impl Core {
             self.windows.recorder.close_monitor(monitor);
             self.spool_windows();
             self.schedule.remove(monitor, self.persistence.disk());
-            self.other_monitors.remove(monitor);
-            self.responders.remove(monitor);
-            self.responses.remove(monitor);
-            self.pause_limits.remove(monitor);
-            self.slow_detector.remove(monitor);
-            self.era_checks.reset(monitor);
+            self.memory.remove(monitor);
             self.widget_checks.reset(monitor);
             self.address_checks.scheduler.remove(monitor);
             self.auth_checks.forget(monitor);
-            self.tool_lists.remove(monitor);
         }
     }
 }

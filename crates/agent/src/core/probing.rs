@@ -199,6 +199,7 @@ impl Core {
         job.health = self.health_page(&item).filter(|_| !is_confirmation);
         let began = now();
         let slow_at = self
+            .memory
             .slow_detector
             .slow_at(&item.monitor, item.generation, began);
         let running = RunningProbe {
@@ -208,8 +209,8 @@ impl Core {
             slow_at: slow_at.filter(|_| !is_confirmation),
         };
         let (dialer, cancel) = (template.dialer(&self.dialer), self.cancel.clone());
-        let comparer = self.tool_lists.comparer(&item.monitor);
-        let check = self.era_checks.plan(&item, is_confirmation);
+        let comparer = self.memory.tool_lists.comparer(&item.monitor);
+        let check = self.memory.era_checks.plan(&item, is_confirmation);
         let (contact, tracks_list) = (self.config.contact.clone(), job.plan.keep_listing);
         job.plan.keep_listing |= check.due.is_some();
         let uses_cache = !is_confirmation && !item.is_gated;
@@ -290,7 +291,7 @@ impl Core {
         } = done;
         tracing::debug!(monitor = %item.monitor, ?cause, summary = %report.summary, "probed");
         if self.schedule.items.contains(&item.monitor) {
-            let other_monitors = &mut self.other_monitors;
+            let other_monitors = &mut self.memory.other_monitors;
             other_monitors.handle_probe(&item.monitor, &item.hosting, &report, started);
         }
         let is_slot = matches!(cause, Cause::Slot(_));
@@ -301,7 +302,8 @@ impl Core {
         self.attach_address_checks(&mut outcome, &item, &report, &readings.addresses, started);
         let response =
             response.filter(|_| is_failure && self.schedule.items.contains(&item.monitor));
-        self.responses
+        self.memory
+            .responses
             .attach(&mut outcome, response.map(|it| *it), now());
         if item.spec.template.checks_widgets {
             self.widget_checks.attach(&mut outcome, started);
@@ -325,7 +327,8 @@ impl Core {
                 // Use the total time, including the health page and other protocols, so that a slow
                 // extra check is not mistaken for a hanging target.
                 let took = now().saturating_duration_since(started);
-                self.slow_detector
+                self.memory
+                    .slow_detector
                     .handle_success(&item.monitor, item.generation, took);
             }
             // Only scheduled probes enter latency windows, so that window counts match slot
@@ -345,11 +348,15 @@ impl Core {
     fn answerer(&mut self, item: &Item, report: &Report) -> Option<v1::Answerer> {
         let answerer = record::answerer(report);
         let is_ok = report.outcome == Outcome::Ok;
-        let should_report =
-            self.responders
-                .should_report(&item.monitor, item.generation, &answerer, !is_ok, now());
+        let should_report = self.memory.responders.should_report(
+            &item.monitor,
+            item.generation,
+            &answerer,
+            !is_ok,
+            now(),
+        );
         if !self.schedule.items.contains(&item.monitor) {
-            self.responders.remove(&item.monitor);
+            self.memory.responders.remove(&item.monitor);
         }
         should_report.then_some(answerer)
     }

@@ -43,7 +43,7 @@ impl Core {
             server_version: field(server.map(|server| server.version.clone())),
             ..Default::default()
         };
-        let records = self.tool_lists.handle_compared(seen, change, now());
+        let records = self.memory.tool_lists.handle_compared(seen, change, now());
         self.spool_all(item.lane, records);
     }
 
@@ -57,7 +57,7 @@ impl Core {
         else {
             return;
         };
-        let records = self.tool_lists.handle_request(request);
+        let records = self.memory.tool_lists.handle_request(request);
         self.spool_all(lane, records);
     }
 

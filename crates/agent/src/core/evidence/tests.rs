@@ -104,7 +104,11 @@ async fn unchanged_responder_is_reported_again_on_a_new_stream() {
         server_version: "1".to_owned(),
         ..Default::default()
     };
-    let is_due = |core: &mut Core| core.responders.should_report("a", 1, &same, false, now());
+    let is_due = |core: &mut Core| {
+        core.memory
+            .responders
+            .should_report("a", 1, &same, false, now())
+    };
     assert_eq!([is_due(&mut core), is_due(&mut core)], [true, false]);
     core.open(OpenedStream {
         opened: v1::ReportOpened::default(),

@@ -25,13 +25,14 @@ impl Core {
                     .failed(item.url.as_url().as_str(), Reason::McpVersionUnsupported);
             }
             let own = report.steps.iter().map(|step| step.exchanges).sum();
-            self.era_checks
+            self.memory
+                .era_checks
                 .handle_check(&item.monitor, found, requests, own);
         }
         if matches!(done.cause, Cause::Slot(_)) && report.outcome.reason().is_none() {
-            self.era_checks.handle_success(&item.monitor, report);
+            self.memory.era_checks.handle_success(&item.monitor, report);
         }
-        if let Some(fault) = self.era_checks.fault(&item.monitor)
+        if let Some(fault) = self.memory.era_checks.fault(&item.monitor)
             && report.outcome.reason().is_none()
         {
             fault.add_to(report, &item.spec.template.plan);

@@ -35,7 +35,7 @@ async fn tool_list_is_spooled_like_other_records() {
         };
         comparer.compare(Some(listing)).await
     };
-    let change = compare(core.tool_lists.comparer("docs")).await;
+    let change = compare(core.memory.tool_lists.comparer("docs")).await;
     core.report_tool_list(&item, Duration::from_millis(5), &report(), change);
     let records = spooled(&core);
     let [Kind::SurfaceSeen(seen)] = &records[..] else {
@@ -49,7 +49,7 @@ async fn tool_list_is_spooled_like_other_records() {
     }));
     assert!(matches!(spooled(&core)[..], [_, Kind::SurfacePart(_)]));
     item.generation += 1;
-    let change = compare(core.tool_lists.comparer("other")).await;
+    let change = compare(core.memory.tool_lists.comparer("other")).await;
     core.report_tool_list(&item, Duration::ZERO, &report(), change);
     assert_eq!(spooled(&core).len(), 2);
 }

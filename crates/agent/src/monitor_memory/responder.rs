@@ -14,7 +14,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The responder last reported for each monitor.
 #[derive(Debug, Default)]
-pub(super) struct ResponderLog(BTreeMap<String, LastReport>);
+pub(crate) struct ResponderLog(BTreeMap<String, LastReport>);
 
 #[derive(Debug)]
 struct LastReport {
@@ -27,7 +27,7 @@ struct LastReport {
 impl ResponderLog {
     /// Returns `true` if the responder is new, has changed or is due to be repeated, or if `force`
     /// is set. In that case, also records it as reported.
-    pub(super) fn should_report(
+    pub(crate) fn should_report(
         &mut self,
         monitor: &str,
         generation: u64,
@@ -78,12 +78,12 @@ impl ResponderLog {
 
     /// Makes every responder due. A new stream may lead to a coordinator that has just started,
     /// and a large one replays only a few minutes.
-    pub(super) fn handle_opened(&mut self) {
+    pub(crate) fn handle_opened(&mut self) {
         self.0.clear();
     }
 
     /// Discards the entry of a removed monitor.
-    pub(super) fn remove(&mut self, monitor: &str) {
+    pub(crate) fn remove(&mut self, monitor: &str) {
         self.0.remove(monitor);
     }
 }
@@ -103,7 +103,7 @@ mod tests {
     #[test]
     fn responder_is_reported_initially_on_change_and_hourly() {
         let mut responders = ResponderLog::default();
-        let start = crate::core::now();
+        let start = crate::clock::now();
         let mut report = |generation, version: &str, id: &str, force, at: u64| {
             let now = start + Duration::from_secs(at);
             responders.should_report("docs", generation, &answerer(version, id), force, now)
@@ -125,7 +125,7 @@ mod tests {
         let mut responders = ResponderLog::default();
         for n in 0..100 {
             let monitor = n.to_string();
-            responders.should_report(&monitor, 1, &answerer("1", ""), false, crate::core::now());
+            responders.should_report(&monitor, 1, &answerer("1", ""), false, crate::clock::now());
             responders.remove(&(n - 1).to_string());
         }
         assert_eq!(responders.0.len(), 1);

@@ -15,9 +15,9 @@ const FAILURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The conditions under which one probe is followed by a check.
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::core) struct EraCheck {
+pub(crate) struct EraCheck {
     /// The depth of the check that is due after a success.
-    pub(in crate::core) due: Option<Depth>,
+    pub(crate) due: Option<Depth>,
     /// A success with another [`version_of`] is checked too.
     pub(super) version: Option<u64>,
     /// Whether a failure is checked, to find out if it affects only the modern era.
@@ -38,7 +38,7 @@ pub(super) fn version_of(report: &Report) -> u64 {
 impl EraCheck {
     /// Returns the state of the other era and the requests of its check, if the probe succeeded and
     /// needs one. The result for a failed probe is only added to its report.
-    pub(in crate::core) async fn run(
+    pub(crate) async fn run(
         self,
         dialer: &Dialer,
         job: impl FnOnce() -> Job,

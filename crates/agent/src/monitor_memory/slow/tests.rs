@@ -1,8 +1,5 @@
 use super::*;
-use crate::core::now;
-use crate::core::tests::{config, core, schedule};
-use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use crate::clock::now;
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -64,37 +61,4 @@ fn slow_reports_are_rate_limited() {
     assert_eq!(reports(&mut slow_detector, at), MAX_REPORTS);
     assert_eq!(reports(&mut slow_detector, at + REPORT_WINDOW - MS), 0);
     assert_eq!(reports(&mut slow_detector, at + REPORT_WINDOW), MAX_REPORTS);
-}
-
-/// The server accepts the connection and never responds.
-#[tokio::test]
-async fn hanging_probe_is_reported_once_while_it_runs() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}/mcp", listener.local_addr().unwrap());
-    let (mut core, _) = core(config());
-    let (watch_sender, mut messages) = mpsc::channel(8);
-    core.watch_sender = watch_sender;
-    schedule(&mut core, &url, &["docs", "shop"]);
-    let result = messages.try_recv().unwrap();
-    assert!(matches!(result, Message::Result(_)), "{result:?}");
-    core.slow_detector.handle_success("docs", 3, MS * 20);
-    let began = now();
-    core.start("docs", 1);
-    core.start("shop", 1);
-    let due = core.poll_slow().unwrap();
-    assert!(due >= began + SLOW_THRESHOLD);
-    core.report_slow(due - MS);
-    assert!(messages.try_recv().is_err());
-    core.report_slow(due);
-    core.report_slow(due + SLOW_THRESHOLD);
-    let Message::Slow(slow) = messages.try_recv().unwrap() else {
-        panic!("expected a slow-probe report");
-    };
-    assert_eq!((&slow.monitor_id[..], slow.generation), ("docs", 3));
-    assert_eq!(slow.sent_at_us - slow.started_at_us, micros(SLOW_THRESHOLD));
-    assert!(
-        messages.try_recv().is_err(),
-        "one report, and none for the monitor without history"
-    );
-    assert_eq!(core.running.len(), 2);
 }

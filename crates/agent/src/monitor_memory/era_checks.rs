@@ -26,7 +26,7 @@ const CHECKS_AFTER_DEPLOY: u8 = 5;
 
 /// The state of each monitor that has been checked.
 #[derive(Debug, Default)]
-pub(super) struct EraChecks(BTreeMap<String, State>);
+pub(crate) struct EraChecks(BTreeMap<String, State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -49,7 +49,7 @@ struct State {
 
 impl EraChecks {
     /// Returns when a probe that is starting must check the other era.
-    pub(super) fn plan(&mut self, item: &Item, is_confirmation: bool) -> EraCheck {
+    pub(crate) fn plan(&mut self, item: &Item, is_confirmation: bool) -> EraCheck {
         if item.spec.template.plan.era != EraPolicy::Auto {
             return EraCheck::default();
         }
@@ -65,14 +65,14 @@ impl EraChecks {
     }
 
     /// Makes the next probes check if a received item announces a deploy.
-    pub(super) fn handle_item(&mut self, before: Option<&Item>, item: &Item) {
+    pub(crate) fn handle_item(&mut self, before: Option<&Item>, item: &Item) {
         if item.deploy_mark != 0 && before.is_some_and(|it| it.deploy_mark != item.deploy_mark) {
             self.0.entry(item.monitor.clone()).or_default().extra_checks = CHECKS_AFTER_DEPLOY;
         }
     }
 
     /// Records the server's version in a successful scheduled probe.
-    pub(super) fn handle_success(&mut self, monitor: &str, report: &Report) {
+    pub(crate) fn handle_success(&mut self, monitor: &str, report: &Report) {
         let Some(state) = self.0.get_mut(monitor) else {
             return;
         };
@@ -99,7 +99,7 @@ impl EraChecks {
     }
 
     /// Records a check of `requests` after a probe of `probe_requests`.
-    pub(super) fn handle_check(
+    pub(crate) fn handle_check(
         &mut self,
         monitor: &str,
         found: OtherEra,
@@ -131,12 +131,12 @@ impl EraChecks {
         state.is_routine = state.fault.is_none();
     }
 
-    pub(super) fn fault(&self, monitor: &str) -> Option<&OtherEra> {
+    pub(crate) fn fault(&self, monitor: &str) -> Option<&OtherEra> {
         Some(&self.0.get(monitor)?.fault.as_ref()?.0)
     }
 
     /// Makes the next probe check again and decide alone, because a gate has started or ended.
-    pub(super) fn recheck(&mut self, monitor: &str) {
+    pub(crate) fn recheck(&mut self, monitor: &str) {
         if let Some(state) = self.0.get_mut(monitor) {
             state.is_routine = false;
             if let Some(fault) = &mut state.fault {
@@ -146,7 +146,7 @@ impl EraChecks {
     }
 
     /// Deletes the state of a monitor that was edited or removed.
-    pub(super) fn reset(&mut self, monitor: &str) {
+    pub(crate) fn reset(&mut self, monitor: &str) {
         self.0.remove(monitor);
     }
 }

@@ -15,12 +15,12 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(300);
 
 /// For each failing monitor, the failure whose response was last uploaded, and when.
 #[derive(Debug, Default)]
-pub(super) struct ResponseLog(BTreeMap<String, (u64, Instant)>);
+pub(crate) struct ResponseLog(BTreeMap<String, (u64, Instant)>);
 
 impl ResponseLog {
     /// Adds `response` to a probe's record, unless the previous probe failed in the same way and its
     /// response was uploaded recently.
-    pub(super) fn attach(
+    pub(crate) fn attach(
         &mut self,
         record: &mut v1::Record,
         response: Option<Captured>,
@@ -42,12 +42,12 @@ impl ResponseLog {
         }
     }
 
-    pub(super) fn remove(&mut self, monitor: &str) {
+    pub(crate) fn remove(&mut self, monitor: &str) {
         self.0.remove(monitor);
     }
 
     /// Makes the next failures include their responses, because the coordinator may be a new one.
-    pub(super) fn handle_opened(&mut self) {
+    pub(crate) fn handle_opened(&mut self) {
         self.0.clear();
     }
 }
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn response_is_sent_once_for_each_failure() {
-        let (mut log, start) = (ResponseLog::default(), crate::core::now());
+        let (mut log, start) = (ResponseLog::default(), crate::clock::now());
         for (second, status, is_sent) in [
             (0, 500, true),
             (30, 500, false),

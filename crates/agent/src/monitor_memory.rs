@@ -1,0 +1,57 @@
+//! What the agent remembers about each monitor between its probes. None of it survives a restart.
+
+mod era_checks;
+mod pause_limits;
+mod responder;
+mod responses;
+mod slow;
+
+use crate::other_monitors::OtherMonitors;
+use crate::tool_lists::ToolLists;
+use era_checks::EraChecks;
+use pause_limits::PauseLimits;
+use responder::ResponderLog;
+use responses::ResponseLog;
+use slow::SlowDetector;
+
+#[derive(Default)]
+pub(crate) struct MonitorMemory {
+    pub(crate) responders: ResponderLog,
+    pub(crate) responses: ResponseLog,
+    pub(crate) slow_detector: SlowDetector,
+    pub(crate) era_checks: EraChecks,
+    pub(crate) tool_lists: ToolLists,
+    pub(crate) pause_limits: PauseLimits,
+    pub(crate) other_monitors: OtherMonitors,
+}
+
+impl MonitorMemory {
+    /// Makes the next records repeat what was already reported, because a new stream may lead to
+    /// another coordinator.
+    pub(crate) fn handle_opened(&mut self) {
+        self.tool_lists.handle_opened();
+        self.responders.handle_opened();
+        self.responses.handle_opened();
+    }
+
+    /// Discards everything about a monitor that has left the schedule.
+    pub(crate) fn remove(&mut self, monitor: &str) {
+        // The pattern has no `..`, so that a new field cannot be overlooked.
+        let Self {
+            responders,
+            responses,
+            slow_detector,
+            era_checks,
+            tool_lists,
+            pause_limits,
+            other_monitors,
+        } = self;
+        responders.remove(monitor);
+        responses.remove(monitor);
+        slow_detector.remove(monitor);
+        era_checks.reset(monitor);
+        tool_lists.remove(monitor);
+        pause_limits.remove(monitor);
+        other_monitors.remove(monitor);
+    }
+}
