@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use model::Reason;
 
-use families::Families;
+pub(crate) use families::Families;
 use target::Target;
 
 /// Maximum number of results that accompany one probe.

@@ -21,7 +21,7 @@ mod widgets;
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use dial::Dialer;
 use mcp::EraCache;
@@ -35,8 +35,8 @@ use crate::builder::Settings;
 use crate::clock::{Clock, now};
 use crate::confirmation_limit::ConfirmationLimit;
 use crate::disk::{DiskEvent, OpenError};
+use crate::health::Health;
 use crate::identity::Identity;
-use crate::lag::Lag;
 use crate::link::{Link, LinkEvent, Route, SpoolClaim};
 use crate::local_schedule::LocalSchedule;
 use crate::metrics::Metrics;
@@ -46,10 +46,8 @@ use crate::peers::Peers;
 use crate::persistence::Persistence;
 use crate::record::LatencyWindows;
 use crate::report_stream::ReportStream;
-use crate::self_test::SelfTest;
 use crate::spool::Spool;
 use crate::widget_checks::WidgetChecks;
-use attestation::CanaryResult;
 use auth_check::AuthChecks;
 use on_demand::OnDemand;
 use probing::{FinishedProbe, RunningProbe};
@@ -61,8 +59,6 @@ const QUEUE_CAPACITY: usize = 64;
 /// Capacity of the queue for the watch stream. Every schedule update has a reply, and updates
 /// arrive in bursts.
 const WATCH_QUEUE_CAPACITY: usize = 1024;
-/// The first self-test round starts at a random time within this period after startup.
-const FIRST_ROUND_JITTER: Duration = Duration::from_secs(1);
 
 struct Core {
     config: Arc<Settings>,
@@ -87,15 +83,11 @@ struct Core {
     watch_sender: mpsc::Sender<v1::watch_request::Message>,
     running: BTreeMap<Id, RunningProbe>,
     logins: logins::Logins,
-    self_test: SelfTest,
-    /// Running canary checks.
-    canary_checks: JoinSet<CanaryResult>,
-    peers: Peers,
+    health: Health,
     /// Hourly checks of how targets treat unauthenticated clients.
     auth_checks: AuthChecks,
     address_checks: address_checks::AddressChecks,
     widget_checks: WidgetChecks,
-    lag: Lag,
     confirmation_limit: ConfirmationLimit,
     /// The values served at `/metrics`.
     metrics: Arc<Metrics>,
@@ -192,9 +184,7 @@ impl Core {
         outputs: Outputs,
     ) -> Self {
         let ages = state::canary_ages(&config, &restored);
-        // Add jitter so that agents that start together do not all check the canaries at once.
-        let first_at = boot + FIRST_ROUND_JITTER.mul_f64(fastrand::f64());
-        let self_test = SelfTest::new(&config.canaries, &ages, first_at, boot);
+        let health = Health::new(&config.canaries, &ages, outputs.peers, dialer.clone(), boot);
         let claim = SpoolClaim {
             epoch: restored.epoch,
             token: restored.token,
@@ -219,13 +209,10 @@ impl Core {
             stream: ReportStream::new(claim, outputs.claims, outputs.relink, boot),
             watch_sender: outputs.watch_sender,
             running: BTreeMap::new(),
-            self_test,
-            canary_checks: JoinSet::new(),
-            peers: outputs.peers,
+            health,
             auth_checks: AuthChecks::default(),
             address_checks: address_checks::AddressChecks::default(),
             widget_checks: WidgetChecks::default(),
-            lag: Lag::new(boot),
             confirmation_limit: ConfirmationLimit::default(),
             metrics: outputs.metrics,
             was_ready: false,
@@ -255,7 +242,7 @@ impl Core {
             }
             Some(event) = inbox.link.recv() => self.handle_link(event),
             Some(done) = self.probes.join_next_with_id() => self.handle_done(done),
-            Some(answer) = self.canary_checks.join_next() => self.handle_canary_result(answer),
+            Some(answer) = self.health.join_next() => self.handle_canary_result(answer),
             Some(check) = self.auth_checks.running.join_next() => self.handle_auth_check(check),
             Some(done) = self.address_checks.running.join_next() => self.handle_address_check(done),
             Some(done) = self.widget_checks.join_next() => self.handle_widget_check(done),
@@ -270,7 +257,7 @@ impl Core {
         let deadlines = [
             self.schedule.timetable.poll_timeout(),
             self.windows.recorder.poll_timeout(),
-            self.self_test.poll_timeout(),
+            self.health.self_test.poll_timeout(),
             self.poll_slow(),
             self.address_checks.poll_timeout(),
         ];

@@ -52,6 +52,7 @@ mod exporter;
 mod frames;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
+mod health;
 mod identity;
 mod item;
 mod lag;

@@ -40,17 +40,6 @@ impl AddressChecks {
         }
         self.scheduler.poll_timeout()
     }
-
-    /// Records which address families worked for a canary.
-    pub(super) fn handle_canary(&mut self, log: &AddressLog, is_ok: bool, started: Instant) {
-        let families = &mut self.scheduler.families;
-        for (address, reason) in &log.failed {
-            families.record(*address, Some(*reason), started);
-        }
-        if is_ok && let Some(address) = log.connected {
-            families.record(address, None, started);
-        }
-    }
 }
 
 impl Core {

@@ -1,193 +1,33 @@
-//! Drives the self-test: checks the canaries and records an attestation for each failed probe.
-//!
-//! An attestation is a record of whether the agent's own network worked when the probe failed.
+//! Drives the self-test, and spools an attestation for each failed probe.
 
-use std::net::IpAddr;
 use std::time::Instant;
 
-use dial::internal::{AddressLog, Fallback};
-use futures_util::FutureExt as _;
-use model::Report;
-use tokio::task::JoinError;
-
 use super::{Core, now};
-use crate::canary::{self, Lookup, Reached};
-use crate::clock::wall_ms;
-use crate::record;
-use crate::self_test::{Failure, RoundId, may_be_resolver_fault};
-
-/// Unreachable canaries are logged in this round. A canary that has never responded does not count
-/// in the self-test, so nothing else would report it.
-const FIRST_ROUND: RoundId = 1;
-
-/// The result of one part of a canary's check.
-pub(super) struct CanaryResult {
-    round: RoundId,
-    /// The canary's index in the settings, which is also its bit in the masks.
-    bit: usize,
-    part: Part,
-}
-
-enum Part {
-    /// A connection to one address, which is no part of the self-test.
-    Family(IpAddr, Option<model::Reason>, Instant),
-    Lookup(Lookup),
-    /// The result, the addresses that were tried, and when the check started.
-    Connection(Result<Reached, String>, AddressLog, Instant),
-}
+use crate::health::CanaryResult;
 
 impl Core {
-    /// Starts the self-test for a failed probe.
-    pub(super) fn attest_failure(&mut self, failure: Failure, report: &Report) {
-        let at = now();
-        if may_be_resolver_fault(report) {
-            self.self_test.suspect_resolver(at);
-        }
-        if self.self_test.has_canaries() || !self.peers.has_usable(at) {
-            self.self_test.handle_failure(failure, at);
-        } else {
-            // A canary round would also ping the peers. Without canaries, ping them here.
-            self.peers.request_pings();
-            self.self_test.wait_for_peers(failure, at);
-        }
-    }
-
     /// Starts the self-test rounds that are due and records the results of finished ones.
     pub(super) fn run_self_test(&mut self, at: Instant) {
-        self.self_test.handle_timeout(at);
-        while let Some(round) = self.self_test.poll_round(at) {
-            self.peers.request_pings();
-            self.check_canaries(round);
-        }
-        while let Some((failure, canaries)) = self.self_test.poll_attested() {
-            let other_monitors = self
-                .memory
-                .other_monitors
-                .count(&failure.monitor, failure.began);
-            let lane = failure.lane;
-            let peers = self.peers.reached(failure.began, at);
-            let lag = self.lag.worst(at);
+        let families = &mut self.address_checks.scheduler.families;
+        self.health.handle_timeout(families, at);
+        while let Some((lane, record)) = self
+            .health
+            .poll_attestation(&self.memory.other_monitors, at)
+        {
             // Attestations are spooled like any other record, so they survive a link outage.
-            self.spool(
-                lane,
-                record::attestation(failure, canaries, peers, other_monitors, lag),
-                true,
-            );
+            self.spool(lane, record, true);
         }
-        while let Some(name) = self.self_test.poll_canary_to_store() {
-            if let Some(disk) = self.persistence.disk() {
-                disk.canary(&name, Some(wall_ms()));
-            }
-        }
-        if let Some(masks) = self.self_test.poll_change() {
-            let (asked, answered) = (masks.asked.count_ones(), masks.answered.count_ones());
-            if masks.is_bad() {
-                tracing::warn!(
-                    asked,
-                    answered,
-                    "most canaries are unreachable; this agent's results may be excluded from \
-                     verdicts; check its network connection"
-                );
-            } else {
-                tracing::info!(asked, answered, "canaries are reachable again");
-            }
+        self.health.store_canaries(self.persistence.disk());
+        if self.health.poll_change() {
             self.send_heartbeat(at);
         }
     }
 
-    /// Checks all canaries concurrently, so a round takes as long as the slowest one.
-    fn check_canaries(&mut self, round: RoundId) {
-        self.check_silent_families(round);
-        for (bit, name) in self.config.canaries.iter().enumerate() {
-            let known = self.self_test.addresses(bit);
-            let mut dialer = self.dialer.clone();
-            let fallback = Fallback::watch(&mut dialer);
-            let started = now();
-            let connection = move |reached| Part::Connection(reached, fallback.log(), started);
-            let (check, lookup) = canary::check(dialer, name.clone(), known);
-            let result = move |part| CanaryResult { round, bit, part };
-            self.canary_checks
-                .spawn(lookup.map(Part::Lookup).map(result));
-            self.canary_checks.spawn(check.map(connection).map(result));
-        }
-    }
-
-    /// Tries one canary over each address family in which a target does not respond. A canary's own check
-    /// may use the other family, so several targets that lose IPv4 together would look like the agent's fault.
-    fn check_silent_families(&mut self, round: RoundId) {
-        let canaries = &self.config.canaries;
-        let known = (0..canaries.len()).flat_map(|bit| {
-            self.self_test
-                .addresses(bit)
-                .into_iter()
-                .map(move |address| (bit, address))
-        });
-        let started = now();
-        for (bit, address) in self
-            .address_checks
-            .scheduler
-            .families
-            .select_references(known.collect(), started)
-        {
-            let check = canary::try_address(self.dialer.clone(), canaries[bit].clone(), address);
-            self.canary_checks
-                .spawn(check.map(move |failure| CanaryResult {
-                    round,
-                    bit,
-                    part: Part::Family(address, failure, started),
-                }));
-        }
-    }
-
-    pub(super) fn handle_canary_result(&mut self, result: Result<CanaryResult, JoinError>) {
-        match result {
-            Ok(CanaryResult {
-                round,
-                bit,
-                part: Part::Lookup(lookup),
-            }) => self.self_test.handle_lookup(round, bit, lookup, now()),
-            Ok(CanaryResult {
-                part: Part::Family(address, failure, started),
-                ..
-            }) => self
-                .address_checks
-                .scheduler
-                .families
-                .record(address, failure, started),
-            Ok(CanaryResult {
-                round,
-                bit,
-                part: Part::Connection(result, log, started),
-            }) => {
-                self.address_checks
-                    .handle_canary(&log, result.is_ok(), started);
-                if let Err(problem) = &result {
-                    let canary = self.config.canaries.get(bit);
-                    if round == FIRST_ROUND {
-                        tracing::warn!(
-                            canary,
-                            problem,
-                            "cannot reach a canary, so it cannot confirm that this agent's network \
-                             works; allow connections to it, or set --canaries to reachable hosts"
-                        );
-                    } else {
-                        tracing::debug!(canary, problem, "canary check failed");
-                    }
-                }
-                let was_untested = self.self_test.last().is_none();
-                if result == Ok(Reached::DespiteSlowLookup) {
-                    self.self_test.handle_slow_answer(round, bit, now());
-                } else {
-                    self.self_test
-                        .handle_answer(round, bit, result.is_ok(), now());
-                }
-                if was_untested && self.self_test.last().is_some() {
-                    // The coordinator warns about unreachable canaries, so report them at once.
-                    self.send_heartbeat(now());
-                }
-            }
-            // The task panicked. The round times out without this canary.
-            Err(error) => tracing::error!(%error, "canary check task failed"),
+    pub(super) fn handle_canary_result(&mut self, result: CanaryResult) {
+        let families = &mut self.address_checks.scheduler.families;
+        if self.health.handle_canary_result(result, families, now()) {
+            // The coordinator warns about unreachable canaries, so report them at once.
+            self.send_heartbeat(now());
         }
     }
 }
@@ -196,12 +36,15 @@ impl Core {
 mod tests {
     use super::*;
     use crate::canary::tests::server;
+    use crate::canary::{self, Lookup};
     use crate::config::Config;
     use crate::core::Inbox;
     use crate::core::tests::{closed, config, core, schedule, spooled};
     use crate::disk::{Disk, DiskEvent};
     use crate::link::LinkEvent;
+    use crate::self_test::Failure;
     use delivery::Span;
+    use model::Report;
     use rpc::internal::v1;
     use rpc::internal::v1::record::Kind;
     use std::path::{Path, PathBuf};
@@ -348,8 +191,8 @@ mod tests {
             ..config()
         });
         let lookup = Lookup::Resolved(vec![[127, 0, 0, 1].into()], Duration::ZERO);
-        core.self_test.handle_lookup(0, 0, lookup, now());
-        core.self_test.handle_answer(0, 0, true, now());
+        core.health.self_test.handle_lookup(0, 0, lookup, now());
+        core.health.self_test.handle_answer(0, 0, true, now());
         (core, inbox)
     }
 
@@ -357,7 +200,7 @@ mod tests {
         let deadline = now() + Duration::from_secs(30);
         core.handle_time();
         while !is_done(core) {
-            assert!(now() < deadline, "{:?}", core.self_test);
+            assert!(now() < deadline, "{:?}", core.health.self_test);
             let wake = core.poll_timeout();
             core.handle_next_event(inbox, wake).await;
             core.handle_time();
@@ -392,7 +235,7 @@ mod tests {
             seq: 0,
             began: at - core.clock.since_boot(at),
         };
-        core.attest_failure(failure, &report);
+        core.health.attest_failure(failure, &report, now());
         run_until(core, inbox, |core| attestation(core).is_some()).await;
         let attestation = attestation(core).unwrap();
         assert_eq!(attestation.canaries_asked, 1);
@@ -415,10 +258,10 @@ mod tests {
                 "{reason}"
             );
             let is_measured =
-                |core: &Core| core.self_test.dns_time() >= Some(Duration::from_secs(3));
+                |core: &Core| core.health.self_test.dns_time() >= Some(Duration::from_secs(3));
             assert!(!is_measured(&core), "the attestation waited for DNS");
             run_until(&mut core, &mut inbox, is_measured).await;
-            assert!(!core.self_test.is_dns_failing());
+            assert!(!core.health.self_test.is_dns_failing());
         });
         futures_util::future::join_all(runs).await;
     }
@@ -427,10 +270,10 @@ mod tests {
     async fn finished_round_with_a_slow_lookup_does_not_confirm_a_dns_timeout() {
         let (mut core, mut inbox) = core_with_resolver(3).await;
         run_until(&mut core, &mut inbox, |core| {
-            core.self_test.last().is_some()
+            core.health.self_test.last().is_some()
         })
         .await;
-        assert!(!core.self_test.last().unwrap().1.is_bad());
+        assert!(!core.health.self_test.last().unwrap().1.is_bad());
         assert!(!attests(&mut core, &mut inbox, model::Reason::DnsTimeout, 5000).await);
     }
 
@@ -438,10 +281,10 @@ mod tests {
     async fn dead_resolver_fails_the_self_test_although_addresses_were_known() {
         let (mut core, mut inbox) = core_with_resolver(3600).await;
         run_until(&mut core, &mut inbox, |core| {
-            core.self_test.is_dns_failing()
+            core.health.self_test.is_dns_failing()
         })
         .await;
-        assert!(core.self_test.last().unwrap().1.is_bad());
-        assert!(core.self_test.addresses(0).is_empty());
+        assert!(core.health.self_test.last().unwrap().1.is_bad());
+        assert!(core.health.self_test.addresses(0).is_empty());
     }
 }

@@ -32,7 +32,7 @@ impl Core {
             // that this agent is faulty.
             while !self.probes.is_empty()
                 || !self.on_demand.is_idle()
-                || self.self_test.is_waiting()
+                || self.health.self_test.is_waiting()
                 || !self.auth_checks.running.is_empty()
                 || !self.address_checks.running.is_empty()
                 || !self.widget_checks.is_idle()

@@ -7,7 +7,6 @@ use rpc::internal::v1;
 use super::{Core, now};
 use crate::disk::DiskEvent;
 use crate::record;
-use crate::self_test::Masks;
 
 impl Core {
     /// Records the slots that the timetable has skipped.
@@ -126,7 +125,7 @@ impl Core {
         // Do not join the thread, because it may be stuck.
         drop(self.persistence.close());
         let fallback = self.spool.fall_back_to_memory();
-        self.self_test.handle_renumbered(&fallback.new_bases);
+        self.health.self_test.handle_renumbered(&fallback.new_bases);
         tracing::error!(
             %problem,
             unsure = fallback.uncertain,
@@ -157,39 +156,22 @@ impl Core {
         if !self.stream.is_open() {
             return;
         }
-        let since_boot = |at: Instant| record::micros(self.clock.since_boot(at));
-        let (tested_at, canaries) = match self.self_test.last() {
-            Some((began, canaries)) => (since_boot(began), canaries),
-            // Without canaries, report an empty round as of now. With canaries, report nothing
-            // until the first round has finished.
-            None if !self.self_test.has_canaries() => (since_boot(at), Masks::default()),
-            None => (0, Masks::default()),
-        };
-        let peers = self.peers.recently_reached(at);
         let heartbeat = v1::Heartbeat {
-            sent_at_us: since_boot(at),
+            sent_at_us: record::micros(self.clock.since_boot(at)),
             wall_unix_ms: telemetry::clock::wall().as_millisecond(),
-            canaries_asked: canaries.asked,
-            canaries_ok: canaries.answered,
-            tested_at_us: tested_at,
-            peers_asked: peers.asked,
-            peers_ok: peers.answered,
-            peers: self.peers.path_stats(),
             draining: self.is_draining,
-            scheduler_lag_us: record::micros(self.lag.worst(at)),
             spool_bytes: self.spool.bytes(),
             spool_records: self.spool.len(),
             dropped_records: self.spool.lost(),
             spool_in_memory: !self.spool.has_disk(),
             late_probes: self.metrics.late(),
-            dns_failing: self.self_test.is_dns_failing(),
-            dns_us: self.self_test.dns_time().map(record::micros),
             proxy_fault: self
                 .config
                 .probe_proxy
                 .as_ref()
                 .map(|proxy| proxy.0.fault().unwrap_or_default()),
             diskless: self.config.state_dir.is_none(),
+            ..self.health.heartbeat(&self.clock, at)
         };
         self.stream.send_heartbeat(heartbeat);
     }

@@ -58,7 +58,7 @@ impl Core {
             LinkEvent::OnDemand(request) => self.probe_on_demand(&request),
             LinkEvent::OnDemandCancel(run) => self.on_demand.cancel(Some(&run)),
             LinkEvent::Trace(request) => self.trace(request),
-            LinkEvent::Peers(list) => self.peers.set(&list),
+            LinkEvent::Peers(list) => self.health.peers.set(&list),
             LinkEvent::Surface(request) => self.upload_tool_list(request),
             LinkEvent::Delta(delta) => {
                 self.remove(&delta.removed_monitor_ids);

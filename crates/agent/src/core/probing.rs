@@ -73,7 +73,7 @@ impl RunningProbe {
 impl Core {
     pub(super) fn start_due(&mut self, at: Instant) {
         while let Some(due) = self.schedule.timetable.poll_due(at) {
-            self.lag.handle_slot(due.lag, at);
+            self.health.lag.handle_slot(due.lag, at);
             if due.lag >= LATE_THRESHOLD {
                 self.metrics.record_late_probe();
             }
@@ -136,7 +136,10 @@ impl Core {
                 return;
             }
         };
-        if !self.confirmation_limit.admit(self.lag.worst(now()), now()) {
+        if !self
+            .confirmation_limit
+            .admit(self.health.lag.worst(now()), now())
+        {
             tracing::debug!(monitor = %item.monitor, "confirmation request ignored: probes are late");
             return;
         }
@@ -319,7 +322,7 @@ impl Core {
                 seq,
                 began: started,
             };
-            self.attest_failure(failure, &report);
+            self.health.attest_failure(failure, &report, now());
         }
         if is_slot {
             if matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. }) {

@@ -26,13 +26,13 @@ impl Core {
             is_connected: self.stream.is_open(),
             acknowledged_at: self.stream.acknowledged_at(),
             monitors: self.schedule.items.len(),
-            lag: self.lag.worst(now()),
+            lag: self.health.lag.worst(now()),
             spool_records: self.spool.len(),
             spool_bytes: self.spool.bytes(),
             spool_in_memory: !self.spool.has_disk(),
             dropped: self.spool.lost(),
             gaps: self.spool.gaps(),
-            canaries: self.self_test.last().map(|(_, masks)| masks),
+            canaries: self.health.self_test.last().map(|(_, masks)| masks),
         });
     }
 

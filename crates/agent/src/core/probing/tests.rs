@@ -257,7 +257,9 @@ async fn a_storm_of_confirmations_leaves_room_for_scheduled_probes() {
     for (lag_ms, expected) in [(0, 208..=208), (500, 16..=60)] {
         let mut core = core_with_limit(256);
         schedule(&mut core, &closed(), &names);
-        core.lag.handle_slot(Duration::from_millis(lag_ms), now());
+        core.health
+            .lag
+            .handle_slot(Duration::from_millis(lag_ms), now());
         names.iter().for_each(|name| core.confirm(request(name)));
         assert!(expected.contains(&core.probes.len()), "{lag_ms} ms");
         names[..64].iter().for_each(|name| core.start(name, 1));
