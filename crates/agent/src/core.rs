@@ -18,7 +18,6 @@ mod tool_lists;
 mod traceroute;
 mod widgets;
 
-use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Instant;
@@ -28,7 +27,6 @@ use mcp::EraCache;
 use rpc::internal::v1;
 
 use tokio::sync::{Notify, mpsc, watch};
-use tokio::task::{Id, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::builder::Settings;
@@ -44,13 +42,14 @@ use crate::monitor_memory::MonitorMemory;
 use crate::origins::Origins;
 use crate::peers::Peers;
 use crate::persistence::Persistence;
+use crate::probe_pool::ProbePool;
 use crate::record::LatencyWindows;
 use crate::report_stream::ReportStream;
 use crate::spool::Spool;
 use crate::widget_checks::WidgetChecks;
 use auth_check::AuthChecks;
 use on_demand::OnDemand;
-use probing::{FinishedProbe, RunningProbe};
+use probing::FinishedProbe;
 use state::RestoredState;
 use traceroute::Traces;
 
@@ -67,7 +66,7 @@ struct Core {
     schedule: LocalSchedule,
     /// Back-off state and request budgets per origin. Shared with the exporter.
     origins: Arc<Origins>,
-    probes: JoinSet<FinishedProbe>,
+    probes: ProbePool<FinishedProbe>,
     /// On-demand probes requested through the coordinator.
     on_demand: OnDemand,
     /// Running traceroutes.
@@ -81,7 +80,6 @@ struct Core {
     stream: ReportStream,
     /// Sends messages to the coordinator on the watch stream.
     watch_sender: mpsc::Sender<v1::watch_request::Message>,
-    running: BTreeMap<Id, RunningProbe>,
     logins: logins::Logins,
     health: Health,
     /// Hourly checks of how targets treat unauthenticated clients.
@@ -185,6 +183,7 @@ impl Core {
     ) -> Self {
         let ages = state::canary_ages(&config, &restored);
         let health = Health::new(&config.canaries, &ages, outputs.peers, dialer.clone(), boot);
+        let probes = ProbePool::new(config.max_probes);
         let claim = SpoolClaim {
             epoch: restored.epoch,
             token: restored.token,
@@ -197,7 +196,7 @@ impl Core {
             clock: Clock::new(boot, restored.spool.now(), telemetry::clock::slept()),
             schedule: LocalSchedule::new(boot),
             origins: outputs.origins,
-            probes: JoinSet::new(),
+            probes,
             on_demand: OnDemand::default(),
             traces: Traces::default(),
             cancel: CancellationToken::new(),
@@ -208,7 +207,6 @@ impl Core {
             persistence: Persistence::new(restored.disk, boot),
             stream: ReportStream::new(claim, outputs.claims, outputs.relink, boot),
             watch_sender: outputs.watch_sender,
-            running: BTreeMap::new(),
             health,
             auth_checks: AuthChecks::default(),
             address_checks: address_checks::AddressChecks::default(),
@@ -241,7 +239,7 @@ impl Core {
                 self.handle_disk_or_end(event);
             }
             Some(event) = inbox.link.recv() => self.handle_link(event),
-            Some(done) = self.probes.join_next_with_id() => self.handle_done(done),
+            Some(done) = self.probes.join_next() => self.handle_done(done),
             Some(answer) = self.health.join_next() => self.handle_canary_result(answer),
             Some(check) = self.auth_checks.running.join_next() => self.handle_auth_check(check),
             Some(done) = self.address_checks.running.join_next() => self.handle_address_check(done),
@@ -258,7 +256,7 @@ impl Core {
             self.schedule.timetable.poll_timeout(),
             self.windows.recorder.poll_timeout(),
             self.health.self_test.poll_timeout(),
-            self.poll_slow(),
+            self.probes.poll_slow(),
             self.address_checks.poll_timeout(),
         ];
         deadlines

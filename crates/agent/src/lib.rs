@@ -65,6 +65,7 @@ mod origins;
 mod other_monitors;
 mod peers;
 mod persistence;
+mod probe_pool;
 mod probe_proxy;
 mod record;
 mod report_stream;

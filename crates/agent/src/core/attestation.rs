@@ -128,7 +128,7 @@ mod tests {
         let state_dir = folder.path().join("state");
         let (mut core, mut inbox) =
             core_with_failing_probe(folder.path(), Some(state_dir.clone())).await;
-        let done = core.probes.join_next_with_id().await.unwrap();
+        let done = core.probes.join_next().await.unwrap();
         core.handle_done(done);
         core.drain(&mut inbox).await;
         let address = core.config.canaries[1].clone();

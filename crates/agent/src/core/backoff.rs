@@ -189,7 +189,7 @@ mod tests {
             .timetable
             .upsert(monitor, interval, slot, now());
         core.handle_time();
-        while let Some(done) = core.probes.join_next_with_id().await {
+        while let Some(done) = core.probes.join_next().await {
             core.handle_done(done);
         }
         core.handle_time();

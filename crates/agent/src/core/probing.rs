@@ -6,31 +6,22 @@
 mod eras;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use mcp::{EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Outcome, Report, TraceId};
 use probe::internal::{OtherEra, Readings, survey_with_extras};
 use rpc::internal::v1;
-use tokio::task::{Id, JoinError};
 
 use super::{Core, now};
 use crate::item::Item;
 use crate::lag::LATE_THRESHOLD;
-use crate::metrics::ProbeCause;
+use crate::probe_pool::{EndedProbe, RunningProbe};
 use crate::record::{self, Cause};
 use crate::self_test::Failure;
 use crate::tool_lists::ListChange;
 
-/// Extra concurrency reserved for confirmations, so that an outage that uses up all other permits
-/// can still be confirmed.
-const CONFIRMATION_RESERVE: usize = 16;
-/// A probe that started less than this long ago serves as the confirmation. An older one may be
-/// hanging, and the verdict needs several results sooner than its timeout would allow.
-const FRESH_PROBE: Duration = Duration::from_millis(500);
-/// Probes of one monitor that may run at once.
-const MAX_OVERLAPPING: usize = 12;
 /// Maximum length of a confirmation ID.
 const MAX_CONFIRMATION_ID_BYTES: usize = 64;
 
@@ -48,26 +39,6 @@ pub(super) struct FinishedProbe {
     other_era: Option<(OtherEra, u32)>,
     /// How the tool list compares with the previous one, if the monitor tracks its contract.
     change: Option<ListChange>,
-}
-
-/// A scheduled probe or a confirmation that is in progress.
-pub(super) struct RunningProbe {
-    pub(super) item: Arc<Item>,
-    pub(super) began: Instant,
-    is_confirmation: bool,
-    /// When to report the probe as unusually slow. `None` for confirmations, for monitors that are
-    /// not known to be fast, and once reported.
-    pub(super) slow_at: Option<Instant>,
-}
-
-impl RunningProbe {
-    const fn cause(&self) -> ProbeCause {
-        if self.is_confirmation {
-            ProbeCause::Confirmation
-        } else {
-            ProbeCause::Slot
-        }
-    }
 }
 
 impl Core {
@@ -92,34 +63,13 @@ impl Core {
             self.schedule.timetable.finished(monitor);
             return;
         }
-        let (free, _) = self.free_permits();
-        if free == 0 || self.exceeds_fair_share(&item.origin, free) {
+        if !self.probes.has_permit(&item.origin, &self.schedule.items) {
             self.schedule.timetable.finished(monitor);
             self.record_missed(monitor, slot, v1::MissedReason::Busy);
             return;
         }
         let plan = item.plan();
         self.probe(item, plan, Cause::Slot(slot));
-    }
-
-    /// Returns the free shared permits, and those in the reserve, which confirmations use first.
-    fn free_permits(&self) -> (usize, usize) {
-        let confirming = self.running.values().filter(|run| run.is_confirmation);
-        let reserved = confirming.take(CONFIRMATION_RESERVE).count();
-        let in_use = self.probes.len() - reserved;
-        let shared = self.config.max_probes.saturating_sub(in_use);
-        (shared, CONFIRMATION_RESERVE - reserved)
-    }
-
-    /// Returns `true` if the origin already uses at least as many permits as remain free, and the
-    /// agent also monitors other origins.
-    ///
-    /// Otherwise an origin whose probes hang could take every permit and starve the rest. With this
-    /// rule some permits stay free even if several origins hang at once.
-    fn exceeds_fair_share(&self, origin: &str, free: usize) -> bool {
-        let running = self.running.values().filter(|run| !run.is_confirmation);
-        let of_origin = running.filter(|run| run.item.origin == origin).count();
-        of_origin >= free && self.schedule.items.has_other_origin(origin)
     }
 
     /// Starts a confirmation. A refusal is not reported: the coordinator asks another agent when it
@@ -166,25 +116,7 @@ impl Core {
         if self.origins.held(&item.requester(), now()).is_some() {
             return Err("requests to the target are paused because of a rate limit");
         }
-        // A running probe can serve as the confirmation, unless it is an idle-stream probe. Those
-        // wait for minutes and would not notice a new failure.
-        let covers_request = |run: &RunningProbe| {
-            run.item.monitor == item.monitor
-                && (run.is_confirmation || item.spec.template.plan.idle.is_none())
-        };
-        let running = self.running.values().filter(|run| covers_request(run));
-        let (count, latest) = (running.clone().count(), running.map(|run| run.began).max());
-        // When many targets hang at once, the permits go to those that have no probe running.
-        let is_busy = self.probes.len() * 2 >= self.config.max_probes;
-        let is_fresh = |began| now().saturating_duration_since(began) < FRESH_PROBE;
-        if latest.is_some_and(|began| is_fresh(began) || is_busy || count >= MAX_OVERLAPPING) {
-            return Err("a probe of the monitor is running and its result will be used");
-        }
-        // The last quarter of the shared permits is for scheduled probes.
-        let (shared, reserve) = self.free_permits();
-        if reserve == 0 && shared <= self.config.max_probes / 4 {
-            return Err("the limit on concurrent probes has been reached");
-        }
+        self.probes.may_confirm(item, now())?;
         Ok(item)
     }
 
@@ -218,7 +150,8 @@ impl Core {
         job.plan.keep_listing |= check.due.is_some();
         let uses_cache = !is_confirmation && !item.is_gated;
         let extras = self.logins.share(&template.extras, uses_cache);
-        let task = self.probes.spawn(async move {
+        self.metrics.started(running.cause());
+        self.probes.spawn(running, async move {
             let started = now();
             let survey = Box::pin(survey_with_extras(&dialer, *job, &extras, &cancel));
             let (mut survey, response, readings) = survey.await;
@@ -240,24 +173,17 @@ impl Core {
                 change: comparer.compare(listing).await,
             }
         });
-        self.metrics.started(running.cause());
-        self.running.insert(task.id(), running);
     }
 
-    pub(super) fn handle_done(&mut self, done: Result<(Id, FinishedProbe), JoinError>) {
-        let id = match &done {
-            Ok((id, _)) => *id,
-            Err(error) => error.id(),
-        };
-        if let Some(ended) = self.running.remove(&id) {
-            let outcome = done.as_ref().ok().map(|(_, done)| &done.report.outcome);
-            self.metrics.ended(ended.cause(), outcome);
-            if !ended.is_confirmation {
-                self.schedule.timetable.finished(&ended.item.monitor);
-            }
+    pub(super) fn handle_done(&mut self, ended: EndedProbe<FinishedProbe>) {
+        let EndedProbe { probe, result } = ended;
+        let outcome = result.as_ref().ok().map(|done| &done.report.outcome);
+        self.metrics.ended(probe.cause(), outcome);
+        if !probe.is_confirmation {
+            self.schedule.timetable.finished(&probe.item.monitor);
         }
-        match done {
-            Ok((_, done)) => {
+        match result {
+            Ok(done) => {
                 let item = Arc::clone(&done.item);
                 let is_slot = matches!(done.cause, Cause::Slot(_));
                 if let Some(disk) = self.persistence.disk() {
@@ -307,7 +233,7 @@ impl Core {
             response.filter(|_| is_failure && self.schedule.items.contains(&item.monitor));
         self.memory
             .responses
-            .attach(&mut outcome, response.map(|it| *it), now());
+            .attach(&mut outcome, response.map(|boxed| *boxed), now());
         if item.spec.template.checks_widgets {
             self.widget_checks.attach(&mut outcome, started);
             self.check_widgets(&item, &report, is_slot, change.as_ref());

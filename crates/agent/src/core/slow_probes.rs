@@ -9,15 +9,10 @@ use super::Core;
 use crate::record::micros;
 
 impl Core {
-    /// Returns the earliest time at which a running probe becomes slow.
-    pub(super) fn poll_slow(&self) -> Option<Instant> {
-        self.running.values().filter_map(|run| run.slow_at).min()
-    }
-
     /// Reports the probes that have become slow to the coordinator.
     pub(super) fn report_slow(&mut self, at: Instant) {
         let since_boot = |at: Instant| micros(self.clock.since_boot(at));
-        for run in self.running.values_mut() {
+        for run in self.probes.running_mut() {
             let is_due = run.slow_at.take_if(|due| *due <= at).is_some();
             if !is_due || !self.memory.slow_detector.try_report(at) {
                 continue;
@@ -63,7 +58,7 @@ mod tests {
         let began = now();
         core.start("docs", 1);
         core.start("shop", 1);
-        let due = core.poll_slow().unwrap();
+        let due = core.probes.poll_slow().unwrap();
         assert!(due >= began + SLOW_THRESHOLD);
         core.report_slow(due - MS);
         assert!(messages.try_recv().is_err());
@@ -78,6 +73,6 @@ mod tests {
             messages.try_recv().is_err(),
             "one report, and none for the monitor without history"
         );
-        assert_eq!(core.running.len(), 2);
+        assert_eq!(core.probes.len(), 2);
     }
 }

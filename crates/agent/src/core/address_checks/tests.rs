@@ -44,7 +44,7 @@ async fn second_outcome(scheme: &str, port: u16) -> v1::ProbeOutcome {
             core.handle_address_check(done);
         }
         core.start("docs", slot);
-        let done = core.probes.join_next_with_id().await.unwrap();
+        let done = core.probes.join_next().await.unwrap();
         core.handle_done(done);
     }
     let Some(v1::record::Kind::Outcome(outcome)) = spooled(&core).pop() else {

@@ -81,7 +81,7 @@ async fn slot(core: &mut Core, slot: u64) {
         .timetable
         .upsert("docs", interval, slot, now());
     core.handle_time();
-    while let Some(done) = core.probes.join_next_with_id().await {
+    while let Some(done) = core.probes.join_next().await {
         core.handle_done(done);
     }
     while let Some(done) = core.auth_checks.running.join_next().await {

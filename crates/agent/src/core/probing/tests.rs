@@ -2,8 +2,10 @@ use super::*;
 use crate::config::Config;
 use crate::core::tests::{closed, config, core, schedule, spooled};
 use crate::link::LinkEvent;
+use crate::probe_pool::{CONFIRMATION_RESERVE, MAX_OVERLAPPING};
 use rpc::internal::v1::record::Kind;
 use std::io::{Read as _, Write as _};
+use std::time::Duration;
 
 /// A response size above the allowance that each probe has outside the shared budget.
 const LARGE_RESPONSE_BYTES: usize = 1 << 20;
@@ -28,7 +30,7 @@ fn request(monitor: &str) -> v1::ConfirmationRequest {
 }
 
 async fn finish(core: &mut Core) {
-    while let Some(done) = core.probes.join_next_with_id().await {
+    while let Some(done) = core.probes.join_next().await {
         core.handle_done(done);
     }
     core.handle_time();
@@ -62,7 +64,7 @@ async fn confirmation_runs_immediately_and_is_spooled_with_an_attestation() {
         (attestation.canaries_asked, attestation.others_asked),
         (0, 0)
     );
-    assert!(core.windows.recorder.poll_timeout().is_none() && core.running.is_empty());
+    assert!(core.windows.recorder.poll_timeout().is_none() && core.probes.is_empty());
 }
 
 /// A slot that becomes due during a confirmation still runs, and is recorded separately.
@@ -228,11 +230,11 @@ async fn confirmations_overlap_probes_that_hang() {
         schedule(&mut core, &closed(), &["docs"]);
         for _ in 0..20 {
             core.handle_link(LinkEvent::Confirm(request("docs")));
-            for run in core.running.values_mut() {
+            for run in core.probes.running_mut() {
                 run.began = run.began.checked_sub(Duration::from_secs(1)).unwrap();
             }
         }
-        assert_eq!(core.running.len(), expected);
+        assert_eq!(core.probes.len(), expected);
     }
 }
 
