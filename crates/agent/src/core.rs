@@ -1,5 +1,19 @@
 //! The agent's core: a single task that owns all state and reacts to timers, probe results, the
 //! link and the disk.
+//!
+//! The core passes events between its parts. The main ones are outside this module, so they cannot
+//! see it:
+//!
+//! | Part | Owns |
+//! |---|---|
+//! | [`LocalSchedule`] | The monitors, their slots and the lease |
+//! | [`ProbePool`] | The running probes and their permits |
+//! | [`MonitorMemory`] | What earlier probes showed about each monitor |
+//! | [`Health`] | The self-test, the peers and the scheduling delay |
+//! | [`Spool`] | The records that are not yet acknowledged |
+//! | [`Persistence`] | The disk |
+//! | [`ReportStream`] | The upload to the coordinator |
+//! | [`Clock`] | The time since the process started |
 
 mod address_checks;
 mod attestation;
