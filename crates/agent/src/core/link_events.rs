@@ -88,80 +88,80 @@ impl Core {
             if received.probe.is_none() {
                 continue; // An item without a probe means that the monitor is unchanged.
             }
-            let item = match item::read(received) {
-                Ok(item) => item,
-                Err(error) => {
-                    // The last valid version of the item stays in effect.
-                    rejected.push(v1::RejectedItem {
-                        monitor_id: received.monitor_id.clone(),
-                        problem: error.to_string(),
-                    });
-                    continue;
-                }
-            };
-            let existing = self.schedule.items.get(&item.monitor);
-            self.memory
-                .era_checks
-                .handle_item(existing.map(AsRef::as_ref), &item);
-            let has_same_auth = existing.is_some_and(|existing| existing.has_same_auth(&item));
-            let existing = existing.map(|existing| (existing.generation, existing.interval));
-            let is_restored = self.schedule.take_restored(&item.monitor);
-            let same_generation =
-                existing.is_some_and(|(generation, _)| generation == item.generation);
-            let has_new_interval =
-                same_generation && existing.is_some_and(|(_, interval)| interval != item.interval);
-            let next_at = now() + Duration::from_millis(received.next_slot_in_ms.into());
-            // After a suspend, the local clock is behind the coordinator's slots.
-            let has_drifted =
-                self.schedule
-                    .timetable
-                    .drift(&item.monitor, received.next_slot, next_at)
-                    > MAX_DRIFT;
-            let is_moved = !same_generation || has_new_interval || is_restored || has_drifted;
-            if !is_moved && has_same_auth {
-                continue; // Unchanged, as in the snapshot after a reconnect.
+            match item::read(received) {
+                Ok(item) => self.upsert_item(item, received),
+                // The last valid version of the item stays in effect.
+                Err(error) => rejected.push(v1::RejectedItem {
+                    monitor_id: received.monitor_id.clone(),
+                    problem: error.to_string(),
+                }),
             }
-            if let Some(disk) = self.persistence.disk() {
-                disk.item(
-                    &item.monitor,
-                    Some(item::encode_stored(received, wall_ms())),
-                );
-            }
-            if !is_moved {
-                // Only the authentication settings changed. A running probe finishes with the old
-                // ones.
-                self.schedule.items.insert(item);
-                continue;
-            }
-            self.windows.recorder.close_monitor(&item.monitor);
-            if !same_generation {
-                // The target may have changed, so its last unauthenticated check no longer applies.
-                self.auth_checks.forget(&item.monitor);
-                self.memory.era_checks.reset(&item.monitor);
-                self.widget_checks.reset(&item.monitor);
-                self.address_checks.scheduler.remove(&item.monitor);
-            }
-            if has_new_interval {
-                self.memory.era_checks.recheck(&item.monitor);
-                // Only the interval changed. Start the slots that are due first, so that none is
-                // lost.
-                self.start_due(now());
-                self.schedule.timetable.repace(
-                    &item.monitor,
-                    item.interval,
-                    received.next_slot,
-                    next_at,
-                );
-            } else {
-                self.align_slots(&item, received.next_slot, next_at, same_generation);
-            }
-            self.schedule.items.insert(item);
         }
         self.spool_windows();
         self.schedule.log_update(revision, rejected.len(), now());
         let result = v1::ScheduleResult { revision, rejected };
         // The reply is dropped if the link is down. The snapshot after the reconnect gets one.
         let _ = self.watch_sender.try_send(Message::Result(result));
+    }
+
+    /// Adds or updates one monitor. `item` is the validated form of `received`.
+    fn upsert_item(&mut self, item: Item, received: &v1::ScheduleItem) {
+        let existing = self.schedule.items.get(&item.monitor);
+        self.memory
+            .era_checks
+            .handle_item(existing.map(AsRef::as_ref), &item);
+        let has_same_auth = existing.is_some_and(|existing| existing.has_same_auth(&item));
+        let existing = existing.map(|existing| (existing.generation, existing.interval));
+        let is_restored = self.schedule.take_restored(&item.monitor);
+        let same_generation = existing.is_some_and(|(generation, _)| generation == item.generation);
+        let has_new_interval =
+            same_generation && existing.is_some_and(|(_, interval)| interval != item.interval);
+        let next_at = now() + Duration::from_millis(received.next_slot_in_ms.into());
+        // After a suspend, the local clock is behind the coordinator's slots.
+        let has_drifted = self
+            .schedule
+            .timetable
+            .drift(&item.monitor, received.next_slot, next_at)
+            > MAX_DRIFT;
+        let is_moved = !same_generation || has_new_interval || is_restored || has_drifted;
+        if !is_moved && has_same_auth {
+            return; // Unchanged, as in the snapshot after a reconnect.
+        }
+        if let Some(disk) = self.persistence.disk() {
+            disk.item(
+                &item.monitor,
+                Some(item::encode_stored(received, wall_ms())),
+            );
+        }
+        if !is_moved {
+            // Only the authentication settings changed. A running probe finishes with the old
+            // ones.
+            self.schedule.items.insert(item);
+            return;
+        }
+        self.windows.recorder.close_monitor(&item.monitor);
+        if !same_generation {
+            // The target may have changed, so its last unauthenticated check no longer applies.
+            self.auth_checks.forget(&item.monitor);
+            self.memory.era_checks.reset(&item.monitor);
+            self.widget_checks.reset(&item.monitor);
+            self.address_checks.scheduler.remove(&item.monitor);
+        }
+        if has_new_interval {
+            self.memory.era_checks.recheck(&item.monitor);
+            // Only the interval changed. Start the slots that are due first, so that none is
+            // lost.
+            self.start_due(now());
+            self.schedule.timetable.repace(
+                &item.monitor,
+                item.interval,
+                received.next_slot,
+                next_at,
+            );
+        } else {
+            self.align_slots(&item, received.next_slot, next_at, same_generation);
+        }
+        self.schedule.items.insert(item);
     }
 
     /// Puts an item on the coordinator's slots. A monitor that is new to this agent is also probed
