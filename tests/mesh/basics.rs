@@ -4,12 +4,12 @@
 use std::io::Write as _;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::eventually;
 use support::mesh::{Agent, Coordinator, config};
 use support::real::{fixture, installed, python};
+use support::wait;
 use testbed::decoy::Decoy;
 use testbed::receivers::{Receiver, Service};
 use testbed::server::{Dialect, Options, Server};
@@ -297,14 +297,9 @@ async fn full_store_does_not_stop_evaluation_or_lose_results() {
     coordinator.until_state("docs", "eu", "ok").await;
     coordinator.until_state("shop", "eu", "ok").await;
     let until_store_ok = async |expected: f64| {
-        for _ in 0..300 {
-            let is_ok = coordinator.metric("parallax_coordinator_store_ok").await;
-            if is_ok == Some(expected) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("parallax_coordinator_store_ok did not become {expected}");
+        let name = "parallax_coordinator_store_ok";
+        let read = async || coordinator.metric(name).await;
+        wait::value(30, name, read, |is_ok| *is_ok == Some(expected)).await;
     };
     until_store_ok(1.0).await;
     coordinator.memory().set_full(true);

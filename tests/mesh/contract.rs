@@ -275,15 +275,7 @@ async fn new_monitor_does_not_inherit_a_leftover_contract() {
         !contract["pin"].is_null()
     })
     .await;
-    let mut leftover = row().await;
-    for _ in 0..400 {
-        if leftover.is_some() {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-        leftover = row().await;
-    }
-    let leftover = leftover.expect("the contract was not stored");
+    let leftover = wait::found(40, "the stored contract", &row).await;
     let path = "/api/v1/monitors/docs";
     assert_eq!(coordinator.call("DELETE", path, "").await.status, 204);
     assert!(stored_ids(&store).await.is_empty());

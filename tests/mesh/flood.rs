@@ -32,12 +32,8 @@ const IDLE_CONNECTIONS: usize = 400;
 /// Number of requests with an invalid key.
 const INVALID_KEY_REQUESTS: usize = 2000;
 
-/// Not a test. Runs the coordinator when the flood test re-executes this binary.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn coordinator_process() {
-    let Ok(file) = std::env::var(ADDRESS_FILE_VARIABLE) else {
-        return;
-    };
+/// Runs the coordinator in the child process, which is the test below started again.
+async fn run_coordinator(file: String) {
     let coordinator = Coordinator::start().await;
     let bound = coordinator.bound;
     let addresses = json!({ "grpc": bound.grpc, "http": bound.http, "key": coordinator.key });
@@ -62,7 +58,10 @@ impl CoordinatorProcess {
     async fn start(folder: &Path) -> Self {
         let file = folder.join("served");
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", "flood::coordinator_process"]);
+        command.args([
+            "--exact",
+            "flood::flood_neither_exhausts_memory_nor_loses_other_agents_results",
+        ]);
         command.env(ADDRESS_FILE_VARIABLE, &file);
         let process = Daemon::run(command, &folder.join("log"));
         eventually("the coordinator is listening", || file.exists()).await;
@@ -88,6 +87,9 @@ impl CoordinatorProcess {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn flood_neither_exhausts_memory_nor_loses_other_agents_results() {
+    if let Ok(file) = std::env::var(ADDRESS_FILE_VARIABLE) {
+        return run_coordinator(file).await;
+    }
     let folder = tempfile::tempdir().unwrap();
     let coordinator = CoordinatorProcess::start(folder.path()).await;
     let spec = json!({ "url": "http://127.0.0.1:9/mcp", "interval": "1h" }).to_string();

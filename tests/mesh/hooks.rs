@@ -3,11 +3,10 @@
 mod flagger;
 mod gitops;
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use support::http_client::{Response, send};
 use support::mesh::{Agent, Coordinator, config};
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 /// A coordinator with the monitors `docs` and `billing`, and a `deploy` key for `docs`.
@@ -102,16 +101,16 @@ impl Scene {
         let first = self.post_as(key, "gates", body).await;
         assert_eq!(first.status, 201, "{}", first.body);
         assert_eq!(first.json()["decision"], "pending");
-        for _ in 0..750 {
+        let read = async || {
             let response = self.post_as(key, "gates", body).await;
             let gate = response.json();
             assert_eq!((response.status, &gate["id"]), (200, &first.json()["id"]));
-            if gate["decision"] != "pending" {
-                return gate;
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-        panic!("the gate did not decide: {body}");
+            gate
+        };
+        wait::value(150, "a decision", read, |gate| {
+            gate["decision"] != "pending"
+        })
+        .await
     }
 }
 

@@ -224,15 +224,7 @@ async fn quarantined_agent_keeps_probing_without_a_vote() {
         let counts = results.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
         counts.sum::<f64>()
     };
-    let mut seen = 0.0;
-    for _ in 0..400 {
-        seen = results().await;
-        if seen > 0.0 {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
-    assert!(seen > 0.0, "the agent's results are counted");
+    wait::value(40, "the agent's results", results, |count| *count > 0.0).await;
     let status = coordinator.status("docs").await;
     assert_eq!(status["regions"][0]["state"], "unknown", "{status:#}");
     post(&coordinator, "/api/v1/agents/eu-1/confirm", 204).await;
@@ -263,14 +255,11 @@ async fn secrets_sent_to_an_agent_are_listed_without_values() {
     let headers = json!({ "authorization": "Bearer s3cret-of-docs" });
     let keyed = json!({ "url": "http://127.0.0.1:9/mcp", "interval": "1h", "headers": headers });
     assert_eq!(coordinator.put("docs", &keyed).await.status, 201);
-    let mut sent = Value::Null;
-    for _ in 0..400 {
-        sent = coordinator.call("GET", path, "").await.json();
-        if sent["secrets"] != json!([]) {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+    let read = async || coordinator.call("GET", path, "").await.json();
+    let sent = wait::value(40, "a disclosure", read, |sent| {
+        sent["secrets"] != json!([])
+    })
+    .await;
     let listed = sent["secrets"].as_array().unwrap();
     assert_eq!(listed.len(), 1, "{sent:#}");
     assert_eq!(listed[0]["monitor"], "docs");

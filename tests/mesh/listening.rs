@@ -1,5 +1,7 @@
 //! Limits that the API listener applies before a client is authenticated.
 
+use std::time::Duration;
+
 use support::mesh::Coordinator;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
@@ -40,7 +42,6 @@ async fn request_headers_are_limited() {
 }
 
 /// The coordinator closes a connection that sends nothing, or only part of a preface or request.
-/// Without that timeout, this test would hang.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_connections_are_closed() {
     let coordinator = Coordinator::start().await;
@@ -48,12 +49,18 @@ async fn idle_connections_are_closed() {
     for prefix in [&b""[..], b"PRI * HTTP/2.0\r\n", b"GET /livez HTTP/1.1\r\n"] {
         let mut stream = TcpStream::connect(coordinator.bound.http).await.unwrap();
         stream.write_all(prefix).await.unwrap();
-        idle.push(stream);
+        idle.push((prefix, stream));
     }
-    for mut stream in idle {
+    for (prefix, mut stream) in idle {
         let mut rest = Vec::new();
         // Returns when the server closes or resets the connection.
-        let _ = stream.read_to_end(&mut rest).await;
+        let closed =
+            tokio::time::timeout(Duration::from_secs(90), stream.read_to_end(&mut rest)).await;
+        assert!(
+            closed.is_ok(),
+            "still open after `{}`",
+            prefix.escape_ascii()
+        );
     }
     coordinator.stop().await;
 }

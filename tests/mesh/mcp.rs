@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
 use support::mesh::{Agent, Coordinator};
+use support::wait;
 
 async fn post(
     coordinator: &Coordinator,
@@ -220,17 +221,13 @@ async fn text_from_a_target_is_only_in_untrusted_fields() {
         ("get_status", json!({ "monitor": "docs" })),
         ("get_incident", json!({ "id": 1 })),
     ] {
-        let mut result = Value::Null;
-        for _ in 0..150 {
-            result = call(&coordinator, &coordinator.key, tool, arguments.clone())
+        let read = async || {
+            call(&coordinator, &coordinator.key, tool, arguments.clone())
                 .await
-                .unwrap_or_default();
-            if result.to_string().contains("planted words") {
-                break;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-        }
-        assert!(result.to_string().contains("planted words"), "{result:#}");
+                .unwrap_or_default()
+        };
+        let quotes_target = |result: &Value| result.to_string().contains("planted words");
+        let result = wait::value(30, "the target's text", read, quotes_target).await;
         assert!(
             !without_untrusted(&result).to_string().contains("planted"),
             "{result:#}"

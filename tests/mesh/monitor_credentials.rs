@@ -271,14 +271,8 @@ async fn refresh_token_is_never_reused_by_another_monitor_or_spec() {
     })
     .await;
     assert_eq!(coordinator.put("twin", &spec).await.status, 201);
-    let mut twin = Value::Null;
-    for _ in 0..400 {
-        twin = coordinator.status("twin").await["credential"].clone();
-        if twin["state"] == "refused" {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let read = async || coordinator.status("twin").await["credential"].clone();
+    let twin = wait::value(40, "a refusal", read, |twin| twin["state"] == "refused").await;
     let detail = twin["detail"].as_str().unwrap_or_default();
     assert!(
         detail.contains("monitor docs has already used this single-use refresh token"),

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use support::eventually;
 use support::mesh::{Agent, Coordinator, config};
 use support::process::{Daemon, binary};
+use support::wait;
 use testbed::decoy::Decoy;
 use testbed::proxy::{Fault, Path};
 use testbed::server::{Dialect, Options, Server};
@@ -20,21 +21,15 @@ async fn server() -> Server {
 /// Waits until an on-demand probe returns a report from each region.
 async fn until_ready(coordinator: &Coordinator, url: &str, regions: &[&str]) {
     let body = json!({ "url": url, "regions": regions }).to_string();
-    for _ in 0..100 {
+    let all_report = async || {
         let response = coordinator.call("POST", "/api/v1/probes", &body).await;
         let has_report = |result: &Value| result["no_report"].is_null();
-        let response = if response.status == 200 {
-            response.json()
-        } else {
-            Value::Null
-        };
-        let results = response["results"].as_array();
-        if results.is_some_and(|results| results.iter().all(has_report)) {
-            return;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-    }
-    panic!("no agent is ready in some of {regions:?}");
+        response.status == 200
+            && response.json()["results"]
+                .as_array()
+                .is_some_and(|results| results.iter().all(has_report))
+    };
+    wait::until(25, &format!("agents in {regions:?}"), all_report).await;
 }
 
 /// Builds a `parallax probe` command with the coordinator's admin key.

@@ -5,7 +5,6 @@ mod recount;
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use recount::{Settings, evidence, recount};
@@ -107,18 +106,13 @@ impl Scene {
 
 /// Waits until the agent in `sa` has a scheduled probe of `regional` that started after `after`.
 async fn until_probed(coordinator: &Coordinator, after: Timestamp) {
-    for _ in 0..240 {
-        let is_later = |probe: &Value| {
-            let at: Timestamp = probe["at"].as_str().unwrap().parse().unwrap();
-            let is_scheduled = probe["confirmation"] == false && probe["missed"].is_null();
-            probe["region"] == "sa" && is_scheduled && at > after
-        };
-        if evidence(coordinator, "regional").await.iter().any(is_later) {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
-    panic!("timed out waiting for a probe after {after}");
+    let is_later = |probe: &Value| {
+        let at: Timestamp = probe["at"].as_str().unwrap().parse().unwrap();
+        let is_scheduled = probe["confirmation"] == false && probe["missed"].is_null();
+        probe["region"] == "sa" && is_scheduled && at > after
+    };
+    let is_probed = async || evidence(coordinator, "regional").await.iter().any(is_later);
+    wait::until(60, &format!("a probe after {after}"), is_probed).await;
 }
 
 fn assert_figures(figures: &Value, expected: &BTreeMap<&str, u64>, objective: f64) {

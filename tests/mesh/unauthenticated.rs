@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use support::mesh::{Agent, Coordinator};
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 /// A server may accept unauthenticated clients but show them fewer tools than the monitor expects.
@@ -15,14 +16,11 @@ async fn open_server_is_reported_regardless_of_monitor_expectations() {
         "expect": { "tools": ["only_with_a_key"] },
     });
     coordinator.put("docs", &spec).await;
-    let mut wall = json!(null);
-    for _ in 0..400 {
-        wall = coordinator.status("docs").await["wall"].take();
-        if !wall.is_null() {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+    let read = async || coordinator.status("docs").await["wall"].take();
+    let wall = wait::value(40, "the unauthenticated check", read, |wall| {
+        !wall.is_null()
+    })
+    .await;
     assert_eq!(wall["state"], "open", "{wall:#}");
     agent.stop().await;
     coordinator.stop().await;

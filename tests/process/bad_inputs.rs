@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::json;
 use support::http_client::send;
 use support::process::{Daemon, binary};
+use support::wait;
 use testbed::free_address;
 
 /// A coordinator process and a directory for the test's files.
@@ -399,16 +400,14 @@ async fn agent_keeps_running_on_a_full_or_read_only_disk() {
 
 async fn until(fixture: &Fixture, agent: &str, condition: impl Fn(&serde_json::Value) -> bool) {
     let http = fixture.http.parse().unwrap();
-    let mut last = serde_json::Value::Null;
-    for _ in 0..900 {
-        last = send(http, &fixture.key, "GET", "/api/v1/agents", "")
+    let read = async || {
+        send(http, &fixture.key, "GET", "/api/v1/agents", "")
             .await
-            .json();
-        let agents = last["agents"].as_array().unwrap();
-        if agents.iter().any(|a| a["id"] == agent && condition(a)) {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("{agent}: {last:#}");
+            .json()
+    };
+    wait::value(90, agent, read, |list| {
+        let mut agents = list["agents"].as_array().unwrap().iter();
+        agents.any(|listed| listed["id"] == agent && condition(listed))
+    })
+    .await;
 }

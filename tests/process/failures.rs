@@ -13,6 +13,7 @@ use store::transfer::Page;
 use support::http_client::send;
 use support::process::Daemon;
 use support::receiver::Receiver;
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 use crate::rig::{Canaries, Rig};
@@ -220,13 +221,8 @@ async fn incident_and_messages_follow_the_current_failure() {
         (3, 503, "draining"),
     ] {
         answer.send_replace((status, body));
-        tokio::time::timeout(std::time::Duration::from_secs(120), async {
-            while failures(&rig, "docs", &key, count).await[0]["excerpt"] != body {
-                tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-            }
-        })
-        .await
-        .expect(body);
+        let read = async || failures(&rig, "docs", &key, count).await;
+        wait::value(120, body, read, |all| all[0]["excerpt"] == body).await;
         let why = rig.get("monitors/docs/status").await["why"].to_string();
         assert!(
             why.contains(&format!("HTTP {status}")) && !why.contains("gateway"),
@@ -236,22 +232,17 @@ async fn incident_and_messages_follow_the_current_failure() {
     let id = &rig.get("incidents?monitor=docs").await["incidents"][0]["id"];
     rig.call("POST", &format!("incidents/{id}/ack"), &json!({}))
         .await;
-    for _ in 0..300 {
-        if let Some(message) = slack
+    let find = async || {
+        slack
             .messages()
-            .iter()
-            .find(|it| it.headline().contains("ACKNOWLEDGED"))
-        {
-            let blocks = &message.json["blocks"];
-            assert!(
-                message.headline().contains("HTTP 503")
-                    && blocks[1].to_string().contains("draining"),
-                "{blocks:#}"
-            );
-            assert!(blocks.as_array().unwrap().len() <= 5, "{blocks:#}");
-            return;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-    }
-    panic!("the acknowledgement was not sent");
+            .into_iter()
+            .find(|message| message.headline().contains("ACKNOWLEDGED"))
+    };
+    let message = wait::found(60, "the acknowledgement", find).await;
+    let blocks = &message.json["blocks"];
+    assert!(
+        message.headline().contains("HTTP 503") && blocks[1].to_string().contains("draining"),
+        "{blocks:#}"
+    );
+    assert!(blocks.as_array().unwrap().len() <= 5, "{blocks:#}");
 }

@@ -58,12 +58,8 @@ impl FeedConsumer for Run {
     }
 }
 
-/// The entry point of the child process. It does nothing in a normal test run.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn child_coordinator() {
-    let Ok(run) = std::env::var(RUN_VARIABLE) else {
-        return;
-    };
+/// Runs the coordinator in the child process, which is the test below started again.
+async fn run_coordinator(run: String) {
     let run: Run = serde_json::from_str(&run).unwrap();
     let storage = Storage::Embedded {
         folder: run.directory.join("data"),
@@ -94,7 +90,10 @@ impl Run {
         hang_on.clone_into(&mut self.hang_on);
         std::fs::write(self.file("deliveries"), "").unwrap();
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", "transition_feed::child_coordinator"]);
+        command.args([
+            "--exact",
+            "transition_feed::consumer_receives_a_transition_after_the_coordinator_is_killed",
+        ]);
         command.env(RUN_VARIABLE, serde_json::to_string(self).unwrap());
         let process = Daemon::run(command, &self.file("log"));
         eventually("the coordinator listens", || self.file("ready").exists()).await;
@@ -131,6 +130,9 @@ impl Run {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn consumer_receives_a_transition_after_the_coordinator_is_killed() {
+    if let Ok(run) = std::env::var(RUN_VARIABLE) {
+        return run_coordinator(run).await;
+    }
     let directory = tempfile::tempdir().unwrap();
     let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
     let mut run = Run {

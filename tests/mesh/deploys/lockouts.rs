@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator, config};
+use support::wait;
 use testbed::oauth::{CLIENT, Flaw, Walled};
 use testbed::server::{Dialect, Options, Server};
 
@@ -40,16 +41,12 @@ async fn incident(
     name: &str,
     condition: impl Fn(&Value) -> bool,
 ) -> Value {
-    let mut last = Value::Null;
-    for _ in 0..600 {
-        let list = get(coordinator, &format!("incidents?monitor={name}")).await;
-        last = list["incidents"][0].clone();
-        if !last.is_null() && condition(&last) {
-            return last;
-        }
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
-    panic!("timed out waiting for the incident of {name}: {last:#}");
+    let route = format!("incidents?monitor={name}");
+    let read = async || get(coordinator, &route).await["incidents"][0].clone();
+    wait::value(150, &route, read, |incident| {
+        !incident.is_null() && condition(incident)
+    })
+    .await
 }
 
 async fn until_incident(coordinator: &Coordinator, name: &str, severity: &str, words: &str) {

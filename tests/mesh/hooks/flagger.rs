@@ -1,10 +1,9 @@
 //! Flagger's webhooks, as in `pkg/controller/webhook.go` at 15bd6ad. Flagger sends no
 //! `Authorization` header, and takes any status up to 202 as a confirmation.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use support::mesh::Coordinator;
+use support::wait;
 
 use super::Scene;
 
@@ -35,14 +34,8 @@ async fn ask(scene: &Scene, body: &Value) -> [u16; 2] {
 }
 
 async fn until_answered(scene: &Scene, body: &Value) -> [u16; 2] {
-    for _ in 0..600 {
-        let statuses = ask(scene, body).await;
-        if statuses != [409, 409] {
-            return statuses;
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    panic!("no decision: {:#}", scene.get("gates").await);
+    let read = async || ask(scene, body).await;
+    wait::value(120, "a decision", read, |statuses| *statuses != [409, 409]).await
 }
 
 #[tokio::test]

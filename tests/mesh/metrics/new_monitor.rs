@@ -1,10 +1,10 @@
 //! A new monitor's metrics appear soon after it is registered.
 
 use std::io::Write as _;
-use std::time::Duration;
 
 use serde_json::json;
 use support::mesh::{Agent, Coordinator, config};
+use support::wait;
 use testbed::ca::{Ca, Flaw};
 use testbed::server::{Dialect, Options, Server};
 
@@ -49,15 +49,8 @@ async fn new_monitor_exposes_latency_and_certificate_expiry_early() {
     assert!(coordinator.metric(lag).await.is_some());
 
     let series = format!("parallax_probe_duration_seconds_count{labels}");
-    let mut counted = None;
-    for _ in 0..200 {
-        counted = coordinator.metric(&series).await;
-        if counted >= Some(1.0) {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
-    assert!(counted >= Some(1.0), "{counted:?}");
+    let read = async || coordinator.metric(&series).await;
+    wait::value(100, &series, read, |count| *count >= Some(1.0)).await;
     agent.stop().await;
     coordinator.stop().await;
 }

@@ -4,6 +4,7 @@ use axum::extract::Request;
 use serde_json::{Value, json};
 use support::http_client::{send, send_with_headers};
 use support::mesh::{Agent, Coordinator};
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 use super::{User, create_key};
@@ -79,10 +80,12 @@ async fn filters_pages_and_etags() {
     assert_eq!(first.json()["statuses"][0]["regions"], expected);
     let etag = first.header("etag").unwrap();
     // Neither another probe nor a monitor outside the page changes the tag.
-    while coordinator.until_state("a", "eu", "ok").await["last_probe_at"] == single["last_probe_at"]
-    {
-        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
-    }
+    let probed_at =
+        async || coordinator.until_state("a", "eu", "ok").await["last_probe_at"].clone();
+    wait::value(120, "another probe", probed_at, |at| {
+        *at != single["last_probe_at"]
+    })
+    .await;
     coordinator.call("DELETE", "/api/v1/monitors/c", "").await;
     assert_eq!(read(&format!("\"other\", {etag}")).await.status, 304);
     coordinator

@@ -13,6 +13,7 @@ use support::eventually;
 use support::mesh::Coordinator;
 use support::receiver::Receiver;
 use support::tsdb::{self, Kind, Tsdb};
+use support::wait;
 use testbed::free_address;
 use tokio_util::sync::CancellationToken;
 
@@ -24,15 +25,8 @@ const KINDS: [Kind; 2] = [Kind::Prometheus, Kind::VictoriaMetrics];
 /// each.
 async fn until_queued(coordinator: &Coordinator, target: &str, collections: f64) {
     let queue = format!("parallax_push_queue_bytes{{target=\"{target}\"}}");
-    let mut waiting = 0.0;
-    for _ in 0..600 {
-        waiting = coordinator.metric(&queue).await.unwrap_or_default() / 4096.0;
-        if waiting >= collections {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("only {waiting} pages are queued for {target}");
+    let read = async || coordinator.metric(&queue).await.unwrap_or_default() / 4096.0;
+    wait::value(60, &queue, read, |pages| *pages >= collections).await;
 }
 
 /// A third receiver is always available and records everything that was collected. The databases
@@ -97,20 +91,16 @@ async fn samples_collected_during_a_receiver_outage_arrive_afterwards() {
     let sent = tsdb::sent(&reference.requests());
     assert!(sent.len() > 50, "{}", sent.len());
     for (tsdb, kind) in running.iter().zip(KINDS) {
-        let mut differ = (0, 0);
-        for _ in 0..100 {
+        // Accepted samples become queryable after a short delay.
+        let read = async || {
             let stored = tsdb.samples("{job=\"parallax-coordinator\"}").await;
-            differ = (
+            (
                 tsdb::missing(&sent, &stored).0,
                 tsdb::missing(&stored, &sent).0,
-            );
-            if differ == (0, 0) {
-                break;
-            }
-            // Accepted samples become queryable after a short delay.
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        assert_eq!(differ, (0, 0), "(missing, unexpected) samples in {kind:?}");
+            )
+        };
+        let what = format!("no (missing, unexpected) samples in {kind:?}");
+        wait::value(25, &what, read, |counts| *counts == (0, 0)).await;
     }
 }
 

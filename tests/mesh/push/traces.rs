@@ -1,12 +1,12 @@
 //! Exported traces match the probes in the coordinator's evidence.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use push::otlp::read_spans;
 use serde_json::json;
 use support::mesh::{Agent, Coordinator};
 use support::receiver::Receiver;
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 use crate::push::pushing;
@@ -37,7 +37,7 @@ async fn probes_are_traced_only_if_the_monitor_enables_it() {
             .map(|byte| format!("{byte:02x}"))
             .collect::<String>()
     };
-    for _ in 0..300 {
+    let find = async || {
         let mut traces: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for request in receiver.requests() {
             let resources = read_spans(&request.body).unwrap().resource_spans;
@@ -53,16 +53,13 @@ async fn probes_are_traced_only_if_the_monitor_enables_it() {
             }
         }
         assert!(!traces.values().flatten().any(|name| name == "quiet"));
-        if let Some(names) = traces.get(&id) {
-            assert_eq!(names[0], "docs");
-            for method in ["initialize", "tools/list"] {
-                assert!(names.iter().any(|name| name == method), "{names:?}");
-            }
-            agent.stop().await;
-            coordinator.stop().await;
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        traces.remove(&id)
+    };
+    let names = wait::found(30, &format!("trace {id}"), find).await;
+    assert_eq!(names[0], "docs");
+    for method in ["initialize", "tools/list"] {
+        assert!(names.iter().any(|name| name == method), "{names:?}");
     }
-    panic!("trace {id} did not arrive");
+    agent.stop().await;
+    coordinator.stop().await;
 }

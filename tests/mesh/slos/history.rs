@@ -8,6 +8,7 @@ use rpc::{convert, v1};
 use serde_json::json;
 use store::{Batch, MemoryStore, Provenance, Store as _};
 use support::mesh::Coordinator;
+use support::wait;
 
 use super::{put_slo, until_slo};
 use crate::status_pages::store_monitor;
@@ -83,35 +84,31 @@ async fn a_new_slo_counts_old_failures_but_alerts_only_on_current_ones() {
         let found = (&slo["failed"], &slo["alerts"]);
         assert_eq!(found, (&json!(6), &json!([])), "{name}");
     }
-    for _ in 0..600 {
+    let find = async || {
         let list = coordinator
             .call("GET", "/api/v1/incidents", "")
             .await
             .json();
         let mut incidents = list["incidents"].as_array().unwrap().iter();
-        if let Some(incident) = incidents.find(|it| it["kind"] == "slo") {
-            assert_eq!(incident["monitors"], json!(["burning"]));
-            assert_eq!(incident["severity"], "critical");
-            assert_closed_without_a_recovery(&coordinator, &incident["id"]).await;
-            coordinator.stop().await;
-            return;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-    }
-    panic!("timed out waiting for the SLO's incident");
+        incidents
+            .find(|incident| incident["kind"] == "slo")
+            .cloned()
+    };
+    let incident = wait::found(120, "the SLO's incident", find).await;
+    assert_eq!(incident["monitors"], json!(["burning"]));
+    assert_eq!(incident["severity"], "critical");
+    assert_closed_without_a_recovery(&coordinator, &incident["id"]).await;
+    coordinator.stop().await;
 }
 
 /// Deletes the SLO `burning`, which must not count as a recovery of its monitor.
 async fn assert_closed_without_a_recovery(coordinator: &Coordinator, id: &serde_json::Value) {
     coordinator.call("DELETE", "/api/v1/slos/burning", "").await;
     let path = format!("/api/v1/incidents/{id}");
-    for _ in 0..600 {
-        let response = coordinator.call("GET", &path, "").await;
-        if response.body.contains("no SLO selects it") {
-            assert!(!response.body.contains("recovered"), "{}", response.body);
-            return;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-    }
-    panic!("timed out waiting for the SLO's incident to close");
+    let read = async || coordinator.call("GET", &path, "").await.body;
+    let body = wait::value(120, "the SLO's incident to close", read, |body| {
+        body.contains("no SLO selects it")
+    })
+    .await;
+    assert!(!body.contains("recovered"), "{body}");
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator, config};
+use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
 use super::{Canaries, agents, spec, stop};
@@ -171,15 +172,12 @@ async fn internal_twin_shows_which_side_is_failing() {
     // A k-of-n rule, as other tools use, evaluates the same evidence and has its own explanation.
     public["policy"] = json!({ "rule": "k_of_n", "quorum": 2 });
     coordinator.put("docs", &public).await;
-    let mut by_rule = Value::Null;
-    for _ in 0..300 {
-        by_rule = coordinator.status("docs").await;
-        let why = by_rule["why"].as_str().unwrap();
-        if why.starts_with("The target is failing for 3 of 3 agents: connection refused") {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+    let read = async || coordinator.status("docs").await;
+    let all_fail = |status: &Value| {
+        let why = status["why"].as_str().unwrap();
+        why.starts_with("The target is failing for 3 of 3 agents: connection refused")
+    };
+    let by_rule = wait::value(30, "three failing agents", read, all_fail).await;
     let why = by_rule["why"].as_str().unwrap();
     assert!(why.contains("(rule k_of_n)"), "{by_rule:#}");
     assert_eq!(by_rule["witnesses"]["quorum"], 2);

@@ -1,7 +1,6 @@
 //! When one region fails while others succeed, the verdict gets a traceroute from each side.
 
 use std::io::Write as _;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator, config};
@@ -90,17 +89,14 @@ async fn regional_verdict_gets_a_trace_from_each_side() {
         .unwrap()
         .clone();
     assert_eq!(last["trace"], *trace, "{history:#}");
-    let mut incident = Value::Null;
-    for _ in 0..300 {
-        incident = coordinator
+    let read = async || {
+        coordinator
             .call("GET", "/api/v1/incidents/1", "")
             .await
-            .json();
-        if incident["trace"].is_object() {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+            .json()
+    };
+    let has_trace = |incident: &Value| incident["trace"].is_object();
+    let incident = wait::value(30, "the incident's traceroute", read, has_trace).await;
     assert_eq!(incident["trace"], *trace, "{incident:#}");
     assert_eq!(
         incident["failures"][0]["address"],

@@ -2,7 +2,6 @@
 
 use std::fmt::Debug;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentState};
@@ -10,6 +9,7 @@ use dial::{AddressPolicy, Dialer, DialerOptions, TlsOptions};
 use notify::{Change, ChannelState, Event, Notification, Outcome, Sender};
 use resource::ChannelSpec;
 use serde_json::{Value, json};
+use support::wait;
 use testbed::receivers::{Receiver, Service};
 
 pub(super) const SERVICES: [Service; 7] = [
@@ -196,12 +196,5 @@ pub(super) async fn until<T: Debug>(
     read: impl AsyncFn() -> T,
     condition: impl Fn(&T) -> bool,
 ) -> T {
-    for _ in 0..seconds * 4 {
-        let value = read().await;
-        if condition(&value) {
-            return value;
-        }
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
-    panic!("timed out: {:#?}", read().await);
+    wait::value(seconds.into(), "the channel", read, condition).await
 }

@@ -10,6 +10,7 @@ use support::http_client::{Response, client, send};
 use support::process::{Daemon, binary};
 use support::real::{RealServer, faketime, nginx, node};
 use support::stored::StoredEvidence;
+use support::wait;
 use testbed::free_address;
 
 use super::real::{Mailpit, Security, installed};
@@ -117,13 +118,9 @@ async fn expire_evidence(rig: &mut Rig, faketime: &Path) {
 }
 
 async fn first_mail(mailpit: &Mailpit) -> String {
-    for _ in 0..300 {
-        if let Some(mail) = mailpit.messages().await.first() {
-            return mail["Text"].as_str().unwrap().to_owned();
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("no mail arrived");
+    let find = async || mailpit.messages().await.into_iter().next();
+    let mail = wait::found(30, "a mail", find).await;
+    mail["Text"].as_str().unwrap().to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
