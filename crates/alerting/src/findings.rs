@@ -29,6 +29,8 @@ pub struct Findings {
     pub widgets: BTreeMap<String, WidgetReport>,
     /// The subjects whose check was turned off by an edit of their monitor.
     pub edited: Vec<Subject>,
+    /// The expiry subjects whose certificate needs no warning, each with that certificate's group key.
+    pub accepted_certificates: Vec<(Subject, String)>,
     /// The monitors with network findings or warnings about them, if their state is current.
     pub network: BTreeMap<String, NetworkState>,
     /// The monitors whose tokens are rejected or cannot be obtained.

@@ -187,7 +187,7 @@ impl Tracker {
         }
         self.engine.handle_observation(seen, now);
         if let Some(closure) = closure {
-            record_closure(&mut self.engine, &subject.name, closure, now);
+            record_closure(&mut self.engine, &subject, closure, now);
         }
     }
 }

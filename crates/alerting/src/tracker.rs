@@ -6,7 +6,7 @@ use std::sync::Arc;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use assessment::internal::Closure;
 use incident::internal::{
-    TeamRule, member_name, set_storm_channels, set_teams, set_warning_channels,
+    TeamRule, has_warned_about, member_name, set_storm_channels, set_teams, set_warning_channels,
 };
 use incident::{Engine, MINUTE, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
@@ -122,6 +122,12 @@ impl Tracker {
         self.find_gaps(facts, &mut findings, elapsed);
         self.apply_network(facts, &findings.network).await?;
         self.broken_widgets.find(&self.engine, &mut findings, now);
+        for (subject, key) in std::mem::take(&mut findings.accepted_certificates) {
+            // The certificate was not renewed, so the monitor's threshold must have changed.
+            if has_warned_about(&self.engine, &subject, &key) {
+                findings.edited.push(subject);
+            }
+        }
         for subject in std::mem::take(&mut findings.edited) {
             self.end_finding(facts, subject, Some(Closure::Edited));
         }
@@ -306,13 +312,17 @@ impl Tracker {
     }
 }
 
-/// Returns the rule that lists the channels that a monitor's warnings of one kind reach.
+/// Returns the rule that lists the channels that a monitor's warnings of one kind reach. An escalation
+/// is listed with its delay, because it cannot replace an earlier message to the same channel.
 fn warning_channels(resources: Arc<ResourceSet>) -> TeamRule {
     Arc::new(move |kind, monitor, labels| {
         notify::internal::recipients(&resources, kind, monitor, labels)
             .into_iter()
             .filter(|recipient| recipient.min_severity == IncidentSeverity::Warning)
-            .map(|recipient| recipient.channel)
+            .map(|recipient| match recipient.after {
+                Some(delay) => format!("{} after {delay}", recipient.channel),
+                None => recipient.channel,
+            })
             .collect()
     })
 }

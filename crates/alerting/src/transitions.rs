@@ -10,7 +10,7 @@ use incident::internal::{
     access, edit_sentence, edit_window, incident_of, member_facts, observations, offer_facts,
     openings, record_closure, record_past_outage,
 };
-use incident::{MonitorInfo, Ms, Observation, Signal, VerdictChange};
+use incident::{MonitorInfo, Ms, Observation, Signal, Subject, VerdictChange};
 use verdict::Transition;
 use verdict::internal::{is_past_outage, is_path_finding};
 
@@ -78,7 +78,8 @@ impl Tracker {
         if let Some(closure) = Assessment::of(transition).closure
             && (closure != Closure::NewBaseline || had_path_warning)
         {
-            record_closure(&mut self.engine, name, closure, now);
+            let subject = Subject::new(IncidentKind::Availability, name);
+            record_closure(&mut self.engine, &subject, closure, now);
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ pub mod affected {
 use assessment::internal::Closure;
 
 pub use crate::engine::actions::{DEFAULT_SNOOZE, MAX_SNOOZE};
-pub use crate::engine::expiries::set_warning_channels;
+pub use crate::engine::expiries::{has_warned_about, set_warning_channels};
 pub use crate::engine::facts::{edit_window, offer_facts};
 pub use crate::engine::findings::{
     failing_details, finding_in, finding_subject, member_name, widgets_monitor, widgets_subject,
@@ -49,10 +49,10 @@ pub fn resolve_for(
     engine.resolve_for(id, note, actor, Some(snooze), now)
 }
 
-/// Records that a monitor's episode has ended without a recovery. Call this after the observations of
+/// Records that a subject's episode has ended without a recovery. Call this after the observations of
 /// the transition that ended it.
-pub fn record_closure(engine: &mut Engine, monitor: &str, closure: Closure, now: Ms) {
-    engine.record_closure(monitor, closure, now);
+pub fn record_closure(engine: &mut Engine, subject: &Subject, closure: Closure, now: Ms) {
+    engine.record_closure(subject, closure, now);
 }
 
 /// Returns the incident in which a subject is failing, or has not recovered for long enough.

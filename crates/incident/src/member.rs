@@ -163,9 +163,9 @@ impl Member {
         });
         // An unknown verdict has no evidence that would describe the problem better.
         let is_unknown = seen.lacks_evidence() && condition.severity < IncidentSeverity::Critical;
-        // A credential shares its subject with the certificate, whose warning can be weeks old.
+        // A credential shares its subject with the certificate, but each needs its own alert.
         let is_other_expiry =
-            member.details.is_certificate_expiry() && !condition.details.is_certificate_expiry();
+            member.details.is_certificate_expiry() != condition.details.is_certificate_expiry();
         let onset = if active.is_none() || is_other_expiry || condition.severity > member.severity {
             member.begin(condition, seen.at);
             Onset::New

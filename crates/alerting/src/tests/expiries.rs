@@ -49,3 +49,40 @@ fn a_channel_without_expiry_warnings_still_gets_that_of_the_verdict() {
     assert_eq!(incidents(&[&availability]), 2);
     assert_eq!(incidents(&[&availability, &critical]), 2);
 }
+
+#[test]
+fn an_escalation_does_not_replace_an_immediate_warning() {
+    let escalating =
+        json!({ "channels": ["mail"], "escalate": { "after": "1h", "channels": ["ops"] } });
+    let availability = json!({ "match": { "kinds": ["availability"] }, "channels": ["ops"] });
+    assert_eq!(incidents(&[&escalating]), 1);
+    assert_eq!(incidents(&[&escalating, &availability]), 2);
+}
+
+#[test]
+fn only_a_new_certificate_is_a_recovery() {
+    for (accepted, is_edit) in [("old", true), ("new", false)] {
+        let subject = Subject::new(IncidentKind::Expiry, "docs");
+        let mut expiry = warning("certificate_expiry", String::new(), String::new(), START);
+        expiry.group = incident::Group::Key("old".to_owned());
+        let mut due = Findings::default();
+        due.signals.insert(subject.clone(), Signal::Failing(expiry));
+        let mut not_due = Findings::default();
+        not_due
+            .accepted_certificates
+            .push((subject, accepted.to_owned()));
+        let mut tracker = Tracker::default();
+        for (mut findings, now) in [(due, START), (not_due, START + MINUTE)] {
+            findings.kinds.push(IncidentKind::Expiry);
+            let facts = Monitors(&["docs"], now);
+            let polled = std::pin::pin!(tracker.handle_scan(&facts, findings))
+                .poll(&mut Context::from_waker(Waker::noop()));
+            assert_eq!(polled, Poll::Ready(Ok(())));
+        }
+        tracker.engine.handle_timeout(START + 10 * MINUTE);
+        let incident = tracker.engine.record(1).unwrap().render(|_| true);
+        assert!(incident.resolved_at.is_some());
+        let resolution = &incident.timeline.last().unwrap().text;
+        assert_eq!(resolution.contains("edited"), is_edit, "{resolution}");
+    }
+}

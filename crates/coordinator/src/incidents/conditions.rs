@@ -133,8 +133,8 @@ impl Scan {
     ) {
         self.findings.kinds.push(IncidentKind::Expiry);
         let wall = telemetry::clock::wall();
-        let known = known.iter().filter(|it| it.kind == IncidentKind::Expiry);
-        let mut names: BTreeSet<Arc<str>> = known.map(|it| it.name.as_str().into()).collect();
+        let own = known.iter().filter(|it| it.kind == IncidentKind::Expiry);
+        let mut names: BTreeSet<Arc<str>> = own.map(|it| it.name.as_str().into()).collect();
         names.extend(summaries.expiring(wall.as_second()));
         names.extend(credentials.keys().map(|name| name.as_str().into()));
         for name in names {
@@ -145,15 +145,20 @@ impl Scan {
             let certificate = summary.certificate_expires_at;
             // An edit or a restart can leave the verdict `up` until the next probe.
             let is_reached = summary.verdict == Verdict::Up && summary.is_probed;
-            let is_due = row
-                .certificate_due_at()
-                .is_some_and(|at| at <= wall.as_second());
+            let subject = Subject::new(IncidentKind::Expiry, &*name);
+            let is_due = row.is_certificate_due(known.contains(&subject), wall.as_second());
             let overdue = if is_due { certificate } else { None };
             let signal = match expiry(overdue, credentials.get(&*name).copied(), wall, now) {
                 Some(condition) => Signal::Failing(condition),
                 // A server that cannot be reached shows no certificate.
                 None if certificate.is_none() && !is_reached => Signal::Unknown,
-                None => continue,
+                None => {
+                    if let Some(Ok(at)) = certificate.map(Timestamp::from_second) {
+                        let key = group_key("certificate", at);
+                        self.findings.accepted_certificates.push((subject, key));
+                    }
+                    continue;
+                }
             };
             self.findings.add(IncidentKind::Expiry, &*name, signal);
         }
@@ -235,10 +240,14 @@ fn expiry(
     let (at, noun) = *due.first()?;
     let headline = format!("has a {noun} that {} on {}", verb(at), at.strftime("%F"));
     Some(Condition {
-        // The same second of expiry almost always means the same certificate or credential.
-        group: Group::Key(format!("{noun} {at}")),
+        group: Group::Key(group_key(noun, at)),
         ..warning(&format!("{noun}_expiry"), headline, summary, now)
     })
+}
+
+/// Identifies a certificate or credential. The same second of expiry almost always means the same one.
+fn group_key(noun: &str, expires_at: Timestamp) -> String {
+    format!("{noun} {expires_at}")
 }
 
 #[cfg(test)]
@@ -278,8 +287,16 @@ mod tests {
                 spec: model::MonitorSpec::new("https://mcp.example.com/".parse().unwrap()),
             };
             summaries.declare(&monitor, 0);
-            let days = [15, 13, 60, 60, 60, 3, 1].get(number).unwrap_or(&60);
+            // No probe of `m7` or `m8` has failed the check, but `m8` already has a warning.
+            let days = [15, 13, 60, 60, 60, 3, 1, 13, 13]
+                .get(number)
+                .unwrap_or(&60);
             let summary = Summary {
+                verdict: if number == 1 {
+                    Verdict::Degraded
+                } else {
+                    Verdict::Up
+                },
                 is_drifting: number == 2,
                 certificate_lifetime: matches!(number, 5 | 6).then_some(6 * 86_400),
                 certificate_expires_at: Some(now + days * 86_400),
@@ -292,13 +309,19 @@ mod tests {
         }
         let expiry = |name| Subject::new(IncidentKind::Expiry, name);
         let contract = |name| Subject::new(IncidentKind::Contract, name);
-        let known = BTreeSet::from([expiry("m3"), contract("m3"), expiry("m4")]);
+        let known = BTreeSet::from([expiry("m3"), contract("m3"), expiry("m4"), expiry("m8")]);
         let mut scan = Scan::default();
         scan.scan_contracts(&summaries, &known, 0);
         scan.scan_expiries(&summaries, &BTreeMap::new(), &known, 0);
         let found: BTreeSet<Subject> = scan.findings.signals.into_keys().collect();
-        assert_eq!(found, [expiry("m1"), expiry("m6"), contract("m2")].into());
+        assert_eq!(
+            found,
+            [expiry("m1"), expiry("m6"), expiry("m8"), contract("m2")].into()
+        );
         assert_eq!(scan.findings.skipped, [expiry("m3"), contract("m3")].into());
-        assert_eq!(scan.examined, 6);
+        let accepted = scan.findings.accepted_certificates.into_iter();
+        let accepted = Vec::from_iter(accepted.map(|(subject, _)| subject));
+        assert_eq!(accepted, [expiry("m4"), expiry("m7")]);
+        assert_eq!(scan.examined, 8);
     }
 }

@@ -131,6 +131,20 @@ impl Row {
         Some(self.summary.certificate_expires_at?.saturating_sub(notice))
     }
 
+    /// Returns whether the certificate needs a warning at `now`, in seconds since the Unix epoch.
+    ///
+    /// Until the renewal is overdue, a new warning also needs a `degraded` verdict. The server may have
+    /// renewed the certificate on time, after the last probe.
+    pub(crate) fn is_certificate_due(&self, has_warning: bool, now: i64) -> bool {
+        let summary = &self.summary;
+        let min_notice = certificate::min_notice(summary.certificate_lifetime);
+        let is_overdue = summary
+            .certificate_expires_at
+            .is_some_and(|at| at <= now + min_notice);
+        let is_confirmed = is_overdue || has_warning || summary.verdict == Verdict::Degraded;
+        is_confirmed && self.certificate_due_at().is_some_and(|at| at <= now)
+    }
+
     fn class(&self) -> Class {
         Class {
             verdict: self.verdict(),

@@ -62,15 +62,14 @@ impl Engine {
         self.evaluate(id, "", now);
     }
 
-    pub(crate) fn record_closure(&mut self, monitor: &str, closure: Closure, now: Ms) {
-        let subject = Subject::new(IncidentKind::Availability, monitor);
+    pub(crate) fn record_closure(&mut self, subject: &Subject, closure: Closure, now: Ms) {
         let has_ended = |it: &Member| {
             it.state == MemberState::Recovered && it.is_active() && it.closure().is_none()
         };
-        let Some((id, _)) = self.member(&subject).filter(|(_, it)| has_ended(it)) else {
+        let Some((id, _)) = self.member(subject).filter(|(_, it)| has_ended(it)) else {
             return;
         };
-        self.update_member(&subject, |it| match closure {
+        self.update_member(subject, |it| match closure {
             Closure::Edited => {
                 it.worst.1.summary += EDIT_NOTE;
                 if let Some(facts) = &mut it.facts.worst {

@@ -11,6 +11,14 @@ pub fn set_warning_channels(engine: &mut Engine, rule: TeamRule) {
     engine.warning_channels = Teams(Some(rule));
 }
 
+/// Returns whether the subject's incident was opened for the certificate with this group key.
+pub fn has_warned_about(engine: &Engine, subject: &Subject, key: &str) -> bool {
+    let header = engine
+        .active_incident(subject)
+        .and_then(|id| engine.header(id));
+    header.is_some_and(|header| header.groups.iter().any(|group| group == key))
+}
+
 impl Engine {
     /// Returns whether `seen` is a verdict about a certificate alone, and the certificate's own incident
     /// reaches all of its channels. That ends one delay after the renewal, because the verdict can lag.

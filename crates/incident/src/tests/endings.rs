@@ -1,5 +1,6 @@
 //! Problems that end without a recovery, or that another alert covers.
 
+use api_types::incidents::IncidentKind;
 use api_types::internal::{is_closed_without_recovery, is_ended_by_edit};
 use assessment::internal::Closure;
 
@@ -10,7 +11,11 @@ fn an_edit_keeps_the_reason_and_closes_a_group_only_if_it_ends_the_last_failure(
     for (edited, is_closed) in [("a", false), ("b", true)] {
         let mut world = World::run("a@x outage; b@x outage; 99; a@x up; 10; b@x up");
         let (now, before) = (world.now(), world.incident(1));
-        world.engine.record_closure(edited, Closure::Edited, now);
+        world.engine.record_closure(
+            &Subject::new(IncidentKind::Availability, edited),
+            Closure::Edited,
+            now,
+        );
         world.wait(60);
         let incident = world.incident(1);
         assert_eq!(is_closed_without_recovery(&incident), is_closed);
@@ -28,7 +33,7 @@ fn an_edit_keeps_the_reason_and_closes_a_group_only_if_it_ends_the_last_failure(
 fn a_page_about_missing_evidence_covers_the_missing_verdict() {
     let mut world = World::run("a unknown witnesses_silent; 300");
     let [mut gap, _] = world.change("a", "outage").observations();
-    gap.subject.kind = api_types::incidents::IncidentKind::Mesh;
+    gap.subject.kind = IncidentKind::Mesh;
     world.engine.handle_observation(gap.clone(), world.now());
     world.wait(3600);
     assert_eq!(world.outline(), "critical");
@@ -48,9 +53,11 @@ fn stored_facts_outlast_a_restart_and_any_wording() {
     world.engine.handle_observation(seen, world.now());
     world.wait(99);
     world.set("a", "up");
-    world
-        .engine
-        .record_closure("a", Closure::Edited, world.now());
+    world.engine.record_closure(
+        &Subject::new(IncidentKind::Availability, "a"),
+        Closure::Edited,
+        world.now(),
+    );
     world.commit();
     for member in world
         .rows

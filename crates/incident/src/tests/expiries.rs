@@ -105,3 +105,19 @@ fn an_acknowledged_certificate_does_not_silence_a_credential() {
     scan(world, Some("credential"));
     assert_eq!(world.outline(), "warning");
 }
+
+#[test]
+fn an_acknowledged_credential_does_not_silence_a_certificate() {
+    let world = &mut World::default();
+    scan(world, Some("credential"));
+    world.wait(60);
+    world
+        .engine
+        .acknowledge(1, None, "ann", world.now())
+        .unwrap();
+    world.commit();
+    world.wait(3600);
+    assert_eq!(world.outline(), "acknowledged");
+    scan(world, Some("certificate"));
+    assert_eq!(world.outline(), "warning");
+}

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::internal::record_closure;
+use api_types::incidents::IncidentKind;
 
 const SLOW: &str = "degraded latency in region:eu";
 
@@ -47,7 +48,7 @@ fn a_new_baseline_is_recorded_in_the_resolution() {
     let now = world.now();
     record_closure(
         &mut world.engine,
-        "a",
+        &Subject::new(IncidentKind::Availability, "a"),
         assessment::internal::Closure::NewBaseline,
         now,
     );

@@ -35,16 +35,19 @@ impl ExpiryCheck {
     /// Returns how long before its expiry a certificate opens an incident. Both the result and
     /// `lifetime` are in seconds.
     pub(super) fn notice(self, lifetime: Option<u32>) -> i64 {
-        let lifetime = lifetime.map_or(i64::MAX, i64::from);
         let threshold = match self {
             Self::Note => 0,
-            Self::Default => DEFAULT_THRESHOLD.min(lifetime / 3),
+            Self::Default => DEFAULT_THRESHOLD.min(lifetime.map_or(i64::MAX, i64::from) / 3),
             Self::Days(days) => i64::from(days) * DAY,
         };
-        // Clients renew when a half or a third of the lifetime is left.
-        let overdue = MIN_NOTICE.min(lifetime / 4);
-        overdue.max(threshold - RENEWAL_GRACE)
+        min_notice(lifetime).max(threshold - RENEWAL_GRACE)
     }
+}
+
+/// Returns how long before its expiry a certificate's renewal is overdue, in seconds. Clients renew
+/// when a half or a third of the lifetime is left.
+pub(super) fn min_notice(lifetime: Option<u32>) -> i64 {
+    MIN_NOTICE.min(lifetime.map_or(i64::MAX, i64::from) / 4)
 }
 
 #[cfg(test)]
