@@ -292,7 +292,15 @@ async fn without_the_database_pages_are_stale_and_heartbeats_stop_until_it_retur
     let (folder, heartbeats) = (tempfile::tempdir().unwrap(), Receiver::start().await);
     let url = format!("http://{}/ping", heartbeats.address);
     let interval = HEARTBEAT_INTERVAL.as_secs().to_string();
-    let args = ["--heartbeat-url", &url, "--heartbeat-interval", &interval];
+    // With `--public-listen`, the API's port serves pages only if the coordinator knows its own name.
+    let args = [
+        "--external-url",
+        "http://mesh.test",
+        "--heartbeat-url",
+        &url,
+        "--heartbeat-interval",
+        &interval,
+    ];
     let mut cluster = start(folder.path(), &postgres, &args).await;
     let _server = add_monitor(&cluster, 0, "docs").await;
     cluster.add_agent("eu", 1).await;

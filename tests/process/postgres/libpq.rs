@@ -152,10 +152,15 @@ fn certificates_are_accepted_as_in_psql() {
     }
 }
 
-/// Returns the line of the manual that starts with `start`.
-fn documented(start: &str) -> &'static str {
-    let mut lines = MANUAL.lines().map(str::trim);
-    lines.find(|line| line.starts_with(start)).unwrap()
+/// Returns the line of the manual that contains `text`.
+fn documented(text: &str) -> &'static str {
+    let mut lines = MANUAL
+        .lines()
+        .map(str::trim)
+        .filter(|line| line.contains(text));
+    let line = lines.next().expect(text);
+    assert_eq!(lines.next(), None, "several lines contain `{text}`");
+    line
 }
 
 #[test]
@@ -187,7 +192,7 @@ fn documented_backup_restores_for_an_owner_and_for_a_role_with_only_its_schema()
         for name in ["owned", "shared"] {
             let url = use_database(name);
             if name == "owned" {
-                shell(&server, documented("psql ")).unwrap();
+                shell(&server, documented("CREATE SCHEMA parallax'")).unwrap();
             }
             shell(&server, documented("pg_restore ")).unwrap();
             assert!(migrate(url.trim()).unwrap().contains("nothing was changed"));
