@@ -250,8 +250,11 @@ mod tests {
             (model::Reason::TlsTimeout, 4900, false),
             (model::Reason::DnsTimeout, 5000, false),
         ];
-        let runs = cases.map(async |(reason, dns_ms, expected)| {
-            let (mut core, mut inbox) = core_with_resolver(3).await;
+        // Creating a core blocks the thread, which must not use up the timeout of another case's canary.
+        let cores = futures_util::future::join_all(cases.map(|_| core_with_resolver(3))).await;
+        let runs = cases.into_iter().zip(cores).map(async |(case, parts)| {
+            let (reason, dns_ms, expected) = case;
+            let (mut core, mut inbox) = parts;
             assert_eq!(
                 attests(&mut core, &mut inbox, reason, dns_ms).await,
                 expected,
