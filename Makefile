@@ -273,8 +273,8 @@ doctest: rocksdb
 	  $(cargo) test --locked $(ALL) --doc --profile $(PROFILE); \
 	else echo "skipped: there are no doctests"; fi
 
-# The commit of release 0.5.0. The arguments are those of `doc`, so both use the same dependencies.
-RELEASE := dca3ea37992b
+# The commit of release 0.6.0. The arguments are those of `doc`, so both use the same dependencies.
+RELEASE := 7aac567ffb16
 semver: rocksdb
 	@scripts/prepare.sh jq:jq
 	@scripts/cargo-tools.sh $(TOOLS) semver-checks

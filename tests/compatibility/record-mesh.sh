@@ -110,6 +110,8 @@ monitors:
     page_on_refusal: true
     max_tool_tokens: 5000
     read_resources: ["file:///readme"]
+    widgets: true
+    address_checks: false
   broken:
     url: http://$host:19403/mcp
     interval: 10s
@@ -121,7 +123,7 @@ monitors:
   acknowledged: {url: "http://$host:19404/mcp", interval: 10s, hosting: beta}
   dismissed: {url: "http://$host:19405/mcp", interval: 10s, hosting: gamma}
 channels:
-  pager: {type: pagerduty, base_url: "http://$host:19406", routing_key: testbed0pagerduty0routing0key000}
+  pager: {type: pagerduty, base_url: "http://$host:19406", routing_key: testbed0pagerduty0routing0key000, time_zone: Europe/Berlin}
   alertmanager: {type: alertmanager, urls: ["http://$host:19407"]}
   hook: {type: webhook, url: "http://$host:19408/hook", secrets: [whsec_cGFyYWxsYXgtdGVzdGJlZC13ZWJob29rLXNlY3JldCE=]}
   late: {type: webhook, url: "http://$host:19409/hook"}
@@ -140,6 +142,7 @@ status_pages:
     title: Example status
     description: The state of our servers
     link: https://www.example.com/
+    frame_ancestors: ["https://www.example.com"]
     components: [{name: Search, monitors: [docs]}, {name: Payments, monitors: [broken]}]
     regions: {eu: Europe, us: North America}
 END

@@ -312,3 +312,4 @@ upgrades!(from_0_2, "0.2.0");
 upgrades!(from_0_3, "0.3.0");
 upgrades!(from_0_4, "0.4.0");
 upgrades!(from_0_5, "0.5.0");
+upgrades!(from_0_6, "0.6.0");

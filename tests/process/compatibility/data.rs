@@ -60,6 +60,12 @@ const STORED_SINCE_0_4: [(&str, &str); 2] = [
 /// The same for display names, which are stored since 0.5.0.
 const STORED_SINCE_0_5: [(&str, &str); 1] = [("monitors/paused", "/spec/display_name")];
 
+/// The same for the monitor options that are stored since 0.6.0.
+const STORED_SINCE_0_6: [(&str, &str); 2] = [
+    ("monitors/paused", "/spec/widgets"),
+    ("monitors/paused", "/spec/address_checks"),
+];
+
 /// Fields of keys and agents that describe the running process instead of stored data.
 const VOLATILE: [&str; 15] = [
     "last_used_at",
@@ -91,6 +97,7 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
         &STORED_SINCE_0_3,
         &STORED_SINCE_0_4,
         &STORED_SINCE_0_5,
+        &STORED_SINCE_0_6,
     ];
     for (path, pointer) in added[..=release.unwrap()].concat() {
         let current = recording.get("coordinator/admin.key", path).await;
