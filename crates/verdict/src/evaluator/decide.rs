@@ -94,6 +94,7 @@ impl Evaluator {
         let view = view!(self, mesh, now);
         self.memory.after_verdict(&view, &tally);
         let next = self.confirmations.sample(&view, &tally, &self.memory);
+        let next = next.min(self.confirmations.ask_deferred(&view));
         self.mesh_report.update(&view, &tally);
         self.regions.update(&view);
         for (index, level, reason) in newly_singled_out(&view, &tally) {

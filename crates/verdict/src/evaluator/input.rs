@@ -59,10 +59,8 @@ impl Evaluator {
             return;
         }
         let observations = classify(&self.policy, seen);
-        if seen.outcome.reason().is_some_and(Reason::is_timeout) {
-            self.results.hang_time = seen.took.min(self.policy.timeout);
-        }
         let arrival = (index, seen, mesh, now);
+        self.record_duration(arrival, observations.as_ref());
         let is_overtaken = self.results.ballots.began(index) > Some(seen.began);
         for (level, observation) in observations.iter().flatten().enumerate() {
             // Restarts during maintenance must not count as intermittent failures afterwards.
@@ -105,6 +103,19 @@ impl Evaluator {
             self.handle_error(arrival, observations);
         }
         self.decide(mesh, now);
+    }
+
+    /// Records how long a probe occupied the target.
+    fn record_duration(&mut self, (index, seen, mesh, now): Arrival, found: Option<&Observations>) {
+        if seen.outcome.reason().is_some_and(Reason::is_timeout) {
+            self.results.hang_time = seen.took.min(self.policy.timeout);
+        }
+
+        if let Some(found) = found {
+            let view = view!(self, mesh, now);
+            let congestion = &mut self.confirmations.congestion;
+            congestion.record(&view, index, seen, found);
+        }
     }
 
     /// Handles a result that arrives after that of a later probe by the same agent. It still counts

@@ -37,6 +37,7 @@ mod restart;
 mod rules;
 mod shares;
 mod singled_out;
+mod slow_targets;
 mod small_fleets;
 mod user_policy;
 mod waves;
@@ -80,6 +81,14 @@ enum Behavior {
     Paused,
     /// The agent skips the slot because the coordinator asked it to back off.
     BackedOff,
+    /// The probe reaches the serial server.
+    Struggles(slow_targets::Trouble),
+}
+
+impl Behavior {
+    fn failing_tool(self) -> Option<String> {
+        matches!(self, Self::ToolFails | Self::Struggles(_)).then(|| "lookup".to_owned())
+    }
 }
 
 /// Returns the behaviour for an agent index at a time.
@@ -117,6 +126,7 @@ struct World {
     dead_canaries: fn(Ms) -> u64,
     /// Returns the server name and version that an agent sees at a time.
     server: fn(usize, Ms) -> Option<ServerInfo>,
+    serial: slow_targets::SerialServer,
 }
 
 #[derive(Debug, Clone)]
@@ -125,6 +135,8 @@ enum Event {
     Test(u64, SelfTest),
     Start(Option<Ask>),
     Paused(bool, Ms),
+    /// The probe that began at this time is still running.
+    Slow(Ms),
 }
 
 fn failed(step: Step, reason: Reason) -> Outcome {
@@ -182,6 +194,7 @@ impl World {
             fails_elsewhere: false,
             dead_canaries: |_| 0,
             server: |_, _| None,
+            serial: slow_targets::SerialServer::default(),
         };
         let witness = |(n, (region, provider)): (usize, &(&str, &str))| Witness {
             agent: names()[n].clone(),
@@ -233,6 +246,7 @@ impl World {
             Behavior::Healthy | Behavior::Dead | Behavior::Paused | Behavior::BackedOff => {
                 (Outcome::Ok, 100)
             }
+            Behavior::Struggles(trouble) => self.probe_serial(index, trouble, ask.as_ref()),
             Behavior::Slow => (Outcome::Ok, 2000),
             Behavior::Takes(took) if ask.is_some() && took > timeout => (
                 failed(Step::Initialize, Reason::HttpTimeoutHeaders),
@@ -261,7 +275,7 @@ impl World {
             seq: self.seq,
             took,
             outcome,
-            tool: (behavior == Behavior::ToolFails).then(|| "lookup".to_owned()),
+            tool: behavior.failing_tool(),
             confirms: with_calls,
             retry_after: matches!(behavior, Behavior::Limited | Behavior::Unavailable)
                 .then_some(self.retry_after)
@@ -300,6 +314,9 @@ impl World {
                 let evaluator = &mut self.evaluator;
                 evaluator.handle_held(&agent, is_limited, began, &self.mesh, self.now);
             }
+            Event::Slow(began) => self
+                .evaluator
+                .handle_slow(&agent, began, &self.mesh, self.now),
             Event::Outcome(seen) => {
                 self.mesh.handle_heard(&agent, self.now);
                 if self.fails_elsewhere && matches!(seen.outcome, Outcome::Failed(_)) {

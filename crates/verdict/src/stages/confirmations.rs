@@ -2,6 +2,7 @@
 
 mod backoff;
 mod budget;
+mod congestion;
 pub(crate) mod investigation;
 pub(crate) mod pace;
 mod sampling;
@@ -18,6 +19,7 @@ use crate::witness::Set;
 use crate::{Ask, Ms};
 use backoff::Backoff;
 use budget::{BUDGET_WINDOW, Budget, allowance, is_urgent};
+use congestion::{Congestion, Depth};
 use investigation::Investigation;
 use pace::Pace;
 
@@ -42,6 +44,8 @@ struct Asked {
     unanswered: u8,
     /// Whether the agent was asked again because it had not answered by an earlier deadline.
     has_missed_deadline: bool,
+    /// Whether a confirmation is due, but waits for a slow target.
+    is_deferred: bool,
 }
 
 #[derive(Debug, Default)]
@@ -54,6 +58,7 @@ pub(crate) struct Confirmations {
     pub(crate) budget: Budget,
     pub(crate) pace: Pace,
     pub(crate) backoff: Backoff,
+    pub(crate) congestion: Congestion,
     pub(crate) queue: Queue<Ask>,
 }
 
@@ -79,6 +84,7 @@ impl Confirmations {
     /// Replaces the plan with one probe by each of `agents` agents.
     pub(crate) fn ask_all(&mut self, agents: usize, when: Ms) {
         self.due = (0..agents).map(|index| (when, index)).collect();
+        self.congestion = Congestion::default(); // the target may have changed
     }
 
     /// Adapts to a new panel. `before` holds each agent's previous index.
@@ -142,6 +148,25 @@ impl Confirmations {
         }
     }
 
+    /// Requests the confirmations that wait for a slow target, in turns. Returns when to try again.
+    pub(crate) fn ask_deferred(&mut self, view: &View) -> Ms {
+        loop {
+            let deferred = self.asked.iter().filter(|(_, asked)| asked.is_deferred);
+            let agents = deferred.map(|(index, _)| *index);
+            let Some(index) = agents.min_by_key(|index| self.probed_at(view, *index)) else {
+                return Ms::MAX;
+            };
+
+            let (admitted_at, _) = self.admit(view, needs_calls(view) == Some(true));
+            if admitted_at > view.now {
+                return admitted_at;
+            }
+
+            self.asked.entry(index).or_default().is_deferred = false;
+            self.ask(view, index);
+        }
+    }
+
     fn ask(&mut self, view: &View, index: usize) {
         let now = view.now;
         // Alternative rules ignore confirmations. The end of maintenance asks every agent.
@@ -162,16 +187,18 @@ impl Confirmations {
             return;
         }
         let is_affordable = self.budget.available_at(allowance(view), is_urgent(view)) <= now;
-        if let Some(with_calls) = needs_calls(view).filter(|_| is_affordable) {
-            self.request(view, index, with_calls);
+        if is_affordable && let Some(with_calls) = needs_calls(view) {
+            let (admitted_at, depth) = self.admit(view, with_calls);
+            if admitted_at <= now {
+                self.request(view, index, depth);
+            } else {
+                self.asked.entry(index).or_default().is_deferred = true;
+            }
         }
     }
 
-    /// Requests a confirmation and charges it to the budget.
-    pub(crate) fn request(&mut self, view: &View, index: usize, with_calls: bool) {
-        let now = view.now;
-        self.budget.spend(allowance(view), now);
-        self.pace.spend(view);
+    /// Returns when the target can take a confirmation, and how far that confirmation goes.
+    fn admit(&self, view: &View, with_calls: bool) -> (Ms, Depth) {
         // A probe without calls would report a recovery although a tool still fails.
         let awaits_success = view.unrecovered.is_some()
             || matches!(
@@ -179,7 +206,23 @@ impl Confirmations {
                 Verdict::Unknown | Verdict::Maintenance
             );
         let can_call = view.policy.calls.iter().any(|call| call.is_repeatable);
-        let with_calls = with_calls || (can_call && awaits_success);
+        let wanted = if with_calls || (can_call && awaits_success) {
+            Depth::Calls
+        } else {
+            Depth::Listing
+        };
+
+        self.congestion
+            .admit(view, wanted, self.budget.last_request())
+    }
+
+    /// Requests a confirmation and charges it to the budget.
+    fn request(&mut self, view: &View, index: usize, depth: Depth) {
+        let now = view.now;
+        self.budget.spend(allowance(view), now);
+        self.pace.spend(view);
+        self.congestion.spend(depth, now);
+
         let expected = view.expected_time(1 << index);
         let is_overdue = self.overdue(now) >> index & 1 == 1;
         let asked = self.asked.entry(index).or_default();
@@ -187,6 +230,9 @@ impl Confirmations {
         asked.until = open.or(Some(now + expected + RESULT_GRACE));
         (asked.at, asked.has_missed_deadline) = (Some(now), is_overdue);
         asked.unanswered = asked.unanswered.saturating_add(1);
+        asked.is_deferred = false;
+
+        let with_calls = depth == Depth::Calls;
         self.queue.push(Ask {
             agent: view.panel.witnesses()[index].agent.clone(),
             to_step: if with_calls {

@@ -30,7 +30,8 @@ impl Confirmations {
         let when = next_sample_at(view, probed_at.max(self.budget.last_request()), gap);
         let affordable = self.budget.available_at(allowance(view), is_urgent(view));
         let allowed = self.backoff.paused_until.max(self.paced_at(view));
-        let when = when.max(affordable).max(allowed);
+        let (admitted_at, depth) = self.admit(view, level > 0);
+        let when = when.max(affordable).max(allowed).max(admitted_at);
         if when > view.now {
             return when;
         }
@@ -48,7 +49,7 @@ impl Confirmations {
         });
         let index = ready.min_by_key(|index| self.probed_at(view, *index));
         if let Some(index) = index.filter(|index| view.faulty() >> index & 1 == 0) {
-            self.request(view, index, level > 0);
+            self.request(view, index, depth);
         }
         next_sample_at(view, view.now, gap)
     }
