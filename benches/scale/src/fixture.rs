@@ -16,19 +16,19 @@ pub(crate) fn discover_request() -> Value {
 }
 
 /// Returns the response to `server/discover`. A probe ends there if the server has no tools.
-pub(crate) fn discover_response(has_tools: bool) -> Value {
+pub(crate) fn discover_response(has_tools: bool) -> String {
     let capabilities = if has_tools {
         json!({"tools": {}})
     } else {
         json!({})
     };
     let result = json!({"supportedVersions": [PROTOCOL_VERSION], "capabilities": capabilities});
-    response(1, result)
+    response(result)
 }
 
 /// Returns the response to `tools/list`.
-pub(crate) fn tools_response() -> Value {
-    response(2, json!({"tools": tools(SERVER_NAME)}))
+pub(crate) fn tools_response() -> String {
+    response(json!({"tools": tools(SERVER_NAME)}))
 }
 
 /// Returns five tools whose descriptions mention `owner`.
@@ -42,11 +42,12 @@ pub(crate) fn tools(owner: &str) -> [Value; 5] {
     })
 }
 
-fn response(id: u32, mut result: Value) -> Value {
+/// Returns a response in which nginx replaces `$rpc_id` with the ID of the request.
+fn response(mut result: Value) -> String {
     let server = json!({"name": SERVER_NAME, "version": SERVER_VERSION});
     result["resultType"] = json!("complete");
     result["ttlMs"] = json!(0);
     result["cacheScope"] = json!("public");
     result["_meta"] = json!({"io.modelcontextprotocol/serverInfo": server});
-    json!({"jsonrpc": "2.0", "id": id, "result": result})
+    format!(r#"{{"id":$rpc_id,"jsonrpc":"2.0","result":{result}}}"#)
 }

@@ -75,6 +75,9 @@ fn write_certificates(dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Returns the configuration. Session resumption is off, so every handshake is a full one.
+///
+/// A response repeats the ID in the request's body. `mirror` makes nginx read that body, and
+/// `try_files` delays `return` until it has.
 fn configuration(http: &[SocketAddr], https: &[SocketAddr]) -> String {
     let plain = http.iter().map(|address| format!("listen {address};"));
     let tls = https.iter().map(|address| format!("listen {address} ssl;"));
@@ -90,11 +93,15 @@ fn configuration(http: &[SocketAddr], https: &[SocketAddr]) -> String {
             uwsgi_temp_path temp; scgi_temp_path temp;
             ssl_certificate server.pem; ssl_certificate_key server.key;
             ssl_protocols TLSv1.3; ssl_session_cache off; ssl_session_tickets off;
+            map $request_body $rpc_id {{ '~\"id\":([0-9]+)' $1; default null; }}
             server {{
                 {listen}
                 location /status {{ stub_status; }}
-                location /one {{ return 200 '{one}'; }}
-                location /two {{
+                location = /discard {{ internal; return 204; }}
+                location /one {{ mirror /discard; try_files /none @one; }}
+                location /two {{ mirror /discard; try_files /none @two; }}
+                location @one {{ return 200 '{one}'; }}
+                location @two {{
                     if ($http_mcp_method = tools/list) {{ return 200 '{tools}'; }}
                     return 200 '{two}';
                 }}

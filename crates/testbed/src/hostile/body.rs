@@ -19,9 +19,9 @@ pub(super) const LIST: [Behaviour; 24] = [
     Behaviour::modern(
         "nested-objects",
         "a result nested 10,000 objects deep",
-        |_| {
+        |request| {
             let deep = "{\"a\":".repeat(10_000) + "1" + &"}".repeat(10_000);
-            Reply::of(json(result(&deep)))
+            Reply::of(json(result(request, &deep)))
         },
     ),
     Behaviour::modern("value-bomb", "500,000 empty objects", |_| {
@@ -31,23 +31,21 @@ pub(super) const LIST: [Behaviour; 24] = [
         let message = r#"{"jsonrpc":"2.0","method":"n"},"#.repeat(50_000);
         Reply::of(json(format!("[{message}{{}}]")))
     }),
-    Behaviour::modern("long-number", "a number with 100,000 digits", |_| {
-        Reply::of(json(result(&"9".repeat(100_000))))
+    Behaviour::modern("long-number", "a number with 100,000 digits", |request| {
+        Reply::of(json(result(request, "9".repeat(100_000))))
     }),
     Behaviour::modern("duplicate-keys", "a response with two IDs", |request| {
         let correct = correct_response(request).to_string();
         let open = correct.strip_suffix('}').unwrap_or_default();
         Reply::of(json(format!("{open},\"id\":99}}")))
     }),
-    Behaviour::modern("invalid-utf8", "JSON that is not UTF-8", |_| {
-        Reply::of(json(
-            b"{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{\"a\":\"\xff\xfe\"}}",
-        ))
+    Behaviour::modern("invalid-utf8", "JSON that is not UTF-8", |request| {
+        Reply::of(json(result(request, b"{\"a\":\"\xff\xfe\"}")))
     }),
     Behaviour::modern(
         "lone-surrogate",
         "a string with an unpaired surrogate",
-        |_| Reply::of(json(result(r#"{"a":"\ud800"}"#))),
+        |request| Reply::of(json(result(request, r#"{"a":"\ud800"}"#))),
     ),
     Behaviour::modern(
         "byte-order-mark",
@@ -117,8 +115,10 @@ pub(super) const LIST: [Behaviour; 24] = [
     }),
 ];
 
-fn result(value: &str) -> String {
-    format!("{{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{value}}}")
+fn result(request: &Request, value: impl AsRef<[u8]>) -> Vec<u8> {
+    let id = &request.body["id"];
+    let start = format!(r#"{{"jsonrpc":"2.0","id":{id},"result":"#);
+    [start.as_bytes(), value.as_ref(), b"}"].concat()
 }
 
 fn correct_body_with_headers(request: &Request, header_lines: &str) -> Reply {

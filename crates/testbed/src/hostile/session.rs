@@ -58,7 +58,8 @@ pub(super) const LIST: [Behaviour; 10] = [
         "a session ID with an empty initialize result",
         |request| {
             except(request, "initialize", |_| {
-                let body = r#"{"jsonrpc":"2.0","id":1,"result":{}}"#;
+                let id = &request.body["id"];
+                let body = format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{{}}}}"#);
                 let fields =
                     "content-type: application/json\r\nmcp-session-id: hostile-session\r\n";
                 Reply::of(response(200, fields, body))
