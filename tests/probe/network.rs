@@ -132,8 +132,8 @@ async fn tcp_statistics_are_reported_for_each_connection() {
     assert_eq!(first.retransmits, Some(0));
     assert!(first.kernel_min_rtt_us <= first.kernel_rtt_us);
     assert!(first.kernel_min_rtt_us.is_some());
-    // Each of the two steps used its own connection.
-    assert_eq!(report.more_connections.len(), 1);
+    // The era detection and each of the two steps used their own connections.
+    assert_eq!(report.more_connections.len(), 2);
     assert_eq!(report.more_connections[0].retransmits, Some(0));
     assert!(!report.steps[1].warm && report.steps[1].phases_us.contains_key(&Phase::Connect));
 }

@@ -55,8 +55,8 @@ impl Expected {
         match self.revision.era() {
             Era::Modern => steps.push(Step::Discover),
             Era::Legacy => {
-                // Era detection tries the modern era first.
-                if self.policy == EraPolicy::Auto {
+                // Era detection tries the modern era, unless it has found HTTP+SSE.
+                if self.policy == EraPolicy::Auto && self.transport != Transport::HttpSse {
                     steps.push(Step::Discover);
                 }
                 // The probe falls back to HTTP+SSE if Streamable HTTP is rejected.
@@ -67,7 +67,8 @@ impl Expected {
             }
         }
         steps.extend([Step::ToolsList, Step::ToolsCall]);
-        if self.has_sessions {
+        // The session that era detection opens on a modern server is not reported.
+        if self.has_sessions && self.revision.era() == Era::Legacy {
             steps.push(Step::Close);
         }
         steps
@@ -258,7 +259,7 @@ async fn python_sdk_with_sessions_and_json() {
         let server = RealServer::start(command, mode);
         let has_sessions = !mode.contains(&"stateless");
         for (policy, revision, sessions) in [
-            (EraPolicy::Auto, Revision::V2026_07_28, false),
+            (EraPolicy::Auto, Revision::V2026_07_28, has_sessions),
             (EraPolicy::Legacy, Revision::V2025_11_25, has_sessions),
         ] {
             let expected = Expected::new(kind, policy, revision, sessions);
@@ -308,7 +309,7 @@ async fn python_sdk_with_bearer_authentication() {
     }
     let kind = "Python SDK, bearer wall";
     for (policy, revision, sessions) in [
-        (EraPolicy::Auto, Revision::V2026_07_28, false),
+        (EraPolicy::Auto, Revision::V2026_07_28, true),
         (EraPolicy::Legacy, Revision::V2025_11_25, true),
     ] {
         let expected = Expected::new(kind, policy, revision, sessions);

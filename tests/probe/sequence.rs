@@ -436,7 +436,9 @@ async fn read_only_step_is_retried_when_a_reused_connection_closes() {
         let url = format!("http://{}/mcp", listener.local_addr().unwrap());
         let (sender, mut received) = tokio::sync::mpsc::channel(16);
         let server = tokio::spawn(closes_once(listener, has_tools, sender));
-        let (report, _) = Probe::of(&url).calling("echo", &json!({})).run().await;
+        let mut probe = Probe::of(&url).calling("echo", &json!({}));
+        probe.plan.era = EraPolicy::Modern;
+        let report = probe.report().await;
         server.abort();
         let mut methods = Vec::new();
         while let Some(method) = received.recv().await {

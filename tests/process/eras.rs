@@ -92,6 +92,30 @@ async fn probe_judges_each_client_in_its_default_era() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hanging_legacy_era_degrades_a_probe_with_a_short_total_timeout() {
+    let server = Server::start(Options::new(Dialect::Dual)).await.unwrap();
+    server.script(|script| _ = script.hang_on.insert("initialize".into()));
+    let (report, words) = probe(&server.url(), &["--timeout", "10s"]);
+    assert_eq!(words, "degraded unknown works", "{report:#}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_names_the_clients_that_a_modern_server_rejects() {
+    let rig = Rig::start(&["--local-agent", "--allow", "127.0.0.1"]).await;
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    rig.put(json!({ "url": server.url(), "interval": "10s" }))
+        .await;
+
+    let has_note = |status: &Value| {
+        status["why"]
+            .to_string()
+            .contains("TypeScript SDK clients fail")
+    };
+    let status = rig.until("monitors/docs/status", 60, has_note).await;
+    assert_eq!(status["verdict"], "up");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn gate_rolls_back_only_the_release_that_breaks_an_era() {
     let rig = Rig::start(&["--local-agent", "--allow", "127.0.0.1"]).await;
     let decide = async |name: &str, was_broken| {

@@ -47,6 +47,7 @@ use crate::builder::Settings;
 use crate::clock::{Clock, now};
 use crate::confirmation_limit::ConfirmationLimit;
 use crate::disk::{DiskEvent, OpenError};
+use crate::era_memory::EraMemory;
 use crate::health::Health;
 use crate::identity::Identity;
 use crate::link::{Link, LinkEvent, Route, SpoolClaim};
@@ -86,7 +87,7 @@ struct Core {
     /// Running traceroutes.
     traces: Traces,
     cancel: CancellationToken,
-    eras: EraCache,
+    eras: EraMemory,
     memory: MonitorMemory,
     windows: LatencyWindows,
     spool: Spool,
@@ -214,7 +215,7 @@ impl Core {
             on_demand: OnDemand::default(),
             traces: Traces::default(),
             cancel: CancellationToken::new(),
-            eras: EraCache::default(),
+            eras: EraMemory::new(EraCache::MAX_ENDPOINTS),
             memory: MonitorMemory::default(),
             windows: LatencyWindows::default(),
             spool: restored.spool,

@@ -47,12 +47,13 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::era_memory::EraMemory;
 use crate::metrics::Metrics;
 use crate::origins::Origins;
 use cache::ResultCache;
 pub(crate) use listen::Listener;
 use page::{Format, Page};
-use probing::Eras;
+use probing::MAX_CACHED_ERAS;
 use reload::{ActiveConfig, ReloadableConfig};
 
 /// Maximum number of open connections. Further ones wait in the kernel's accept queue.
@@ -79,7 +80,7 @@ pub(crate) struct Exporter {
     origins: Arc<Origins>,
     /// The part of each origin's budget that `/probe` requests have used.
     probe_budget: Mutex<Budget>,
-    eras: Mutex<Eras>,
+    eras: Mutex<EraMemory>,
     cache: Mutex<ResultCache>,
     /// Limits the number of concurrent probes.
     permits: Arc<Semaphore>,
@@ -129,7 +130,7 @@ impl Exporter {
             metrics,
             origins,
             probe_budget: Mutex::default(),
-            eras: Mutex::default(),
+            eras: Mutex::new(EraMemory::new(MAX_CACHED_ERAS)),
             cache: Mutex::default(),
             permits: Arc::new(Semaphore::new(probing::MAX_PROBES)),
             running: TaskTracker::new(),
@@ -217,7 +218,7 @@ fn watch_config(exporter: &Arc<Exporter>) {
     let exporter = Arc::clone(exporter);
     // Clear the caches, because a module may now point to a different server.
     let on_reload = move || {
-        *exporter.eras.lock() = Eras::default();
+        exporter.eras.lock().clear();
         *exporter.cache.lock() = ResultCache::default();
     };
     tokio::spawn(reread::follow(config, hangup, on_reload, stopping));

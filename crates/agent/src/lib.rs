@@ -48,6 +48,7 @@ mod credentials;
 mod disk;
 mod embedded;
 mod enrol;
+mod era_memory;
 mod exporter;
 mod frames;
 #[cfg(any(test, feature = "fuzzing"))]

@@ -23,6 +23,7 @@ pub(crate) struct RunningProbe {
     pub(crate) item: Arc<Item>,
     pub(crate) began: Instant,
     pub(crate) is_confirmation: bool,
+    pub(crate) calls_tools: bool,
     /// When to report the probe as unusually slow. `None` for confirmations, for monitors that are
     /// not known to be fast, and once reported.
     pub(crate) slow_at: Option<Instant>,
@@ -113,7 +114,12 @@ impl<T: Send + 'static> ProbePool<T> {
     }
 
     /// Checks that a confirmation of `item` is needed and has a permit. Otherwise returns the reason.
-    pub(crate) fn may_confirm(&self, item: &Item, now: Instant) -> Result<(), &'static str> {
+    pub(crate) fn may_confirm(
+        &self,
+        item: &Item,
+        with_calls: bool,
+        now: Instant,
+    ) -> Result<(), &'static str> {
         // A running probe can serve as the confirmation, unless it is an idle-stream probe. Those
         // wait for minutes and would not notice a new failure.
         let covers_request = |run: &RunningProbe| {
@@ -121,6 +127,16 @@ impl<T: Send + 'static> ProbePool<T> {
                 && (run.is_confirmation || item.spec.template.plan.idle.is_none())
         };
         let running = self.running.values().filter(|run| covers_request(run));
+
+        // Overlapping calls of a slow tool can occupy all of a server's workers.
+        if with_calls
+            && running
+                .clone()
+                .any(|run| run.is_confirmation && run.calls_tools)
+        {
+            return Err("a confirmation with tool calls is running and its result will be used");
+        }
+
         let count = running.clone().count();
         let latest = running.map(|run| run.began).max();
         // When many targets hang at once, the permits go to those that have no probe running.

@@ -97,7 +97,7 @@ pub(crate) fn outcome(
         });
     }
     if report.outcome == Outcome::Ok
-        && let Some(note) = violation(&report.checks, &[CheckId::NetAddresses])
+        && let Some(note) = note(report)
     {
         record.detail.get_or_insert_default().text = truncate(&note, limits::MAX_TEXT_BYTES);
     }
@@ -198,6 +198,14 @@ fn violation(checks: &[CheckReport], ids: &[CheckId]) -> Option<String> {
     let check = first_violated(checks, ids)?;
     let finding = check.detail.as_ref()?;
     Some(format!("The check {} fails: {finding}", check.id))
+}
+
+/// Returns what the monitor's status mentions about a successful probe.
+fn note(report: &Report) -> Option<String> {
+    const ONLY_MODERN: &str = "The server has no legacy era, so TypeScript SDK clients fail unless \
+                               they use 2.x with versionNegotiation";
+    violation(&report.checks, &[CheckId::NetAddresses])
+        .or_else(|| model::internal::lacks_legacy_era(report).then(|| ONLY_MODERN.to_owned()))
 }
 
 /// Returns the check that explains a degraded probe.

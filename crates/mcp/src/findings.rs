@@ -1,5 +1,7 @@
 //! Step reports and check results, collected while a probe runs.
 
+mod merge;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -53,6 +55,7 @@ pub struct Findings {
     pub(crate) quota: Option<Quota>,
     /// The responses to the failed steps, by their index in `steps`.
     pub(crate) responses: BTreeMap<usize, RawResponse>,
+    pub(crate) untimed: Duration,
     checks: BTreeMap<CheckId, CheckState>,
 }
 
@@ -109,6 +112,13 @@ pub fn exempt_legacy_clients(check: &mut CheckReport) {
             ),
         };
     }
+}
+
+/// Returns the time that is neither latency nor the prober's own work: the pause before `DELETE`, and
+/// the legacy handshake with a server that turned out to be modern.
+#[must_use]
+pub const fn untimed(findings: &Findings) -> Duration {
+    findings.untimed
 }
 
 impl Findings {

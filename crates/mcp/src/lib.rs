@@ -50,13 +50,14 @@ mod valid_schemas;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::findings::exempt_legacy_clients;
+    pub use crate::findings::{exempt_legacy_clients, untimed};
     pub use crate::negotiate::LISTS_BOTH_ERAS;
     pub use crate::quota::{Quota, stated_quota};
     pub use crate::request::WIDGET_TYPE;
-    pub use crate::sequence::depth::{Depth, with_depth};
+    pub use crate::sequence::depth::Depth;
     pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};
     pub use crate::sequence::reads::{Read, set_reads};
+    pub use crate::sequence::start::{challenge_request, with_depth};
     pub use crate::sequence::widgets::{
         WidgetBody, WidgetRead, WidgetResource, take_widgets, widget_uri,
     };

@@ -44,6 +44,15 @@ pub(crate) struct ProtocolState {
 }
 
 impl ProtocolState {
+    /// Returns to the state before the handshake of `era` on Streamable HTTP.
+    pub(crate) fn reset(&mut self, era: Era, endpoint: &Url) {
+        self.era = era;
+        self.transport = Transport::StreamableHttp;
+        self.revision = (era == Era::Modern).then_some(Revision::NEWEST_MODERN);
+        self.session = None;
+        self.endpoint = endpoint.clone();
+    }
+
     /// Builds the request for `step`, or a notification if `id` is `None`.
     pub(crate) fn message(
         &self,

@@ -21,7 +21,7 @@ pub(crate) use tools::{Tools, order_hash};
 
 const SERVER_INFO: &str = "io.modelcontextprotocol/serverInfo";
 /// A draft of revision 2024-11-05 that the TypeScript client still accepts.
-const PRERELEASE: &str = "2024-10-07";
+pub(crate) const PRERELEASE: &str = "2024-10-07";
 
 /// Checks the `resultType` that every modern result must have (2026-07-28 basic, "Result").
 ///

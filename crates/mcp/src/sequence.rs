@@ -2,7 +2,9 @@
 
 mod affinity;
 mod cancel;
+mod close;
 pub(crate) mod depth;
+mod detection;
 mod diagnosis;
 mod dispatch;
 pub(crate) mod evidence;
@@ -25,6 +27,7 @@ mod resume;
 mod running;
 mod send;
 mod sessions;
+pub(crate) mod start;
 mod strict;
 mod subscribe;
 mod teardown;
@@ -35,7 +38,7 @@ mod workarounds;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
-use model::{CheckId, Era, EraPolicy, Failure, Outcome, Phase, Reason, Revision, Step, Transport};
+use model::{CheckId, Failure, Outcome, Phase, Reason, Step};
 use serde_json::Value;
 
 use crate::exchange::{Command, ExchangeId, Head};
@@ -46,6 +49,7 @@ use crate::reply::Fault;
 use crate::request::ProtocolState;
 use crate::results::{Announced, Items, Tools};
 
+use detection::Detection;
 use running::{RunningStep, Stream};
 
 /// The state machine for one probe of one target.
@@ -67,6 +71,9 @@ pub struct Sequence {
     deadline: Instant,
     next_exchange: u32,
     next_id: i64,
+    detection: Detection,
+    /// Whether the server was remembered as too old for a modern request.
+    was_old: bool,
     /// A failure that triggered a fallback. It may be reported if the fallback fails too.
     deferred_failure: Option<(Failure, Fault)>,
     /// Whether the handshake was already retried in the modern era, which is allowed once.
@@ -99,76 +106,6 @@ pub struct Sequence {
 }
 
 impl Sequence {
-    /// Starts a probe at `now` and queues its first request.
-    #[must_use]
-    pub fn new(plan: Plan, now: Instant) -> Self {
-        Self::with_depth(plan, depth::Depth::Standard, now)
-    }
-
-    fn with_depth(plan: Plan, depth: depth::Depth, now: Instant) -> Self {
-        let known = plan.known;
-        let era = match (plan.era, known) {
-            (EraPolicy::Modern, _) => Era::Modern,
-            (EraPolicy::Legacy, _) => Era::Legacy,
-            (EraPolicy::Auto, Some(record)) => record.revision.era(),
-            (EraPolicy::Auto, None) => Era::Modern,
-        };
-        let record = known.filter(|record| record.revision.era() == era);
-        let transport = record.map_or(Transport::StreamableHttp, |record| record.transport);
-        let called = plan.calls.iter().map(|call| call.name.clone());
-        let tools = Tools::new(called, plan.calls_read_only);
-        let mut sequence = Self {
-            protocol: ProtocolState {
-                era,
-                transport,
-                revision: (era == Era::Modern).then_some(Revision::NEWEST_MODERN),
-                session: None,
-                endpoint: plan.url.as_url().clone(),
-                client: plan.client.clone(),
-                declares_elicitation: plan.calls.iter().any(|call| !call.answers.is_empty()),
-                declares_widgets: depth == depth::Depth::Widgets,
-            },
-            deadline: flow::after(now, plan.total_timeout),
-            plan,
-            depth,
-            findings: Findings::default(),
-            commands: VecDeque::new(),
-            running: None,
-            stream: None,
-            listener: listener::Listener::default(),
-            affinity: affinity::Affinity::default(),
-            workarounds: Vec::new(),
-            decoded: 0,
-            next_exchange: 0,
-            next_id: 0,
-            deferred_failure: None,
-            has_retried_handshake: false,
-            announced: Announced::default(),
-            tools,
-            items: Items::default(),
-            next_call: 0,
-            called: Vec::new(),
-            input_rounds: 0,
-            captured: BTreeMap::new(),
-            trials: VecDeque::new(),
-            skips_trials: false,
-            reads: Vec::new(),
-            reads_done: 0,
-            widgets: widgets::Widgets::default(),
-            server_requests: 0,
-            side_exchanges: BTreeMap::new(),
-            sessions: teardown::Sessions::default(),
-            teardown: teardown::Teardown::default(),
-        };
-        let first = match (era, transport) {
-            (Era::Modern, _) => Step::Discover,
-            (Era::Legacy, Transport::StreamableHttp) => Step::Initialize,
-            (Era::Legacy, Transport::HttpSse) => Step::Stream,
-        };
-        sequence.start(first, now);
-        sequence
-    }
-
     /// Returns the next command for the driver, or `None` if there is none until the next event.
     pub fn poll_command(&mut self) -> Option<Command> {
         self.commands.pop_front()
@@ -177,6 +114,10 @@ impl Sequence {
     /// Returns when to call [`Self::handle_timeout`], or `None` once the probe is done.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
+        if let Some(pause) = &self.teardown.pause {
+            return Some(pause.end);
+        }
+
         let running = self.running.as_ref()?;
         let resume = running.resume.as_ref().map(|resume| resume.at);
         let due = running.due();
@@ -186,7 +127,7 @@ impl Sequence {
     /// Returns `true` if the probe has finished. Commands may still be queued.
     #[must_use]
     pub const fn is_done(&self) -> bool {
-        self.running.is_none()
+        self.running.is_none() && self.teardown.pause.is_none()
     }
 
     /// Returns the findings so far, so that the driver can add the results of its own checks.

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::report::CheckReport;
-use crate::{CheckId, Class, Era, Outcome, Reason, Report, Step};
+use crate::{CheckId, Class, Era, Outcome, Reason, Report, Revision, Step};
 
 crate::closed_words! {
     /// A family of MCP clients: the applications that are built on one official SDK.
@@ -28,6 +28,19 @@ pub(crate) mod marks {
     pub const LEGACY_ABSENT: &str = "legacy era not offered";
     /// The check of the legacy era did not finish.
     pub const LEGACY_UNKNOWN: &str = "legacy era not judged";
+}
+
+/// Returns whether a server that negotiates `revision` is *old*. An unknown method, such as
+/// `server/discover`, can break such a server until it is restarted.
+#[must_use]
+pub fn is_old_revision(revision: Revision) -> bool {
+    revision <= Revision::V2025_03_26
+}
+
+/// Returns whether the report is of a modern server that declines the legacy era.
+#[must_use]
+pub fn lacks_legacy_era(report: &Report) -> bool {
+    report.legacy_mark() == Some(marks::LEGACY_ABSENT)
 }
 
 impl Client {
@@ -91,7 +104,7 @@ impl Report {
             let (support, cause) = match self.checks.iter().find(|check| check.breaks(client)) {
                 Some(check) => (Support::Fails, Some(check.id.as_str())),
                 None if client == Client::TypeScript => self.typescript_support(),
-                None => self.common_support(),
+                None => self.python_support(),
             };
             ClientReport {
                 client,
@@ -171,6 +184,19 @@ impl Report {
                 Some("the check of the legacy era did not finish"),
             ),
             Some(_) | None => self.common_support(),
+        }
+    }
+
+    /// Returns the support for Python clients, which begin with `server/discover`.
+    fn python_support(&self) -> (Support, Option<&'static str>) {
+        let is_spared =
+            self.protocol_version.is_some_and(is_old_revision) && !self.ran(Step::Discover);
+        match self.common_support() {
+            (Support::Works, _) if is_spared => (
+                Support::Unknown,
+                Some("it sends server/discover, which can break a server of this revision"),
+            ),
+            support => support,
         }
     }
 

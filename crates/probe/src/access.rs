@@ -107,7 +107,7 @@ pub(crate) async fn authorize(
 /// # Errors
 /// Fails if a challenge is needed and the target cannot be reached. A timeout is only an error if
 /// no token can be obtained without the challenge, because the target may just be slow or hang on
-/// `server/discover`.
+/// a request before the handshake.
 async fn obtain(
     dialer: &Dialer,
     job: &Job,
@@ -116,7 +116,7 @@ async fn obtain(
     let mut net = Net::new(dialer, home(job, None, authorizer.typed()));
     let (mut answer, mut timeout) = (None, None);
     if authorizer.wants_challenge() {
-        let (headers, body) = discover_request(&job.plan);
+        let (headers, body) = challenge_request(&job.plan);
         match net.challenge(headers, body).await {
             Ok(received) => answer = Some(received),
             Err(fault) if fault.reason == Reason::HttpTimeoutHeaders => timeout = Some(fault),
@@ -143,7 +143,7 @@ async fn obtain(
 /// # Errors
 /// Fails if the target does not respond.
 pub async fn challenge(net: &mut Net, target: &TargetUrl) -> Result<Challenge, Fault> {
-    let (headers, body) = discover_request(&Plan::new(target.clone(), ClientInfo::parallax()));
+    let (headers, body) = challenge_request(&Plan::new(target.clone(), ClientInfo::parallax()));
     let answer = net.challenge(headers, body).await?;
     Ok(parse_challenge(&answer.challenges))
 }
@@ -240,7 +240,7 @@ pub(crate) fn record_token_failure(
 }
 
 /// Builds a failed sequence for a target that did not respond to the challenge request. That
-/// request is the same as a probe's first one, so its failure is reported as the probe's.
+/// request stands for a probe's first one, so its failure is reported as the probe's.
 pub(crate) fn unanswered_sequence(plan: &Plan, refusal: &Refusal, since: Instant) -> Sequence {
     let mut plan = plan.clone();
     // Disable era fallback and cleanup calls, so that the first failure ends the sequence.
@@ -273,19 +273,12 @@ fn bearer(lines: &[String]) -> Option<mcp::challenge::Challenge> {
     mcp::challenge::bearer(lines.iter().map(String::as_str))
 }
 
-/// Returns the headers and body of a `server/discover` request, for which few servers open a
-/// session.
-pub(crate) fn discover_request(plan: &Plan) -> (HeaderMap, String) {
-    let mut plan = plan.clone();
-    plan.era = EraPolicy::Auto;
-    plan.known = None;
-    match Sequence::new(plan, now()).poll_command() {
-        Some(Command::Send { request, .. }) => (
-            request.headers,
-            String::from_utf8_lossy(&request.body).into_owned(),
-        ),
-        Some(Command::Release(_) | Command::Abort(_)) | None => Default::default(),
-    }
+/// Returns the headers and body of a request that asks for the target's challenge.
+pub(crate) fn challenge_request(plan: &Plan) -> (HeaderMap, String) {
+    let id = fastrand::u32(Sequence::FIRST_IDS);
+    let request = mcp::internal::challenge_request(plan, id, now());
+    let body = String::from_utf8_lossy(&request.body).into_owned();
+    (request.headers, body)
 }
 
 pub(crate) fn home(job: &Job, connection: Option<&Connection>, typed: Vec<url::Url>) -> Home {

@@ -6,8 +6,8 @@ use auth::Authorizer;
 use dial::internal::{EgressProxy, RebindingGuard};
 use dial::{Dialer, Endpoint};
 use http::header::USER_AGENT;
-use mcp::EraRecord;
 use mcp::internal::{Depth, Read};
+use mcp::{EraRecord, Sequence};
 use model::report::AuthStep;
 use model::{Reason, Report, Step, TargetUrl};
 use tokio_util::sync::CancellationToken;
@@ -282,7 +282,13 @@ pub(crate) async fn run_sequence(
         .entry(USER_AGENT)
         .or_insert_with(|| job.contact.user_agent());
     let depth = check.unwrap_or(Depth::Standard);
-    let mut sequence = Box::new(mcp::internal::with_depth(plan.clone(), depth, started));
+    let first_id = fastrand::u32(Sequence::FIRST_IDS);
+    let mut sequence = Box::new(mcp::internal::with_depth(
+        plan.clone(),
+        depth,
+        first_id,
+        started,
+    ));
     mcp::internal::set_reads(&mut sequence, reads);
     let mut facts = Facts::default();
     let mut elapsed = Duration::ZERO;

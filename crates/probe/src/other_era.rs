@@ -4,6 +4,7 @@
 //! era by default. The check calls no tools, because a call must not run twice, and its time is not
 //! part of the probe's.
 
+mod modern_era;
 mod modern_faults;
 mod tool_lists;
 
@@ -31,8 +32,6 @@ use crate::report::Survey;
 use crate::{Job, driver};
 pub use modern_faults::may_be_modern_fault;
 
-/// How long a legacy server gets to show that it has gained the modern era. Some never respond.
-const DISCOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The requests that a brief legacy check must have time for.
 const BRIEF_REQUESTS: u32 = 3;
 /// The JSON-RPC codes for an unsupported request, method, parameter, header, capability and version.
@@ -67,6 +66,19 @@ impl OtherEra {
             self,
             Self::TimedOut(_) | Self::Broken(_) | Self::HasMoreTools(_)
         )
+    }
+
+    /// Replaces an unknown state if the `initialize` of the probe's era detection timed out.
+    fn or_timeout_in(self, report: &Report) -> Self {
+        let timed_out = report.steps.first().filter(|step| {
+            step.step == Step::Initialize && step.reason.is_some_and(Reason::is_timeout)
+        });
+        match timed_out.and_then(|step| step.detail.as_ref()) {
+            Some(detail) if self == Self::Unknown => {
+                Self::TimedOut(format!("initialize: {detail}"))
+            }
+            Some(_) | None => self,
+        }
     }
 
     /// Adds the state of the legacy era to the report of a modern probe that ran `plan`.
@@ -143,7 +155,7 @@ pub async fn survey_both_eras(
 /// Checks the other era within what the probe that lasted `took` has left of the total timeout.
 /// Returns its state, and the number of requests that a [`Depth::Brief`] check needs.
 ///
-/// Returns `None` if the user chose an era, or if the probe has just tried both.
+/// Returns `None` if the user chose an era.
 pub async fn check_other_era(
     dialer: &Dialer,
     job: &Job,
@@ -168,11 +180,7 @@ pub async fn check_other_era(
     let took = took.saturating_sub(job.plan.idle.unwrap_or_default());
     let left = job.plan.total_timeout.saturating_sub(took);
     if era == Era::Legacy {
-        discover.is_none().then_some(())?;
-        let job = reduced(job, EraPolicy::Modern, left.min(DISCOVER_TIMEOUT));
-        let second = driver::run_check(dialer, job, depth, cancel).await?.report;
-        let state = second.era.map_or(OtherEra::Absent, |_| OtherEra::Works);
-        return Some((state, brief_requests(&second)));
+        return Box::pin(modern_era::check(dialer, job, first, left, cancel)).await;
     }
     let needed = Duration::from_micros(discover?.total_us) * BRIEF_REQUESTS;
     let (deadline, mut found) = (now() + left, (OtherEra::Unknown, 0));
@@ -212,7 +220,7 @@ pub async fn check_other_era(
             break;
         }
     }
-    Some(found)
+    Some((found.0.or_timeout_in(first), found.1))
 }
 
 async fn read_lists(

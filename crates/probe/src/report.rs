@@ -48,6 +48,8 @@ pub struct Readings {
     pub out_of_order: Option<u32>,
     /// The addresses that the probe resolved and tried.
     pub addresses: dial::internal::AddressLog,
+    /// The time that is in neither `total_us` nor `own_us`, such as the pause before `DELETE`.
+    pub untimed: Duration,
 }
 
 /// A survey, the response that failed it, and its other measurements.
@@ -130,8 +132,6 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         health,
         http3,
         access,
-        wall,
-        elapsed,
         ..
     } = probed;
     let arguments = mcp::internal::sent_arguments(&sequence);
@@ -141,10 +141,12 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         quota: mcp::internal::stated_quota(&findings),
         out_of_order: facts.out_of_order,
         addresses: facts.addresses,
+        untimed: mcp::internal::untimed(&findings),
     };
     let checks = findings.examined(&plan.severities);
     let era = era_of(&findings, &checks);
     let total_us: u64 = findings.steps.iter().map(|step| step.total_us).sum();
+    let elapsed = probed.elapsed.saturating_sub(readings.untimed);
     let elapsed_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
     let retry_after = |result| health_retry_after(result, &plan);
     let from_health = health.as_ref().and_then(retry_after);
@@ -152,7 +154,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let report = Report {
         schema_version: SCHEMA_VERSION,
         url: plan.url,
-        started_at: wall.to_string(),
+        started_at: probed.wall.to_string(),
         outcome,
         summary: String::new(),
         era: findings.era,

@@ -78,10 +78,10 @@ fn metadata(challenges: &[String]) -> Option<String> {
     Some(model::text::line(&metadata_url, instance::MAX_NAME))
 }
 
-/// Sends `server/discover` to one address. All of the user's headers are omitted, because any of
+/// Sends a request to one address. All of the user's headers are omitted, because any of
 /// them could be a credential.
 pub(crate) async fn check(dialer: &Dialer, job: &Job, endpoint: Endpoint) -> AuthRequirement {
-    let (headers, body) = access::discover_request(&job.plan);
+    let (headers, body) = access::challenge_request(&job.plan);
     let mut request = mcp::Request {
         method: Method::POST,
         url: job.plan.url.as_url().clone(),

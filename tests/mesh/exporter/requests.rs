@@ -222,7 +222,7 @@ async fn protocol_era_is_cached_per_module() {
         assert!(response.body.contains(&series), "{}", response.body);
     }
     let call_count = |server: &Server, method: &str| server.log().methods().get(method).copied();
-    assert_eq!(call_count(&new, "initialize"), None);
+    assert_eq!(call_count(&new, "initialize"), Some(1));
     // Only the first probe sends this. The second uses the cached era.
     assert_eq!(call_count(&old, "server/discover"), Some(1));
     agent.stop().await;

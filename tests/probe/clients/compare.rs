@@ -109,13 +109,18 @@ fn agrees(report: &Report, fails: [bool; 2]) -> bool {
         return matches!(report.outcome, Outcome::Failed(_))
             && !predicted.contains(&Support::Works);
     }
-    let actual = fails.map(|fails| {
+    let mut actual = fails.map(|fails| {
         if fails {
             Support::Fails
         } else {
             Support::Works
         }
     });
+    // The probe does not send the Python client's first request to an old server.
+    let revision = report.protocol_version.map(model::Revision::as_str);
+    if matches!(revision, Some("2024-11-05" | "2025-03-26")) && actual[1] == Support::Works {
+        actual[1] = Support::Unknown;
+    }
     let is_named = |client: Client| {
         let causes = report.checks.iter().filter(|check| check.breaks(client));
         let mut details = causes.filter_map(|check| check.detail.as_ref());

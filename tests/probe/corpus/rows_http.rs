@@ -126,14 +126,14 @@ pub(super) const HTTP: [Row; 54] = [
     failed(
         "rate-limited",
         SMALL,
-        Step::Discover,
+        Step::Initialize,
         R::RateLimited,
         C::HttpStatus,
     ),
     failed(
         "rate-limited-absurdly",
         SMALL,
-        Step::Discover,
+        Step::Initialize,
         R::RateLimited,
         C::HttpStatus,
     ),

@@ -125,7 +125,7 @@ impl Core {
         }
         let mut plan = item.confirmation(false);
         plan.calls.clear();
-        plan.known = self.eras.lookup(plan.url.as_url().as_str(), at);
+        plan.known = self.eras.lookup(plan.url.as_url().as_str());
         let template = &item.spec.template;
         let mut job = Box::new(template.job(plan, &self.config.contact, telemetry::clock::wall()));
         job.health = None;

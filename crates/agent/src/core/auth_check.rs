@@ -65,7 +65,7 @@ impl Core {
         plan.expect = model::expect::Expect::default();
         plan.severities.clear();
         plan.has_credential = false;
-        plan.known = self.eras.lookup(plan.url.as_url().as_str(), at);
+        plan.known = self.eras.lookup(plan.url.as_url().as_str());
         let template = &item.spec.template;
         let job = probe::Job {
             headers: item.anonymous_headers(),

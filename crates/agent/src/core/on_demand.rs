@@ -161,6 +161,9 @@ impl Core {
         let mut job = template.job(template.plan.clone(), &self.config.contact, wall);
         job.is_renewed = parsed.is_renewed;
         job.plan.keep_listing = true;
+        // Detection would send a modern request to an old server whose handshake is failing.
+        let known = self.eras.lookup(job.plan.url.as_url().as_str());
+        job.plan.known = known.filter(|record| model::internal::is_old_revision(record.revision));
         let (dialer, cancel) = (template.dialer(&self.dialer), self.cancel.child_token());
         let run = Run {
             id,

@@ -116,13 +116,15 @@ impl Core {
         if self.origins.held(&item.requester(), now()).is_some() {
             return Err("requests to the target are paused because of a rate limit");
         }
-        self.probes.may_confirm(item, now())?;
+        self.probes.may_confirm(item, request.with_calls, now())?;
         Ok(item)
     }
 
     fn probe(&mut self, item: Arc<Item>, mut plan: Plan, cause: Cause) {
         let is_confirmation = matches!(cause, Cause::Confirmation { .. });
-        plan.known = self.eras.lookup(plan.url.as_url().as_str(), now());
+        plan.known = self
+            .eras
+            .start_probe(plan.url.as_url().as_str(), plan.era, now());
         let template = &item.spec.template;
         let trace = template.is_traced.then(|| TraceId::new(fastrand::u128(..)));
         plan.trace = trace;
@@ -141,6 +143,7 @@ impl Core {
             item: Arc::clone(&item),
             began,
             is_confirmation,
+            calls_tools: !job.plan.calls.is_empty(),
             slow_at: slow_at.filter(|_| !is_confirmation),
         };
         let (dialer, cancel) = (template.dialer(&self.dialer), self.cancel.clone());
@@ -202,7 +205,7 @@ impl Core {
     /// Spools the records for a finished probe and updates the state that depends on it.
     fn record_result(&mut self, mut done: FinishedProbe) {
         crate::probe_proxy::add_hint(&mut done.report);
-        self.update_era_cache(&done);
+        self.remember_era(&done);
         self.apply_other_era(&mut done);
         self.track_failure(&done.item.monitor, &done.report);
         self.handle_rate_limit(&done.item, &done.item.requester(), &done.report);
@@ -256,6 +259,7 @@ impl Core {
                 // Use the total time, including the health page and other protocols, so that a slow
                 // extra check is not mistaken for a hanging target.
                 let took = now().saturating_duration_since(started);
+                let took = took.saturating_sub(readings.untimed);
                 self.memory
                     .slow_detector
                     .handle_success(&item.monitor, item.generation, took);

@@ -67,6 +67,15 @@ pub(super) fn closed() -> String {
 }
 
 pub(super) fn schedule(core: &mut Core, url: &str, names: &[&str]) {
+    schedule_with_calls(core, url, names, &[]);
+}
+
+pub(super) fn schedule_with_calls(
+    core: &mut Core,
+    url: &str,
+    names: &[&str],
+    calls: &[v1::ToolCall],
+) {
     let items = names.iter().map(|name| v1::ScheduleItem {
         monitor_id: (*name).to_owned(),
         generation: 3,
@@ -81,6 +90,7 @@ pub(super) fn schedule(core: &mut Core, url: &str, names: &[&str]) {
             step_timeout_ms: 2000,
             call_timeout_ms: 2000,
             total_timeout_ms: 5000,
+            calls: calls.to_vec(),
             ..Default::default()
         }),
         ..Default::default()

@@ -39,7 +39,7 @@ impl Core {
             return;
         }
         let mut plan = item.plan();
-        plan.known = self.eras.lookup(plan.url.as_url().as_str(), at);
+        plan.known = self.eras.lookup(plan.url.as_url().as_str());
         let template = &item.spec.template;
         let mut job = template.job(plan, &self.config.contact, telemetry::clock::wall());
         job.is_renewed = item.spec.is_renewed;

@@ -7,9 +7,13 @@ use std::time::{Duration, Instant};
 
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Response};
+use dial::Dialer;
 use http::{HeaderMap, StatusCode};
-use mcp::{EraCache, EraRecord, Plan};
-use model::{EraPolicy, Outcome, Reason, Report};
+use mcp::Plan;
+use model::{Outcome, Reason, Report};
+use probe::internal::{Extras, survey_with_extras};
+use probe::{Job, Survey};
+use tokio_util::sync::CancellationToken;
 
 use super::page::{self, Format, Page};
 use super::rate_limit::{self, Reservation};
@@ -23,40 +27,8 @@ use request::{ProbeRequest, read};
 pub(super) const MAX_PROBES: usize = 64;
 /// Upper limit on the part of a scrape that is reserved for closing the session.
 const MAX_CLOSE_RESERVE: Duration = Duration::from_secs(2);
-/// The era cache is cleared after this many insertions, because clients can request any number of
-/// different targets.
-const MAX_CACHED_ERAS: usize = 1024;
-
-/// The protocol eras that `/probe` requests have detected, by module and target.
-#[derive(Debug, Default)]
-pub(super) struct Eras {
-    cache: EraCache,
-    count: usize,
-}
-
-impl Eras {
-    fn update(
-        &mut self,
-        endpoint: &str,
-        plan_era: EraPolicy,
-        outcome: &Outcome,
-        detected: Option<EraRecord>,
-    ) {
-        // As in the core, cache only auto-detected eras.
-        let era = detected.filter(|_| plan_era == EraPolicy::Auto);
-        match (outcome, era) {
-            (Outcome::Ok | Outcome::Degraded { .. }, Some(era)) => {
-                self.count += usize::from(self.cache.lookup(endpoint, now()).is_none());
-                if self.count > MAX_CACHED_ERAS {
-                    *self = Self::default();
-                }
-                self.cache.record(endpoint, era, now());
-            }
-            (Outcome::Failed(failure), _) => self.cache.failed(endpoint, failure.reason),
-            (Outcome::Ok | Outcome::Degraded { .. } | Outcome::Inconclusive { .. }, _) => {}
-        }
-    }
-}
+/// Maximum number of remembered eras. Clients can request any number of different targets.
+pub(super) const MAX_CACHED_ERAS: usize = 1024;
 
 fn now() -> Instant {
     tokio::time::Instant::now().into_std()
@@ -142,7 +114,7 @@ async fn run(
     let mut plan = module.plan(target);
     fit_timeouts(&mut plan, time_limit);
     let (limit, era) = (plan.total_timeout, plan.era);
-    plan.known = exporter.eras.lock().cache.lookup(&endpoint, now());
+    plan.known = exporter.eras.lock().start_probe(&endpoint, era, now());
     let template = &module.template;
     let job = Box::new(template.job(plan, &exporter.contact, telemetry::clock::wall()));
     let cancel = exporter.stopping.child_token();
@@ -156,15 +128,14 @@ async fn run(
         async move {
             let _permit = permit;
             let counter = ProbeCounter::begin(&exporter);
-            let began = now();
-            let (report, detected_era) = Box::pin(probe::run(&dialer, *job, &cancel)).await;
-            let took_us = micros(now().saturating_duration_since(began));
+            let (survey, took_us) = timed_survey(&dialer, job, &cancel).await;
+            let report = survey.report;
             counter.end(&report.outcome);
             let cache_until = reservation.settle(&report, now());
             exporter
                 .eras
                 .lock()
-                .update(&endpoint, era, &report.outcome, detected_era);
+                .finish_probe(&endpoint, era, &report, survey.era, now());
             let result = ProbeResult {
                 report,
                 limit,
@@ -196,6 +167,16 @@ async fn run(
         .lock()
         .insert(endpoint, &result, cache_until, now());
     Ok(result)
+}
+
+/// Runs the probe, and returns its duration in microseconds without the waits that are not latency.
+async fn timed_survey(dialer: &Dialer, job: Box<Job>, cancel: &CancellationToken) -> (Survey, u64) {
+    let began = now();
+    let extras = Extras::default();
+    let (survey, _, readings) = Box::pin(survey_with_extras(dialer, *job, &extras, cancel)).await;
+
+    let took = now().saturating_duration_since(began + readings.untimed);
+    (survey, micros(took))
 }
 
 fn is_cancelled(report: &Report) -> bool {

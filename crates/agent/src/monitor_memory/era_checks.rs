@@ -6,11 +6,13 @@
 mod run;
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use mcp::internal::Depth;
-use model::{EraPolicy, Report};
+use model::{Era, EraPolicy, Report};
 use probe::internal::OtherEra;
 
+use crate::era_memory::DETECTION_INTERVAL;
 use crate::item::Item;
 use run::{EraCheck, version_of};
 
@@ -37,6 +39,11 @@ struct State {
     has_worked: bool,
     /// Whether the server declines the other era.
     is_absent: bool,
+    /// The checks in a row that showed nothing.
+    unknown_checks: u8,
+    /// When a check last found the server with the modern era, and with the legacy era.
+    modern_at: Option<Instant>,
+    legacy_at: Option<Instant>,
     /// The checks that are still due because of a release.
     extra_checks: u8,
     /// The server's version in the latest successful probe.
@@ -117,6 +124,11 @@ impl EraChecks {
             found
         };
         state.extra_checks = state.extra_checks.saturating_sub(1);
+        state.unknown_checks = if found == OtherEra::Unknown {
+            state.unknown_checks.saturating_add(1)
+        } else {
+            0
+        };
         state.is_absent = matches!(found, OtherEra::Absent | OtherEra::Rejected(_));
         state.has_worked = matches!(found, OtherEra::Works | OtherEra::HasMoreTools(_))
             || (state.has_worked && found != OtherEra::Absent);
@@ -129,6 +141,46 @@ impl EraChecks {
         }
         state.fault.take_if(|fault| fault.1 == 0);
         state.is_routine = state.fault.is_none();
+    }
+
+    /// Ends the routine checks if the latest one, after a probe in `era`, found no other era. They
+    /// continue for a day after the server last had that era, because a rollback may restore it.
+    pub(crate) fn postpone_if_absent(
+        &mut self,
+        monitor: &str,
+        era: Option<Era>,
+        interval: Duration,
+        now: Instant,
+    ) {
+        let (Some(state), Some(era)) = (self.0.get_mut(monitor), era) else {
+            return;
+        };
+        let (own_at, other_at) = match era {
+            Era::Modern => (&mut state.modern_at, &mut state.legacy_at),
+            Era::Legacy => (&mut state.legacy_at, &mut state.modern_at),
+        };
+        *own_at = Some(now);
+        if state.has_worked && state.unknown_checks == 0 {
+            *other_at = Some(now);
+        }
+
+        // Some legacy servers never answer `server/discover` properly.
+        let is_absent = state.is_absent || (era == Era::Legacy && state.unknown_checks > 1);
+        if !is_absent || other_at.is_some_and(|at| now < at + DETECTION_INTERVAL) {
+            return;
+        }
+
+        let probes_per_day = DETECTION_INTERVAL.as_millis() / interval.as_millis().max(1);
+        state.probes_to_skip = match era {
+            Era::Modern => u32::try_from(probes_per_day).unwrap_or(u32::MAX),
+            // The daily detection finds a new modern era.
+            Era::Legacy => u32::MAX,
+        };
+    }
+
+    /// Returns whether the latest check found that the server declines the other era.
+    pub(crate) fn is_absent(&self, monitor: &str) -> bool {
+        self.0.get(monitor).is_some_and(|state| state.is_absent)
     }
 
     pub(crate) fn fault(&self, monitor: &str) -> Option<&OtherEra> {
@@ -175,6 +227,43 @@ mod tests {
                 .map_or(letter, |_| letter.to_ascii_uppercase())
         };
         server.chars().map(probe).collect()
+    }
+
+    /// Returns the number of checks in two days of probes, one a minute.
+    fn checks_in_two_days(server: impl Fn(u32) -> (Era, OtherEra)) -> usize {
+        let start = tokio::time::Instant::now().into_std();
+        let interval = Duration::from_secs(60);
+        let mut checks = EraChecks::default();
+        let is_checked = |minute: &u32| {
+            let is_due = checks.handle_slot("docs").is_some();
+            if is_due {
+                let (era, found) = server(*minute);
+                checks.handle_check("docs", found, 1, 2);
+                checks.postpone_if_absent("docs", Some(era), interval, start + interval * *minute);
+            }
+            is_due
+        };
+        (0..2 * 1440).filter(is_checked).count()
+    }
+
+    #[test]
+    fn era_that_the_server_never_had_is_rarely_checked() {
+        assert_eq!(checks_in_two_days(|_| (Era::Modern, OtherEra::Absent)), 2);
+        assert_eq!(checks_in_two_days(|_| (Era::Legacy, OtherEra::Absent)), 1);
+        assert_eq!(checks_in_two_days(|_| (Era::Legacy, OtherEra::Unknown)), 2);
+        assert_eq!(
+            checks_in_two_days(|_| (Era::Modern, OtherEra::Works)),
+            2 * 1440 / 5
+        );
+    }
+
+    #[test]
+    fn lost_era_is_checked_for_another_day() {
+        let rolled_back = |minute| match minute {
+            0 => (Era::Modern, OtherEra::Works),
+            _ => (Era::Legacy, OtherEra::Absent),
+        };
+        assert_eq!(checks_in_two_days(rolled_back), 1 + 1440 / 5);
     }
 
     #[test]

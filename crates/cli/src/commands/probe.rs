@@ -22,8 +22,9 @@ use std::sync::Arc;
 use dial::{Dialer, DialerOptions, TlsOptions};
 use mcp::Plan;
 use model::internal::Usage;
+use model::internal::is_old_revision;
 use model::monitor::{AddressFamily, HttpVersions};
-use model::{CheckId, MonitorDefinition, Period, Report, TargetUrl};
+use model::{CheckId, Era, MonitorDefinition, Period, Report, Revision, TargetUrl};
 use parking_lot::Mutex;
 use probe::internal::{Extras, Template, TemplateError, survey_both_eras, survey_with_extras};
 use tokio_util::sync::CancellationToken;
@@ -201,6 +202,8 @@ pub(crate) struct Prober {
     /// The baseline to compare tools with. It is shared because each probe records its tool list in
     /// it.
     baseline: Arc<Mutex<baseline::Baseline>>,
+    /// What an earlier probe negotiated.
+    era: Arc<Mutex<Option<mcp::EraRecord>>>,
     extras: Extras,
     checks_widgets: bool,
     claude_rules: Option<claude::NetworkRules>,
@@ -260,6 +263,7 @@ impl Prober {
             dialer,
             job,
             baseline: Arc::new(Mutex::new(baseline)),
+            era: Arc::default(),
             extras: template.extras,
             checks_widgets: template.checks_widgets,
             claude_rules: claude::NetworkRules::of(&definition, &shared)?,
@@ -269,8 +273,11 @@ impl Prober {
 
     /// Runs one probe on new connections, and checks both eras unless the user chose one.
     pub(crate) async fn once(&self, cancel: &CancellationToken) -> Document {
-        let survey = survey_both_eras(&self.dialer, self.job(), &self.extras, cancel).await;
+        let job = self.job_knowing(is_old_revision);
+        let survey = survey_both_eras(&self.dialer, job, &self.extras, cancel).await;
         let known = survey.era;
+        self.remember_era(known);
+
         let has_unchecked_widgets =
             !self.checks_widgets && widgets::are_named(survey.listing.as_ref());
         let mut report = self.compare(survey);
@@ -294,11 +301,28 @@ impl Prober {
 
     /// Runs one probe in one era, as a client does.
     pub(crate) async fn once_for_load(&self, cancel: &CancellationToken) -> Report {
-        self.compare(
-            survey_with_extras(&self.dialer, self.job(), &self.extras, cancel)
-                .await
-                .0,
-        )
+        // No client sends the `initialize` by which a probe detects a modern server.
+        let job =
+            self.job_knowing(|revision| revision.era() == Era::Modern || is_old_revision(revision));
+        let (survey, ..) = survey_with_extras(&self.dialer, job, &self.extras, cancel).await;
+        self.remember_era(survey.era);
+        self.compare(survey)
+    }
+
+    fn remember_era(&self, negotiated: Option<mcp::EraRecord>) {
+        if negotiated.is_some() {
+            *self.era.lock() = negotiated;
+        }
+    }
+
+    /// Returns a job that skips the detection if an earlier probe negotiated such a revision.
+    fn job_knowing(&self, skips_detection: fn(Revision) -> bool) -> probe::Job {
+        let mut job = self.job();
+        job.plan.known = self
+            .era
+            .lock()
+            .filter(|record| skips_detection(record.revision));
+        job
     }
 
     fn job(&self) -> probe::Job {

@@ -79,13 +79,18 @@ fn failed_checks(view: &MonitorDetail) -> String {
     change.into_iter().chain(check).collect()
 }
 
-/// Returns a sentence to append if the monitor is up although an address of its server is dead.
-fn probe_note(view: &MonitorDetail) -> String {
-    let note = view
-        .probe_note()
-        .filter(|_| view.verdict.verdict == Verdict::Up);
-    note.map_or_else(String::new, |(agent, note)| {
-        format!(". Note from {agent}: {note}")
+/// Returns sentences to append if the monitor is up although an address of its server is dead, or
+/// some clients cannot use it.
+fn probe_notes(view: &MonitorDetail) -> String {
+    /// Further notes usually describe the same fault as another agent sees it.
+    const MAX_NOTES: usize = 2;
+
+    if view.verdict.verdict != Verdict::Up {
+        return String::new();
+    }
+    let notes = view.probe_notes().into_iter().take(MAX_NOTES);
+    notes.fold(String::new(), |text, (note, agent)| {
+        format!("{text}. Note from {agent}: {note}")
     })
 }
 
@@ -125,7 +130,7 @@ pub(super) async fn build(
     let mut explanation = explain_verdict(state, monitor, &view, &warnings);
     explanation.why += &failed_checks(&view);
     explanation.why += &login_note(state, monitor, &view);
-    explanation.why += &probe_note(&view);
+    explanation.why += &probe_notes(&view);
     let current = view.verdict;
     let evidence = current.evidence;
     let contract_drift = view.contract.as_ref().and_then(contract::drift);

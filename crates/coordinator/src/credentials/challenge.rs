@@ -4,8 +4,9 @@
 use auth::{Challenge, Net};
 use http::header::{ACCEPT, HeaderMap, HeaderValue};
 
-/// Any request would work, because authentication is checked first. A ping opens no session.
-const PING: &str = r#"{"jsonrpc":"2.0","id":1,"method":"ping"}"#;
+/// Any request would work, because authentication is checked first. A ping opens no session. Its ID
+/// is one that clients do not use, because some servers confuse requests with the same ID.
+const PING: &str = r#"{"jsonrpc":"2.0","id":1048576,"method":"ping"}"#;
 
 /// Sends an unauthenticated request and returns the challenge. The challenge is empty if the target
 /// does not respond or needs no authentication; its metadata may still be at the well-known URLs.

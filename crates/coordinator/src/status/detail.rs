@@ -144,13 +144,15 @@ impl MonitorDetail {
         }
     }
 
-    /// Returns an assigned agent whose latest probe succeeded with a note, and that note.
-    pub(crate) fn probe_note(&self) -> Option<(&str, &str)> {
-        self.witnesses.iter().find_map(|witness| {
+    /// Returns the notes of the assigned agents' latest probes that succeeded, each with the first
+    /// agent that sent it.
+    pub(crate) fn probe_notes(&self) -> BTreeMap<&str, &str> {
+        let notes = self.witnesses.iter().rev().filter_map(|witness| {
             let probe = self.last_probes.get(&witness.agent)?;
             let note = probe.detail.as_deref()?;
-            (probe.outcome == Outcome::Ok).then_some((witness.agent.as_str(), note))
-        })
+            (probe.outcome == Outcome::Ok).then_some((note, witness.agent.as_str()))
+        });
+        notes.collect()
     }
 
     /// Reads a monitor that this process evaluates. Returns `None` if there is no such monitor.

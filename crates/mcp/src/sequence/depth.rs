@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use model::Step;
 
 use super::Sequence;
-use crate::plan::Plan;
 
 /// Number of `ping` requests in a thorough probe of a session.
 const THOROUGH_PINGS: usize = 6;
@@ -23,12 +22,6 @@ pub enum Depth {
     Thorough,
     /// Like `Brief`. In both eras, the probe also declares MCP Apps and reads the tools' widgets.
     Widgets,
-}
-
-/// Starts a probe like [`Sequence::new`], with the given depth.
-#[must_use]
-pub fn with_depth(plan: Plan, depth: Depth, now: Instant) -> Sequence {
-    Sequence::with_depth(plan, depth, now)
 }
 
 impl Sequence {

@@ -1,16 +1,14 @@
-//! Handles failed steps: tries fallbacks, chooses the failure to report and closes sessions.
+//! Handles failed steps: tries fallbacks and chooses the failure to report.
 
 use std::time::Instant;
 
-use model::{CheckId, Class, Era, EraPolicy, Failure, Phase, Reason, Revision, Step, Transport};
+use model::{Class, Era, EraPolicy, Failure, Phase, Reason, Step};
 
 use serde_json::json;
 
-use super::Sequence;
-use super::affinity::Affinity;
 use super::cancel::cancelled;
+use super::{RunningStep, Sequence};
 use crate::classify::is_site_outage;
-use crate::exchange::Command;
 use crate::reply::Fault;
 
 impl Sequence {
@@ -22,6 +20,9 @@ impl Sequence {
             cancelled()
         } else {
             fault
+        };
+        let Some(fault) = self.hold_fault(fault, now) else {
+            return;
         };
         let Some(running) = &self.running else {
             return;
@@ -151,7 +152,7 @@ impl Sequence {
         let reached = self
             .running
             .as_ref()
-            .is_some_and(|r| matches!(r.timer.phase(), Phase::Send | Phase::Wait | Phase::Receive));
+            .is_some_and(RunningStep::has_reached_server);
         let is_ambiguous = matches!(
             fault.reason,
             Reason::HttpTimeoutHeaders
@@ -167,7 +168,7 @@ impl Sequence {
                 | Reason::McpSseMalformed
                 | Reason::NotMcp
         );
-        reached && is_ambiguous && self.may_change_era()
+        reached && is_ambiguous && self.may_change_era() && !self.is_second_timeout(fault.reason)
     }
 
     /// Returns `true` if the era is neither configured nor cached, so the probe may switch eras.
@@ -196,54 +197,9 @@ impl Sequence {
                 | Reason::McpWrongContentType
                 | Reason::McpSseMalformed
         );
-        is_first_step && is_stale && self.plan.era == EraPolicy::Auto && self.plan.known.is_some()
-    }
-
-    fn renegotiate(&mut self, now: Instant) {
-        self.plan.known = None;
-        self.affinity = Affinity::default();
-        if let Some(stream) = self.stream.take() {
-            self.commands.push_back(Command::Abort(stream.exchange));
-        }
-        self.protocol.era = Era::Modern;
-        self.protocol.transport = Transport::StreamableHttp;
-        self.protocol.revision = Some(Revision::NEWEST_MODERN);
-        self.protocol.session = None;
-        self.protocol.endpoint = self.plan.url.as_url().clone();
-        self.start(Step::Discover, now);
-    }
-
-    /// Drops the event streams and starts closing sessions, after which the probe is done.
-    pub(super) fn close(&mut self, now: Instant) {
-        self.teardown.is_closing = true;
-        self.close_listener();
-        if let Some(stream) = self.stream.take() {
-            self.commands.push_back(Command::Abort(stream.exchange));
-        }
-        self.close_next(now);
-    }
-
-    /// Starts closing the next session, if there is one.
-    fn close_next(&mut self, now: Instant) {
-        let Some(session) = self.sessions.next_to_close() else {
-            return;
-        };
-        // Sessions exist only in the legacy era, so use it even if the server is modern.
-        self.protocol.era = Era::Legacy;
-        self.protocol.revision = self.protocol.revision.filter(|r| r.era() == Era::Legacy);
-        self.protocol.session = Some(session);
-        self.start(Step::Close, now);
-    }
-
-    /// Ends a `close` step. A failure is recorded as a violation of `sess.delete` but does not fail
-    /// the step sequence.
-    pub(super) fn finish_close(&mut self, detail: &str, failed: Option<Reason>, now: Instant) {
-        if failed.is_some() {
-            self.findings
-                .violate(CheckId::SessDelete, Step::Close, detail);
-        }
-        self.end_step(failed, Some(detail.to_owned()), now);
-        self.close_next(now);
+        let is_cached = self.plan.era == EraPolicy::Auto && self.plan.known.is_some();
+        let has_alternative = self.may_send_modern_request() || !self.has_sent_initialize();
+        is_first_step && is_stale && is_cached && has_alternative
     }
 }
 

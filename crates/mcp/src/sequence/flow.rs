@@ -10,7 +10,7 @@ use super::evidence::{Answer, RawResponse};
 use super::listener::ListenerRole;
 use super::redirect::Route;
 use super::requests::ExtraParams;
-use super::{RunningStep, Sequence};
+use super::{Detection, RunningStep, Sequence};
 use crate::exchange::{Command, Head};
 use crate::limits::MAX_DETAIL_CHARS;
 use crate::plan::ToolCall;
@@ -51,9 +51,15 @@ impl Sequence {
             self.teardown.deadline()
         } else if is_cleanup {
             Some(self.deadline.max(self.cleanup_deadline_from(now)))
+        } else if matches!(self.detection, Detection::Running) {
+            // A modern server may hang on this request, so reserve time for its own era.
+            Some(after(now, left / 6 * 5))
         } else if step == Step::Discover && self.may_change_era() {
-            // A legacy server may hang on this request, so reserve time for `initialize`.
-            Some(after(now, left * 2 / 3))
+            // A legacy server may hang on this request, so reserve time for its own era.
+            Some(after(
+                now,
+                (self.plan.total_timeout / 3 * 2).min(left / 10 * 9),
+            ))
         } else if step == Step::Ping {
             // Clients do not send this request, so reserve time for those that they do send.
             Some(after(now, left / 2))

@@ -4,8 +4,8 @@ use std::time::Instant;
 
 use model::{CheckId, Client, Era, Reason, Revision, Step, Transport};
 
-use super::Sequence;
 use super::requests::ExtraParams;
+use super::{Detection, Sequence};
 use crate::classify;
 use crate::negotiate::{self, EraEvidence, InitializeFallback};
 use crate::reply::{Fault, Reply};
@@ -31,6 +31,7 @@ impl Sequence {
                 };
                 match results::discover(&result, &mut self.findings) {
                     Ok(facts) => {
+                        self.restore_total_timeout();
                         self.check_readable(step);
                         self.check_stateless();
                         self.untrack_stray_session();
@@ -152,6 +153,10 @@ impl Sequence {
     /// Falls back from `server/discover` to the legacy handshake.
     fn fall_back_to_legacy(&mut self, now: Instant) {
         self.plan.known = None;
+        if self.resume_held(now) {
+            return;
+        }
+
         self.protocol.era = Era::Legacy;
         self.protocol.revision = None;
         self.start(Step::Initialize, now);
@@ -173,6 +178,7 @@ impl Sequence {
         match negotiate::initialize_fallback(reply, self.offered()) {
             InitializeFallback::SwitchToModern if is_auto && !self.has_retried_handshake => {
                 self.has_retried_handshake = true;
+                self.detection = Detection::Inactive;
                 self.deferred_failure = None;
                 self.succeed(Some("modern server".to_owned()), now);
                 self.plan.known = None;

@@ -5,7 +5,7 @@ use std::time::Instant;
 use model::target::MAX_URL_BYTES;
 use model::{CheckId, Client, Reason, Severity, Step};
 
-use super::Sequence;
+use super::{Detection, Sequence};
 use crate::exchange::Head;
 use crate::jsonrpc::{self, Message, Response};
 use crate::reply::{self, Fault};
@@ -90,6 +90,7 @@ impl Sequence {
             return;
         };
         self.findings.pass(CheckId::SseEndpointFirst);
+        self.detection = Detection::Inactive;
         self.protocol.endpoint = endpoint;
         if let Some(stream) = self.stream.as_mut() {
             stream.has_endpoint = true;

@@ -18,6 +18,9 @@ impl Sequence {
     /// Handles the HTTP reply to the current request.
     pub(super) fn handle_reply(&mut self, mut reply: Reply, now: Instant) {
         self.diagnose(&mut reply);
+        let Some(mut reply) = self.hold_reply(reply, now) else {
+            return;
+        };
         let Some(running) = self.running.as_mut() else {
             return;
         };

@@ -3,7 +3,7 @@
 use model::{Era, Revision, Step, Transport};
 use serde_json::{Map, Value, json};
 
-use super::{Sequence, subscribe};
+use super::{Detection, Sequence, subscribe};
 use crate::exchange::Request;
 use crate::reply::Expect;
 
@@ -69,7 +69,7 @@ impl Sequence {
             params.insert("arguments".to_owned(), arguments.into());
             if call.progress {
                 // Use the id that this request is about to get.
-                let token = json!({ "progressToken": self.next_id + 1 });
+                let token = json!({ "progressToken": self.next_id });
                 params.insert("_meta".to_owned(), token);
             }
         }
@@ -82,8 +82,14 @@ impl Sequence {
         extra.add_to(&mut params);
         if let Some(trace) = self.plan.trace {
             let meta = params.entry("_meta").or_insert_with(|| json!({}));
-            // Span 0 is the probe itself, so the spans of steps start at 1.
-            meta["traceparent"] = trace.parent(self.findings.steps.len() + 1).into();
+            // Span 0 is the probe itself, so the spans of steps start at 1. During detection, a
+            // step's position in the report is not known yet.
+            let span = if matches!(self.detection, Detection::Running) {
+                0
+            } else {
+                self.findings.steps.len() + 1
+            };
+            meta["traceparent"] = trace.parent(span).into();
         }
         if step == Step::Initialized {
             return (
@@ -113,7 +119,8 @@ impl Sequence {
 
     /// Allocates an unused JSON-RPC request id.
     pub(super) const fn fresh_id(&mut self) -> i64 {
+        let id = self.next_id;
         self.next_id += 1;
-        self.next_id
+        id
     }
 }

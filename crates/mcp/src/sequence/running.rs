@@ -78,6 +78,15 @@ impl RunningStep {
             .map_or(self.deadline, |until| until.min(self.deadline))
     }
 
+    /// Returns `true` once the request has a connection.
+    pub(super) fn has_reached_server(&self) -> bool {
+        self.timer.has_begun()
+            && matches!(
+                self.timer.phase(),
+                Phase::Send | Phase::Wait | Phase::Receive
+            )
+    }
+
     /// Returns `true` if the request was accepted and its response is due on the HTTP+SSE stream.
     pub(super) fn awaits_stream(&self, transport: Transport) -> bool {
         transport == Transport::HttpSse && self.id.is_some() && self.reader.is_accepted()

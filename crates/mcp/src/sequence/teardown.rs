@@ -1,5 +1,6 @@
 //! The state of a probe's end: the sessions that it must close, and its clean-up and cancellation.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use http::HeaderValue;
@@ -47,6 +48,13 @@ impl Sessions {
         }
     }
 
+    /// Adopts the open sessions of `other`.
+    pub(super) fn append(&mut self, other: Self) {
+        for id in other.open {
+            self.adopt(&id);
+        }
+    }
+
     pub(super) fn remove_stray(&mut self, id: &HeaderValue) {
         self.stray.retain(|stray| stray != id);
     }
@@ -76,6 +84,8 @@ impl Sessions {
 pub(super) struct Teardown {
     pub(super) is_cleaning_up: bool,
     pub(super) is_closing: bool,
+    /// The current wait between closing the `GET` stream and closing the session.
+    pub(super) pause: Option<Range<Instant>>,
     /// The deadline for cleanup calls, set when the probe fails.
     cleanup_deadline: Option<Instant>,
     /// The deadline for all remaining work, set when the probe is cancelled.

@@ -3,12 +3,13 @@
 use std::time::{Duration, Instant};
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
-use model::{Client, EraPolicy, Severity, TargetUrl};
+use model::{Client, Era, EraPolicy, Revision, Severity, TargetUrl, Transport};
 use serde_json::json;
 
 mod cleanup;
 mod clients;
 mod cookies;
+mod detection;
 mod eras;
 mod error_pages;
 mod expectations;
@@ -156,6 +157,15 @@ fn plan() -> Plan {
             version: "1".into(),
         },
     )
+}
+
+/// Returns the plan for a server that is known to be modern, and so gets no `initialize`.
+fn known_modern(plan: Plan) -> Plan {
+    let known = Some(EraRecord {
+        revision: Revision::NEWEST_MODERN,
+        transport: Transport::StreamableHttp,
+    });
+    Plan { known, ..plan }
 }
 
 fn call_plan() -> Plan {

@@ -24,7 +24,9 @@ impl Sequence {
             return;
         };
         running.exchanges += 1;
-        if running.id.is_some() && running.trial.is_none() && running.step != Step::Ping {
+        // Clients send no `ping`, and send `server/discover` on a new connection.
+        let affects_clients = !matches!(running.step, Step::Ping | Step::Discover);
+        if running.id.is_some() && running.trial.is_none() && affects_clients {
             let step = running.step;
             let detail = format!(
                 "the server closed a reused connection instead of responding to {step}; the \

@@ -1,6 +1,6 @@
 use super::*;
 use crate::config::Config;
-use crate::core::tests::{closed, config, core, schedule, spooled};
+use crate::core::tests::{closed, config, core, schedule, schedule_with_calls, spooled};
 use crate::link::LinkEvent;
 use crate::probe_pool::{CONFIRMATION_RESERVE, MAX_OVERLAPPING};
 use rpc::internal::v1::record::Kind;
@@ -236,6 +236,39 @@ async fn confirmations_overlap_probes_that_hang() {
         }
         assert_eq!(core.probes.len(), expected);
     }
+}
+
+#[tokio::test]
+async fn confirmations_with_tool_calls_do_not_overlap() {
+    let mut core = core_with_limit(100);
+    let call = v1::ToolCall {
+        name: "lookup".into(),
+        arguments_json: "{}".into(),
+        idempotent: true,
+        ..Default::default()
+    };
+    schedule_with_calls(&mut core, &closed(), &["docs", "shop"], &[call]);
+
+    let requests = [
+        ("docs", false, 1),
+        ("docs", true, 2),
+        ("docs", true, 2),
+        ("docs", false, 3),
+        ("shop", true, 4),
+    ];
+    for (monitor, with_calls, running) in requests {
+        core.confirm(v1::ConfirmationRequest {
+            with_calls,
+            ..request(monitor)
+        });
+        assert_eq!(core.probes.len(), running);
+        for run in core.probes.running_mut() {
+            run.began = run.began.checked_sub(Duration::from_secs(1)).unwrap();
+        }
+    }
+
+    finish(&mut core).await;
+    assert!(core.may_confirm(&request("docs")).is_ok());
 }
 
 #[tokio::test]

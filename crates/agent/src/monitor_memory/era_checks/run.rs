@@ -24,7 +24,7 @@ pub(crate) struct EraCheck {
     pub(super) explains_failure: bool,
 }
 
-/// Returns a hash of the version that the server reports.
+/// Returns a hash of the version and the revision that the server reports.
 pub(super) fn version_of(report: &Report) -> u64 {
     let mut hasher = DefaultHasher::new();
     report
@@ -32,6 +32,7 @@ pub(super) fn version_of(report: &Report) -> u64 {
         .as_ref()
         .map(|it| &it.version)
         .hash(&mut hasher);
+    report.protocol_version.hash(&mut hasher);
     hasher.finish()
 }
 

@@ -117,13 +117,16 @@ impl Sequence {
                 },
             ));
         }
-        let mut method = self.valid_trial(CheckId::VerMethod404, "request for an unknown method");
-        set_body(&mut method.request, |body| {
-            body["method"] = "parallax/unknown".into();
-        });
-        method.accepts = |answer| answer.has_code(-32601);
-        trials.push_back(method);
         if self.protocol.revision >= Some(Revision::V2025_06_18) {
+            // An unknown method can break an older server for all its users.
+            let mut method =
+                self.valid_trial(CheckId::VerMethod404, "request for an unknown method");
+            set_body(&mut method.request, |body| {
+                body["method"] = "parallax/unknown".into();
+            });
+            method.accepts = |answer| answer.has_code(-32601);
+            trials.push_back(method);
+
             let mut version = self.valid_trial(
                 CheckId::VerHeaderBad400,
                 "request with version header 1900-01-01",

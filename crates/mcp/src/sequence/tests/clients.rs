@@ -29,7 +29,7 @@ fn refusal_to_negotiate_fails_after_one_initialize() {
     };
     let run = run(plan(), except("initialize", refusing));
     assert_eq!(run.failure(), (Step::Initialize, Reason::McpInitRejected));
-    assert_eq!(run.sent(), ["server/discover", "initialize"]);
+    assert_eq!(run.sent(), ["initialize", "server/discover"]);
     let detail = run.findings.steps[1].detail.as_deref().unwrap();
     assert!(
         detail.ends_with("a result with 2025-06-18 instead"),
@@ -45,7 +45,7 @@ fn initialize_offers_the_newest_revision_whatever_discover_lists() {
             err(request, -32022, json!({ "supported": ["2025-03-26"] })),
         )
     };
-    let run = run(plan(), except("server/discover", listing));
+    let run = run(known_modern(plan()), except("server/discover", listing));
     let offer: Value = serde_json::from_slice(&run.requests[1].body).unwrap();
     assert_eq!(offer["params"]["protocolVersion"], "2025-11-25");
 }
@@ -62,7 +62,7 @@ fn http_sse_offers_its_own_revision_only_if_the_user_expects_it() {
             "GET" => Action::Open("event: endpoint\ndata: /m\n\n"),
             _ => Action::Head(404, &[]),
         });
-        let offer: Value = serde_json::from_slice(&run.requests[3].body).unwrap();
+        let offer: Value = serde_json::from_slice(&run.requests[2].body).unwrap();
         assert_eq!(offer["params"]["protocolVersion"], offered);
     }
 }

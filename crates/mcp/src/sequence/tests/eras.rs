@@ -73,7 +73,7 @@ fn configured_era_disables_fallback() {
 #[test]
 fn rejected_version_is_retried_exactly_once() {
     let mut attempts = 0;
-    let once = run(plan(), |request| {
+    let once = run(known_modern(plan()), |request| {
         attempts += 1;
         if attempts == 1 {
             Action::Json(
@@ -96,7 +96,10 @@ fn rejected_version_is_retried_exactly_once() {
         always.failure(),
         (Step::Discover, Reason::McpVersionUnsupported)
     );
-    assert_eq!(always.requests.len(), 2);
+    assert_eq!(
+        always.sent(),
+        ["initialize", "server/discover", "server/discover"]
+    );
 }
 
 #[test]
@@ -105,7 +108,7 @@ fn missing_endpoint_is_not_found_after_three_requests() {
         Action::Text(404, "text/html", "<html>no</html>")
     });
     assert_eq!(run.failure(), (Step::Initialize, Reason::NotFound));
-    assert_eq!(run.sent(), ["server/discover", "initialize", "GET"]);
+    assert_eq!(run.sent(), ["initialize", "GET", "server/discover"]);
     assert_eq!(
         discover_detail(&run),
         "not a modern-era response: 404 Not Found"
@@ -126,7 +129,7 @@ fn discover_detail_says_legacy_server_after_successful_initialize() {
 #[test]
 fn retry_with_another_revision_gets_the_step_timeout() {
     let mut requests = 0;
-    let listed = run(plan(), |request| {
+    let listed = run(known_modern(plan()), |request| {
         requests += 1;
         match (requests, modern(request)) {
             (1, _) => {
@@ -167,10 +170,10 @@ fn hanging_discover_leaves_time_for_initialize() {
 }
 
 #[test]
-fn reports_first_failure_when_both_eras_hang() {
+fn reports_discover_when_both_eras_hang() {
     let run = run(plan(), |_| Action::Hang);
     assert_eq!(run.failure(), (Step::Discover, Reason::HttpTimeoutHeaders));
-    assert_eq!(run.steps(), ["discover", "initialize"]);
+    assert_eq!(run.steps(), ["initialize", "discover"]);
 }
 
 #[test]
@@ -193,5 +196,8 @@ fn renegotiates_when_cached_transport_is_stale() {
         _ => modern(request),
     });
     assert_eq!(run.outcome, Outcome::Ok);
-    assert_eq!(run.sent(), ["GET", "server/discover", "tools/list"]);
+    assert_eq!(
+        run.sent(),
+        ["GET", "initialize", "server/discover", "tools/list"]
+    );
 }

@@ -62,7 +62,7 @@ fn flow_passes_captured_values_to_later_calls() {
     let run = run(plan_with(flow(), json!({})), item_server(""));
     assert_eq!(run.outcome, Outcome::Ok, "{:#?}", run.findings);
     assert_eq!(called(&run), ["make", "read", "drop"]);
-    let read = body(&run.requests[3]);
+    let read = body(&run.requests[4]);
     assert_eq!(
         read["params"]["arguments"],
         json!({ "id": 7, "q": "no. 7" })

@@ -31,7 +31,6 @@ fn falls_back_to_http_sse() {
     assert_eq!(
         run.steps(),
         [
-            "discover",
             "initialize",
             "stream",
             "initialize",
@@ -41,7 +40,7 @@ fn falls_back_to_http_sse() {
         ]
     );
     assert_eq!(run.violated(), Vec::<&str>::new());
-    assert!(!run.requests[6].headers.contains_key("mcp-protocol-version"));
+    assert!(!run.requests[5].headers.contains_key("mcp-protocol-version"));
 }
 
 /// All responses share one stream, but their sizes must not be added up.

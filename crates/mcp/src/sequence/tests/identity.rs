@@ -23,7 +23,7 @@ fn replicas(versions: &'static [&'static str]) -> impl FnMut(&Request) -> Action
 
 #[test]
 fn detects_mixed_rollout_within_one_probe() {
-    let mixed = run(call_plan(), replicas(&["1.4", "1.5"]));
+    let mixed = run(known_modern(call_plan()), replicas(&["1.4", "1.5"]));
     assert_eq!(mixed.outcome, Outcome::Ok, "a mixed rollout is only a note");
     assert_eq!(mixed.violated(), ["server.uniform"]);
     let other = ServerInfo {
@@ -32,13 +32,13 @@ fn detects_mixed_rollout_within_one_probe() {
     };
     assert_eq!(mixed.findings.more_servers, [other]);
     assert_eq!(mixed.findings.server.unwrap().version, "1.4");
-    let uniform = run(call_plan(), replicas(&["1.4"]));
+    let uniform = run(known_modern(call_plan()), replicas(&["1.4"]));
     assert_eq!(
         (uniform.violated(), uniform.findings.more_servers),
         (vec![], vec![])
     );
     // The Python SDK leaves the version empty, which does not count as a different version.
-    let empty = run(call_plan(), replicas(&["1.4", ""]));
+    let empty = run(known_modern(call_plan()), replicas(&["1.4", ""]));
     assert_eq!(empty.violated(), Vec::<&str>::new());
 }
 
@@ -50,7 +50,7 @@ fn expected_version_must_match_every_response() {
         plan.expect = serde_json::from_value(json!({ "server_version": version })).unwrap();
         plan
     };
-    let violated = |plan, versions| run(plan, replicas(versions)).violated();
+    let violated = |plan, versions| run(known_modern(plan), replicas(versions)).violated();
     assert_eq!(
         violated(expecting_version("1.5"), &["1.5"]),
         Vec::<&str>::new()
@@ -78,7 +78,7 @@ fn extracts_instance_names_from_configured_paths() {
     for (spec, expected) in table {
         let mut plan = call_plan();
         plan.instance = serde_json::from_value(spec.clone()).unwrap();
-        let run = run(plan, replicas(&["1", "1", "1"]));
+        let run = run(known_modern(plan), replicas(&["1", "1", "1"]));
         assert_eq!(run.findings.instances, expected, "{spec}");
     }
 }

@@ -26,7 +26,7 @@ fn answers_input_requests_from_the_plan() {
     plan.calls[0]
         .answers
         .insert("confirm".into(), answer.clone());
-    let run = run(plan, eliciting_server);
+    let run = run(known_modern(plan), eliciting_server);
     assert_eq!(run.outcome, Outcome::Ok, "{:#?}", run.findings);
     assert_eq!(run.violated(), Vec::<&str>::new());
     let (first, second) = (body(&run.requests[2]), body(&run.requests[3]));
@@ -104,7 +104,7 @@ fn mirrors_annotated_arguments_into_headers() {
 fn tool_with_invalid_annotation_is_not_called() {
     let tool = json!({ "name": "echo", "inputSchema": { "type": "object", "properties": {
         "a": { "type": "number", "x-mcp-header": "A" } } } });
-    let run = run(call_plan(), with_tool(tool.clone()));
+    let run = run(known_modern(call_plan()), with_tool(tool.clone()));
     assert_eq!(run.failure(), (Step::ToolsCall, Reason::ToolMissing));
     assert_eq!(run.sent(), ["server/discover", "tools/list"]);
     assert!(run.violated().contains(&"list.x_mcp_header"));

@@ -26,7 +26,7 @@ fn with_lists(request: &Request) -> Action {
 fn reads_lists_that_are_configured_and_announced() {
     let mut plan = call_plan();
     plan.lists.extend(ListKind::ALL);
-    let run = run(plan, with_lists);
+    let run = run(known_modern(plan), with_lists);
     assert_eq!(run.outcome, Outcome::Ok, "{:#?}", run.findings);
     assert_eq!(
         run.sent(),

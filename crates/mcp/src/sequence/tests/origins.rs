@@ -27,7 +27,7 @@ fn check_origin(request: &Request, serve: fn(&Request) -> Action) -> Action {
 
 #[test]
 fn origins_are_tried_with_the_cheapest_request_of_the_era() {
-    let modern = run(plan_with_origins(&[OWN], &[EVIL]), |r| {
+    let modern = run(known_modern(plan_with_origins(&[OWN], &[EVIL])), |r| {
         check_origin(r, modern)
     });
     assert_eq!(modern.outcome, Outcome::Ok, "{:#?}", modern.findings);
@@ -104,7 +104,7 @@ fn evaluates_resets_errors_and_html_in_origin_trials() {
 fn rate_limit_stops_all_remaining_trials() {
     let mut plan = plan_with_origins(&[OWN], &[EVIL]);
     plan.profile = model::Profile::Strict;
-    let run = run(plan, |request| match origin(request) {
+    let run = run(known_modern(plan), |request| match origin(request) {
         Some(_) => Action::Head(429, &[("retry-after", "9")]),
         None => modern(request),
     });

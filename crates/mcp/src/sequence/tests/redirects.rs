@@ -58,7 +58,7 @@ fn typescript_follows_five_redirects_and_python_twenty() {
 #[test]
 fn later_redirect_to_another_origin_fails() {
     const AWAY: &[(&str, &str)] = &[("location", "https://h.example:8443/mcp")];
-    let run = run(plan(), |request| match request.url.path() {
+    let run = run(known_modern(plan()), |request| match request.url.path() {
         "/mcp" => Action::Head(307, MOVED),
         _ => Action::Head(307, AWAY),
     });

@@ -293,9 +293,9 @@ fn rate_limit_in_the_body_reports_its_delay() {
     // Azure API Management responds like this when a subscription has used its quota.
     let body = r#"{"statusCode":403,"message":"Out of call volume quota."}"#;
     let run = run(plan(), |_| raw(403, &[("retry-after", "9")], body));
-    assert_eq!(run.failure(), (Step::Discover, Reason::RateLimited));
+    assert_eq!(run.failure(), (Step::Initialize, Reason::RateLimited));
     assert_eq!(run.findings.retry_after, Some(9));
-    assert_eq!(run.sent(), ["server/discover"]);
+    assert_eq!(run.sent(), ["initialize"]);
 }
 
 /// The messages are those of 2025-11-25 client/elicitation and 2026-07-28 basic/patterns/mrtr.

@@ -13,7 +13,7 @@ fn authentication_and_rate_limit_errors_end_the_probe() {
     let denied = run(plan(), |_| Action::Head(401, BEARER));
     assert_eq!(denied.failure(), (Step::Discover, Reason::AuthRequired));
     // The probe tries the other era once and then stops.
-    assert_eq!(denied.sent(), ["server/discover", "initialize"]);
+    assert_eq!(denied.sent(), ["initialize", "server/discover"]);
     let mut with_credential = plan();
     with_credential.has_credential = true;
     assert_eq!(
@@ -24,7 +24,7 @@ fn authentication_and_rate_limit_errors_end_the_probe() {
     assert_eq!(malformed.failure(), (Step::Discover, Reason::AuthMalformed));
     assert_eq!(malformed.violated(), ["http.status", "auth.challenge"]);
     let limited = run(plan(), |_| Action::Head(429, &[("retry-after", "17")]));
-    assert_eq!(limited.failure(), (Step::Discover, Reason::RateLimited));
+    assert_eq!(limited.failure(), (Step::Initialize, Reason::RateLimited));
     assert_eq!(limited.findings.retry_after, Some(17));
 }
 
@@ -115,9 +115,11 @@ fn refusal_of_discover_alone_is_a_note_and_does_not_blame_the_credential() {
 /// The denial is reported even if the legacy handshake returns 404.
 #[test]
 fn denied_discover_does_not_fall_back_to_http_sse() {
-    let run = run(plan(), |request| match name_of(request).as_str() {
-        "server/discover" => Action::Head(403, &[]),
-        _ => Action::Head(404, &[]),
+    let run = run(known_modern(plan()), |request| {
+        match name_of(request).as_str() {
+            "server/discover" => Action::Head(403, &[]),
+            _ => Action::Head(404, &[]),
+        }
     });
     assert_eq!(run.failure(), (Step::Discover, Reason::Forbidden));
     assert_eq!(run.sent(), ["server/discover", "initialize"]);
@@ -232,7 +234,7 @@ fn trailing_slash_redirect_only_degrades() {
     const TO: &[(&str, &str)] = &[("location", "https://h.example/mcp/")];
     const BACK: &[(&str, &str)] = &[("location", "/mcp")];
     for server in [modern, legacy] {
-        let moved = run(plan(), |request| match request.url.path() {
+        let moved = run(known_modern(plan()), |request| match request.url.path() {
             "/mcp" => Action::Head(307, TO),
             _ => server(request),
         });
@@ -247,7 +249,7 @@ fn trailing_slash_redirect_only_degrades() {
     }
     // Redirect loops fail. So does a 301, which makes clients switch from `POST` to `GET`.
     for (status, requests) in [(308, 6), (301, 1)] {
-        let lost = run(plan(), |request| match request.url.path() {
+        let lost = run(known_modern(plan()), |request| match request.url.path() {
             "/mcp" => Action::Head(status, TO),
             _ => Action::Head(status, BACK),
         });

@@ -47,7 +47,7 @@ fn closes_session_after_invalid_initialize_result() {
         run.failure(),
         (Step::Initialize, Reason::McpVersionUnsupported)
     );
-    assert_eq!(run.sent(), ["server/discover", "initialize", "DELETE"]);
+    assert_eq!(run.sent(), ["initialize", "server/discover", "DELETE"]);
 }
 
 /// The Python SDK creates a session when it rejects `server/discover`.
@@ -91,7 +91,7 @@ fn closes_stray_session_from_discover_with_status_200() {
     assert_eq!(legacy.outcome, Outcome::Ok, "{:#?}", legacy.findings);
     assert_eq!(closed(&legacy), ["s-1", "stray"]);
     // A modern server has no session to close, even if it sends an id.
-    let modern = run(plan(), |request| {
+    let modern = run(known_modern(plan()), |request| {
         let action = modern(request);
         if let Action::Json(_, answer) = action {
             Action::Session("none", answer)
@@ -179,7 +179,7 @@ fn session_from_rejected_handshake_is_closed_but_not_used() {
         _ => legacy(request),
     });
     assert_eq!(run.failure(), (Step::Initialize, Reason::McpInitRejected));
-    assert_eq!(run.sent(), ["server/discover", "initialize", "DELETE"]);
+    assert_eq!(run.sent(), ["initialize", "server/discover", "DELETE"]);
     assert_eq!(closed(&run), ["s-0"]);
 }
 

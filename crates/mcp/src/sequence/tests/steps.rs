@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn modern_probe_sends_one_request_per_step() {
-    let run = run(call_plan(), modern);
+    let run = run(known_modern(call_plan()), modern);
     assert_eq!(run.outcome, Outcome::Ok);
     assert_eq!(run.sent(), ["server/discover", "tools/list", "tools/call"]);
     assert_eq!(run.findings.era, Some(Era::Modern));
@@ -23,8 +23,8 @@ fn legacy_probe_opens_uses_and_closes_a_session() {
     assert_eq!(
         run.sent(),
         [
-            "server/discover",
             "initialize",
+            "server/discover",
             "notifications/initialized",
             "GET",
             "ping",

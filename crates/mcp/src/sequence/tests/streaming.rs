@@ -34,7 +34,7 @@ fn progress_is_a_violation_only_if_not_requested() {
     assert_eq!(run.violated(), Vec::<&str>::new());
     let rows = run.findings.examined(&[].into());
     assert!(rows.iter().any(|(row, _)| row.id == CheckId::SseUnbuffered));
-    let body: Value = serde_json::from_slice(&run.requests[2].body).unwrap();
+    let body: Value = serde_json::from_slice(&run.requests[3].body).unwrap();
     let meta = &body["params"]["_meta"];
     assert_eq!(meta["progressToken"], body["id"]);
     assert!(meta["io.modelcontextprotocol/protocolVersion"].is_string());

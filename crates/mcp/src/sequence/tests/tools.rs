@@ -56,7 +56,7 @@ fn all_pages_belong_to_one_step() {
     });
     assert_eq!(run.outcome, Outcome::Ok);
     assert_eq!(run.findings.steps[1].exchanges, 4);
-    let body: Value = serde_json::from_slice(&run.requests[3].body).unwrap();
+    let body: Value = serde_json::from_slice(&run.requests[4].body).unwrap();
     assert_eq!(body["params"]["cursor"], "c2");
 }
 

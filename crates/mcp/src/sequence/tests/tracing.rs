@@ -16,7 +16,12 @@ fn each_request_carries_the_span_of_its_step() {
         assert_eq!(run.findings.era, Some(known));
         assert_eq!(run.outcome, Outcome::Ok);
         let mut traced_requests = 0;
-        for request in run.requests.iter().filter(|r| r.method == Method::POST) {
+        let first: Value = serde_json::from_slice(&run.requests[0].body).unwrap();
+        assert_eq!(first["params"]["_meta"]["traceparent"], trace.parent(0));
+        for request in run.requests[1..]
+            .iter()
+            .filter(|r| r.method == Method::POST)
+        {
             let body: Value = serde_json::from_slice(&request.body).unwrap();
             let parent = body["params"]["_meta"]["traceparent"].as_str().unwrap();
             let steps = run.findings.steps.iter().enumerate();

@@ -37,7 +37,7 @@ fn lists_unannounced_tools_when_some_are_expected() {
     assert_eq!(none.violated(), ["list.expected"]);
     // Without expected tools, the list is not requested.
     assert_eq!(
-        run(plan(), without_capabilities(modern)).sent(),
+        run(known_modern(plan()), without_capabilities(modern)).sent(),
         ["server/discover"]
     );
 }

@@ -1,0 +1,139 @@
+//! Creates a sequence and chooses its first request.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::time::Instant;
+
+use model::internal::is_old_revision;
+use model::{Era, EraPolicy, Revision, Step, Transport};
+use serde_json::Map;
+
+use super::depth::Depth;
+use super::{Detection, Sequence, affinity, flow, listener, teardown, widgets};
+use crate::exchange::Request;
+use crate::findings::Findings;
+use crate::plan::Plan;
+use crate::request::ProtocolState;
+use crate::results::{Announced, Items, Tools};
+
+/// Starts a probe like [`Sequence::with_first_id`], with the given depth.
+#[must_use]
+pub fn with_depth(plan: Plan, depth: Depth, first_id: u32, now: Instant) -> Sequence {
+    Sequence::with_depth(plan, depth, first_id, now)
+}
+
+/// Returns a request that shows whether the server requires authentication, and opens no session.
+/// It is a modern request only if the server is known to tolerate one.
+#[must_use]
+pub fn challenge_request(plan: &Plan, id: u32, now: Instant) -> Request {
+    let tolerates_modern = plan.era == EraPolicy::Modern
+        || plan
+            .known
+            .is_some_and(|record| !is_old_revision(record.revision));
+    let (era, step) = if tolerates_modern && plan.era != EraPolicy::Legacy {
+        (Era::Modern, Step::Discover)
+    } else {
+        (Era::Legacy, Step::ToolsList)
+    };
+
+    let mut protocol = Sequence::new(plan.clone(), now).protocol;
+    protocol.reset(era, plan.url.as_url());
+    protocol.message(step, Some(id.into()), Map::new())
+}
+
+impl Sequence {
+    /// The range from which to draw a probe's first request ID. Clients count from 0 or 1, and a
+    /// server with one transport for all clients confuses requests that have the same ID.
+    pub const FIRST_IDS: Range<u32> = 1 << 20..1 << 30;
+
+    /// Starts a probe at `now` and queues its first request, which has the ID 1. For a server that
+    /// has users, prefer [`Self::with_first_id`].
+    #[must_use]
+    pub fn new(plan: Plan, now: Instant) -> Self {
+        Self::with_first_id(plan, 1, now)
+    }
+
+    /// Starts a probe whose request IDs count from `first_id`. Draw it at random from
+    /// [`Self::FIRST_IDS`].
+    #[must_use]
+    pub fn with_first_id(plan: Plan, first_id: u32, now: Instant) -> Self {
+        Self::with_depth(plan, Depth::Standard, first_id, now)
+    }
+
+    fn with_depth(mut plan: Plan, depth: Depth, first_id: u32, now: Instant) -> Self {
+        // A server can have the modern era beside an old revision, and this user says that it does.
+        let expected = plan.expect.protocol_version.map(Revision::era);
+        let expects_modern = plan.expect.era.or(expected) == Some(Era::Modern);
+        plan.known
+            .take_if(|record| expects_modern && is_old_revision(record.revision));
+
+        let known = plan.known;
+        let era = match (plan.era, known) {
+            (EraPolicy::Modern, _) => Era::Modern,
+            (EraPolicy::Auto, None) if expects_modern => Era::Modern,
+            (EraPolicy::Legacy, _) | (EraPolicy::Auto, None) => Era::Legacy,
+            (EraPolicy::Auto, Some(record)) => record.revision.era(),
+        };
+        let record = known.filter(|record| record.revision.era() == era);
+        let transport = record.map_or(Transport::StreamableHttp, |record| record.transport);
+        let called = plan.calls.iter().map(|call| call.name.clone());
+        let tools = Tools::new(called, plan.calls_read_only);
+
+        let mut sequence = Self {
+            protocol: ProtocolState {
+                era,
+                transport,
+                revision: (era == Era::Modern).then_some(Revision::NEWEST_MODERN),
+                session: None,
+                endpoint: plan.url.as_url().clone(),
+                client: plan.client.clone(),
+                declares_elicitation: plan.calls.iter().any(|call| !call.answers.is_empty()),
+                declares_widgets: depth == Depth::Widgets,
+            },
+            deadline: flow::after(now, plan.total_timeout),
+            plan,
+            depth,
+            findings: Findings::default(),
+            commands: VecDeque::new(),
+            running: None,
+            stream: None,
+            listener: listener::Listener::default(),
+            affinity: affinity::Affinity::default(),
+            workarounds: Vec::new(),
+            decoded: 0,
+            next_exchange: 0,
+            next_id: first_id.into(),
+            detection: Detection::Inactive,
+            was_old: record.is_some_and(|record| is_old_revision(record.revision)),
+            deferred_failure: None,
+            has_retried_handshake: false,
+            announced: Announced::default(),
+            tools,
+            items: Items::default(),
+            next_call: 0,
+            called: Vec::new(),
+            input_rounds: 0,
+            captured: BTreeMap::new(),
+            trials: VecDeque::new(),
+            skips_trials: false,
+            reads: Vec::new(),
+            reads_done: 0,
+            widgets: widgets::Widgets::default(),
+            server_requests: 0,
+            side_exchanges: BTreeMap::new(),
+            sessions: teardown::Sessions::default(),
+            teardown: teardown::Teardown::default(),
+        };
+
+        if sequence.may_change_era() && era == Era::Legacy {
+            sequence.detection = Detection::Running;
+        }
+        let first = match (era, transport) {
+            (Era::Modern, _) => Step::Discover,
+            (Era::Legacy, Transport::StreamableHttp) => Step::Initialize,
+            (Era::Legacy, Transport::HttpSse) => Step::Stream,
+        };
+        sequence.start(first, now);
+        sequence
+    }
+}
