@@ -196,6 +196,7 @@ real:
 	tests/fixtures/postgresql.sh
 
 real-long: real
+	tests/fixtures/fragile/install.sh
 	tests/fixtures/install.sh long
 
 # Postfix runs only as root, so its tests are skipped for other users.
@@ -242,7 +243,7 @@ fmt:
 # `make packages` checks the scripts that are shipped.
 shellcheck:
 	shellcheck .ci/run scripts/*.sh tests/run.sh tests/stages.sh \
-	  tests/compatibility/*.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
+	  tests/compatibility/*.sh tests/fixtures/fragile/install.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
 	shellcheck --external-sources tests/deploy/*.sh
 
 lint-fixtures:

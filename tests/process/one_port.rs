@@ -10,6 +10,7 @@ use support::process::Daemon;
 use support::real::{installed_for_long_tests, nginx};
 use support::wait;
 
+use crate::namespace;
 use crate::reverse_proxy::{curl, documented, start_nginx};
 use crate::rig::{ALLOW, Rig};
 
@@ -18,35 +19,6 @@ const MESH: &str = "https://mesh.example.com";
 const STATUS: &str = "https://status.example.com";
 /// The source address of requests, which differs from that of a proxy.
 const CLIENT: &str = "127.0.0.7";
-
-/// Runs the current test again in new network and mount namespaces. Returns `true` in that run.
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
-fn enter_namespace() -> bool {
-    const HOSTS: &str = "TEST_HOSTS_FILE";
-    if std::env::var_os(HOSTS).is_some() {
-        return true;
-    }
-    let is_required = std::env::var("PARALLAX_REQUIRE_REAL").is_ok_and(|value| value == "1");
-    let trial = Command::new("unshare").args(["--net", "true"]).status();
-    if !is_required && !trial.is_ok_and(|status| status.success()) {
-        eprintln!("skipped: network namespaces need root");
-        return false;
-    }
-    let hosts = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&hosts, format!("127.0.0.1 {}\n", NAMES.join(" "))).unwrap();
-    let thread = std::thread::current();
-    let test = thread.name().unwrap();
-    assert!(test.contains("::"), "{test} is not the name of a test");
-    let script = format!(r#"ip link set lo up && mount --bind "${HOSTS}" /etc/hosts && exec "$@""#);
-    let status = Command::new("unshare")
-        .args(["--net", "--mount", "sh", "-c", &script, "sh"])
-        .arg(std::env::current_exe().unwrap())
-        .args(["--nocapture", "--exact", test])
-        .env(HOSTS, hosts.path())
-        .status();
-    assert!(status.unwrap().success());
-    false
-}
 
 /// A mesh that is used only through `https://` URLs on port 443.
 struct Site {
@@ -180,7 +152,7 @@ fn assert_connected_at(agent: &Daemon, port: u16) {
 
 #[tokio::test]
 async fn automatic_https_serves_everyone_before_and_after_a_restart() {
-    if !enter_namespace() {
+    if !namespace::enter(&NAMES) {
         return;
     }
     let mut site = Site::new("[::]:443", "root.pem").await;
@@ -208,7 +180,7 @@ async fn automatic_https_serves_everyone_before_and_after_a_restart() {
 
 #[tokio::test]
 async fn enrolled_agent_keeps_the_grpc_port_until_it_is_moved() {
-    if !enter_namespace() {
+    if !namespace::enter(&NAMES) {
         return;
     }
     let mut site = Site::new("[::]:443", "tls.crt").await;
@@ -250,7 +222,7 @@ async fn documented_nginx_passes_agents_through() {
     let Some(program) = nginx() else {
         return;
     };
-    if !enter_namespace() {
+    if !namespace::enter(&NAMES) {
         return;
     }
     let mut site = Site::new("127.0.0.1:7080", "tls.crt").await;
@@ -269,7 +241,7 @@ async fn documented_caddy_leaves_agents_on_the_grpc_port() {
         eprintln!("skipped: Caddy is not installed; `make real-long` needs micromamba for it");
         return;
     };
-    if !enter_namespace() {
+    if !namespace::enter(&NAMES) {
         return;
     }
     let mut site = Site::new("127.0.0.1:7080", "caddy/pki/authorities/local/root.crt").await;
