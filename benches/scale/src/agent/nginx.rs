@@ -77,7 +77,7 @@ fn write_certificates(dir: &Path) -> anyhow::Result<()> {
 /// Returns the configuration. Session resumption is off, so every handshake is a full one.
 ///
 /// A response repeats the ID in the request's body. `mirror` makes nginx read that body, and
-/// `try_files` delays `return` until it has.
+/// `empty_gif` then rejects the `POST`, which leads to the `return`.
 fn configuration(http: &[SocketAddr], https: &[SocketAddr]) -> String {
     let plain = http.iter().map(|address| format!("listen {address};"));
     let tls = https.iter().map(|address| format!("listen {address} ssl;"));
@@ -98,8 +98,8 @@ fn configuration(http: &[SocketAddr], https: &[SocketAddr]) -> String {
                 {listen}
                 location /status {{ stub_status; }}
                 location = /discard {{ internal; return 204; }}
-                location /one {{ mirror /discard; try_files /none @one; }}
-                location /two {{ mirror /discard; try_files /none @two; }}
+                location /one {{ mirror /discard; empty_gif; error_page 405 = @one; }}
+                location /two {{ mirror /discard; empty_gif; error_page 405 = @two; }}
                 location @one {{ return 200 '{one}'; }}
                 location @two {{
                     if ($http_mcp_method = tools/list) {{ return 200 '{tools}'; }}
