@@ -165,7 +165,7 @@ impl Server {
     /// Asserts that the server still serves users, and has no stack trace and no open session.
     pub(super) async fn assert_unharmed(&self) {
         assert_eq!(self.list_tools().await, Ok(()));
-        assert_eq!(self.stack_traces(), 0, "{:.6000}", self.process.log());
-        assert_eq!(self.open_sessions(), 0, "{:.6000}", self.process.log());
+        assert_eq!(self.stack_traces(), 0, "{}", self.process.log());
+        assert_eq!(self.open_sessions(), 0, "{}", self.process.log());
     }
 }

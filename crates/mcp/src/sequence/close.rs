@@ -9,8 +9,8 @@ use super::Sequence;
 use crate::exchange::Command;
 
 /// How long the server gets to notice that the `GET` stream has closed. The Python SDK logs a stack
-/// trace if `DELETE` arrives first.
-const CLOSE_PAUSE: Duration = Duration::from_millis(100);
+/// trace if it handles `DELETE` first, as it can after a stall that outlasts this pause.
+const CLOSE_PAUSE: Duration = Duration::from_millis(250);
 
 impl Sequence {
     /// Drops the event streams and starts closing sessions, after which the probe is done.

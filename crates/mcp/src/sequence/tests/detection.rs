@@ -180,7 +180,7 @@ fn delete_waits_only_after_an_open_stream_and_adds_no_latency() {
         "GET" => Action::Open(""),
         _ => legacy(request),
     });
-    assert_eq!(run.findings.untimed, Duration::from_millis(100));
+    assert_eq!(run.findings.untimed, Duration::from_millis(250));
     let close = run.findings.steps.last().unwrap();
     assert_eq!(close.step, Step::Close);
     assert!(close.total_us < 10_000, "{close:?}");
