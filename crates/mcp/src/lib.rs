@@ -31,6 +31,7 @@ mod findings;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod header;
+mod json_text;
 mod jsonrpc;
 pub mod limits;
 mod listing;
@@ -51,6 +52,7 @@ mod valid_schemas;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::findings::{exempt_legacy_clients, untimed};
+    pub use crate::json_text::JsonText;
     pub use crate::negotiate::LISTS_BOTH_ERAS;
     pub use crate::quota::{Quota, stated_quota};
     pub use crate::request::WIDGET_TYPE;

@@ -2,6 +2,7 @@
 //! "Custom Headers from Tool Parameters").
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use http::{HeaderName, HeaderValue};
 use serde_json::{Map, Value};
@@ -19,8 +20,9 @@ const MAX_NAME_BYTES: usize = 128;
 /// The arguments of a tool that must also be sent as headers.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeaderMirror {
-    /// Each header's name and the property path of its argument.
-    headers: Vec<(HeaderName, Vec<String>)>,
+    /// Each header's name and the property path of its argument. Paths share their segments, which
+    /// can be as long as the response.
+    headers: Vec<(HeaderName, Vec<Arc<str>>)>,
 }
 
 /// Collects the `x-mcp-header` annotations of an input schema. Returns an error that describes the
@@ -35,10 +37,12 @@ impl HeaderMirror {
     /// Returns the headers for a call with these arguments. Arguments that are absent, null, arrays
     /// or objects produce no header.
     pub(crate) fn headers(&self, arguments: &Map<String, Value>) -> Vec<(HeaderName, HeaderValue)> {
-        let value_of = |path: &[String]| {
+        let value_of = |path: &[Arc<str>]| {
             let (first, rest) = path.split_first()?;
-            let start = arguments.get(first)?;
-            let value = rest.iter().try_fold(start, |value, key| value.get(key))?;
+            let start = arguments.get(&**first)?;
+            let value = rest
+                .iter()
+                .try_fold(start, |value, key| value.get(&**key))?;
             let text = match value {
                 Value::String(text) => header::encode(text),
                 Value::Bool(flag) => flag.to_string(),
@@ -66,7 +70,7 @@ impl SchemaWalker {
     fn schema(
         &mut self,
         schema: &Value,
-        path: &mut Vec<String>,
+        path: &mut Vec<Arc<str>>,
         only_properties: bool,
     ) -> Result<(), String> {
         let Value::Object(members) = schema else {
@@ -79,7 +83,7 @@ impl SchemaWalker {
             match keyword.as_str() {
                 "properties" => {
                     for (name, property) in inner.as_object().into_iter().flatten() {
-                        path.push(name.clone());
+                        path.push(name.as_str().into());
                         self.schema(property, path, only_properties)?;
                         path.pop();
                     }
@@ -110,7 +114,7 @@ impl SchemaWalker {
         &mut self,
         annotation: &Value,
         schema: &Value,
-        path: &[String],
+        path: &[Arc<str>],
         only_properties: bool,
     ) -> Result<(), String> {
         let at = model::text::line(&path.join("."), 60);

@@ -11,11 +11,11 @@ mod size_limit;
 use std::time::Duration;
 
 use model::{CheckId, Reason, Step};
-use serde_json::Value;
 
 use crate::classify::looks_like_html;
 use crate::exchange::Head;
 use crate::findings::Findings;
+use crate::json_text::JsonText;
 use crate::jsonrpc::{self, Message, Response, RpcError};
 use crate::limits::{MAX_BODY_BYTES, MAX_ERROR_BODY_BYTES};
 use crate::sse;
@@ -83,7 +83,7 @@ impl Fault {
 #[derive(Debug)]
 pub(crate) struct Notification {
     pub(crate) method: String,
-    pub(crate) params: Value,
+    pub(crate) params: JsonText,
 }
 
 /// Everything that was parsed from one chunk of a body.
@@ -92,7 +92,7 @@ pub(crate) struct ChunkOutput {
     /// The reply, if this chunk completed it.
     pub(crate) reply: Option<Reply>,
     /// The id and method of each request from the server.
-    pub(crate) server_requests: Vec<(Value, String)>,
+    pub(crate) server_requests: Vec<(JsonText, String)>,
     /// Notifications from the server.
     pub(crate) notifications: Vec<Notification>,
     /// Unparsed events, in order, if the reader expects [`Expect::Stream`].

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::classify::is_waf_challenge;
 use crate::findings::Findings;
+use crate::json_text::JsonText;
 use crate::jsonrpc::{self, Message, ParseError, Response};
 use crate::limits::{MAX_BODY_BYTES, MAX_EVENTS};
 use crate::sse;
@@ -179,8 +180,11 @@ impl Reader {
                         Err(other) => self.unexpected = copy.map(|copy| (copy, mismatch(&other))),
                     }
                 }
-                Message::Request { id, method } => progress.server_requests.push((id, method)),
+                Message::Request { id, method } => {
+                    progress.server_requests.push((JsonText::new(&id), method));
+                }
                 Message::Notification { method, params } => {
+                    let params = JsonText::new(&params);
                     progress.notifications.push(Notification { method, params });
                 }
                 Message::Response(_) => {}

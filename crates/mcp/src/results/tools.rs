@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::pages::{Pages, pagination_loop};
 use super::schema;
 use crate::findings::Findings;
+use crate::json_text::JsonText;
 use crate::limits::{MAX_BODY_BYTES, MAX_READ_ONLY_CALLS, MAX_TOOLS};
 use crate::param::{self, HeaderMirror};
 use crate::reply::Fault;
@@ -38,7 +39,7 @@ pub(crate) struct Tools {
 pub(crate) struct Definition {
     /// The arguments to mirror into headers, or the reason that clients must ignore the tool.
     pub(crate) mirror: Result<HeaderMirror, String>,
-    pub(crate) output_schema: Option<Value>,
+    pub(crate) output_schema: Option<JsonText>,
 }
 
 /// Hashes the tool names on a page in order. Two different orders collide with a probability of 1
@@ -172,7 +173,7 @@ impl Tools {
                 output_schema: tool
                     .get("outputSchema")
                     .filter(|schema| !schema.is_null())
-                    .cloned(),
+                    .map(JsonText::new),
             };
             self.definitions.insert(name.to_owned(), definition);
         }

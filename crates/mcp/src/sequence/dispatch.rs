@@ -31,7 +31,7 @@ impl Sequence {
 
     pub(super) fn dispatch(&mut self, output: ChunkOutput, now: Instant) {
         for (id, method) in output.server_requests {
-            self.server_request(&id, &method);
+            self.server_request(&id.parse(), &method);
         }
         for notification in output.notifications {
             if self.handle_notification(&notification, now) {

@@ -10,6 +10,7 @@ use super::evidence::Answer;
 use super::requests::ExtraParams;
 use crate::classify::{self, RequestContext};
 use crate::exchange::Command;
+use crate::json_text::JsonText;
 use crate::jsonrpc::{Response, RpcError};
 use crate::reply::{Fault, Reply};
 use crate::results::{self, CallOutcome};
@@ -223,8 +224,8 @@ impl Sequence {
         let revision = self.protocol.revision.unwrap_or(Revision::NEWEST_LEGACY);
         let call = self.plan.calls.get(self.next_call);
         let definition = call.and_then(|call| self.tools.definition(&call.name));
-        let schema = definition.and_then(|tool| tool.output_schema.as_ref());
-        let called = results::call(result, revision, schema, &mut self.findings);
+        let schema = definition.and_then(|tool| tool.output_schema.as_ref().map(JsonText::parse));
+        let called = results::call(result, revision, schema.as_ref(), &mut self.findings);
         called.map_err(|mut fault| {
             if fault.reason == Reason::ToolError
                 && let Some(refusal) =

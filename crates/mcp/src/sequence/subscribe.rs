@@ -49,7 +49,7 @@ impl Sequence {
             self.check_acknowledgement(notification, id, now);
             return true;
         }
-        let token = notification.params["progressToken"].as_i64();
+        let token = notification.params.parse()["progressToken"].as_i64();
         let is_requested = step == Step::ToolsCall && wants_progress && token == id;
         if notification.method == PROGRESS && is_requested {
             let fresh = ProgressArrivals {
@@ -92,7 +92,7 @@ impl Sequence {
         id: Option<i64>,
         now: Instant,
     ) {
-        let subscription_id = &notification.params["_meta"][SUBSCRIPTION_ID];
+        let subscription_id = &notification.params.parse()["_meta"][SUBSCRIPTION_ID];
         let is_ack = notification.method == ACKNOWLEDGED;
         let is_requested = subscription_id.as_i64().is_some() && subscription_id.as_i64() == id;
         if is_ack && is_requested {

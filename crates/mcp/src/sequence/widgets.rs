@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::Sequence;
 use super::depth::Depth;
 use super::reads::Read;
+use crate::json_text::JsonText;
 use crate::reply::Fault;
 
 /// A widget as the server returned it. All text is untrusted.
@@ -24,7 +25,7 @@ pub struct WidgetResource {
     pub read: WidgetRead,
     /// `_meta.ui.csp` of the content, or else of the entry in `resources/list`. It is null if the
     /// server declares none, and `None` if the list was needed but could not be read.
-    pub csp: Option<Value>,
+    pub csp: Option<JsonText>,
 }
 
 /// The result of reading a widget.
@@ -73,16 +74,18 @@ pub fn take_widgets(sequence: &mut Sequence) -> Option<(Vec<WidgetResource>, u32
     let mut resources = sequence.widgets.resources.take()?;
     if !sequence.announced.resources || sequence.findings.lists.contains_key(&ListKind::Resources) {
         for resource in &mut resources {
-            resource.csp.get_or_insert(Value::Null);
+            resource
+                .csp
+                .get_or_insert_with(|| JsonText::new(&Value::Null));
         }
     }
     Some((resources, sequence.widgets.omitted))
 }
 
 /// Returns the policy of a content or a list entry, or `None` if it has no `_meta.ui`.
-fn declared_csp(item: &Value) -> Option<Value> {
+fn declared_csp(item: &Value) -> Option<JsonText> {
     let ui = &item["_meta"]["ui"];
-    ui.is_object().then(|| ui["csp"].clone())
+    ui.is_object().then(|| JsonText::new(&ui["csp"]))
 }
 
 impl Sequence {

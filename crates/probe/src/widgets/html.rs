@@ -1,6 +1,15 @@
 //! Finds the scripts and style sheets that a browser would load for a document.
+//!
+//! The tokenizer's default emitter stores every attribute and parse error, which can take a hundred
+//! times the document's size. [`Scanner`] stores only a few attributes of the current tag.
 
-use html5gum::{DefaultEmitter, StartTag, Token, Tokenizer};
+use std::collections::BTreeMap;
+
+use html5gum::emitters::callback::{Callback, CallbackEmitter, CallbackEvent};
+use html5gum::{Span, Tokenizer};
+
+/// The attributes that decide what a tag loads.
+const ATTRIBUTES: [&str; 5] = ["href", "nomodule", "rel", "src", "type"];
 
 /// A URL as the document spells it.
 #[derive(Debug, PartialEq, Eq)]
@@ -14,59 +23,132 @@ pub(super) enum Reference {
 
 /// Returns the first `limit` references, in the document's order.
 pub(super) fn references(html: &str, limit: usize) -> Vec<Reference> {
-    let mut emitter = DefaultEmitter::default();
+    let mut emitter = CallbackEmitter::new(Scanner::default());
     // Markup in an inline script would otherwise count as tags.
     emitter.naively_switch_states(true);
-    let mut open_templates = 0_usize;
-    let mut has_base = false;
-    let tokens = Tokenizer::new_with_emitter(html, emitter).flatten();
-    let found = tokens.filter_map(|token| {
-        if matches!(&token, Token::EndTag(tag) if tag.name == b"template") {
-            open_templates = open_templates.saturating_sub(1);
-        }
-        let Token::StartTag(tag) = token else {
-            return None;
-        };
-        open_templates += usize::from(tag.name == b"template");
-        match tag.name.as_slice() {
-            _ if open_templates > 0 => None,
-            b"base" if !has_base => {
-                let href = attribute(&tag, "href")?;
-                has_base = true;
-                Some(Reference::Base(href))
-            }
-            b"script" if is_executed(&tag) => attribute(&tag, "src").map(Reference::Asset),
-            b"link" if has_relation(&tag, "stylesheet") => {
-                attribute(&tag, "href").map(Reference::Asset)
-            }
-            b"link" if has_relation(&tag, "modulepreload") => {
-                attribute(&tag, "href").map(Reference::Preload)
-            }
-            _ => None,
-        }
-    });
+    let found = Tokenizer::new_with_emitter(html, emitter).flatten();
     found.take(limit).collect()
 }
 
-fn attribute(tag: &StartTag<()>, name: &str) -> Option<String> {
-    let value = &tag.attributes.get(name.as_bytes())?.value;
-    Some(String::from_utf8_lossy(value.trim_ascii()).into_owned())
+/// Turns the tokenizer's events into references.
+#[derive(Default)]
+struct Scanner {
+    tag: Tag,
+    /// The attribute that the next value belongs to, unless that value is ignored.
+    open_attribute: Option<&'static str>,
+    open_templates: usize,
+    has_base: bool,
 }
 
-fn is_executed(script: &StartTag<()>) -> bool {
-    let kind = attribute(script, "type")
-        .unwrap_or_default()
-        .to_ascii_lowercase();
-    let is_classic =
-        kind.is_empty() || kind.ends_with("javascript") || kind.ends_with("ecmascript");
-    kind == "module" || (is_classic && attribute(script, "nomodule").is_none())
+impl Callback<Reference, ()> for Scanner {
+    fn handle_event(&mut self, event: CallbackEvent<'_>, _: Span<()>) -> Option<Reference> {
+        match event {
+            CallbackEvent::OpenStartTag { name } => {
+                name.clone_into(&mut self.tag.name);
+                self.tag.attributes.clear();
+            }
+            CallbackEvent::AttributeName { name } => {
+                self.open_attribute = self.tag.add_attribute(name);
+            }
+            CallbackEvent::AttributeValue { value } => {
+                let name = self.open_attribute.take()?;
+                let value = String::from_utf8_lossy(value.trim_ascii());
+                self.tag.attributes.insert(name, value.into_owned());
+            }
+            CallbackEvent::CloseStartTag { .. } => return self.finish_tag(),
+            CallbackEvent::EndTag { name: b"template" } => {
+                self.open_templates = self.open_templates.saturating_sub(1);
+            }
+            CallbackEvent::EndTag { .. }
+            | CallbackEvent::String { .. }
+            | CallbackEvent::Comment { .. }
+            | CallbackEvent::Doctype { .. }
+            | CallbackEvent::ProcessingInstruction { .. }
+            | CallbackEvent::Error(_) => {}
+        }
+        None
+    }
 }
 
-fn has_relation(link: &StartTag<()>, wanted: &str) -> bool {
-    let relations = attribute(link, "rel")
-        .unwrap_or_default()
-        .to_ascii_lowercase();
-    relations
-        .split_ascii_whitespace()
-        .any(|relation| relation == wanted)
+impl Scanner {
+    /// Returns the reference of the start tag that has just ended.
+    fn finish_tag(&mut self) -> Option<Reference> {
+        let tag = &self.tag;
+        let url = |name: &str| tag.attributes.get(name).cloned();
+        self.open_templates += usize::from(tag.name == b"template");
+
+        match tag.name.as_slice() {
+            _ if self.open_templates > 0 => None,
+            b"base" if !self.has_base => {
+                let href = url("href")?;
+                self.has_base = true;
+                Some(Reference::Base(href))
+            }
+            b"script" if tag.is_executed() => url("src").map(Reference::Asset),
+            b"link" if tag.has_relation("stylesheet") => url("href").map(Reference::Asset),
+            b"link" if tag.has_relation("modulepreload") => url("href").map(Reference::Preload),
+            _ => None,
+        }
+    }
+}
+
+/// A start tag with its [`ATTRIBUTES`].
+#[derive(Default)]
+struct Tag {
+    name: Vec<u8>,
+    attributes: BTreeMap<&'static str, String>,
+}
+
+impl Tag {
+    /// Adds an empty attribute and returns its name. Returns `None` if the attribute does not
+    /// matter or is repeated, because browsers use the first.
+    fn add_attribute(&mut self, name: &[u8]) -> Option<&'static str> {
+        let name = ATTRIBUTES
+            .into_iter()
+            .find(|known| known.as_bytes() == name)?;
+        if self.attributes.contains_key(name) {
+            return None;
+        }
+        self.attributes.insert(name, String::new());
+        Some(name)
+    }
+
+    fn value(&self, name: &str) -> &str {
+        self.attributes.get(name).map_or("", String::as_str)
+    }
+
+    fn is_executed(&self) -> bool {
+        let kind = self.value("type").to_ascii_lowercase();
+        let is_classic =
+            kind.is_empty() || kind.ends_with("javascript") || kind.ends_with("ecmascript");
+        kind == "module" || (is_classic && !self.attributes.contains_key("nomodule"))
+    }
+
+    fn has_relation(&self, wanted: &str) -> bool {
+        let mut relations = self.value("rel").split_ascii_whitespace();
+        relations.any(|relation| relation.eq_ignore_ascii_case(wanted))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The expected values follow the HTML standard, §13.2.2 "Parse errors".
+    #[test]
+    fn recovers_from_parse_errors_as_browsers_do() {
+        for (html, expected) in [
+            ("<script SRC=a src=b></script>", vec!["a"]),
+            ("<script src src=b></script>", vec![""]),
+            ("<script src title=b></script>", vec![""]),
+            ("<script src=a'b></script>", vec!["a'b"]),
+            ("<a b=x'''><link/rel='stylesheet'href=a>", vec!["a"]),
+            ("</p src=a><script></script src=b>", vec![]),
+            ("<script nomodule src=a></script><script src=b>", vec!["b"]),
+            ("<script src=a", vec![]),
+        ] {
+            let expected = expected.into_iter().map(|url| Reference::Asset(url.into()));
+            assert_eq!(references(html, 9), Vec::from_iter(expected), "{html}");
+        }
+    }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use mcp::Head;
-use mcp::internal::{WIDGET_TYPE, WidgetBody, WidgetRead, WidgetResource};
+use mcp::internal::{JsonText, WIDGET_TYPE, WidgetBody, WidgetRead, WidgetResource};
 use model::internal::{Widget, WidgetState, phrase};
 use model::target::MAX_URL_BYTES;
 use model::{Class, Reason};
@@ -119,6 +119,7 @@ impl Inspection {
             read,
             csp,
         } = resource;
+        let csp = csp.as_ref().map(JsonText::parse);
         let sources = |name: &str| Sources::read(&csp.as_ref()?[name]);
         let mut inspection = Self {
             widget: Widget {
@@ -383,7 +384,9 @@ mod tests {
                 "Text/HTML; profile=mcp-app".to_owned(),
                 WidgetBody::Text(html.to_owned()),
             ),
-            csp: Some(json!({ "resourceDomains": ["*"], "baseUriDomains": ["a.example"] })),
+            csp: Some(JsonText::new(
+                &json!({ "resourceDomains": ["*"], "baseUriDomains": ["a.example"] }),
+            )),
         };
         Inspection::new(resource, Exposure::Public)
     }
