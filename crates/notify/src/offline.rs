@@ -58,9 +58,12 @@ fn send(
     let url = secrets.get("/url").or_else(|| secrets.get("/urls/0"));
     let url = url.map_or("", |url| url.expose());
     if matches!(spec, ChannelSpec::Webhook(_)) {
-        let body = webhook::body(notification, &Context::default(), state);
-        let body = serde_json::from_str(&body).unwrap_or_default();
-        return webhook::check(&request(url, &body)?);
+        for part in webhook::parts(notification, &Context::default(), state) {
+            let body = serde_json::from_str(&part.body).unwrap_or_default();
+            webhook::check(&request(url, &body)?)?;
+            part.confirm(state);
+        }
+        return Ok(());
     }
     let body = if matches!(spec, ChannelSpec::Alertmanager(_)) {
         alertmanager::body(notification, &message, state, now_ms)?

@@ -35,6 +35,9 @@ pub struct ChannelState {
     /// Earlier labels, with the Unix milliseconds at which their alert ended.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ended: Vec<(Labels, u64)>,
+    /// Hashes of the members and the message that a webhook has received, while its lists are cut.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) announced: BTreeSet<u64>,
     pub(crate) pages: Pages,
 }
 

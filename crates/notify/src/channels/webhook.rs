@@ -1,5 +1,7 @@
 //! Webhooks that follow the Standard Webhooks specification (<https://www.standardwebhooks.com>).
 
+mod continuations;
+
 use api_types::Time;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
@@ -8,6 +10,7 @@ use http::StatusCode;
 use resource::WebhookSpec;
 use serde_json::{Map, Value, json};
 
+pub(crate) use self::continuations::parts;
 use super::{Descriptor, Job, Sent};
 use crate::capabilities::{Capabilities, RateLimit};
 use crate::context::Context;
@@ -53,16 +56,23 @@ impl Descriptor for WebhookSpec {
     }
 }
 
-pub(super) async fn send(spec: &WebhookSpec, job: &Job<'_>, state: &ChannelState) -> Sent {
-    let body = body(job.notification, job.context, state);
-    let (id, timestamp) = (job.notification.header_id(), job.transport.now_ms / 1000);
+pub(super) async fn send(spec: &WebhookSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
+    for part in parts(job.notification, job.context, state) {
+        post(spec, job, &part.id, part.body.clone()).await?;
+        part.confirm(state);
+    }
+    Ok(())
+}
+
+async fn post(spec: &WebhookSpec, job: &Job<'_>, id: &str, body: String) -> Sent {
+    let timestamp = job.transport.now_ms / 1000;
     let keys = spec.signing_keys();
     let signatures: Vec<_> = keys
         .iter()
-        .map(|key| sign(key, &id, timestamp, &body))
+        .map(|key| sign(key, id, timestamp, &body))
         .collect();
     let mut post = Post::new(spec.url.expose(), "application/json", body)?
-        .header("webhook-id", &id)?
+        .header("webhook-id", id)?
         .header("webhook-timestamp", &timestamp.to_string())?;
     if !signatures.is_empty() {
         post = post.header("webhook-signature", &signatures.join(" "))?;
