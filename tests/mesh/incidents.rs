@@ -371,7 +371,7 @@ async fn confined_key_sees_and_changes_only_its_monitors() {
         ("GET", "", "", 200),
         ("GET", "/1", "", 200),
         ("GET", "/2", "", 403),
-        ("POST", "/1/resolve", "{}", 403),
+        ("POST", "/1/resolve", "{}", 200),
         ("POST", "/2/ack", "{}", 403),
         ("POST", "", r#"{"drill": true}"#, 403),
         ("POST", "", r#"{"drill": true, "monitors": ["docs"]}"#, 201),

@@ -36,6 +36,11 @@ pub struct IncidentDetail {
     /// The facts about the members of an incident about availability, by monitor. Members from earlier releases have none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub facts: crate::member_facts::FactsByMonitor,
+    /// The sorted monitors of each timeline entry that a user wrote for only some members, by the
+    /// entry's position. Only the notifier reads this, and it is not part of the stable API.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub audiences: BTreeMap<usize, Vec<String>>,
 }
 
 /// A mark that removes an ended incident and its downtime from status pages.
@@ -69,6 +74,7 @@ impl From<Incident> for IncidentDetail {
             trace: None,
             false_alarm: None,
             facts: BTreeMap::new(),
+            audiences: BTreeMap::new(),
         }
     }
 }

@@ -239,16 +239,14 @@ impl StatusPages {
         };
         let now = unix_ms(telemetry::clock::wall());
         let filter = self.recorder.view(page, now, filter).await;
-        let mut incidents = self.sources.incidents.list(&filter).await?;
+
+        // A page shows only the notes and responses that were written for its own monitors.
+        let is_shown = |name: &str| filter.monitors.iter().any(|own| own.contains(name));
+        let (mut incidents, _) = self.sources.incidents.page(&filter, &is_shown).await?;
+
         let marks = self.sources.incidents.false_alarms().await?;
-        incidents.retain(|it| {
-            marks
-                .get(&it.id.to_string())
-                .is_none_or(|mark| !mark.covers(it))
-        });
-        self.recorder
-            .set_false_alarms(marks.into_values().flat_map(|it| it.periods).collect())
-            .await;
+        incidents.retain(|incident| marks.of(incident).is_none());
+        self.recorder.set_false_alarms(marks.into_periods()).await;
         Ok(incidents)
     }
 

@@ -3,6 +3,7 @@
 pub(crate) mod actions;
 mod attention;
 mod changes;
+mod current;
 mod endings;
 pub(crate) mod expiries;
 pub(crate) mod facts;
@@ -11,6 +12,7 @@ mod grouping;
 pub(crate) mod notes;
 mod observe;
 pub(crate) mod past;
+pub(crate) mod responses;
 pub(crate) mod rewind;
 pub(crate) mod storms;
 pub(crate) mod teams;
@@ -18,14 +20,16 @@ pub(crate) mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState, TimelineEvent};
+use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
 use api_types::member_facts::MemberFacts;
 use serde::{Deserialize, Serialize};
 
 pub use actions::{ActionError, Manual, Note};
+use current::Current;
 use teams::Teams;
 use timers::Timer;
 
+use crate::audience::Joining;
 use crate::{Details, Entry, Header, Member, Ms, Observation, Record, Subject};
 
 /// Maximum number of timeline entries, not counting notes.
@@ -83,30 +87,6 @@ struct Dirty {
     teams: BTreeMap<u64, Ms>,
 }
 
-/// An incident, with counts that make it unnecessary to visit its members.
-#[derive(Debug)]
-struct Current {
-    record: Record,
-    /// Number of active members by severity, without zeros.
-    active: BTreeMap<IncidentSeverity, usize>,
-    failing: usize,
-    /// Number of timeline entries that are not notes.
-    events: usize,
-}
-
-impl Current {
-    fn count(&mut self, member: &Member, change: isize) {
-        if member.is_active() {
-            let count = self.active.entry(member.severity).or_default();
-            *count = count.saturating_add_signed(change);
-            self.active.retain(|_, count| *count > 0);
-        }
-        if member.state == MemberState::Failing {
-            self.failing = self.failing.saturating_add_signed(change);
-        }
-    }
-}
-
 /// The incidents that are unresolved, snoozed or recently resolved, and the problems that may open one.
 #[derive(Debug, Default)]
 pub struct Engine {
@@ -153,6 +133,7 @@ impl Engine {
             record: Record::new(record.header),
             active: BTreeMap::new(),
             failing: 0,
+            unanswered: 0,
         };
         let header = &current.record.header;
         let is_linked = !header.is_final && header.manual_title.is_none();
@@ -166,9 +147,7 @@ impl Engine {
             current.count(member, 1);
             if is_linked && !member.has_left() && !member.is_superseded {
                 let subject = Subject::new(kind, name);
-                if let Some(due) = member.deadline() {
-                    self.timers.insert((due, Timer::Member(subject.clone())));
-                }
+                self.timers.extend(Timer::of_member(&subject, member));
                 self.memberships.insert(subject, id);
             }
         }
@@ -268,14 +247,20 @@ impl Engine {
         }
     }
 
-    fn put_member(&mut self, id: u64, name: &str, member: Member) {
+    fn put_member(&mut self, id: u64, name: &str, mut member: Member) {
         let Some(current) = self.incidents.get_mut(&id) else {
             return;
         };
-        if let Some(due) = member.deadline() {
-            let subject = Subject::new(current.record.header.kind, name);
-            self.timers.insert((due, Timer::Member(subject)));
-        }
+        let subject = Subject::new(current.record.header.kind, name);
+        self.timers.extend(Timer::of_member(&subject, &member));
+
+        member.joining = match current.record.members.get(name) {
+            Some(known) => known.joining,
+            None => Some(Joining {
+                entry: current.record.header.next_entry,
+                since: member.since,
+            }),
+        };
         current.count(&member, 1);
         if let Some(previous) = current.record.members.insert(name.to_owned(), member) {
             current.count(&previous, -1);
@@ -332,6 +317,7 @@ impl Engine {
     /// Derives an automatic incident's state and severity from its members. `resolution` is the
     /// timeline's text if none of them is active.
     fn evaluate(&mut self, id: u64, resolution: &str, now: Ms) {
+        self.acknowledge_if_answered(id, now);
         let Some(current) = self.incidents.get(&id) else {
             return;
         };

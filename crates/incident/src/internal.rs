@@ -18,8 +18,9 @@ pub use crate::engine::facts::{edit_window, offer_facts};
 pub use crate::engine::findings::{
     failing_details, finding_in, finding_subject, member_name, widgets_monitor, widgets_subject,
 };
-pub use crate::engine::notes::revise_note;
+pub use crate::engine::notes::{RevisionError, add_note, revise_note};
 pub use crate::engine::past::record_past_outage;
+pub use crate::engine::responses::{Author, acknowledge, resolve};
 pub use crate::engine::rewind::rewind;
 pub use crate::engine::storms::{set_storm_channels, set_storm_grouping};
 pub use crate::engine::teams::{Team, TeamRule};

@@ -14,12 +14,14 @@
 
 mod access;
 mod affected;
+mod audience;
 mod engine;
 #[doc(hidden)]
 pub mod internal;
 mod legacy;
 mod member;
 mod observation;
+mod perspective;
 mod record;
 mod render;
 mod verdicts;

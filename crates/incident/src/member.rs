@@ -6,7 +6,9 @@ use api_types::incidents::{IncidentSeverity, MemberState};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
+use crate::audience::Joining;
 use crate::engine::facts::StoredFacts;
+use crate::engine::responses::Response;
 use crate::render::unix_ms;
 use crate::verdicts::rank;
 use crate::{
@@ -71,6 +73,10 @@ pub struct Member {
     /// The keys of the latest changes to the tools, ending with the present one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) changes: Vec<String>,
+    /// `None` in the rows of releases up to 0.6.0.
+    pub(crate) joining: Option<Joining>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) response: Option<Response>,
 }
 
 impl Member {
@@ -96,6 +102,8 @@ impl Member {
             relapses: 0,
             is_superseded: false,
             changes: Vec::new(),
+            joining: None,
+            response: None,
         }
     }
 
@@ -252,7 +260,7 @@ impl Member {
         };
         let mut delay = FLAP_HOLD;
         if improved.is_some_and(|(at, _)| at + RESPONSE_TIMEOUT <= seen.at)
-            && !header.is_some_and(Header::is_silenced)
+            && !self.is_silenced(header)
         {
             delay = delay
                 .min(FIRST_RELAPSE.saturating_mul(Ms::saturating_pow(2, self.relapses.into())));
@@ -281,13 +289,12 @@ impl Member {
         header: Option<&Header>,
     ) -> bool {
         let pause = seen.at.saturating_sub(better_since);
-        let is_expected =
-            self.is_flap_snoozed && header.is_some_and(|it| it.snoozed_until.is_some());
+        let is_expected = self.is_flap_snoozed && self.is_snoozed(header);
         let has_deploy = seen
             .deploy
             .as_ref()
             .is_some_and(|it| unix_ms(it.at) > better_since);
-        let has_expired = header.is_some_and(Header::is_silenced) && pause >= RESPONSE_TIMEOUT;
+        let has_expired = self.is_silenced(header) && pause >= RESPONSE_TIMEOUT;
         pause >= FLAP_HOLD || !is_expected && (has_deploy || has_expired)
     }
 

@@ -1,7 +1,7 @@
 //! The stored form of an incident. Its header, each member and each timeline entry are separate
 //! rows, so that a change rewrites only a few small ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{
     IncidentDeploy, IncidentEvidence, IncidentKind, IncidentSeverity, IncidentState, TimelineEvent,
@@ -177,6 +177,9 @@ pub struct Entry {
     pub(crate) verdict: Option<Verdict>,
     pub(crate) actor: Option<String>,
     pub(crate) is_public: bool,
+    /// The author's own members, if the author is restricted to some monitors.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) own_members: Option<BTreeSet<String>>,
 }
 
 impl Entry {
@@ -189,6 +192,7 @@ impl Entry {
             verdict: None,
             actor: None,
             is_public: false,
+            own_members: None,
         }
     }
 

@@ -6,15 +6,16 @@ use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::{
     Incident, IncidentDeploy, IncidentEvidence, IncidentMember, IncidentSeverity, IncidentWitness,
-    MemberState, TimelineEntry, WitnessState,
+    MemberState, WitnessState,
 };
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{Part, names};
 use model::verdict::Verdict;
 use model::{Reason, Step};
 
+use crate::perspective::Perspective;
 use crate::verdicts::rank;
-use crate::{Details, Engine, Entry, Header, Member, MonitorInfo, Ms, Record, VerdictChange};
+use crate::{Details, Engine, Header, Member, MonitorInfo, Ms, Record, VerdictChange};
 
 /// A member with the description that applies to it.
 type Described<'a> = (&'a str, &'a Member, &'a Details);
@@ -32,7 +33,10 @@ impl Record {
 
     /// Like [`Self::render`], with the facts about its members.
     pub fn render_detail(&self, is_visible: impl Fn(&str) -> bool) -> IncidentDetail {
-        let mut detail = IncidentDetail::from(self.render(&is_visible));
+        let perspective = Perspective::new(self, &is_visible);
+        let mut detail = IncidentDetail::from(self.render_from(&perspective, &is_visible));
+        detail.audiences = perspective.audiences();
+
         let visible = self.named_members().filter(|(name, _)| is_visible(name));
         detail.facts.extend(visible.filter_map(|(name, member)| {
             Some((name.to_owned(), self.description(member).1?.clone()))
@@ -51,7 +55,11 @@ impl Record {
 
     /// Returns the incident without the monitors for which `is_visible` returns `false`.
     pub fn render(&self, is_visible: impl Fn(&str) -> bool) -> Incident {
-        let header = &self.header;
+        self.render_from(&Perspective::new(self, &is_visible), &is_visible)
+    }
+
+    fn render_from(&self, seen: &Perspective<'_>, is_visible: impl Fn(&str) -> bool) -> Incident {
+        let header = &seen.header();
         let is_resolved = header.resolved_at.is_some();
         let visible = self.named_members().filter(|(name, _)| is_visible(name));
         let described = visible.map(|(name, member)| (name, member, self.description(member).0));
@@ -65,9 +73,7 @@ impl Record {
         let regions: BTreeSet<&String> = regions.collect();
         let has = |state| all.iter().any(|(_, member, _)| member.state == state);
         let deploy = header.deploy.clone().filter(|d| is_visible(&d.monitor));
-        let entries = self.timeline.values();
-        let entries = entries.filter(|entry| entry.monitor.as_deref().is_none_or(&is_visible));
-        let timeline: Vec<_> = entries.map(timeline_entry).collect();
+        let timeline = seen.timeline();
         let summary = lead.map(|details| &details.summary);
         let summary = summary.or(timeline.first().map(|entry| &entry.text));
         let mut change = change(deploy.as_ref(), header, members.len());
@@ -91,7 +97,7 @@ impl Record {
             drill: header.is_drill,
             manual: header.manual_title.is_some(),
             muted: !is_resolved && has(MemberState::Muted) && !has(MemberState::Failing),
-            since: Time::from_unix_ms(header.since),
+            since: Time::from_unix_ms(seen.since(header)),
             opened_at: Time::from_unix_ms(header.opened_at),
             raised_at: Time::from_unix_ms(header.raised_at),
             updated_at: Time::from_unix_ms(header.updated_at),
@@ -256,18 +262,6 @@ fn member(header: &Header, described: &Described<'_>) -> Option<IncidentMember> 
         since: Time::from_unix_ms(member.since),
         until: member.until.map(Time::from_unix_ms),
     })
-}
-
-fn timeline_entry(entry: &Entry) -> TimelineEntry {
-    TimelineEntry {
-        at: Time::from_unix_ms(entry.at),
-        event: entry.event.into(),
-        text: entry.text.clone(),
-        monitor: entry.monitor.clone(),
-        verdict: entry.verdict.map(Into::into),
-        actor: entry.actor.clone(),
-        public: entry.is_public,
-    }
 }
 
 /// Returns the sentence about the preceding deploy.

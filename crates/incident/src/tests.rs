@@ -2,6 +2,7 @@
 
 mod access;
 mod attention;
+mod audiences;
 mod changes;
 mod endings;
 mod expiries;

@@ -327,6 +327,9 @@ impl IncidentPage<'_> {
             {
                 format!("{monitor} {}", entry.event)
             }
+            (Some(monitor), _) if entry.actor.is_some() => {
+                format!("{} for {monitor}", entry.event.to_string().sentence())
+            }
             _ => entry.event.to_string().sentence(),
         }
     }

@@ -4,6 +4,8 @@
 //! reached PagerDuty, Alertmanager and a webhook. A user has resolved the one about `dismissed`, which
 //! still fails and may therefore page again. The channel `late` has a pending delivery.
 
+mod storms;
+
 use jiff::Timestamp;
 use serde_json::Value;
 use store_postgres::testing::Server as Database;

@@ -14,10 +14,11 @@ use axum::extract::{FromRequest, Path, Request, State};
 use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use http_body::Body as _;
+use incident::internal::Author;
 use serde::de::DeserializeOwned;
 
 use super::Shared;
-use super::keys::{Actor, Caller};
+use super::keys::{Actor, Caller, restricted_key};
 use super::monitors::parse_id;
 use super::problem::{Id, Json, Problem};
 use super::query::{DEFAULT_LIMIT, Query};
@@ -36,6 +37,7 @@ impl From<ActionError> for Problem {
             ActionError::Unknown(_) | ActionError::UnknownNote(_) => {
                 Self::new(StatusCode::NOT_FOUND, "no-such-incident", detail)
             }
+            ActionError::Restricted(monitors) => restricted_key(&monitors),
             ActionError::Resolved(_) => conflict("incident-resolved"),
             ActionError::NotEnded(_) => conflict("incident-not-ended"),
             ActionError::TooManyNotes(_) => conflict("too-many-notes"),
@@ -128,7 +130,9 @@ pub(super) async fn acknowledge(
 ) -> Result<axum::Json<ChangedIncident>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, action.public);
-    let incident = incidents.acknowledge(id, &actor, action).await?;
+    let incident = incidents
+        .acknowledge(id, author(&caller, &actor), action)
+        .await?;
     Ok(check_note(&state, incident, is_public))
 }
 
@@ -141,7 +145,7 @@ pub(super) async fn note(
 ) -> Result<axum::Json<ChangedIncident>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, note.public);
-    let incident = incidents.note(id, &actor, note).await?;
+    let incident = incidents.note(id, author(&caller, &actor), note).await?;
     Ok(check_note(&state, incident, is_public))
 }
 
@@ -180,7 +184,7 @@ async fn revise_note(
     let incident = state
         .features
         .incidents
-        .revise_note(id, number, actor, text)
+        .revise_note(id, number, author(caller, actor), text)
         .await?;
     Ok(check_note(state, incident, text.is_some()))
 }
@@ -194,7 +198,9 @@ pub(super) async fn resolve(
 ) -> Result<axum::Json<ChangedIncident>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, action.public);
-    let incident = incidents.resolve(id, &actor, action).await?;
+    let incident = incidents
+        .resolve(id, author(&caller, &actor), action)
+        .await?;
     Ok(check_note(&state, incident, is_public))
 }
 
@@ -209,7 +215,7 @@ pub(super) async fn mark_false_alarm(
     state
         .features
         .incidents
-        .set_false_alarm(number, &actor, Some(&mark.reason))
+        .set_false_alarm(number, author(&caller, &actor), Some(&mark.reason))
         .await?;
     show(State(state), Extension(caller), Id(id)).await
 }
@@ -224,17 +230,28 @@ pub(super) async fn unmark_false_alarm(
     state
         .features
         .incidents
-        .set_false_alarm(number, &actor, None)
+        .set_false_alarm(number, author(&caller, &actor), None)
         .await?;
     show(State(state), Extension(caller), Id(id)).await
 }
 
-/// Returns the ID of an incident that the caller may change. An action affects all members, so a
-/// restricted key must cover all of them.
+const fn author<'a>(caller: &'a Caller, name: &'a str) -> Author<'a> {
+    Author {
+        name,
+        monitors: caller.monitors.as_ref(),
+    }
+}
+
+/// Returns the ID of an incident that the caller may act on. A restricted key needs a member in it.
 async fn authorise(state: &AppState, caller: &Caller, id: &str) -> Result<u64, Problem> {
     let id = number(id)?;
     if caller.monitors.is_some() {
-        let incident = state.features.incidents.get(id).await?;
+        let is_visible = |name: &str| caller.allows(name);
+        let incident = state
+            .features
+            .incidents
+            .get_visible(id, &is_visible)
+            .await?;
         let incident = incident.ok_or(ActionError::Unknown(id))?;
         caller.require(incident.monitors.iter().map(String::as_str))?;
     }

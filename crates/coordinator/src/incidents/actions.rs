@@ -1,12 +1,13 @@
 //! Validates and applies the actions of users.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use alerting::internal::Facts as _;
 use api_types::incidents::{
     Incident, IncidentAction, IncidentKind, IncidentResolution, IncidentSeverity, NewIncident,
     NewNote,
 };
+use incident::internal::{Author, RevisionError};
 use incident::{Engine, Manual, Ms, Note};
 use model::monitor::FieldError;
 use store::{StoreError, Transaction};
@@ -36,6 +37,8 @@ pub(crate) enum ActionError {
         "incident {0} has no public note with this number; `parallax incident show {0}` shows them"
     )]
     UnknownNote(u64),
+    #[error("this change also affects monitors that the key does not cover")]
+    Restricted(BTreeSet<String>),
     #[error("incident {0} is resolved, so it cannot be acknowledged; add a note instead")]
     Resolved(u64),
     #[error("incident {0} has not ended; correct its monitor, and mark it once it is resolved")]
@@ -48,6 +51,21 @@ pub(crate) enum ActionError {
     Contended,
     #[error(transparent)]
     Store(#[from] StoreError),
+}
+
+impl ActionError {
+    pub(super) fn restricted(author: Author<'_>) -> Self {
+        Self::Restricted(author.monitors.cloned().unwrap_or_default())
+    }
+
+    fn of_engine(error: incident::ActionError, id: u64) -> Self {
+        match error {
+            incident::ActionError::Unknown => Self::Unknown(id),
+            incident::ActionError::Resolved => Self::Resolved(id),
+            incident::ActionError::TooManyNotes(max) => Self::TooManyNotes(max),
+            incident::ActionError::TooManyIncidents(max) => Self::TooManyIncidents(max),
+        }
+    }
 }
 
 fn invalid(pointer: &str, detail: impl Into<String>) -> ActionError {
@@ -140,24 +158,23 @@ impl Incidents {
             manual.deploy = manual.deploy.into_iter().chain(deploy).max_by_key(|d| d.at);
             manual.monitors.insert(name, info);
         }
-        self.act(None, |engine, now| {
-            engine.open_manual(manual.clone(), actor, now)
+        self.act(None, Author::unrestricted(actor), |engine, now| {
+            let opened = engine.open_manual(manual.clone(), actor, now);
+            opened.map_err(|error| ActionError::of_engine(error, 0))
         })
         .await
     }
 
-    /// Acknowledges an incident, which stops its reminders and escalation.
+    /// Acknowledges the author's members. Reminders and escalation stop once all members are covered.
     pub(crate) async fn acknowledge(
         &self,
         id: u64,
-        actor: &str,
+        author: Author<'_>,
         action: IncidentAction,
     ) -> Result<Incident, ActionError> {
         let note = optional_note(action.note.as_deref(), action.public)?;
-        self.act(Some(id), |engine, now| {
-            engine
-                .acknowledge(id, note.clone(), actor, now)
-                .map(|()| id)
+        self.change(id, author, |engine, now| {
+            incident::internal::acknowledge(engine, id, note.clone(), author, now)
         })
         .await
     }
@@ -169,31 +186,31 @@ impl Incidents {
         actor: &str,
         is_covered: impl Fn(&Incident) -> bool,
     ) -> Result<Incident, ActionError> {
-        self.act(Some(id), |engine, now| {
+        self.change(id, Author::unrestricted(actor), |engine, now| {
             if engine
                 .record(id)
-                .is_some_and(|it| is_covered(&it.render(|_| true)))
+                .is_some_and(|record| is_covered(&record.render(|_| true)))
             {
                 engine.acknowledge(id, None, actor, now)?;
             }
-            Ok(id)
+            Ok(())
         })
         .await
     }
 
-    /// Adds a note to an incident in any state.
+    /// Adds a note for the author's members to an incident in any state.
     pub(crate) async fn note(
         &self,
         id: u64,
-        actor: &str,
+        author: Author<'_>,
         note: NewNote,
     ) -> Result<Incident, ActionError> {
         let note = Some(Note {
             text: clean("/text", &note.text, MAX_NOTE)?,
             is_public: note.public,
         });
-        self.act(Some(id), |engine, now| {
-            engine.add_note(id, note.clone(), actor, now).map(|()| id)
+        self.change(id, author, |engine, now| {
+            incident::internal::add_note(engine, id, note.clone(), author, now)
         })
         .await
     }
@@ -203,75 +220,95 @@ impl Incidents {
         &self,
         id: u64,
         number: usize,
-        actor: &str,
+        author: Author<'_>,
         text: Option<&str>,
     ) -> Result<Incident, ActionError> {
         let text = text.map(|it| clean("/text", it, MAX_NOTE)).transpose()?;
-        let result = self.act(Some(id), |engine, now| {
-            let revised =
-                incident::internal::revise_note(engine, id, number, text.as_deref(), actor, now);
-            revised.map(|()| id).ok_or(incident::ActionError::Unknown)
-        });
-        match result.await {
-            Err(ActionError::Unknown(_)) => Err(ActionError::UnknownNote(id)),
-            result => result,
-        }
+        self.act(
+            Some(id),
+            author,
+            |engine, now| match incident::internal::revise_note(
+                engine,
+                id,
+                number,
+                text.as_deref(),
+                author,
+                now,
+            ) {
+                Ok(()) => Ok(id),
+                Err(RevisionError::Unknown) => Err(ActionError::UnknownNote(id)),
+                Err(RevisionError::Shared) => Err(ActionError::restricted(author)),
+            },
+        )
+        .await
     }
 
-    /// Resolves an incident. A problem that continues reopens it at the end of the snooze.
+    /// Resolves an incident for the author's members. A problem that continues reopens it at the end
+    /// of the snooze.
     pub(crate) async fn resolve(
         &self,
         id: u64,
-        actor: &str,
+        author: Author<'_>,
         action: IncidentResolution,
     ) -> Result<Incident, ActionError> {
         let note = optional_note(action.note.as_deref(), action.public)?;
-        self.act(Some(id), |engine, now| {
-            let note = note.clone();
-            let result = match action.snooze {
-                Some(snooze) => {
-                    let snooze = Ms::try_from(snooze.duration().as_millis()).unwrap_or(Ms::MAX);
-                    incident::internal::resolve_for(engine, id, note, actor, snooze, now)
-                }
-                None => engine.resolve(id, note, actor, now),
-            };
-            result.map(|()| id)
+        let snooze = action
+            .snooze
+            .map(|snooze| Ms::try_from(snooze.duration().as_millis()).unwrap_or(Ms::MAX));
+
+        // No probe ends a manual incident, so it ends only as a whole.
+        let whole = self.get(id).await?.ok_or(ActionError::Unknown(id))?;
+        if whole.manual && !whole.monitors.iter().all(|name| author.covers(name)) {
+            return Err(ActionError::restricted(author));
+        }
+
+        self.change(id, author, |engine, now| {
+            incident::internal::resolve(engine, id, note.clone(), author, snooze, now)
         })
         .await
     }
 
-    /// Applies and commits `action`, which returns the ID of the incident that it changed.
+    /// Applies and commits a change of an existing incident.
+    async fn change(
+        &self,
+        id: u64,
+        author: Author<'_>,
+        change: impl Fn(&mut Engine, Ms) -> Result<(), incident::ActionError>,
+    ) -> Result<Incident, ActionError> {
+        self.act(Some(id), author, |engine, now| {
+            change(engine, now).map_err(|error| ActionError::of_engine(error, id))?;
+            Ok(id)
+        })
+        .await
+    }
+
+    /// Applies and commits `action`, which returns the ID of the incident that it changed. Returns
+    /// that incident as the author sees it.
     async fn act(
         &self,
         target: Option<u64>,
-        action: impl Fn(&mut Engine, Ms) -> Result<u64, incident::ActionError>,
+        author: Author<'_>,
+        action: impl Fn(&mut Engine, Ms) -> Result<u64, ActionError>,
     ) -> Result<Incident, ActionError> {
-        let id = target.unwrap_or_default();
         for _ in 0..MAX_ATTEMPTS {
             let mut edit = self.edit().await?;
             let engine = &mut edit.loaded.tracker.engine;
-            if target.is_some()
+            if let Some(id) = target
                 && engine.record(id).is_none()
                 && let Some(record) = rows::read_record(&self.sources.store, id).await?
             {
                 engine.restore(record);
             }
+
             let result = action(engine, self.now());
-            let record =
-                result.and_then(|id| engine.record(id).ok_or(incident::ActionError::Unknown));
-            let mut result = record.map(|record| record.render(|_| true));
+            let record = result.and_then(|id| engine.record(id).ok_or(ActionError::Unknown(id)));
+            let mut result = record.map(|record| record.render(|name| author.covers(name)));
             if let Ok(incident) = &mut result {
                 self.add_gitops_state(incident).await?;
             }
+
             if edit.commit(Transaction::new()).await?.is_committed() {
-                return result.map_err(|error| match error {
-                    incident::ActionError::Unknown => ActionError::Unknown(id),
-                    incident::ActionError::Resolved => ActionError::Resolved(id),
-                    incident::ActionError::TooManyNotes(max) => ActionError::TooManyNotes(max),
-                    incident::ActionError::TooManyIncidents(max) => {
-                        ActionError::TooManyIncidents(max)
-                    }
-                });
+                return result;
             }
         }
         Err(ActionError::Contended)

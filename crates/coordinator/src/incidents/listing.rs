@@ -53,13 +53,8 @@ impl Filter {
 }
 
 impl Incidents {
-    /// Returns the incidents that match, newest first, without their deliveries.
-    pub(crate) async fn list(&self, filter: &Filter) -> Result<Vec<Incident>, StoreError> {
-        Ok(self.page(filter, &|_| true).await?.0)
-    }
-
-    /// Like [`Self::list`], without the monitors that the reader may not see. Also returns the
-    /// value of `after` for the next page.
+    /// Returns the incidents that match, newest first, without their deliveries and without the monitors
+    /// that the reader may not see. Also returns the value of `after` for the next page.
     pub(crate) async fn page(
         &self,
         filter: &Filter,
@@ -67,7 +62,10 @@ impl Incidents {
     ) -> Result<(Vec<Incident>, Option<u64>), StoreError> {
         let count = filter.limit.saturating_add(1);
         let mut ids = match &filter.monitors {
-            Some(monitors) => self.find_by_monitor(monitors, filter, count).await?,
+            Some(monitors) => {
+                self.find_by_monitor(monitors, filter, is_visible, count)
+                    .await?
+            }
             None => {
                 let allows_resolved = filter.allows(IncidentState::Resolved);
                 let matches = |summary: &Summary| filter.matches(summary);
@@ -108,6 +106,7 @@ impl Incidents {
         &self,
         monitors: &BTreeSet<String>,
         filter: &Filter,
+        is_visible: Visibility<'_>,
         count: usize,
     ) -> Result<Vec<u64>, StoreError> {
         let store = &self.sources.store;
@@ -117,7 +116,17 @@ impl Incidents {
         }
         let mut ids = Vec::new();
         for id in candidates.range(..filter.after.unwrap_or(u64::MAX)).rev() {
-            let summary = SUMMARIES.get(store, &rows::descending(*id)).await?;
+            let mut summary = SUMMARIES.get(store, &rows::descending(*id)).await?;
+            // The reader's members can have a response that the whole incident lacks.
+            if let Some(summary) = &mut summary
+                && summary.resolved_at.is_none()
+                && !filter.states.is_empty()
+                && let Some(seen) = self.get_visible(*id, is_visible).await?
+                && let Some(state) = seen.state.known()
+            {
+                summary.state = *state;
+            }
+
             ids.extend(summary.filter(|s| filter.matches(s)).map(|_| *id));
             if ids.len() >= count {
                 break;

@@ -37,6 +37,7 @@ impl Incidents {
         let IncidentDetail {
             mut incident,
             facts,
+            audiences,
             ..
         } = match current {
             Some(detail) => detail,
@@ -48,6 +49,7 @@ impl Incidents {
         self.add_gitops_state(&mut incident).await?;
         let mut detail = self.for_message(incident).await?;
         detail.facts = facts;
+        detail.audiences = audiences;
         Ok(Some(detail))
     }
 }

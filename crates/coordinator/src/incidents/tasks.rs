@@ -165,8 +165,10 @@ impl Incidents {
         for id in ids.into_iter().rev().take(MAX_DELETIONS) {
             // The lock prevents a note from being added in between.
             let _writing = self.loaded.lock().await;
-            let deletion =
-                super::false_alarms::MARKS.delete(rows::deletion(store, id).await?, id.to_string());
+            let deletion = self
+                .marks_of(id)
+                .await?
+                .delete(rows::deletion(store, id).await?);
             let _ = store.commit(deletion).await?;
         }
         Ok(())

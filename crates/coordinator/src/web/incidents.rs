@@ -40,10 +40,10 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
     let url = visit.url("/ui/incidents", &["state", "monitor", "after"]);
     let frame = visit.frame(&url).await?;
     let marks = visit.state().features.incidents.false_alarms().await?;
-    let marked = list.incidents.iter().filter(|incident| {
-        let mark = marks.get(&incident.id.to_string());
-        mark.is_some_and(|mark| mark.covers(incident))
-    });
+    let marked = list
+        .incidents
+        .iter()
+        .filter(|incident| marks.of(incident).is_some());
     let false_alarms: Vec<u64> = marked.map(|incident| incident.id).collect();
     let next = list.next_after.map(|id| id.to_string());
     let page = IncidentsPage {

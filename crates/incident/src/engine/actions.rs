@@ -8,13 +8,14 @@ use api_types::incidents::{
 };
 
 use super::Engine;
+use super::responses::Author;
 use crate::{Entry, MINUTE, Member, MonitorInfo, Ms};
 
 /// How long an incident stays resolved while its problem continues, unless the user chooses a time.
 pub const DEFAULT_SNOOZE: Ms = 5 * MINUTE;
 /// The longest time that a user can choose.
 pub const MAX_SNOOZE: Ms = 24 * 60 * MINUTE;
-/// Maximum number of notes in one incident.
+/// Maximum number of notes in one incident by authors who have the same members.
 pub(crate) const MAX_NOTES: usize = 200;
 /// Maximum number of unresolved manual incidents and drills.
 const MAX_MANUAL: usize = 1000;
@@ -145,16 +146,7 @@ impl Engine {
         actor: &str,
         now: Ms,
     ) -> Result<(), ActionError> {
-        let current = self.incidents.get(&id).ok_or(ActionError::Unknown)?;
-        let Some(Note { text, is_public }) = note else {
-            return Ok(());
-        };
-        if current.record.timeline.len() - current.events >= MAX_NOTES {
-            return Err(ActionError::TooManyNotes(MAX_NOTES));
-        }
-        let entry = Entry::new(TimelineEvent::Note, text, now).by(actor);
-        self.log(id, Entry { is_public, ..entry });
-        Ok(())
+        super::notes::add_note(self, id, note, Author::unrestricted(actor), now)
     }
 
     /// Resolves an incident. If its problem continues for 5 more minutes or gets worse, an automatic
@@ -189,8 +181,8 @@ impl Engine {
             return Ok(());
         }
         self.edit(id, now, |h| h.resolved_by = Some(actor.to_owned()));
-        let mut text = format!("Resolved by {actor}");
         if is_manual {
+            let text = resolution_text(actor, None);
             self.close(id, Entry::new(TimelineEvent::Resolved, text, now).by(actor));
             return Ok(());
         }
@@ -200,6 +192,7 @@ impl Engine {
         }
         self.update_members(id, |member| {
             member.is_flap_snoozed = member.is_flapping;
+            member.response = None;
             member.handle_response();
         });
         let continues = self
@@ -207,13 +200,7 @@ impl Engine {
             .get(&id)
             .is_some_and(|it| !it.active.is_empty());
         let until = continues.then(|| now + snooze.unwrap_or(DEFAULT_SNOOZE).min(MAX_SNOOZE));
-        if let Some(until) = until {
-            let time = Time::from_unix_ms(until).0.strftime("%F %T UTC");
-            text += &format!(
-                " without a lasting recovery. It reopens at {time} if the problem continues, or \
-                 sooner if it gets worse"
-            );
-        }
+        let text = resolution_text(actor, until);
         self.edit(id, now, |header| {
             header.resolved_at.get_or_insert(now);
             header.snoozed_until = until;
@@ -266,7 +253,7 @@ impl Engine {
     }
 
     /// Applies `change` to each member of an incident, and stores those that differ afterwards.
-    fn update_members(&mut self, id: u64, change: impl Fn(&mut Member)) {
+    pub(super) fn update_members(&mut self, id: u64, change: impl Fn(&mut Member)) {
         let members = self.record(id).into_iter().flat_map(|it| &it.members);
         let changed = members.filter_map(|(name, known)| {
             let mut member = known.clone();
@@ -302,4 +289,16 @@ impl Engine {
             self.put_member(id, &name, member);
         }
     }
+}
+
+/// Returns the timeline's text for a user's resolution.
+pub(super) fn resolution_text(actor: &str, snoozed_until: Option<Ms>) -> String {
+    let Some(until) = snoozed_until else {
+        return format!("Resolved by {actor}");
+    };
+    let time = Time::from_unix_ms(until).0.strftime("%F %T UTC");
+    format!(
+        "Resolved by {actor} without a lasting recovery. It reopens at {time} if the problem \
+         continues, or sooner if it gets worse"
+    )
 }

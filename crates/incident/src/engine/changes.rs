@@ -88,7 +88,7 @@ impl Engine {
         // The open alert stands for a list that changes constantly, until a user responds to it.
         let is_volatile = member.changes.len() >= MAX_CHANGES
             && seen.at < member.since + STABLE_AFTER
-            && !header.is_silenced();
+            && !member.is_silenced(Some(header));
         member.changes.retain(|it| it != key);
         member.changes.push(key.clone());
         if member.changes.len() > MAX_CHANGES {
@@ -98,6 +98,7 @@ impl Engine {
             return (is_first && self.reports_change(id, seen)).then_some(Onset::Continues);
         }
         member.since = seen.condition()?.since;
+        member.response = None;
         if is_volatile || self.reports_change(id, seen) {
             return Some(Onset::Continues);
         } else if header.groups.contains(key) {

@@ -218,6 +218,9 @@ impl Engine {
         let onset = self
             .record_change(id, &mut member, observation, now)
             .unwrap_or(onset);
+        if onset == Onset::New {
+            member.response = None;
+        }
         self.memberships.insert(subject.clone(), id);
         self.put_member(id, &subject.name, member.clone());
         if onset == Onset::New {

@@ -34,6 +34,10 @@ pub fn rewind(engine: &mut Engine, now: Ms) {
         };
         for (name, mut member) in record.members {
             member.times().for_each(shift);
+            if let Some(response) = &mut member.response {
+                shift(&mut response.at);
+                response.snoozed_until.iter_mut().for_each(shift);
+            }
             engine.put_member(id, &name, member);
         }
         // `opened_at` is part of an alert's key, and another `raised_at` would page again.

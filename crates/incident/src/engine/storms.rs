@@ -162,6 +162,7 @@ impl Engine {
             .contains_key(&IncidentSeverity::Critical)
         {
             self.raise(id, "More monitors have failed since the last alert", now);
+            self.acknowledge_if_answered(id, now);
         } else {
             self.edit(id, now, |header| header.storm = Some(Storm::alerted(now)));
         }

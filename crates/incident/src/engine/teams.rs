@@ -105,6 +105,9 @@ impl Engine {
         // The readers of a new channel have not responded. The others already have their alert,
         // unless a snooze has closed it.
         let text = "The incident is now routed to other channels";
+        if has_grown {
+            self.update_members(id, |member| member.response = None);
+        }
         if has_grown && (header.resolved_at.is_some() || is_new && header.is_silenced()) {
             self.raise(id, text, now);
         } else if has_grown && header.acknowledged.is_some() {
@@ -122,6 +125,7 @@ impl Engine {
         };
         // The other team hears of the present failure, not of the one before a recovery.
         member.take_relapse();
+        member.response = None;
         let keys = origin.groups.iter();
         let mut others = keys.flat_map(|key| self.joinable(subject.kind, key, &team));
         let other = others.find(|other| {

@@ -6,8 +6,8 @@ use model::verdict::Verdict;
 use super::{Engine, Track};
 
 use crate::{
-    DRILL_DURATION, Entry, FLAP_HOLD, FLAP_WINDOW, Header, MINUTE, Ms, Observation, SETTLE_DELAY,
-    Subject,
+    DRILL_DURATION, Entry, FLAP_HOLD, FLAP_WINDOW, Header, MINUTE, Member, Ms, Observation,
+    SETTLE_DELAY, Subject,
 };
 
 /// Something that may be due.
@@ -21,6 +21,24 @@ pub(super) enum Timer {
     End(u64),
     /// A storm alerts for the members that have failed since its last alert.
     Storm(u64),
+    /// The snooze of one member ends.
+    Snooze(Subject),
+}
+
+impl Timer {
+    /// Returns the timers that a member's row needs.
+    pub(super) fn of_member(
+        subject: &Subject,
+        member: &Member,
+    ) -> impl Iterator<Item = (Ms, Self)> {
+        let change = member
+            .deadline()
+            .map(|due| (due, Self::Member(subject.clone())));
+        let snooze = member
+            .snoozed_until()
+            .map(|due| (due, Self::Snooze(subject.clone())));
+        change.into_iter().chain(snooze)
+    }
 }
 
 impl Engine {
@@ -51,6 +69,7 @@ impl Engine {
                     postponed.push((due, Timer::Member(subject)));
                 }
                 Timer::Member(subject) => self.settle(&subject, due, now),
+                Timer::Snooze(subject) => self.end_member_snooze(&subject, due, now),
                 Timer::End(id) => self.end(id, due, now),
                 Timer::Storm(id) => self.raise_storm_if_due(id, now),
             }
@@ -119,6 +138,9 @@ impl Engine {
             format!("{} s", SETTLE_DELAY / 1000)
         };
         let has_lasted = member.settle();
+        if has_lasted {
+            member.response = None;
+        }
         self.put_member(id, &subject.name, member.clone());
         self.edit(id, now, |_| {});
         if has_lasted {

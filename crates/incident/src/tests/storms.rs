@@ -5,7 +5,7 @@ fn all(count: usize, state: &str) -> String {
     Vec::from_iter((0..count).map(|it| format!("m{it} {state}"))).join(";")
 }
 
-fn after_outages(count: usize, script: &str) -> World {
+pub(super) fn after_outages(count: usize, script: &str) -> World {
     World::run(&format!(
         "group-storms; {}; {script}",
         all(count, "outage!")
@@ -90,5 +90,20 @@ fn a_team_that_is_paged_only_through_a_router_has_no_storm() {
             world.set(&format!("m{number}"), "outage!");
         }
         assert_eq!(world.incidents().len(), incidents);
+    }
+}
+
+#[test]
+fn an_ended_shared_incident_has_lasted_since_its_first_failure() {
+    let storm = after_outages(
+        10,
+        "a outage!; 40; a up; 40; a outage!; 20; b outage!; 29; a up; b up; 600",
+    );
+    let hosting = World::run("a@h outage!; 200; b@h outage!; 29; a@h up; b@h up; 60");
+
+    for incident in [storm.incident(11), hosting.incident(1)] {
+        assert!(incident.is_resolved());
+        assert_eq!(incident.monitors, ["a", "b"]);
+        assert_eq!(crate::render::unix_ms(incident.since), super::START);
     }
 }

@@ -252,9 +252,10 @@ fn snooze<'a>(change: Change, incident: &'a Incident, context: &Context) -> Opti
 fn latest_note(incident: &Incident) -> Option<String> {
     let mut entries = incident.timeline.iter();
     let note = entries.rfind(|entry| entry.event == TimelineEvent::Note)?;
-    Some(match &note.actor {
-        Some(actor) => format!("{actor}: {}", note.text),
-        None => note.text.clone(),
+    Some(match (&note.actor, &note.monitor) {
+        (Some(actor), Some(monitor)) => format!("{actor}, about {monitor}: {}", note.text),
+        (Some(actor), None) => format!("{actor}: {}", note.text),
+        (None, _) => note.text.clone(),
     })
 }
 

@@ -2,6 +2,8 @@
 
 use api_types::incidents::Incident;
 
+use super::routing::Audience;
+use super::thread::Thread;
 use super::view::View;
 use super::{Ms, Outbox};
 use crate::Change;
@@ -14,6 +16,38 @@ pub(super) struct Content {
 }
 
 impl Outbox {
+    /// Returns an incident without the notes and responses that were written for none of a channel's
+    /// members. Returns `None` if it has no such entries.
+    pub(super) fn without_foreign_entries(
+        &self,
+        incident: &Incident,
+        audience: Option<&Audience>,
+        thread: &Thread,
+    ) -> Option<Incident> {
+        let live = self.live.get(&incident.id)?;
+        let is_own = |name: &String| match audience {
+            Some(audience) => incident
+                .monitors
+                .binary_search(name)
+                .is_ok_and(|position| audience.members.contains(&position)),
+            None => thread.monitors.contains(name),
+        };
+        let foreign = live
+            .entry_audiences
+            .iter()
+            .filter(|(_, names)| !names.iter().any(is_own));
+        let foreign = Vec::from_iter(
+            foreign.filter_map(|(position, _)| live.incident.timeline.get(*position)),
+        );
+        if foreign.is_empty() {
+            return None;
+        }
+
+        let mut confined = incident.clone();
+        confined.timeline.retain(|entry| !foreign.contains(&entry));
+        Some(confined)
+    }
+
     /// `was_critical` is the severity in the channel's previous message.
     pub(super) fn content(
         &self,

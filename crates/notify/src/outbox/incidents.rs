@@ -42,6 +42,8 @@ pub(super) struct Tracked {
 pub(super) struct Live {
     pub(super) incident: Arc<Incident>,
     pub(super) context: Context,
+    /// The monitors of each timeline entry that belongs to only some members.
+    pub(super) entry_audiences: BTreeMap<usize, Vec<String>>,
     timer: Option<Ms>,
     /// The channels that received every member when the incident was last evaluated.
     pub(super) whole: BTreeSet<String>,
@@ -102,17 +104,16 @@ impl Outbox {
             }
             self.dirty.insert(Key::Incident(id));
         }
+        let previous = self.live.get(&id);
         // A further page must not postpone the escalation of one that nobody has answered.
-        let is_unanswered = self.live.get(&id).is_some_and(|live| {
+        let is_unanswered = previous.is_some_and(|live| {
             let known = &live.incident;
             known.state == IncidentState::Open
                 && !known.muted
                 && known.severity == incident.severity
         });
-        let was_acknowledged = self
-            .live
-            .get(&id)
-            .is_some_and(|live| live.incident.state == IncidentState::Acknowledged);
+        let was_acknowledged =
+            previous.is_some_and(|live| live.incident.state == IncidentState::Acknowledged);
         let tracked = self.tracked.entry(id).or_default();
         if was_acknowledged && incident.state == IncidentState::Open {
             tracked.raised_at = now;
@@ -145,11 +146,13 @@ impl Outbox {
         let live = self.live.entry(id).or_insert_with(|| Live {
             incident: Arc::clone(&incident),
             context: Context::default(),
+            entry_audiences: BTreeMap::new(),
             timer: None,
             whole: BTreeSet::new(),
             resent_at: BTreeMap::new(),
         });
         (live.incident, live.context) = (incident, context);
+        live.entry_audiences = detail.audiences;
         self.evaluate(id, now);
     }
 
@@ -227,6 +230,8 @@ impl Outbox {
             }
             let with_guests = self.with_guests(id, channel, &mut audience);
             let shown = with_guests.as_ref().unwrap_or(incident);
+            let confined = self.without_foreign_entries(shown, audience.as_ref(), thread);
+            let shown = confined.as_ref().unwrap_or(shown);
             let view = self.view(channel, shown, audience, tracked.raised_at);
             let is_hosted = self.is_hosted(channel, thread, &view);
             thread.is_settled |= tracked.closed_at.is_some() || is_hosted;

@@ -10,6 +10,7 @@ mod readiness;
 mod recipients;
 mod routes;
 mod services;
+mod shared;
 mod timing;
 mod truth;
 

@@ -76,7 +76,7 @@ pub(super) fn publish(view: &View<'_>, internal: &[Internal], ids: &[String]) ->
         let incident = internal[number];
         let own = Some(*number).filter(|number| outages.contains_key(number));
         match own.or(group.continues).and_then(|it| outages.get_mut(&it)) {
-            Some(outages) => annotate(outages, incident, &group.parts),
+            Some(outages) => annotate(outages, incident, &group.parts, ids),
             None => all.extend(announce(incident, &group.parts, ids)),
         }
     }
@@ -156,7 +156,10 @@ fn closed_at(incident: &Internal, episode: &Episode<'_>) -> Option<Ms> {
     let changed_at = episode.later.last().unwrap_or(&episode.first).at;
     let mut entries = incident.timeline.iter();
     let earlier = entries.find(|it| {
-        it.event == TimelineEvent::Resolved && it.actor.is_some() && ms(it.at) >= changed_at
+        it.event == TimelineEvent::Resolved
+            && it.actor.is_some()
+            && ms(it.at) >= changed_at
+            && is_about(it, episode.monitor)
     });
     let present = incident
         .resolved_at
@@ -168,6 +171,10 @@ fn closed_at(incident: &Internal, episode: &Episode<'_>) -> Option<Ms> {
 /// reveal how many incidents are private.
 fn key(incident: &Internal) -> String {
     format!("{} {}", incident.id, incident.opened_at)
+}
+
+fn is_about(entry: &TimelineEntry, monitor: &str) -> bool {
+    entry.monitor.as_deref().is_none_or(|own| own == monitor)
 }
 
 fn is_revision(entry: &TimelineEntry) -> bool {
@@ -203,7 +210,10 @@ fn closed() -> UpdateKind {
 
 /// Returns the public notes and acknowledgements from the time in which the incident had a monitor
 /// on the page.
-fn actions(incident: &Internal, parts: &[Part<'_>]) -> impl Iterator<Item = Update> {
+fn actions<'a>(
+    incident: &'a Internal,
+    parts: &[Part<'_>],
+) -> impl Iterator<Item = (&'a TimelineEntry, Update)> {
     let until = parts.iter().map(|it| it.left_at.unwrap_or(Ms::MAX)).max();
     let entries = incident.timeline.iter();
     let entries = entries.filter(move |entry| Some(ms(entry.at)) < until);
@@ -216,15 +226,29 @@ fn actions(incident: &Internal, parts: &[Part<'_>]) -> impl Iterator<Item = Upda
             return None;
         };
         let at = entry.at.0;
-        Some(Update { at, kind })
+        Some((entry, Update { at, kind }))
     })
 }
 
 /// Adds each action to the latest of `published`, which are oldest first, that had begun by then.
-fn annotate(published: &mut [Published], incident: &Internal, parts: &[Part<'_>]) {
-    for update in actions(incident, parts) {
-        let begun = published.partition_point(|it| it.incident.started <= update.at);
-        let public = &mut published[begun.saturating_sub(1)].incident;
+/// An action for one monitor goes to an incident of that monitor's components, if there is one.
+fn annotate(published: &mut [Published], incident: &Internal, parts: &[Part<'_>], ids: &[String]) {
+    for (entry, update) in actions(incident, parts) {
+        let own = parts
+            .iter()
+            .filter(|part| is_about(entry, &part.member.monitor));
+        let components: BTreeSet<&String> = own.map(|part| &ids[part.component]).collect();
+        let mut candidates = Vec::from_iter(published.iter_mut().map(|shown| &mut shown.incident));
+        let is_own =
+            |shown: &&mut Incident| shown.components.iter().any(|id| components.contains(id));
+        if entry.monitor.is_some() && candidates.iter().any(is_own) {
+            candidates.retain(is_own);
+        }
+
+        let begun = candidates.partition_point(|shown| shown.started <= update.at);
+        let Some(public) = candidates.get_mut(begun.saturating_sub(1)) else {
+            continue;
+        };
         let is_during = begun > 0 && public.resolved.is_none_or(|end| update.at <= end);
         if is_during || update.kind != UpdateKind::Acknowledged {
             // A note that comes with the end belongs before it.
@@ -241,7 +265,7 @@ fn annotate(published: &mut [Published], incident: &Internal, parts: &[Part<'_>]
 fn announce(incident: &Internal, parts: &[Part<'_>], ids: &[String]) -> Option<Published> {
     // Withdrawing its last note must not hide a reported problem that continues.
     if !(incident.manual && !incident.is_resolved() && incident.timeline.iter().any(is_revision)) {
-        actions(incident, parts).find(|it| it.kind != UpdateKind::Acknowledged)?;
+        actions(incident, parts).find(|(_, update)| update.kind != UpdateKind::Acknowledged)?;
     }
     // Other critical incidents, such as an expiring certificate, have not stopped the service.
     let is_about_service = incident.manual || incident.kind == IncidentKind::Availability;
@@ -284,7 +308,7 @@ fn announce(incident: &Internal, parts: &[Part<'_>], ids: &[String]) -> Option<P
             updates,
         },
     };
-    annotate(std::slice::from_mut(&mut published), incident, parts);
+    annotate(std::slice::from_mut(&mut published), incident, parts, ids);
     Some(published)
 }
 
