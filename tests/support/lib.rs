@@ -28,6 +28,7 @@ pub mod real;
 pub mod receiver;
 #[cfg(feature = "rocksdb")]
 pub mod stored;
+pub mod terminal;
 pub mod tsdb;
 pub mod wait;
 

@@ -80,7 +80,7 @@ pub mod internal {
     pub use crate::installer::{AgentNetwork, Installer, PEER_HINT};
     pub use crate::legacy::{EDIT_NOTE, facts_in, has_edit_note};
     pub use crate::local_time::{local_time, time_zone};
-    pub use crate::names::{monitor_name, numbered};
+    pub use crate::names::{numbered, short_name};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};
     pub use crate::phases::{
         ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases, RegionWithPhases, StatusPhases,

@@ -6,13 +6,15 @@ use model::{MonitorId, TargetUrl};
 const GENERIC_WORDS: [&str; 6] = ["api", "mcp", "sse", "www", "v1", "v2"];
 
 /// Returns `base`, `base-2`, `base-3` and so on.
-pub fn numbered(base: &str) -> impl Iterator<Item = String> {
-    std::iter::once(base.to_owned()).chain((2_u32..).map(move |n| format!("{base}-{n}")))
+pub fn numbered(base: &str) -> impl Iterator<Item = String> + use<> {
+    let base = base.to_owned();
+    std::iter::once(base.clone()).chain((2_u32..).map(move |n| format!("{base}-{n}")))
 }
 
-/// Returns a free name from one word of the URL's host and one of its path, such as `example-search`
+/// Returns a monitor name from one word of the URL's host and one of its path, such as `example-search`
 /// for `https://mcp.example.com/search/mcp`.
-pub fn monitor_name(url: &TargetUrl, is_taken: impl Fn(&MonitorId) -> bool) -> MonitorId {
+#[must_use]
+pub fn short_name(url: &TargetUrl) -> String {
     let domain = url.as_url().domain().unwrap_or_default();
     let host = domain
         .rsplit_once('.')
@@ -21,11 +23,11 @@ pub fn monitor_name(url: &TargetUrl, is_taken: impl Fn(&MonitorId) -> bool) -> M
         .find(|it| is_word(it));
     let path = url.as_url().path().rsplit('/').find(|it| is_word(it));
     let words = Vec::from_iter(host.into_iter().chain(path)).join("-");
-    let names = numbered(if words.is_empty() { "server" } else { &words });
-    let free = names
-        .map_while(|it| it.parse().ok())
-        .find(|it| !is_taken(it));
-    free.unwrap_or_else(|| MonitorId::of_url(url))
+    if words.is_empty() {
+        "server".to_owned()
+    } else {
+        words
+    }
 }
 
 /// Some services put a token into the URL, so text that looks random is not a word.
@@ -41,10 +43,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_short_free_and_without_tokens() {
+    fn names_are_short_and_without_tokens() {
         for (url, name) in [
             ("https://mcp.example.com/search/mcp", "example-search"),
-            ("https://docs.example.com/mcp", "docs-2"),
+            ("https://docs.example.com/mcp", "docs"),
             (
                 "https://mcp.example.com/s/9f86d081884c/mcp?key=abc",
                 "example",
@@ -52,10 +54,7 @@ mod tests {
             ("https://mcp.example.com/ZmFrZXRva/mcp", "example"),
             ("http://[::1]:8080/mcp", "server"),
         ] {
-            assert_eq!(
-                monitor_name(&url.parse().unwrap(), |it| it.as_str() == "docs").as_str(),
-                name
-            );
+            assert_eq!(short_name(&url.parse().unwrap()), name);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Client for the coordinator's HTTP API. Large responses are handled by [`stream`].
 
+pub(crate) mod aliases;
 pub(crate) mod batch;
 pub(crate) mod client;
 mod credentials;
@@ -42,6 +43,9 @@ const MAX_BODY_BYTES: usize = 16 << 20;
 
 /// Maximum number of retries after the API rate-limits a call.
 const MAX_RATE_LIMIT_RETRIES: usize = 3;
+
+/// The client from [`Options::share_client`].
+static SHARED_CLIENT: OnceLock<Client> = OnceLock::new();
 
 /// Address and credentials of the coordinator's API.
 #[derive(Debug, Args)]
@@ -312,8 +316,16 @@ impl Options {
         })
     }
 
+    /// Makes all later requests of the process use this client, if it was built. A second client
+    /// could not read an `--api-ca-file` that is a pipe.
+    pub(crate) fn share_client(self) {
+        if let Some(client) = self.client.into_inner() {
+            SHARED_CLIENT.get_or_init(|| client);
+        }
+    }
+
     fn client(&self) -> Result<&Client, Error> {
-        if let Some(client) = self.client.get() {
+        if let Some(client) = self.client.get().or_else(|| SHARED_CLIENT.get()) {
             return Ok(client);
         }
         let client = self.build_client(&client::options(self.url())?)?;

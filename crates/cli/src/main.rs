@@ -11,6 +11,7 @@ mod help;
 mod human;
 mod login;
 mod maintenance_series;
+mod monitor_args;
 mod monitor_file;
 mod oidc;
 mod output;
@@ -29,9 +30,10 @@ mod time_arg;
 mod token_file;
 mod wrap;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use commands::{
     agents, apply, audit, auth, backup, checks, contract, delete, doctor, export, generate,
@@ -140,6 +142,19 @@ enum Command {
     },
 }
 
+fn command() -> clap::Command {
+    settings::flags::adapt(Cli::command())
+}
+
+fn parse(
+    command: &mut clap::Command,
+    words: &[OsString],
+) -> Result<(Cli, ArgMatches), clap::Error> {
+    let matches = command.try_get_matches_from_mut(words)?;
+    let cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(command))?;
+    Ok((cli, matches))
+}
+
 /// Prints a command-line error, or the requested help text.
 fn report_parse_error(error: &clap::Error) -> ExitCode {
     let args: Vec<String> = std::env::args_os()
@@ -167,7 +182,6 @@ fn report_parse_error(error: &clap::Error) -> ExitCode {
     }
 }
 
-#[expect(clippy::too_many_lines, reason = "one match arm per command")]
 fn main() -> ExitCode {
     telemetry::panics::to_log();
     let words = plural::expand(std::env::args_os().collect());
@@ -175,8 +189,9 @@ fn main() -> ExitCode {
         Ok(words) => words,
         Err(problem) => return fail(exit::USAGE, &problem),
     };
-    let cli = match settings::flags::parse::<Cli>(words) {
-        Ok(cli) => cli,
+    let mut parser = command();
+    let (cli, matches) = match parse(&mut parser, &words) {
+        Ok(parsed) => parsed,
         Err(error) => return report_parse_error(&error),
     };
     let level = match cli.verbose {
@@ -200,7 +215,22 @@ fn main() -> ExitCode {
             );
         }
     };
-    match cli.command {
+
+    let stored = runtime.block_on(monitor_args::find_aliases(&parser, &matches));
+    if stored.is_empty() {
+        return run(cli.command, &runtime);
+    }
+
+    let mut parser = monitor_args::with_stored_names(command(), &stored);
+    match parse(&mut parser, &words) {
+        Ok((cli, _)) => run(cli.command, &runtime),
+        Err(error) => report_parse_error(&error),
+    }
+}
+
+#[expect(clippy::too_many_lines, reason = "one match arm per command")]
+fn run(command: Command, runtime: &tokio::runtime::Runtime) -> ExitCode {
+    match command {
         Command::Probe(args) => match runtime.block_on(probe::run(*args)) {
             Ok(code) => ExitCode::from(code),
             Err(error) => fail(error.exit_code(), &error.to_string()),

@@ -120,6 +120,10 @@ impl Series {
         &self.fields.monitors
     }
 
+    pub(crate) fn rename_monitors(&mut self, rename: impl Fn(&MonitorId) -> MonitorId) {
+        self.fields.monitors = self.monitors().iter().map(rename).collect();
+    }
+
     /// Returns the first start that is not before `time`.
     pub(crate) fn next_start(&self, time: Timestamp) -> Timestamp {
         let starts = (0..).map_while(|n| {

@@ -9,10 +9,10 @@ use api_types::resources::Resource;
 use model::MonitorId;
 use model::file::Format;
 use model::internal::without_defaults;
-use resource::internal::take_options;
+use resource::internal::{KEEP_MONITORS, take_options};
 use resource::{Kind, Spec};
 use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use variables::SECRET_PREFIX;
 pub(crate) use variables::Variables;
@@ -62,6 +62,12 @@ impl Definitions {
         let url = others.remove("url").unwrap_or_default();
         self.monitors.insert(id.clone(), Definition { url, others });
         Ok(fields)
+    }
+
+    /// Adds an entry with which `apply` neither changes nor prunes a monitor.
+    pub(crate) fn keep(&mut self, id: &MonitorId, reason: &str) {
+        let section = self.resources.entry(KEEP_MONITORS).or_default();
+        section.insert(id.to_string(), json!({ "reason": reason }));
     }
 
     /// Adds a channel, a route, an SLO or a status page. Returns its fields as they are written.
@@ -139,7 +145,6 @@ pub(crate) fn escape(value: &mut Value) {
 #[cfg(test)]
 mod tests {
     use model::file::{self, Source};
-    use serde_json::json;
 
     use super::*;
 

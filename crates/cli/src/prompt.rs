@@ -2,20 +2,34 @@
 
 use std::io::IsTerminal as _;
 
-/// Returns whether a person can answer.
-pub(crate) fn is_possible() -> bool {
+use rustix::process::{getpid, getsid};
+use rustix::termios::tcgetpgrp;
+
+/// Returns whether all three streams are a terminal, outside of CI. Scripts can have one too.
+pub(crate) fn has_terminal() -> bool {
     std::io::stdin().is_terminal()
+        && std::io::stdout().is_terminal()
         && std::io::stderr().is_terminal()
         && std::env::var_os("CI").is_none()
 }
 
-/// Returns whether a person can answer, and no program reads the output.
-pub(crate) fn is_attended(output: crate::data_format::DataFormat) -> bool {
-    is_possible() && std::io::stdout().is_terminal() && !output.is_json()
+/// Returns whether a person typed this command, and can therefore answer a question.
+///
+/// An interactive shell makes each command the leader of the foreground process group. A script's
+/// commands stay in the script's group, and the command of `docker run -t` also leads the session.
+pub(crate) fn is_person_typing() -> bool {
+    let process = getpid();
+    has_terminal()
+        && tcgetpgrp(std::io::stdin()) == Ok(process)
+        && getsid(None).is_ok_and(|leader| leader != process)
 }
 
-/// Returns whether the answer is yes.
+/// Returns whether the answer is yes. Returns `false` without asking unless a person is typing.
 pub(crate) fn confirm(question: &str) -> bool {
+    if !is_person_typing() {
+        return false;
+    }
+
     crate::style::eprint(&format!("{question} [y/N] "));
     let answer = std::io::stdin().lines().next();
     matches!(answer, Some(Ok(answer)) if answer.trim().starts_with(['y', 'Y']))

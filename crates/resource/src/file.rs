@@ -10,6 +10,9 @@ use model::monitor::FieldError;
 use crate::options::Options;
 use crate::{Kind, Spec};
 
+/// The top-level key of the monitors that `parallax apply` neither changes nor prunes.
+pub const KEEP_MONITORS: &str = "keep_monitors";
+
 /// A resource in a file.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Definition {
@@ -70,11 +73,15 @@ pub fn parse_with_options(
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<(DefinitionFile, Vec<FullDefinition>), Problems> {
     let mut skipped = Vec::new();
-    let (mut file, resources) = parse_with_maintenance(sources, variable, &mut |entry| {
+    let (mut file, resources) = parse_for_apply(sources, variable, &mut |entry| {
+        let why = if entry.section == KEEP_MONITORS {
+            "only `parallax apply` reads it"
+        } else {
+            "only `parallax apply` plans it; here, use the monitor's `maintenance` field"
+        };
         skipped.push(Skipped {
-            name: format!("maintenance/{}", model::text::line(entry.name, 64)),
-            why: "only `parallax apply` plans it; here, use the monitor's `maintenance` field"
-                .to_owned(),
+            name: format!("{}/{}", entry.section, model::text::line(entry.name, 64)),
+            why: why.to_owned(),
         });
         Ok(())
     })?;
@@ -82,26 +89,27 @@ pub fn parse_with_options(
     Ok((file, resources))
 }
 
-/// Works like [`parse_with_options`], and passes each entry of `maintenance` to `read_series`.
+/// Works like [`parse_with_options`], and passes each entry of `maintenance` and [`KEEP_MONITORS`]
+/// to `read_other`.
 ///
 /// # Errors
 /// Returns all problems found in any of the files.
-pub fn parse_with_maintenance(
+pub fn parse_for_apply(
     sources: &[Source<'_>],
     variable: &dyn Fn(&str) -> Option<String>,
-    read_series: &mut ReadEntry<'_>,
+    read_other: &mut ReadEntry<'_>,
 ) -> Result<(DefinitionFile, Vec<FullDefinition>), Problems> {
     let keys = Vec::from_iter(
         Kind::ALL
             .iter()
             .map(|kind| kind.plural())
-            .chain(["maintenance"]),
+            .chain(["maintenance", KEEP_MONITORS]),
     );
     let mut found = BTreeMap::<(Kind, String), FullDefinition>::new();
     let mut read = |entry: SectionEntry<'_>| {
         let kind = Kind::ALL.iter().find(|kind| kind.plural() == entry.section);
         let Some(&kind) = kind else {
-            return read_series(entry);
+            return read_other(entry);
         };
         let key = (kind, entry.name.to_owned());
         let file = model::text::line(entry.file, 200);

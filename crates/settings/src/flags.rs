@@ -25,7 +25,9 @@ pub fn parse<C: Parser>(args: impl IntoIterator<Item = OsString>) -> Result<C, c
 }
 
 /// Applies the rules to a command and its subcommands.
-pub(crate) fn adapt(command: Command) -> Command {
+#[doc(hidden)]
+#[must_use]
+pub fn adapt(command: Command) -> Command {
     let command = command.mut_args(|arg| with_clean_variable(with_parser(arg)));
     crate::help::arrange(command).mut_subcommands(adapt)
 }

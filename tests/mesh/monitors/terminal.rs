@@ -2,25 +2,14 @@
 
 use serde_json::json;
 use support::mesh::Coordinator;
-use support::process::binary;
-use tokio::process::Command;
+use support::terminal::{self, Caller};
 
 use super::{URL, User, get, ids};
 
 /// Runs `parallax` on a terminal of 60 columns, types `answer`, and returns the screen.
 async fn on_terminal(user: &User, line: &str, answer: &str) -> String {
-    let script = format!(
-        "echo {answer} | script -qc 'stty cols 60 rows 24; \"$PARALLAX\" {line}' /dev/null"
-    );
-    let mut shell = Command::new("/bin/sh");
-    shell
-        .args(["-c", &script])
-        .env_clear()
-        .env("PATH", "/usr/bin:/bin");
-    shell
-        .env("HOME", user.home.path())
-        .env("PARALLAX", binary("parallax"));
-    String::from_utf8(shell.output().await.unwrap().stdout).unwrap()
+    let variables = [("HOME", user.home.path().as_os_str())];
+    terminal::run(Caller::Person, &variables, line, answer).await
 }
 
 #[tokio::test]

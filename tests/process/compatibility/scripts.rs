@@ -1,9 +1,15 @@
 //! Runs scripts that follow the documentation of a release.
 
+mod exports;
+mod lists;
+mod names;
+mod questions;
+
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
+use support::terminal::{self, Caller};
 
 use crate::rig::{Canaries, Rig};
 
@@ -15,6 +21,26 @@ async fn with_monitors(names: &[&str]) -> Rig {
         rig.put_at(&format!("monitors/{name}"), json!({})).await;
     }
     rig
+}
+
+/// Runs `parallax` on a terminal, refuses any question, and returns the screen.
+async fn on_terminal(rig: &Rig, caller: Caller, line: &str) -> String {
+    let api = format!("http://{}", rig.http);
+    let key = rig.path("data/admin.key");
+    let variables = [
+        ("PARALLAX_API", api.as_ref()),
+        ("PARALLAX_API_KEY_FILE", key.as_ref()),
+    ];
+    terminal::run(caller, &variables, line, "n").await
+}
+
+async fn monitor_names(rig: &Rig) -> Vec<Value> {
+    let list = rig.get("monitors").await;
+    let monitors = list["monitors"].as_array().unwrap();
+    monitors
+        .iter()
+        .map(|monitor| monitor["id"].clone())
+        .collect()
 }
 
 #[tokio::test]

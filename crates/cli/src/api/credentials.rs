@@ -1,11 +1,13 @@
 //! Finds the coordinator's address and the API key in the flags, the environment and the stored
 //! login, in that order.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use http::HeaderValue;
 use model::TargetUrl;
+use parking_lot::Mutex;
 
 use super::{Error, Options, Request};
 use crate::login::Login;
@@ -37,7 +39,7 @@ impl Options {
     /// Returns the key from `--api-key-file` or `PARALLAX_API_KEY`.
     pub(crate) fn given_key(&self) -> Result<Option<String>, Error> {
         if let Some(path) = &self.api_key_file {
-            return read_key_file(path).map(Some);
+            return key_in(path).map(Some);
         }
         let variable = input::variable(KEY_VARIABLE);
         let key = variable.filter(|key| self.reads_environment && !key.trim().is_empty());
@@ -106,6 +108,22 @@ impl Options {
         let login = self.stored_login()?;
         Ok(login.filter(|login| login.is_for(self.url())))
     }
+}
+
+/// Returns the key in a file. A regular file is read for each request, so that its key can be
+/// rotated. A pipe can be read only once.
+fn key_in(path: &Path) -> Result<String, Error> {
+    static PIPED_KEYS: Mutex<BTreeMap<PathBuf, String>> = Mutex::new(BTreeMap::new());
+
+    if let Some(key) = PIPED_KEYS.lock().get(path) {
+        return Ok(key.clone());
+    }
+
+    let key = read_key_file(path)?;
+    if !path.is_file() {
+        PIPED_KEYS.lock().insert(path.to_owned(), key.clone());
+    }
+    Ok(key)
 }
 
 fn read_key_file(path: &Path) -> Result<String, Error> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::monitor_name;
+use api_types::internal::{numbered, short_name};
 use api_types::monitors::Monitor;
 use model::{MonitorId, TargetUrl};
 
@@ -13,6 +13,8 @@ use super::{Error, Options};
 pub(crate) struct KnownMonitors {
     by_name: BTreeMap<MonitorId, Monitor>,
     by_url: BTreeMap<String, Vec<MonitorId>>,
+    /// The untried names for each short name, so that similar URLs do not repeat the search.
+    candidates: BTreeMap<String, Box<dyn Iterator<Item = String>>>,
 }
 
 impl KnownMonitors {
@@ -36,16 +38,23 @@ impl KnownMonitors {
         self.by_name.get(name)
     }
 
-    /// Returns the name of a monitor that has this URL, or else a free name.
+    /// Returns the name of a monitor that has this URL, or else a free name. No free name is
+    /// returned twice.
     pub(crate) fn name_for(
-        &self,
+        &mut self,
         url: &TargetUrl,
         is_reserved: impl Fn(&MonitorId) -> bool,
     ) -> MonitorId {
         let mut same_url = self.by_url.get(url.as_url().as_str()).into_iter().flatten();
-        let existing = same_url.find(|it| !is_reserved(it)).cloned();
-        existing.unwrap_or_else(|| {
-            monitor_name(url, |it| is_reserved(it) || self.by_name.contains_key(it))
-        })
+        if let Some(existing) = same_url.find(|name| !is_reserved(name)) {
+            return existing.clone();
+        }
+
+        self.candidates
+            .entry(short_name(url))
+            .or_insert_with_key(|base| Box::new(numbered(base)))
+            .map_while(|name| name.parse().ok())
+            .find(|name| !is_reserved(name) && !self.by_name.contains_key(name))
+            .unwrap_or_else(|| MonitorId::of_url(url))
     }
 }

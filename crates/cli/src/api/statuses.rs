@@ -47,7 +47,10 @@ async fn names(api: &Options, filter: &Filter) -> Result<BTreeSet<String>, Error
 }
 
 /// Returns the monitors that have the filter's labels, each with its status if it was available.
-async fn pages(api: &Options, filter: &Filter) -> Result<Vec<(String, Option<RawStatus>)>, Error> {
+pub(super) async fn pages(
+    api: &Options,
+    filter: &Filter,
+) -> Result<Vec<(String, Option<RawStatus>)>, Error> {
     let (mut all, mut cursor) = (Vec::new(), None);
     loop {
         let mut query = vec![("limit", PAGE_SIZE.to_string()), ("detail", "true".into())];

@@ -4,10 +4,12 @@
 
 mod directories;
 mod files;
+mod keep;
 mod load;
 mod logins;
 mod losses;
 mod maintenance;
+mod names;
 pub(crate) mod report;
 mod resources;
 mod url_list;
@@ -148,6 +150,8 @@ struct Run<'a> {
     changes: Vec<Change>,
     definitions: Vec<FullDefinition>,
     series: Vec<(String, Series)>,
+    /// The monitors that `--prune` must not delete although the files do not define them.
+    kept: BTreeSet<MonitorId>,
     /// The variables of each monitor's secrets that are not set.
     unset: BTreeMap<MonitorId, Vec<String>>,
     sender: Sender<'a>,
@@ -160,16 +164,20 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
     let names = directories::expand(args.paths.iter().chain(&args.files));
     let variables = Variables::default();
     let lookup = |name: &str| variables.value(name);
+    let mut contents = files::read(&names.map_err(Error::Files)?, args.format, &lookup)?;
+    names::resolve(&args, &mut contents).await;
+
     let files::Contents {
-        file,
+        mut file,
         definitions,
         series,
         rows,
-    } = files::read(&names.map_err(Error::Files)?, args.format, &lookup)?;
+        kept,
+    } = contents;
     let (mut changes, mut unset) = (Vec::new(), BTreeMap::new());
     for (id, mut spec) in file.monitors {
-        let kept = Variables::mark_kept_secrets(&id, &mut spec).map_err(Error::Variable)?;
-        unset.insert(id.clone(), kept);
+        let secrets = Variables::mark_kept_secrets(&id, &mut spec).map_err(Error::Variable)?;
+        unset.insert(id.clone(), secrets);
         changes.push(Change {
             id,
             spec,
@@ -177,6 +185,8 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
         });
     }
     url_list::add_changes(&args.api, rows, &mut changes).await?;
+    file.skipped
+        .extend(keep::check(&args.api, &kept, &changes).await?);
     maintenance::check(&args.api, &series, &changes).await?;
     if args.login_check {
         logins::detect(&args.api, &mut changes)
@@ -196,6 +206,7 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
         changes,
         definitions,
         series,
+        kept,
         unset,
         sender: Sender::new(&args.api, options),
         progress: Progress::for_stderr(false),
@@ -221,7 +232,8 @@ impl Run<'_> {
         if let Some(entry) = skipped.iter().find(|entry| entry.is_problem()) {
             return Err(Error::Incomplete(model::text::line(&entry.name, 64)));
         }
-        let wanted: BTreeSet<_> = self.changes.iter().map(|change| &change.id).collect();
+        let defined = self.changes.iter().map(|change| &change.id);
+        let wanted: BTreeSet<_> = defined.chain(&self.kept).collect();
         let owned = owned.map(|listed| listed.monitor.id);
         let obsolete: Vec<_> = owned.filter(|id| !wanted.contains(id)).collect();
         for (n, ids) in obsolete.chunks(MAX_BATCH).enumerate() {

@@ -24,7 +24,7 @@ pub(crate) struct DeleteArgs {
         conflicts_with = "monitors"
     )]
     label: Vec<String>,
-    /// Delete without asking. Without a terminal, only --label needs this
+    /// Delete without asking. In a script, only --label needs this
     #[arg(long, short)]
     yes: bool,
     /// Only name the status pages, SLOs and routes that use the monitors
@@ -77,7 +77,7 @@ async fn confirm(
         }
     }
     let names = crate::table::join(names, ", ");
-    if !needs_consent || prompt::is_possible() && prompt::confirm(&format!("Delete {names}?")) {
+    if !needs_consent || prompt::confirm(&format!("Delete {names}?")) {
         return Ok(());
     }
     Err(monitor::Error::Usage(format!(
@@ -93,8 +93,8 @@ pub(crate) async fn delete(args: DeleteArgs) -> Result<(), monitor::Error> {
         slos: list(&args.api, resource::Kind::Slo).await?,
         routes: list(&args.api, resource::Kind::Route).await?,
     };
-    let asks =
-        !(args.yes || args.dry_run) && (!args.label.is_empty() || prompt::is_attended(args.output));
+    let is_attended = prompt::is_person_typing() && !args.output.is_json();
+    let asks = !(args.yes || args.dry_run) && (!args.label.is_empty() || is_attended);
     if asks {
         confirm(&args, &dependents, &names).await?;
     }

@@ -2,6 +2,8 @@
 
 mod add;
 
+pub(crate) use add::component;
+
 use api_types::status_pages::StatusPageStatus;
 use clap::{Args, Subcommand};
 use resource::Kind;

@@ -129,7 +129,7 @@ impl ShowArgs {
 
 impl DeleteArgs {
     pub(crate) async fn run(self, kind: Kind) -> Result<u8, Error> {
-        if !self.yes && prompt::is_attended(self.output) {
+        if !self.yes && !self.output.is_json() && prompt::is_person_typing() {
             let warning = consequences::of_deleting(&self.api, kind, &self.names).await?;
             let names = crate::table::join(&self.names, ", ");
             if warning

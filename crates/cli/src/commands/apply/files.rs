@@ -1,9 +1,12 @@
 //! Reads the monitor files given on the command line.
 
-use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Problems, Source};
-use resource::internal::FullDefinition;
+use std::collections::BTreeSet;
 
-use super::{Error, url_list};
+use model::MonitorId;
+use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Problems, Source};
+use resource::internal::{FullDefinition, KEEP_MONITORS};
+
+use super::{Error, keep, url_list};
 use crate::maintenance_series::Series;
 
 /// Maximum size of a JSON file. Claude Code's `~/.claude.json` includes its prompt history, which
@@ -43,6 +46,7 @@ pub(super) struct Contents {
     pub(super) definitions: Vec<FullDefinition>,
     pub(super) series: Vec<(String, Series)>,
     pub(super) rows: Vec<url_list::Row>,
+    pub(super) kept: BTreeSet<MonitorId>,
 }
 
 /// Reads and parses all files, substituting variables from the environment.
@@ -83,23 +87,25 @@ pub(super) fn read(
         text,
         format: *format,
     });
-    let read = resource::internal::parse_with_maintenance(
-        &sources.collect::<Vec<_>>(),
-        &variable,
-        &mut |entry| {
-            series.push((
-                entry.name.to_owned(),
-                Series::read(entry.fields).map_err(|it| vec![it])?,
-            ));
+
+    let mut kept = BTreeSet::new();
+    let read =
+        resource::internal::parse_for_apply(&Vec::from_iter(sources), &variable, &mut |entry| {
+            if entry.section == KEEP_MONITORS {
+                kept.insert(keep::read(&entry).map_err(|error| vec![error])?);
+            } else {
+                let planned = Series::read(entry.fields).map_err(|error| vec![error])?;
+                series.push((entry.name.to_owned(), planned));
+            }
             Ok(())
-        },
-    );
+        });
     match read {
         Ok((file, definitions)) if problems.is_empty() => Ok(Contents {
             file,
             definitions,
             series,
             rows,
+            kept,
         }),
         Ok(_) => Err(Error::Files(problems)),
         Err(more) => {

@@ -39,7 +39,7 @@ pub(super) fn describe(monitor: &AppliedMonitor) -> String {
 
 /// Asks a person at a terminal before anything is lost. Returns whether to go on.
 pub(super) async fn confirm(api: &Options, mut changes: &[Change]) -> bool {
-    if !prompt::is_possible() {
+    if !prompt::is_person_typing() {
         return true;
     }
     let mut options = ApplyRequest::default();

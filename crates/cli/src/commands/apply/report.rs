@@ -1,5 +1,6 @@
 //! Prints what happened to each monitor and other resource.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use api_types::apply::AppliedMonitor;
@@ -20,21 +21,23 @@ use crate::{output, style};
 /// Maximum number of monitors that a shared warning names.
 const MAX_NAMED: usize = 30;
 
-/// Each distinct warning in the order of its first occurrence, with the monitors that have it.
+/// Each distinct warning, with the rank of its first occurrence and the monitors that have it.
 #[derive(Default)]
-pub(crate) struct Warnings(Vec<(String, Vec<String>)>);
+pub(crate) struct Warnings(BTreeMap<String, (usize, Vec<String>)>);
 
 impl Warnings {
     fn add(&mut self, id: &MonitorId, warning: String) {
-        match self.0.iter_mut().find(|(known, _)| *known == warning) {
-            Some((_, names)) => names.push(id.to_string()),
-            None => self.0.push((warning, vec![id.to_string()])),
-        }
+        let rank = self.0.len();
+        let (_, names) = self.0.entry(warning).or_insert((rank, Vec::new()));
+        names.push(id.to_string());
     }
 
     /// Prints each warning once, to stderr.
     pub(crate) fn print(&self) {
-        for (warning, names) in &self.0 {
+        let mut warnings = Vec::from_iter(&self.0);
+        warnings.sort_by_key(|(_, (rank, _))| *rank);
+
+        for (warning, (_, names)) in warnings {
             let names = match names.split_at(names.len().min(MAX_NAMED)) {
                 (named, []) => named.join(", "),
                 (named, more) => format!("{} and {} more", named.join(", "), more.len()),

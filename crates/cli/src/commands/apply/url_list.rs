@@ -1,12 +1,13 @@
 //! Turns a text or CSV file of URLs into monitors.
 
+mod records;
 mod sheet;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
 
 use input::text::{EncodingError, trim};
-use model::file::{MAX_FILE_BYTES, MAX_MONITORS, Position, Problems};
+use model::file::{MAX_FILE_BYTES, MAX_MONITOR_BYTES, MAX_MONITORS, Position, Problems};
 use model::{MonitorDefinition, MonitorId};
 use serde_json::json;
 
@@ -139,6 +140,13 @@ fn name_of(cell: &str) -> Option<MonitorId> {
 
 impl Row {
     fn new(file: &str, line: u64, cells: &Cells) -> Result<Self, String> {
+        // Parsed labels take many times the memory of their text, so check the size first.
+        if cells.values().map(String::len).sum::<usize>() > MAX_MONITOR_BYTES {
+            return Err(format!(
+                "is larger than the API limit of {MAX_MONITOR_BYTES} bytes"
+            ));
+        }
+
         let mut fields = json!(cells);
         if let Some(cell) = cells.get("labels") {
             fields["labels"] = json!(labels(cell)?);
@@ -221,7 +229,7 @@ pub(super) async fn add_changes(
     if rows.is_empty() {
         return Ok(());
     }
-    let known = KnownMonitors::read(api).await.map_err(Error::Check)?;
+    let mut known = KnownMonitors::read(api).await.map_err(Error::Check)?;
     let chosen = BTreeSet::from_iter(rows.iter().filter_map(|it| it.name.as_ref()));
     let mut used = BTreeSet::from_iter(changes.iter().map(|it| it.id.clone()));
     let (mut earlier, mut problems) = (BTreeMap::new(), Problems::default());
@@ -230,9 +238,6 @@ pub(super) async fn add_changes(
             .name
             .as_ref()
             .map_or(row.spec.url.as_url().as_str(), MonitorId::as_str);
-        let id = row.name.clone().unwrap_or_else(|| {
-            known.name_for(&row.spec.url, |it| used.contains(it) || chosen.contains(it))
-        });
         let change = match earlier.insert(identity, row) {
             Some(other) if other.spec == row.spec => continue,
             Some(other) => Err(format!(
@@ -240,8 +245,18 @@ pub(super) async fn add_changes(
                 other.line,
                 text(&other.file)
             )),
-            None if used.insert(id.clone()) => row.to_change(id, &known),
-            None => Err(format!("name: another file also defines {id}; remove one")),
+            None => {
+                let is_reserved = |name: &MonitorId| used.contains(name) || chosen.contains(name);
+                let id = row
+                    .name
+                    .clone()
+                    .unwrap_or_else(|| known.name_for(&row.spec.url, is_reserved));
+                if used.insert(id.clone()) {
+                    row.to_change(id, &known)
+                } else {
+                    Err(format!("name: another file also defines {id}; remove one"))
+                }
+            }
         };
         match change {
             Ok(change) => changes.push(change),

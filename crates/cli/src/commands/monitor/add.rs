@@ -8,7 +8,7 @@ use clap::Args;
 use model::internal::cold_start;
 use model::internal::login::is_advertised;
 use model::verdict::Verdict;
-use model::{MonitorDefinition, MonitorId, Period, Report};
+use model::{MonitorDefinition, MonitorId, Period, Report, TargetUrl};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -17,7 +17,7 @@ use super::probe_options::ProbeOptions;
 use super::settings::{Settings, parse_fields};
 use crate::api::batch::{Change, Sender};
 use crate::api::known_monitors::KnownMonitors;
-use crate::api::{self, Options, Request, Response, monitor_path, monitors};
+use crate::api::{self, Options, Request, Response, aliases, monitor_path, monitors};
 use crate::commands::apply::report;
 use crate::commands::probe::{Progress, Trial, try_monitor};
 use crate::commands::status;
@@ -74,12 +74,8 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
     args.probe.apply(&mut fields)?;
     args.settings.apply(&mut fields)?;
     let (mut id, mut spec) = parse_fields(&fields, &Variables::default())?;
-    // Scripts may rely on the name that depends only on the URL.
-    if args.name.is_none()
-        && prompt::is_attended(args.output)
-        && let Ok(known) = KnownMonitors::read(&args.api).await
-    {
-        id = known.name_for(&spec.url, |_| false);
+    if args.name.is_none() {
+        id = default_name(args, &spec.url).await;
     }
     if monitors::find(&args.api, id.as_str()).await?.is_some() {
         return Err(Error::Conflict(format!(
@@ -126,6 +122,22 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
     Ok(())
 }
 
+/// Returns the name under which the URL was already added, or else a new name.
+async fn default_name(args: &AddArgs, url: &TargetUrl) -> MonitorId {
+    // A script on a terminal gets the short name too. The hashed name can be computed later, but
+    // the number in a short name such as `docs-2` cannot.
+    if prompt::has_terminal()
+        && !args.output.is_json()
+        && let Ok(mut known) = KnownMonitors::read(&args.api).await
+    {
+        return known.name_for(url, |_| false);
+    }
+
+    let hashed = MonitorId::of_url(url);
+    let mut found = aliases::find(&args.api, [hashed.clone()].into()).await;
+    found.remove(&hashed).map_or(hashed, |monitor| monitor.id)
+}
+
 /// Probes from this host and prints the result.
 async fn probe(args: &AddArgs, spec: &MonitorDefinition) -> Result<Option<Report>, Error> {
     if args.no_probe {
@@ -159,8 +171,7 @@ async fn probe(args: &AddArgs, spec: &MonitorDefinition) -> Result<Option<Report
 
 /// Returns whether a person at a terminal accepts the check. Others learn how to turn it on.
 fn offer_login_check(id: &MonitorId) -> bool {
-    let is_accepted = prompt::is_possible()
-        && prompt::confirm("The server needs a login. Check that users can log in?");
+    let is_accepted = prompt::confirm("The server needs a login. Check that users can log in?");
     if !is_accepted {
         style::eprint(&format!(
             "the server needs a login; to check that users can log in, run `parallax monitor edit \
@@ -173,7 +184,7 @@ fn offer_login_check(id: &MonitorId) -> bool {
 /// Returns whether a person at a terminal accepts the timeouts. Others learn how to set them.
 fn offer_longer_timeouts(id: &MonitorId) -> bool {
     style::eprint(&format!("warning: {}\n", cold_start::OFFER));
-    let is_accepted = prompt::is_possible() && prompt::confirm("Wait 60 s for the server?");
+    let is_accepted = prompt::confirm("Wait 60 s for the server?");
     if !is_accepted {
         style::eprint(&format!(
             "to wait longer, run `parallax monitor edit {id} {}`\n",

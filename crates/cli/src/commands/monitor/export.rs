@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use api_types::monitors::ManagedBy;
+use api_types::monitors::{ManagedBy, Monitor};
 use clap::Args;
 use model::file::{Format, MAX_FILE_BYTES, MAX_MONITORS};
 
@@ -10,7 +10,7 @@ use resource::Kind;
 
 use super::Error;
 use crate::api::Options;
-use crate::api::monitors::{self, Filter, Listed};
+use crate::api::monitors::{self, Filter};
 use crate::commands::probe;
 use crate::monitor_file::Definitions;
 use crate::table::{join, plural, text};
@@ -60,11 +60,14 @@ pub(super) async fn export(args: &ExportArgs) -> Result<(), Error> {
                 "omitted {omitted} from --monitors-dir; name a monitor to export it anyway\n"
             ));
         }
-        omit_oversized(&mut selected);
     }
     let mut definitions = Definitions::default();
     for listed in &selected {
-        definitions.add(&listed.monitor).map_err(Error::Conflict)?;
+        if args.monitors.is_empty() {
+            add_or_keep(&mut definitions, &listed.monitor)?;
+        } else {
+            definitions.add(&listed.monitor).map_err(Error::Conflict)?;
+        }
     }
     // A series can include other monitors, so it does not belong in a partial export.
     let series = maintenance_series::list(&args.api)
@@ -89,13 +92,12 @@ pub(crate) async fn export_all(
     format: Option<Format>,
 ) -> Result<(), Error> {
     let (mut definitions, mut omitted) = (Definitions::default(), 0);
-    let mut all = monitors::list(api, &Filter::default()).await?;
-    omit_oversized(&mut all);
+    let all = monitors::list(api, &Filter::default()).await?;
     for listed in &all {
         if listed.monitor.managed_by == ManagedBy::File {
             omitted += 1;
         } else {
-            definitions.add(&listed.monitor).map_err(Error::Conflict)?;
+            add_or_keep(&mut definitions, &listed.monitor)?;
         }
     }
     for &kind in Kind::ALL {
@@ -121,24 +123,25 @@ pub(crate) async fn export_all(
     write(&definitions, all.len(), file, format)
 }
 
-/// Removes the monitors for which `apply` would reject the whole file, with a warning for each.
-/// Releases up to 0.5.0 accepted them.
-fn omit_oversized(monitors: &mut Vec<Listed>) {
-    monitors.retain(|Listed { monitor, .. }| {
-        let Some(problem) = monitor
-            .definition()
-            .as_ref()
-            .and_then(model::internal::export_problem)
-        else {
-            return true;
-        };
-        let id = &monitor.id;
-        style::eprint(&format!(
-            "warning: omitted {id}{}: {}. `parallax monitor export {id}` writes it anyway\n",
-            problem.pointer, problem.detail
-        ));
-        false
-    });
+/// Adds a monitor's definition, or an entry that keeps the monitor if `apply` would reject the
+/// definition. Releases up to 0.5.0 stored such monitors.
+fn add_or_keep(definitions: &mut Definitions, monitor: &Monitor) -> Result<(), Error> {
+    let definition = monitor.definition();
+    let Some(problem) = definition
+        .as_ref()
+        .and_then(model::internal::export_problem)
+    else {
+        return definitions.add(monitor).map(drop).map_err(Error::Conflict);
+    };
+
+    let id = &monitor.id;
+    definitions.keep(id, "a monitor file cannot hold its definition");
+    style::eprint(&format!(
+        "warning: omitted {id}{}: {}. The file lists the monitor in `keep_monitors`, so `apply` \
+         keeps it unchanged. `parallax monitor export {id}` writes its definition anyway\n",
+        problem.pointer, problem.detail
+    ));
+    Ok(())
 }
 
 fn write(

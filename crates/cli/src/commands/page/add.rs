@@ -42,7 +42,8 @@ pub(super) struct AddArgs {
     api: Options,
 }
 
-fn component(text: &str) -> Result<Value, &'static str> {
+/// Parses a value of `--component`.
+pub(crate) fn component(text: &str) -> Result<Value, &'static str> {
     let (name, monitors) = text
         .rsplit_once('=')
         .ok_or("give a public name and its monitors, such as Search=docs")?;

@@ -1,9 +1,10 @@
 //! Offers the options of another command under a prefix, such as `--gate-timeout` for `--timeout`.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use clap::builder::Resettable;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
+use model::MonitorId;
 
 /// A set of options that all take a value.
 pub(super) trait Prefix: Args {
@@ -54,7 +55,13 @@ impl<T: Prefix> FromArgMatches for Prefixed<T> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let (original, mut words) = (original::<T>(), Vec::new());
         for arg in original.get_arguments() {
-            for value in matches.get_raw(&prefixed::<T>(arg)).into_iter().flatten() {
+            let id = prefixed::<T>(arg);
+            // The raw name of a monitor may be an alias.
+            let values: Vec<&OsStr> = match matches.try_get_many::<MonitorId>(&id) {
+                Ok(Some(names)) => names.map(|name| OsStr::new(name.as_str())).collect(),
+                Ok(None) | Err(_) => matches.get_raw(&id).into_iter().flatten().collect(),
+            };
+            for value in values {
                 let mut word = OsString::from(format!("--{}=", arg.get_long().unwrap_or_default()));
                 word.push(value);
                 words.push(word);

@@ -3,7 +3,14 @@
 use std::collections::BTreeMap;
 
 use input::text::trim;
+use model::file::MAX_MONITORS;
 
+use super::records::{Record, Records, clean};
+
+/// Reading stops at the first row beyond the limit, which shows that the list is too long.
+const MAX_ROWS: usize = MAX_MONITORS + 1;
+/// The warning about ignored columns has no room for more names than this.
+const MAX_IGNORED_COLUMNS: usize = 100;
 const COLUMNS: [&str; 4] = ["url", "name", "interval", "labels"];
 const DELIMITERS: [u8; 4] = *b"|\t;,";
 const NEEDS_HEADER: &str =
@@ -19,18 +26,19 @@ pub(super) struct Sheet {
     pub(super) ignored_columns: Vec<String>,
 }
 
-struct Record {
+/// The first row that has the cell `url`.
+#[derive(Default)]
+struct Header {
+    delimiter: u8,
     line: u64,
-    cells: Vec<String>,
-    has_open_quote: bool,
-    /// Whether it is one unquoted cell that another delimiter would split.
-    has_other_delimiter: bool,
-}
-
-impl Record {
-    fn is_header(&self) -> bool {
-        self.cells.iter().any(|it| column(it) == Some("url")) && !self.cells[0].starts_with("# ")
-    }
+    /// Each heading followed by NUL, which a list cannot contain. An index of millions of headings
+    /// would take many times the size of the file.
+    text: String,
+    cell_count: usize,
+    /// The index and the name of each column that is read.
+    columns: Vec<(usize, &'static str)>,
+    /// The number of columns up to the last one with a heading.
+    width: usize,
 }
 
 /// Reads a table if some row has the cell `url`, and otherwise one URL from each line.
@@ -39,110 +47,150 @@ pub(super) fn parse(text: &str) -> Sheet {
         .replace("\r\r\n", "\n")
         .replace("\r\n", "\n")
         .replace('\r', "\n");
-    let tables = DELIMITERS.into_iter().filter_map(|delimiter| {
-        let records = records(&text, delimiter);
-        let header = records.iter().position(Record::is_header)?;
-        Some((records, header))
-    });
-    match tables.max_by_key(|(records, header)| records[*header].cells.len()) {
-        Some((records, header)) => table(&records, header),
+    let headers = DELIMITERS
+        .into_iter()
+        .filter_map(|delimiter| Header::find(&text, delimiter));
+    match headers.max_by_key(|header| header.cell_count) {
+        Some(header) => table(&text, &header),
         None => lines(&text),
     }
 }
 
 fn column(heading: &str) -> Option<&'static str> {
-    let heading = heading.to_lowercase();
+    let singular = heading.trim_end_matches(['s', 'S']);
     COLUMNS
         .into_iter()
-        .find(|it| it.trim_end_matches('s') == heading.trim_end_matches('s'))
+        .find(|name| singular.eq_ignore_ascii_case(name.strip_suffix('s').unwrap_or(name)))
 }
 
-fn clean(cell: &str) -> &str {
-    let cell = trim(cell);
-    cell.strip_prefix('"')
-        .and_then(|it| it.strip_suffix('"'))
-        .map_or(cell, trim)
+fn is_header(record: &Record<'_>) -> bool {
+    !record.cell(0).starts_with("# ")
+        && record
+            .cells()
+            .any(|cell| !cell.is_empty() && column(cell) == Some("url"))
 }
 
-fn records(text: &str, delimiter: u8) -> Vec<Record> {
-    let mut reader = csv::ReaderBuilder::new()
-        .delimiter(delimiter)
-        .has_headers(false)
-        .flexible(true)
-        .from_reader(text.as_bytes());
-    let (mut all, mut record, mut start, mut line) = (Vec::new(), csv::StringRecord::new(), 0, 1);
-    // A flexible reader cannot fail on valid text in memory.
-    while reader.read_record(&mut record).unwrap_or_default() {
-        let end = usize::try_from(reader.position().byte()).unwrap_or(text.len());
-        let raw = text.get(start..end).unwrap_or_default();
-        let empty_lines = raw.len() - raw.trim_start_matches('\n').len();
-        all.push(Record {
-            line: line + empty_lines as u64,
-            cells: record.iter().map(|it| clean(it).to_owned()).collect(),
-            // A cell with line ends must appear in the text as RFC 4180 writes it.
-            has_open_quote: record.iter().any(|it| {
-                it.contains('\n') && !raw.contains(&format!("\"{}\"", it.replace('"', "\"\"")))
-            }),
-            has_other_delimiter: record.len() == 1
-                && !raw.contains('"')
-                && raw.trim().contains(DELIMITERS.map(char::from)),
-        });
-        (start, line) = (end, line + raw.matches('\n').count() as u64);
-    }
-    all
+fn has_url(record: &Record<'_>) -> bool {
+    record
+        .cells()
+        .any(|cell| cell.starts_with("http") && cell.contains("://"))
 }
 
-fn table(records: &[Record], header_index: usize) -> Sheet {
-    let header = &records[header_index].cells;
-    let rows = records.iter().enumerate().filter_map(|(index, record)| {
-        let has_url = record
-            .cells
-            .iter()
-            .any(|it| it.starts_with("http") && it.contains("://"));
-        // `#N/A` and `#1` are values.
-        let first = record.cells.first()?;
-        let is_comment = first.starts_with("# ") || first.starts_with('#') && !has_url;
-        let row = if record.has_open_quote {
-            Err("a quotation mark is not closed; add the second one".to_owned())
-        } else if is_comment || record.cells == *header || record.cells.iter().all(String::is_empty)
-        {
-            return None;
-        } else if index < header_index {
-            Err(has_url.then(|| "this row is above the header; move it below".to_owned())?)
-        } else if record.has_other_delimiter {
-            Err("has a separator that the header lacks; use the same one in every row".to_owned())
-        } else {
-            cells(header, &record.cells)
-        };
-        Some((record.line, row))
-    });
-    let ignored = header
-        .iter()
-        .filter(|it| !it.is_empty() && column(it).is_none());
-    Sheet {
-        rows: rows.collect(),
-        ignored_columns: ignored.cloned().collect(),
-    }
+fn is_comment_or_empty(record: &Record<'_>) -> bool {
+    // `#N/A` and `#1` are values.
+    let first = record.cell(0);
+    first.starts_with("# ")
+        || first.starts_with('#') && !has_url(record)
+        || record.cells().all(str::is_empty)
 }
 
-fn cells(header: &[String], row: &[String]) -> Result<Cells, String> {
-    let last_heading = header.iter().rposition(|it| !it.is_empty());
-    if row.iter().rposition(|it| !it.is_empty()) > last_heading {
-        return Err("has more cells than the header; put a cell that contains the separator in double quotes, with no space before them".to_owned());
-    }
-    let mut cells = Cells::new();
-    for (heading, cell) in header.iter().zip(row).filter(|(_, cell)| !cell.is_empty()) {
-        if let Some(name) = column(heading)
-            && cells
-                .insert(name, cell.clone())
-                .is_some_and(|it| it != *cell)
-        {
-            return Err(format!(
-                "{name}: the header has this column twice; remove one"
-            ));
+/// Returns whether the record is one unquoted cell that another delimiter would split.
+fn has_other_delimiter(record: &Record<'_>) -> bool {
+    record.width() == 1
+        && !record.raw.contains('"')
+        && record.raw.trim().contains(DELIMITERS.map(char::from))
+}
+
+impl Header {
+    fn find(text: &str, delimiter: u8) -> Option<Self> {
+        let mut records = Records::new(text, delimiter);
+        let mut rows = 0;
+        while rows < MAX_ROWS {
+            let record = records.read()?;
+            if is_header(&record) {
+                return Some(Self::new(&record, delimiter));
+            }
+            rows += usize::from(!is_comment_or_empty(&record));
         }
+        None
     }
-    Ok(cells)
+
+    fn new(record: &Record<'_>, delimiter: u8) -> Self {
+        let mut header = Self {
+            delimiter,
+            line: record.line,
+            cell_count: record.width(),
+            ..Self::default()
+        };
+        for (index, heading) in record.cells().enumerate() {
+            header.text.push_str(heading);
+            header.text.push('\0');
+            if !heading.is_empty() {
+                header
+                    .columns
+                    .extend(column(heading).map(|name| (index, name)));
+                header.width = index + 1;
+            }
+        }
+        header
+    }
+
+    fn is_repeated_by(&self, record: &Record<'_>) -> bool {
+        let rest = record.cells().try_fold(self.text.as_str(), |rest, cell| {
+            rest.strip_prefix(cell)?.strip_prefix('\0')
+        });
+        rest == Some("")
+    }
+
+    /// Returns the cells of a record or its problem, or `None` if the record is skipped.
+    fn row(&self, record: &Record<'_>) -> Option<Result<Cells, String>> {
+        let problem = if record.has_open_quote() {
+            "a quotation mark is not closed; add the second one"
+        } else if is_comment_or_empty(record) || self.is_repeated_by(record) {
+            return None;
+        } else if record.line < self.line {
+            has_url(record).then_some("this row is above the header; move it below")?
+        } else if has_other_delimiter(record) {
+            "has a separator that the header lacks; use the same one in every row"
+        } else if record.cells().skip(self.width).any(|cell| !cell.is_empty()) {
+            "has more cells than the header; put a cell that contains the separator in double \
+             quotes, with no space before them"
+        } else {
+            return Some(self.cells(record));
+        };
+        Some(Err(problem.to_owned()))
+    }
+
+    fn cells(&self, record: &Record<'_>) -> Result<Cells, String> {
+        // A short row must not take the time of a wide header.
+        let columns = self
+            .columns
+            .iter()
+            .take_while(|(index, _)| *index < record.width());
+
+        let mut cells = Cells::new();
+        for &(index, name) in columns {
+            let cell = record.cell(index);
+            if !cell.is_empty() && *cells.entry(name).or_insert_with(|| cell.to_owned()) != cell {
+                return Err(format!(
+                    "{name}: the header has this column twice; remove one"
+                ));
+            }
+        }
+        Ok(cells)
+    }
+}
+
+fn table(text: &str, header: &Header) -> Sheet {
+    let mut records = Records::new(text, header.delimiter);
+    let mut rows = Vec::new();
+    while rows.len() < MAX_ROWS
+        && let Some(record) = records.read()
+    {
+        rows.extend(header.row(&record).map(|row| (record.line, row)));
+    }
+
+    let ignored = header
+        .text
+        .split('\0')
+        .filter(|heading| !heading.is_empty() && column(heading).is_none());
+    Sheet {
+        rows,
+        ignored_columns: ignored
+            .take(MAX_IGNORED_COLUMNS)
+            .map(str::to_owned)
+            .collect(),
+    }
 }
 
 fn lines(text: &str) -> Sheet {
@@ -162,7 +210,7 @@ fn lines(text: &str) -> Sheet {
         Some((number, row))
     });
     Sheet {
-        rows: rows.collect(),
+        rows: rows.take(MAX_ROWS).collect(),
         ..Sheet::default()
     }
 }
@@ -179,11 +227,24 @@ mod tests {
                 "sep=;\r\nOur servers;\r\n;\r\nNotes; URL \r\n\r\n\"a;\r\nb\";https://a.example/mcp",
                 6,
             ),
+            ("url,a\n url ,a\nhttps://a.example/mcp\n", 3),
             ("#\turl\r#1\thttps://a.example/mcp\r", 2),
             ("\"https://a.example/mcp\",,\n", 1),
         ] {
             let cells = Cells::from([("url", "https://a.example/mcp".to_owned())]);
             assert_eq!(parse(text).rows, [(line, Ok(cells))], "{text}");
+        }
+    }
+
+    #[test]
+    fn stops_at_the_first_row_beyond_the_limit() {
+        for (header, row) in [
+            ("", "a\n"),
+            ("url\n", "a,b\n"),
+            ("url\n", "\"a\nb\"\n# c\n"),
+        ] {
+            let text = header.to_owned() + &row.repeat(MAX_ROWS + 5);
+            assert_eq!(parse(&text).rows.len(), MAX_ROWS, "{row}");
         }
     }
 

@@ -1,0 +1,76 @@
+//! A script is never asked a question, even on a terminal.
+
+use serde_json::json;
+use support::terminal::Caller;
+
+use super::{monitor_names, on_terminal};
+use crate::rig::Rig;
+
+/// Each of these commands asks a person.
+const COMMANDS: [&str; 5] = [
+    "apply FILE",
+    "delete shop",
+    "page delete main",
+    "route delete all",
+    "channel delete ops",
+];
+
+async fn with_resources() -> Rig {
+    let rig = Rig::start(&crate::rig::ALLOW).await;
+    let all = json!({
+        "monitors": {
+            "docs": { "url": rig.url, "headers": { "x-key": "s3cret" } },
+            "shop": { "url": rig.url },
+        },
+        "channels": { "ops": { "type": "webhook", "url": "http://127.0.0.1:9/" } },
+        "routes": { "all": { "channels": ["ops"] } },
+        "status_pages": {
+            "main": { "title": "A", "components": [{ "name": "A", "monitors": ["shop"] }] },
+        },
+    });
+    std::fs::write(rig.path("all.json"), all.to_string()).unwrap();
+    rig.parallax("apply all.json").await;
+
+    let without_secret = json!({ "monitors": { "docs": { "url": rig.url } } });
+    std::fs::write(rig.path("less.json"), without_secret.to_string()).unwrap();
+    rig
+}
+
+async fn asks(rig: &Rig, caller: Caller, line: &str) -> bool {
+    let line = line.replace("FILE", &rig.path("less.json"));
+    on_terminal(rig, caller, &line).await.contains("[y/N]")
+}
+
+async fn assert_runs_without_questions(caller: Caller) {
+    let rig = with_resources().await;
+    for line in COMMANDS {
+        assert!(!asks(&rig, caller, line).await, "{line}");
+    }
+
+    assert_eq!(monitor_names(&rig).await, ["docs"]);
+    assert_eq!(rig.get("channels").await["channels"], json!([]));
+}
+
+#[tokio::test]
+async fn a_script_is_not_asked() {
+    assert_runs_without_questions(Caller::Script).await;
+}
+
+#[tokio::test]
+async fn a_session_leader_is_not_asked() {
+    assert_runs_without_questions(Caller::SessionLeader).await;
+}
+
+#[tokio::test]
+async fn a_person_is_asked_unless_the_output_is_redirected() {
+    let rig = with_resources().await;
+    for line in COMMANDS {
+        assert!(asks(&rig, Caller::Person, line).await, "{line}");
+        if line.contains("delete") {
+            assert!(!asks(&rig, Caller::Person, &format!("{line} --yes")).await);
+        }
+    }
+
+    assert_eq!(monitor_names(&rig).await, ["docs"]);
+    assert!(!asks(&rig, Caller::Person, "apply FILE >/dev/null").await);
+}
