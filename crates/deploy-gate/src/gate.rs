@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::agent::{Agent, Participant, Probe, ProbeResult};
 use crate::conditions::{Condition, External};
+use crate::former_versions::FormerVersions;
 use crate::rollback::RollbackTests;
 use crate::schedule::Schedule;
 use crate::thresholds::Threshold;
@@ -20,6 +21,13 @@ pub struct Gate {
     pub(crate) spec: GateSpec,
     pub(crate) expect_version: Option<String>,
     pub(crate) is_version_seen: bool,
+    /// The versions of earlier deploys, while the gate's own is running. Their successes do not
+    /// count towards a promotion.
+    #[serde(default, skip_serializing_if = "FormerVersions::is_empty")]
+    pub(crate) former_versions: FormerVersions,
+    /// The assigned agents that take no part yet, but may have results that they could not upload.
+    #[serde(skip)]
+    pub(crate) unheard_agents: Vec<String>,
     pub(crate) warmup_until: Ms,
     pub(crate) agents: Vec<Participant>,
     pub(crate) uncounted: u64,
@@ -56,6 +64,8 @@ impl Gate {
         Self {
             expect_version,
             is_version_seen: false,
+            former_versions: FormerVersions::default(),
+            unheard_agents: Vec::new(),
             warmup_until,
             agents: Vec::new(),
             uncounted: 0,
@@ -130,7 +140,8 @@ impl Gate {
             self.rollback.add_weak(&participant.agent);
         }
         let expected = self.expect_version.as_deref();
-        let is_expected = expected.is_none() || probe.version == expected;
+        let is_expected = (expected.is_none() || probe.version == expected)
+            && !self.former_versions.contains(probe.version);
         self.is_version_seen |= is_expected;
         // A failed probe often has no version, so it is charged to the new one.
         if is_expected || (self.is_version_seen && !matches!(probe.result, ProbeResult::Ok(_))) {

@@ -15,6 +15,7 @@
 mod agent;
 mod conditions;
 mod evidence;
+mod former_versions;
 mod gate;
 #[doc(hidden)]
 pub mod internal;

@@ -13,6 +13,8 @@ const RECENT_MARGIN: Ms = 5000;
 /// How long a gate waits for one agent's results. Agents reconnect within 75 s. The others can then
 /// decide, but only with recent results.
 pub(crate) const MAX_UPLOAD_WAIT: Ms = 90_000;
+pub(crate) const FORMER_RELEASE: &str = "The deploy is still `running`, and the server reports the \
+    version of an earlier deploy. If the rollout has finished, record its result.";
 
 impl Gate {
     /// Returns one sentence for each thing that a promotion still needs, apart from time. Until the
@@ -63,7 +65,11 @@ impl Gate {
         let has_arrived = |started: Ms| started + self.schedule.interval >= deadline;
         let agents = self.agents.iter();
         let late = agents.filter(|p| is_waiting && !p.heard_until.is_some_and(has_arrived));
-        late.map(|p| p.agent.name.as_str()).collect()
+        let mut names = Vec::from_iter(late.map(|p| p.agent.name.as_str()));
+        if is_waiting {
+            names.extend(self.unheard_agents.iter().map(String::as_str));
+        }
+        names
     }
 
     fn missing_witnesses(&self) -> Option<String> {
@@ -73,12 +79,7 @@ impl Gate {
         } else if self.agents.is_empty() {
             "No agent probes this monitor."
         } else if self.are_witnesses(recent.map(|p| &p.agent)) {
-            let version = self
-                .expect_version
-                .as_ref()
-                .filter(|_| !self.is_version_seen)?;
-            let version = model::text::line(version, 128);
-            return Some(format!("No probe has seen version {version}."));
+            return self.missing_version();
         } else if self.are_witnesses(self.reporting()) {
             "The latest results are too old for a promotion."
         } else if self.could_have_witnesses() && self.uncounted > 0 {
@@ -89,6 +90,19 @@ impl Gate {
             "A promotion needs results from two agents that differ in both region and provider."
         };
         Some(sentence.to_owned())
+    }
+
+    fn missing_version(&self) -> Option<String> {
+        if self.is_version_seen {
+            return None;
+        }
+        Some(match &self.expect_version {
+            Some(version) => format!(
+                "No probe has seen version {}.",
+                model::text::line(version, 128)
+            ),
+            None => FORMER_RELEASE.to_owned(),
+        })
     }
 
     fn is_recent(&self, participant: &Participant) -> bool {

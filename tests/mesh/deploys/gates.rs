@@ -367,7 +367,9 @@ async fn a_new_attempt_with_an_old_key_gets_a_new_gate() {
     (spec["interval"], spec["accept_weak"]) = (json!("10s"), json!(true));
     assert_eq!(coordinator.put("docs", &spec).await.status, 200);
     let attempt = async |hash: &str, decision: &str| {
-        let request = json!({ "monitor": "docs", "version": hash, "key": format!("{hash}-1") });
+        // The fixed limit keeps a busy machine from making probes slower than their baseline.
+        let key = format!("{hash}-1");
+        let request = json!({ "monitor": "docs", "version": hash, "key": key, "max_p95": "20s" });
         let gate = decided(
             coordinator,
             &start(coordinator, request.clone()).await,

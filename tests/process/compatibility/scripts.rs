@@ -115,8 +115,8 @@ async fn a_deploy_can_get_its_result_after_or_during_its_gate() {
         gate(
             "deploy create after also --version 2 --result running --actor release --gate --timeout 2m"
         ),
-        gate("gate run same-key --timeout 25s"),
-        gate("gate run other-key --deploy 3 --api-key-file other.key --timeout 25s"),
+        gate("gate run same-key --deploy-timeout 25s"),
+        gate("gate run other-key --deploy 3 --api-key-file other.key --deploy-timeout 25s"),
     );
     assert_eq!(statuses, (Some(0), Some(8), Some(8)));
     for name in ["during", "same-key", "other-key"] {

@@ -49,6 +49,10 @@ struct RunArgs {
     /// ID of the deploy to judge [default: the monitor's latest of the last 30 minutes]
     #[arg(long, value_name = "ID")]
     deploy: Option<u64>,
+    /// How long to wait for a running deploy before the gate is inconclusive [default: start to
+    /// judge 10m after the deploy began]
+    #[arg(long, value_name = "TIME")]
+    deploy_timeout: Option<model::Period>,
     /// The version under test [default: that of the deploy]
     #[arg(long)]
     version: Option<String>,
@@ -145,7 +149,10 @@ async fn start(args: RunArgs) -> Result<u8, Error> {
     let mut request = args.rules.request(args.monitor);
     request.key = Some(args.key.unwrap_or_else(unique_key));
     (request.deploy, request.version) = (args.deploy, args.version);
-    let gate = args.wait.start(&args.api, &request).await?;
+    let gate = args
+        .wait
+        .start(&args.api, &request, args.deploy_timeout)
+        .await?;
     let gates = args.wait.until_decided(&args.api, vec![gate]).await?;
     Ok(report(&gates, &gates.first(), args.output)?)
 }

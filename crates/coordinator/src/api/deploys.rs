@@ -20,6 +20,8 @@ use crate::deploys::{DeployError, RecordFilter, Requester, Written};
 
 /// Maximum value of `wait`. It leaves time to respond within the request timeout.
 const MAX_WAIT: Duration = Duration::from_secs(25);
+/// Maximum value of `deploy_timeout`. A waiting gate already probes at its short interval.
+const MAX_DEPLOY_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
 /// The API key of a request, as the deploy service needs it.
 #[derive(Debug)]
@@ -94,9 +96,17 @@ pub(super) async fn show(
 pub(super) async fn start_gate(
     State(state): Shared,
     Key(key): Key,
+    query: Query,
     Json(request): Json<GateRequest>,
 ) -> Result<Response, Problem> {
-    let (gate, written) = state.features.deploys.start_gate(&key, request).await?;
+    let deploy_timeout = query.value("deploy_timeout", |text| {
+        let timeout = input::duration::parse(text).ok();
+        let timeout = timeout.filter(|timeout| *timeout <= MAX_DEPLOY_TIMEOUT);
+        timeout.ok_or("must be a duration of at most 2h, such as 15m")
+    })?;
+
+    let deploys = &state.features.deploys;
+    let (gate, written) = deploys.start_gate(&key, request, deploy_timeout).await?;
     Ok(respond(&gate, written, &gate.monitor))
 }
 

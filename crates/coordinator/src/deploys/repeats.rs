@@ -66,7 +66,7 @@ impl Deploys {
             gate.rules.known().cloned().unwrap_or_default(),
         );
         (request.key, request.deploy) = (Some(gate.key), gate.deploy);
-        Ok(self.start_gate(requester, request).await?.0)
+        Ok(self.start_gate(requester, request, None).await?.0)
     }
 
     pub(super) fn note_reported(&self, requester: &Requester, gate: &Gate) {

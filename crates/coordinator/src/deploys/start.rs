@@ -1,6 +1,7 @@
 //! Validates a gate request and starts the gate.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use api_types::gates::{Gate, GateRequest};
 use deploy_gate::internal::{History, NotRunning, Watch};
@@ -19,11 +20,13 @@ const MAX_RUNNING: usize = 256;
 const MAX_RUNNING_PER_MONITOR: usize = 8;
 
 impl Deploys {
-    /// Starts a gate, or returns the one that the request repeats.
+    /// Starts a gate, or returns the one that the request repeats. `deploy_timeout` limits a new
+    /// gate's wait for a running deploy.
     pub(crate) async fn start_gate(
         &self,
         requester: &Requester,
         request: GateRequest,
+        deploy_timeout: Option<Duration>,
     ) -> Result<(Gate, Written), DeployError> {
         let monitor = &request.monitor;
         requester.require(monitor.as_str())?;
@@ -43,7 +46,7 @@ impl Deploys {
         self.require_capacity(monitor)?;
         gate.actor = Some(requester.actor.clone());
         let started = self
-            .launch(&request, gate, rules, deployed_ms, &history)
+            .launch(&request, gate, rules, deployed_ms, &history, deploy_timeout)
             .await;
         if started.is_err() {
             // The first error is the one to report. The schedule changes even if this write fails.
@@ -60,6 +63,7 @@ impl Deploys {
         rules: GateSpec,
         deployed_ms: u64,
         history: &History,
+        deploy_timeout: Option<Duration>,
     ) -> Result<Gate, DeployError> {
         let monitor = &request.monitor;
         self.reschedule(monitor, Some(rules.effective_interval()))
@@ -81,6 +85,9 @@ impl Deploys {
         let stored = self.store.monitor(monitor).await?;
         let seen = self.observe_schedule(monitor, stored.as_ref(), &witnesses);
         let mut watch = Watch::start(gate, deployed_ms, rules, history, &seen);
+        if let Some(timeout) = deploy_timeout {
+            watch.set_deploy_timeout(timeout);
+        }
         let deploy = history
             .deploys
             .iter()
@@ -164,6 +171,6 @@ fn with_durations(mut rules: GateSpec) -> GateSpec {
 }
 
 /// Returns `None` for more than 24 hours.
-fn period(duration: std::time::Duration) -> Option<Period> {
+fn period(duration: Duration) -> Option<Period> {
     format!("{}ms", duration.as_millis()).parse().ok()
 }

@@ -1,11 +1,12 @@
 //! Tells which release a monitor runs, from its deploy markers and gates.
 
-use api_types::deploys::{Deploy, DeployKind};
+use api_types::deploys::{Deploy, DeployKind, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
 
 use super::unix_ms;
 use crate::Ms;
+use crate::former_versions::FormerVersions;
 
 /// A marker that is dated back by at most this much still follows those that were recorded before
 /// it. An older one fills in the past.
@@ -52,6 +53,36 @@ impl History {
         gates.any(|gate| gate.deploy == Some(marker.id) && gate.decision == Decision::Rollback)
     }
 
+    /// Returns the versions of the deploys before a gate's own, back to the last one that is known
+    /// to have stayed.
+    pub(super) fn former_versions(&self, gate: &Gate) -> FormerVersions {
+        let newest_first = self.timeline().into_iter().rev().map(|(_, marker)| marker);
+        let mut markers = newest_first.skip_while(|marker| Some(marker.id) != gate.deploy);
+        let Some(own) = markers.next().filter(|marker| is_release(marker)) else {
+            return FormerVersions::default();
+        };
+
+        let mut former = Vec::new();
+        for marker in markers.filter(|marker| is_release(marker)) {
+            former.extend(names(marker));
+            if self.has_stayed(marker) {
+                break;
+            }
+        }
+
+        let new = names(own).chain(&gate.version).chain(&gate.expect_version);
+        FormerVersions::new(&former, &Vec::from_iter(new))
+    }
+
+    fn has_stayed(&self, marker: &Deploy) -> bool {
+        if marker.result == DeployResult::Running {
+            let mut gates = self.gates.iter();
+            return gates
+                .any(|gate| gate.deploy == Some(marker.id) && gate.decision == Decision::Promote);
+        }
+        marker.result != DeployResult::Failed && !self.is_rolled_back(marker)
+    }
+
     /// Returns a later gate that has no marker and names another version, which shows a release too.
     pub(super) fn unmarked_successor(&self, marker: &Deploy) -> Option<&Gate> {
         self.gates.iter().find(|gate| {
@@ -69,8 +100,7 @@ impl History {
     /// Each new marker of one source is a new release. Different sources have different names for
     /// the same release, so a controller's marker counts only if the versions are comparable.
     pub(super) fn replaces(&self, later: &Deploy, own: &Deploy) -> bool {
-        let mut names = std::iter::once(&own.version).chain(&own.revision);
-        let shares_name = names.any(|name| is_named(later, name));
+        let shares_name = names(own).any(|name| is_named(later, name));
         is_release(later)
             && later.id != own.id
             && match (controller(later), controller(own)) {
@@ -166,6 +196,10 @@ pub(super) fn differ(a: Option<&String>, b: Option<&String>) -> bool {
 pub(super) fn version_of(marker: &Deploy) -> Option<&String> {
     let is_own = !marker.version.is_empty() && marker.revision.as_ref() != Some(&marker.version);
     is_own.then_some(&marker.version)
+}
+
+fn names(marker: &Deploy) -> impl Iterator<Item = &String> {
+    std::iter::once(&marker.version).chain(&marker.revision)
 }
 
 pub(super) fn is_named(marker: &Deploy, name: &str) -> bool {

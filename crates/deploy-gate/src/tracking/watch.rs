@@ -2,8 +2,9 @@
 
 mod deploy;
 mod monitor;
+mod uploads;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api_types::Time;
@@ -20,7 +21,6 @@ use super::queue::{QueuedProbe, QueuedResult, take_ready};
 use super::refusals::UsualRefusals;
 use super::unix_ms;
 use super::widgets::WidgetChecks;
-use crate::missing::{MAX_UPLOAD_WAIT, waiting_for};
 use crate::{Agent, Gate, Ms, Probe};
 
 /// A longer time between two ticks means that the coordinator stood still.
@@ -51,6 +51,15 @@ pub struct Watch {
     awaits_deploy: bool,
     #[serde(default)]
     deployer: Option<deploy::Deployer>,
+    /// When the wait for the deploy times out, if the request limits it.
+    #[serde(default)]
+    deploy_deadline: Option<Ms>,
+    /// Whether neither the pipeline nor the server's version shows that the rollout has finished.
+    #[serde(default)]
+    is_rollout_unconfirmed: bool,
+    /// The agents that lost their connection during an earlier gate, and so still probe at its rate.
+    #[serde(default)]
+    stranded_agents: Vec<String>,
     /// Probes that have arrived and are not counted yet, in the order of arrival.
     queue: Vec<QueuedProbe>,
     /// The highest ID of a marker when the gate started. Release 0.2.0 did not store it.
@@ -93,12 +102,16 @@ impl Watch {
             widgets: WidgetChecks::default(),
             awaits_deploy: true,
             deployer: None,
+            deploy_deadline: None,
+            is_rollout_unconfirmed: false,
+            stranded_agents: uploads::stranded_agents(seen, history, started),
             queue: Vec::new(),
             known_marker: Some(history.deploys.iter().map(|it| it.id).max().unwrap_or(0)),
             versions: BTreeMap::new(),
             gap_end: None,
             ticked: Some(started),
         };
+        watch.core.former_versions = history.former_versions(&watch.gate);
         watch.observe_deploy(seen, history, started);
         watch.observe_schedule(seen, started);
         watch.update_gate();
@@ -212,8 +225,8 @@ impl Watch {
             self.observe_monitor(seen, now);
             self.observe_widgets(seen, now);
             self.observe_schedule(seen, now);
+            self.observe_unheard_agents(seen, now);
             self.core.advance(now);
-            self.enforce_deadline(now);
         }
         self.update_gate();
 
@@ -278,31 +291,6 @@ impl Watch {
         }
     }
 
-    /// Returns a sentence while agents have not uploaded the evidence of a gap.
-    fn awaited_agents(&self, seen: &Observation, now: Ms) -> Option<String> {
-        let gap_end = self.gap_end?;
-        if now >= gap_end + MAX_UPLOAD_WAIT + self.core.schedule.interval {
-            return None;
-        }
-        let assigned = self.included(seen).into_iter().map(|it| it.name.as_str());
-        let participants = self.core.agents.iter().map(|p| p.agent.name.as_str());
-        let mut awaited: BTreeSet<&str> = assigned.chain(participants).collect();
-        let has_agents = !awaited.is_empty();
-        for probe in self
-            .queue
-            .iter()
-            .filter(|it| it.started_ms >= gap_end && it.result(now).is_some())
-        {
-            // A fault that passes, such as lag after a stall, would discard the whole backlog.
-            let is_faulty = |it: &AgentState| it.name == probe.agent && !it.may_vote;
-            if !self.core.has_agent(&probe.agent) || !seen.agents.iter().any(is_faulty) {
-                awaited.remove(probe.agent.as_str());
-            }
-        }
-        let awaited: Vec<&str> = awaited.into_iter().collect();
-        (!has_agents || !awaited.is_empty()).then(|| waiting_for(&awaited))
-    }
-
     /// Counts the probes that wait for no self-test. A backlog is replayed in the rounds in which
     /// it was probed, so that it decides as it would have without the gap.
     fn count_probes(&mut self, seen: &Observation, is_backlog: bool, now: Ms) {
@@ -339,23 +327,12 @@ impl Watch {
 
     /// Copies the core's decision and evidence to the gate.
     fn update_gate(&mut self) {
-        let timeout_at = self.deadline().unwrap_or(self.core.timeout_at());
-        let advice = self.awaits_deploy.then(|| self.deploy_advice());
         let (gate, core) = (&mut self.gate, &self.core);
         gate.decision = core.decision().into();
         gate.why = core.why();
         gate.decided_at = core.decided_at().map(Time::from_unix_ms);
         gate.evidence = core.evidence();
-        gate.evidence.timeout_at = Time::from_unix_ms(timeout_at);
         gate.armed_until = gate.evidence.armed_until;
-        if let Some(advice) = advice
-            && gate.decision == Decision::Pending
-        {
-            gate.why = format!(
-                "{advice} The warm-up starts with the result, or 10 minutes after the deploy began."
-            );
-            gate.evidence.missing.insert(0, gate.why.clone());
-        }
         if gate.decision == Decision::Rollback
             && gate.evidence.errors.rollback_progress >= 1.0
             && let Some(cause) = self.harms.describe(gate.evidence.errors.bad)
@@ -368,5 +345,10 @@ impl Watch {
                 " The gate ignores {agents}, whose probes already failed before the deploy."
             );
         }
+        if gate.decision == Decision::Promote && !core.unheard_agents.is_empty() {
+            let agents = assessment::internal::names(&core.unheard_agents, "agents");
+            gate.why += &format!(" No result of {agents} has arrived.");
+        }
+        self.explain_deploy();
     }
 }

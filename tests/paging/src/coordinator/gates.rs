@@ -178,6 +178,7 @@ impl Gates {
         }
         let (mut gate, deployed_ms) = self.history.new_gate(&request, now).ok()?;
         gate.id = self.history.gates.len() as u64 + 1;
+        gate.rules = request.rules().into();
         gate.excluded_agents = excluded_agents(verdicts.transitions(index), deployed_ms);
         let seen = observe(truth, verdicts, index, deployed_ms, now);
         let mut watch = Watch::start(gate, deployed_ms, request.rules(), &self.history, &seen);

@@ -76,3 +76,14 @@ fn an_outage_just_after_a_snooze_has_ended_pages_again() {
         ],
     );
 }
+
+#[test]
+fn a_gate_waits_for_an_agent_that_lost_its_connection_during_an_earlier_gate() {
+    let steps = [
+        (120, Release(0, Numbered, Healthy)),
+        (1, Disconnect(0)),
+        (300, Release(0, Numbered, Regional)),
+        (100, Return(0)),
+    ];
+    assert_eq!(play(Setup::PLAIN, &steps).promotions, 0);
+}

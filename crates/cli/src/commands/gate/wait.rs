@@ -36,8 +36,13 @@ impl WaitArgs {
     }
 
     /// Starts a gate, or joins the one with the same key.
-    pub(crate) async fn start(&self, api: &Options, request: &GateRequest) -> Result<Gate, Error> {
-        let gate = self.post(api, request).await?;
+    pub(crate) async fn start(
+        &self,
+        api: &Options,
+        request: &GateRequest,
+        deploy_timeout: Option<Period>,
+    ) -> Result<Gate, Error> {
+        let gate = self.post(api, request, deploy_timeout).await?;
         Ok(self.announce(gate))
     }
 
@@ -51,18 +56,25 @@ impl WaitArgs {
         mut request: GateRequest,
         has_revision: bool,
     ) -> Result<Gate, Error> {
-        let gate = self.post(api, &request).await?;
+        let gate = self.post(api, &request, None).await?;
         if gate.decision == Decision::Pending
             || (gate.decision == Decision::Promote && has_revision)
         {
             return Ok(self.announce(gate));
         }
         request.key = Some(super::unique_key());
-        self.start(api, &request).await
+        self.start(api, &request, None).await
     }
 
-    async fn post(&self, api: &Options, request: &GateRequest) -> Result<Gate, Error> {
-        let request = Request::post("/api/v1/gates").json(request);
+    async fn post(
+        &self,
+        api: &Options,
+        request: &GateRequest,
+        deploy_timeout: Option<Period>,
+    ) -> Result<Gate, Error> {
+        let query = deploy_timeout.map(|timeout| format!("?deploy_timeout={timeout}"));
+        let path = format!("/api/v1/gates{}", query.unwrap_or_default());
+        let request = Request::post(&path).json(request);
         let limit = self.retry_for.duration().min(START_RETRY_LIMIT);
         self.call(api, &request, limit).await
     }

@@ -60,6 +60,13 @@ pub(super) fn gates() -> [Operation; 4] {
             "Start a gate. Repeating its monitor and key returns the same gate until 5 minutes \
              after its decision.",
         )
+        .query_param(
+            "deploy_timeout",
+            "How long a new gate waits for a `running` deploy before it is inconclusive, at most \
+             `2h`. Default: it starts to judge 10 minutes after the deploy began.",
+            json!({ "type": "string" }),
+        )
+        .query_rules(&[QueryRule::IgnoreUnknown])
         .request_body::<GateRequest>()
         .response::<Gate>(CREATED)
         .response::<Gate>(OK)

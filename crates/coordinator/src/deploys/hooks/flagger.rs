@@ -95,7 +95,7 @@ impl Deploys {
         }
         let (deploy, _) = self.record(requester, marker).await?;
         (request.key, request.deploy) = (Some(rollout.gate_key), Some(deploy.id));
-        let (gate, written) = self.start_gate(requester, request).await?;
+        let (gate, written) = self.start_gate(requester, request, None).await?;
         Ok(with_gate(response(written, Some(deploy)), gate))
     }
 

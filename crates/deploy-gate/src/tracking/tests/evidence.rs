@@ -1,6 +1,7 @@
 //! Late evidence, refusals and small fleets.
 
 mod assessment;
+mod rollouts;
 mod widgets;
 
 use std::collections::BTreeMap;

@@ -130,20 +130,6 @@ fn observation_starts_with_the_result_of_a_pipelines_deploy_or_after_ten_minutes
 }
 
 #[test]
-fn the_wait_for_a_deploy_counts_towards_a_timeout_in_the_rules() {
-    for (result_at, decision) in [(10, Promote), (140, Inconclusive), (152, Inconclusive)] {
-        let mut run = during_deploy("deploy:2");
-        let mut rules = run.watch.core.spec;
-        rules.timeout = Some("2m".parse().unwrap());
-        run.watch = Watch::start(run.watch.gate, 0, rules, &run.history, &run.seen);
-        run.run(PAIR, 0..result_at, |_, _| Outcome::Ok);
-        run.history.deploys[0].result = DeployResult::Succeeded.into();
-        let gate = run.run(PAIR, result_at..153, |_, _| Outcome::Ok);
-        assert_eq!(gate.decision, decision, "{result_at}");
-    }
-}
-
-#[test]
 fn only_a_blocked_deployer_ends_the_wait_for_its_deploy() {
     for (has_named_deploy, is_blocked, served, decision) in [
         (Some(true), true, "1", Promote),
