@@ -82,6 +82,7 @@ fn scan(tracker: &mut Tracker, monitors: &[&str], votes: &[bool], from: Ms) {
             name: (*name).into(),
             has_live_agent: false,
             overdue: None,
+            unserved_since: None,
         }));
         let facts = Monitors(monitors, now);
         let polled = std::pin::pin!(tracker.handle_scan(&facts, findings))

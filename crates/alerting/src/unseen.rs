@@ -22,6 +22,8 @@ const DELAY: Ms = 4 * MINUTE + 45_000;
 const REBOOT_TIME: Ms = 3 * MINUTE;
 /// How long an obstacle must last to count as the cause of a gap. Agents reconnect within it.
 const CAUSE_DELAY: Ms = 2 * MINUTE;
+/// The longest time of failures that counts towards a gap. Agents can still reconnect in the rest.
+const MAX_HEAD_START: Ms = 3 * MINUTE;
 /// The subject under which releases up to 0.4.0 stored a mesh without agents. It is also a valid
 /// name for a monitor.
 const FORMER_SUBJECT: &str = "agents";
@@ -35,6 +37,8 @@ pub struct Sight {
     pub has_live_agent: bool,
     /// The result of [`overdue_evidence`](verdict::internal::overdue_evidence).
     pub overdue: Option<Ms>,
+    /// The result of [`unserved_since`](verdict::internal::unserved_since).
+    pub unserved_since: Option<Ms>,
 }
 
 /// Why a monitor has no evidence.
@@ -46,7 +50,7 @@ enum Obstacle {
 }
 
 impl Obstacle {
-    fn condition(self, since: Ms, is_coordinator_cut: bool) -> Condition {
+    fn condition(self, gap: &Gap, is_coordinator_cut: bool) -> Condition {
         let (reason, lack, fix) = match self {
             Self::MeshDown => (
                 "no_agents",
@@ -67,15 +71,15 @@ impl Obstacle {
         let fix = is_coordinator_cut.then_some(COORDINATOR_CUT).or(fix);
         let fix = fix.map(|it| format!(". {it}")).unwrap_or_default();
         let headline = format!("has {lack}, so Parallax cannot see the server");
+        let risk = if gap.head_start > 0 {
+            "The last probes failed, so the server is probably down"
+        } else {
+            "An outage would not be detected"
+        };
         let mut condition = Condition {
             severity: IncidentSeverity::Critical,
             group: Group::Lasting("unwatched".to_owned()),
-            ..warning(
-                reason,
-                headline,
-                format!("An outage would not be detected{fix}"),
-                since,
-            )
+            ..warning(reason, headline, format!("{risk}{fix}"), gap.since)
         };
         condition.details.scope = (self == Self::MeshDown).then(|| WHOLE_MESH.to_owned());
         condition
@@ -93,6 +97,10 @@ pub(crate) struct Gap {
     obstacle: Obstacle,
     /// The running time for which that has been the obstacle, up to [`DELAY`].
     obstacle_lasted: Ms,
+    /// How long the server had served nobody, without a page, when the gap began. That time counts
+    /// towards the delay, so that the loss of the agents does not renew the deadline.
+    #[serde(default)]
+    head_start: Ms,
 }
 
 impl Gap {
@@ -105,7 +113,8 @@ impl Gap {
         // With a long interval, most of the gap may have been an ordinary wait for the next probe.
         let has_no_agent = self.obstacle_lasted >= self.probe_time.clamp(CAUSE_DELAY, DELAY)
             && self.obstacle != Obstacle::UnusableResults;
-        self.lasted >= DELAY && (has_no_agent || self.lasted >= REBOOT_TIME + self.probe_time)
+        let lasted = self.head_start + self.lasted;
+        lasted >= DELAY && (has_no_agent || lasted >= REBOOT_TIME + self.probe_time)
     }
 }
 
@@ -165,7 +174,7 @@ impl Tracker {
             } else {
                 gap.obstacle
             };
-            let condition = || obstacle.condition(gap.since, findings.is_coordinator_cut);
+            let condition = || obstacle.condition(&gap, findings.is_coordinator_cut);
             if is_due && obstacle == Obstacle::MeshDown && mesh == Signal::Unknown {
                 let mut condition = condition();
                 "No agent is working, so outages are not detected"
@@ -216,15 +225,22 @@ impl Tracker {
             probe_time,
             obstacle,
             obstacle_lasted: 0,
+            head_start: 0,
         };
         if let Some(known) = self.graces.gaps.get(&*sight.name) {
             gap.since = known.since.min(now);
+            gap.head_start = known.head_start;
             // A shorter interval must not turn the wait that the longer one allowed into a page.
             let allowed = known.probe_time.saturating_sub(probe_time);
             gap.lasted = (known.lasted.saturating_sub(allowed) + elapsed).min(DELAY + probe_time);
             if known.obstacle == obstacle {
                 gap.obstacle_lasted = (known.obstacle_lasted + elapsed).min(DELAY);
             }
+        }
+
+        if let Some(since) = sight.unserved_since {
+            let unserved = gap.since.saturating_sub(since).min(MAX_HEAD_START);
+            gap.head_start = gap.head_start.max(unserved);
         }
         Some(gap)
     }

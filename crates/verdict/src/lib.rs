@@ -56,7 +56,7 @@ pub mod internal {
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
     pub use crate::evaluator::findings::{finding_list, network_findings, usual_round_trips};
     pub use crate::evaluator::input::handle_timing;
-    pub use crate::evaluator::overdue::overdue_evidence;
+    pub use crate::evaluator::overdue::{overdue_evidence, unserved_since};
     pub use crate::finding::{EVERYWHERE, Finding, FindingList, Symptom};
     pub use crate::labels::{
         CERTIFICATE_SCOPE, CONTRACT_SCOPE, Cause, Harm, RuleId, is_path_finding, is_refusal,

@@ -88,6 +88,7 @@ impl World {
                 name: "docs".into(),
                 has_live_agent: !findings.is_mesh_down,
                 overdue: None,
+                unserved_since: None,
             });
             let facts = Monitors(&["docs"], self.now);
             let polled = std::pin::pin!(self.tracker.handle_scan(&facts, findings))

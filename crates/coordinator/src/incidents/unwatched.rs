@@ -72,6 +72,7 @@ impl Unwatched {
                     name,
                     has_live_agent,
                     overdue,
+                    unserved_since: row.summary.unserved_since,
                 });
             }
         }

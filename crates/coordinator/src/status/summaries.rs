@@ -42,6 +42,9 @@ pub(crate) struct Summary {
     /// See [`verdict::internal::overdue_evidence`]. Replicas up to release 0.4.0 do not send it.
     #[serde(rename = "awaited", default, skip_serializing_if = "Option::is_none")]
     pub(crate) overdue: Option<Ms>,
+    /// See [`verdict::internal::unserved_since`]. Replicas up to release 0.6.0 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unserved_since: Option<Ms>,
     /// Number of independent witnesses among the monitor's agents.
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
@@ -75,6 +78,7 @@ impl Summary {
             since,
             lead_in: 0,
             overdue: None,
+            unserved_since: None,
             independent: 0,
             quorum: 0,
             is_drifting: false,

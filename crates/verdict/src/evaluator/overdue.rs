@@ -25,3 +25,16 @@ pub fn overdue_evidence(evaluator: &Evaluator) -> Option<Ms> {
     let is_undecided = current.verdict == Verdict::Unknown && !is_by_design && !is_deciding;
     (is_undecided || witnesses.has_evidence_expired(ttl, now)).then_some(ttl)
 }
+
+/// Returns since when the server has failed repeatedly without serving any agent. Returns `None`
+/// once those failures have been declared an outage, which pages by itself.
+#[must_use]
+pub fn unserved_since(evaluator: &Evaluator) -> Option<Ms> {
+    if evaluator
+        .unrecovered
+        .is_some_and(|outage| outage.level == 0)
+    {
+        return None;
+    }
+    evaluator.memory.unserved.since()
+}

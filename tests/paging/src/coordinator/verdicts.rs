@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use alerting::internal::{AgentState, Graces, Sight};
 use model::verdict::Verdict;
-use verdict::internal::{overdue_evidence, restore_agent};
+use verdict::internal::{overdue_evidence, restore_agent, unserved_since};
 use verdict::{Ask, Attested, Call, Evaluator, Mesh, Policy, Seen, SelfTest, Transition, Witness};
 
 use crate::agents::{TOOL, has_failed, status};
@@ -271,6 +271,7 @@ impl Verdicts {
             name: self.names[index].as_str().into(),
             has_live_agent,
             overdue: overdue_evidence(evaluator),
+            unserved_since: unserved_since(evaluator),
         })
     }
 

@@ -207,3 +207,36 @@ fn a_gap_counts_from_the_end_of_maintenance() {
         ],
     );
 }
+
+#[test]
+fn losing_the_agents_does_not_renew_the_deadline_of_a_failing_server() {
+    let setup = Setup {
+        agents: 2,
+        ..Setup::PLAIN
+    };
+    for delay in [60, 120, 170] {
+        let steps = [
+            (60, Step::ReplaceAgents),
+            (1, Step::Set(0, Target::Stopped)),
+            (delay, StopAgents),
+        ];
+        let [(outages, gaps), _] = pages(setup, &steps);
+        assert!(outages + gaps > 0, "{delay}");
+    }
+}
+
+#[test]
+fn the_outage_of_a_neighbour_does_not_stand_in_for_that_page() {
+    let setup = Setup {
+        monitors: 3,
+        agents: 2,
+        ..Setup::PLAIN
+    };
+    let steps = [
+        (420, Step::Set(0, Target::Stopped)),
+        (60, Step::ReplaceAgents),
+        (1, Step::SetAll(Target::Unavailable)),
+        (120, StopAgents),
+    ];
+    assert!(pages(setup, &steps).iter().all(|(_, gaps)| *gaps > 0));
+}

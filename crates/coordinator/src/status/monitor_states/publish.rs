@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use alerting::internal::{NetworkState, lead_in};
 use model::RegionState;
-use verdict::internal::{finding_list, overdue_evidence};
+use verdict::internal::{finding_list, overdue_evidence, unserved_since};
 
 use super::{MonitorStates, State, widgets};
 use crate::status::summaries::{Summaries, Summary};
@@ -25,6 +25,7 @@ impl State {
             since: standing.since,
             lead_in: lead_in(&standing.evidence),
             overdue: overdue_evidence(evaluator),
+            unserved_since: unserved_since(evaluator),
             independent: evaluator.panel().usual(),
             quorum: evaluator.quorum(),
             is_drifting: drift.is_some(),

@@ -29,6 +29,12 @@ struct Run {
 }
 
 impl Unserved {
+    /// Returns when the failures began, unless they are too few to mean anything.
+    pub(crate) fn since(&self) -> Option<Ms> {
+        let run = self.0.as_ref()?;
+        (run.failures >= MIN_FAILURES).then_some(run.first)
+    }
+
     /// Dates failures that fill a shortened replay back to the fault that they continue. Each restart
     /// would otherwise cut the run to the length of the replay.
     pub(crate) fn restore(&mut self, current: &CurrentVerdict, history_since: Ms) {
