@@ -45,6 +45,8 @@ Usage: install.sh [OPTIONS]
 
 To upgrade, run the script again with a newer release. If the new agent does not start, the old one
 is restored. Downloads use https_proxy if it is set.
+
+Before it enrols, the script waits up to PARALLAX_CONNECT_WAIT seconds (default: 90) for the coordinator.
 END
 }
 
@@ -198,6 +200,19 @@ check_endpoint() {
     say "enrolling without a connection test; this can take 90 s if the coordinator is unreachable"
     return
   fi
+
+  deadline=$(($(date +%s) + connect_wait))
+  try_endpoint && return
+  [ "$connect_wait" = 0 ] || say "$problem. Retrying for $connect_wait s"
+  while [ "$(date +%s)" -lt "$deadline" ]; do
+    sleep 2
+    try_endpoint && return
+  done
+  die "$problem. Nothing was changed"
+}
+
+# Connects once. Sets `problem` if that fails.
+try_endpoint() {
   # The request has no secret, and the agent verifies the certificate later. The proxy's URL is passed
   # in the environment, which other users cannot read.
   code=0
@@ -216,7 +231,8 @@ check_tunnel() {
     000 | '') fix="the proxy did not answer. Check its address, and that it can reach the coordinator" ;;
     *) fix="the proxy answered with status $tunnel_status. Let it allow CONNECT to port ${endpoint##*:}, and open that TCP port on ${endpoint%:*}" ;;
   esac
-  die "cannot reach the coordinator at $endpoint through the proxy ${proxy##*@}: $fix. Nothing was changed"
+  problem="cannot reach the coordinator at $endpoint through the proxy ${proxy##*@}: $fix"
+  return 1
 }
 
 check_direct_connection() {
@@ -226,8 +242,10 @@ check_direct_connection() {
     # Other errors occur after the connection is established.
     *) return 0 ;;
   esac
-  [ -z "${https_proxy:-}${HTTPS_PROXY:-}" ] || say "the agent ignores https_proxy; to use a proxy, add --link-proxy URL and --probe-proxy URL"
-  die "cannot reach the coordinator at $endpoint: $fix, or correct the coordinator's \`endpoint\` and create a new token. Nothing was changed"
+  problem="cannot reach the coordinator at $endpoint: $fix, or correct the coordinator's \`endpoint\` and create a new token"
+  [ -z "${https_proxy:-}${HTTPS_PROXY:-}" ] ||
+    problem="$problem. Note that the agent ignores https_proxy; to use a proxy, add --link-proxy URL and --probe-proxy URL"
+  return 1
 }
 
 put_token() {
@@ -453,7 +471,7 @@ check_proxy_url() {
 main() {
   url=$RELEASE_URL token_file='' link_proxy='' dry_run='' purge='' action=install_agent
   keep_identity='' peer_port='' can_roll_back='' allow='' probe_proxy='' proxy_file=''
-  token='' is_enrolling='' secret_proxy='' reconfigure=''
+  token='' is_enrolling='' secret_proxy='' reconfigure='' connect_wait=${PARALLAX_CONNECT_WAIT:-90}
   while [ $# -gt 0 ]; do
     case $1 in
       --url | --token-file | --link-proxy | --peer-port | --allow | --probe-proxy | --proxy-file)
@@ -489,6 +507,9 @@ main() {
   case $allow in
     none) ;;
     *[!0-9A-Fa-f.:/,#]*) die "--allow: must be a network such as 10.1.0.0/16, or 10.1.0.0/16#8443 for one port" ;;
+  esac
+  case $connect_wait in
+    *[!0-9]* | 0?*) die "PARALLAX_CONNECT_WAIT: must be a number of seconds, such as 90" ;;
   esac
   case $peer_port in
     *[!0-9]* | 0* | ??????*) false ;;

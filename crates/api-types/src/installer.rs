@@ -52,7 +52,7 @@ impl Installer {
     /// Returns the line that upgrades an enrolled agent.
     #[must_use]
     pub fn upgrade_line(&self) -> String {
-        self.line("", "", None)
+        self.line("", "", "", None)
     }
 
     /// Returns the line that installs and enrols an agent. `echo` is built into the shell, so the token is
@@ -62,6 +62,9 @@ impl Installer {
         let guard = if may_replace { "" } else { " --keep-identity" };
         self.line(
             &format!("echo {} >token && ", quote(token)),
+            // The coordinator has just served the script, so it is running. Older scripts ignore a
+            // variable, but would reject an option.
+            "env PARALLAX_CONNECT_WAIT=0 ",
             &format!(
                 " --token-file token{guard}{} --peer-port 7444",
                 network.flags()
@@ -70,7 +73,7 @@ impl Installer {
         )
     }
 
-    fn line(&self, prepare: &str, options: &str, proxy: Option<&str>) -> String {
+    fn line(&self, prepare: &str, prefix: &str, options: &str, proxy: Option<&str>) -> String {
         // `sudo` would drop an exported variable.
         let env = proxy
             .map(|url| format!("env https_proxy={} ", quote(url)))
@@ -81,7 +84,7 @@ impl Installer {
         );
         format!(
             "(u={url} && d=$(mktemp -d) && trap 'rm -r \"$d\"' EXIT && cd \"$d\" && {env}curl -gfsSO \"$u/install.sh\" && \
-             echo {sum} | sha256sum -c && {prepare}$([ \"$(id -u)\" = 0 ] || echo sudo) {env}sh install.sh --url \"$u\"{options})"
+             echo {sum} | sha256sum -c && {prepare}$([ \"$(id -u)\" = 0 ] || echo sudo) {prefix}{env}sh install.sh --url \"$u\"{options})"
         )
     }
 }
