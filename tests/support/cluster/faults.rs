@@ -249,6 +249,12 @@ async fn inject(
     }
 }
 
+/// Names the next step, because a test that is killed at its time limit has no panic message.
+#[expect(clippy::print_stderr, reason = "the test runner shows it on a timeout")]
+fn announce(awaited: &str) {
+    eprintln!("{:.0} waiting for {awaited}", telemetry::clock::wall());
+}
+
 /// Runs a cluster in `folder` on an unused `postgres`, injects `fault`, and checks the outcome. The
 /// victim is the leader or another replica, and owns the monitor whose target fails.
 ///
@@ -262,6 +268,7 @@ pub async fn run(
     fault: Fault,
     hits_leader: bool,
 ) -> Measured {
+    announce("the replicas to start and share the shards");
     let mut database = Database::new(postgres, fault);
     let urls = std::array::from_fn(|replica| database.url_for(replica));
     let key_file = database.primary.key_file();
@@ -269,13 +276,16 @@ pub async fn run(
     let leader = cluster.until_balanced().await;
     let victim = (leader + usize::from(!hits_leader)) % REPLICAS;
     let observer = (victim + 1) % REPLICAS;
+    announce("the monitors to be stored");
     let receiver = Receiver::start(Service::Webhook).await.unwrap();
     let channel = receiver.channel();
     cluster.call(leader, "PUT", "channels/hook", &channel).await;
     let targets = add_monitors(&cluster, leader).await;
+    announce("the agents to enrol");
     for (number, name) in AGENTS.into_iter().enumerate() {
         cluster.add_agent(name, number % REPLICAS).await;
     }
+    announce("every monitor to be up");
     for name in targets.keys() {
         let route = format!("monitors/{name}/status");
         let is_up = async || is_working(&cluster.get(leader, &route).await);
@@ -289,6 +299,7 @@ pub async fn run(
     let note = format!("{now} {fault:?}: victim {victim}, leader {leader}, {broken} fails\n");
     std::fs::write(folder.join("fault.log"), note).unwrap();
     let begin_outage = || targets[broken].script(|script| script.status = Some(502));
+    announce("the fault to pass");
     inject(
         fault,
         &mut cluster,
@@ -298,20 +309,26 @@ pub async fn run(
         begin_outage,
     )
     .await;
+    announce("the replicas to share the shards again");
     cluster.until_balanced().await;
+    announce("the page");
     let is_paged = async || !receiver.requests().is_empty();
     until("the outage is notified", is_paged).await;
     sleep(AFTERMATH).await;
+    announce("a current status and the incidents");
     let status_gap_ms = poller.finish().await;
     oracle::check_pages(&cluster, targets.keys(), broken, &receiver).await;
     let page_delay = receiver.requests()[0].at.duration_since(started);
 
     let window = fault_ms..wall_ms();
+    announce("the agents to upload their results");
     cluster.drain_agents().await;
+    announce("the stored results");
     let store = oracle::open(&database.url(), &key_file).await;
     let stored = StoredEvidence::read_from(&store).await;
     let window_parts = stored.window_parts;
     let (produced, results_delay_ms) = oracle::check_results(stored, &targets, broken, window);
+    announce("the rollups");
     Measured {
         produced,
         window_parts,
