@@ -189,7 +189,7 @@ async fn a_public_name_serves_only_status_pages() {
 
 #[tokio::test]
 async fn the_host_header_selects_status_pages_behind_a_proxy() {
-    // With a port for pages and no `external-url`, the API may be using the page's name.
+    // With a port for pages, the API's port serves none.
     for (public_listen, expected) in [(None, 404), (Some(free_address()), 200)] {
         let coordinator =
             Coordinator::start_configured(move |config| config.public_listen = public_listen).await;

@@ -292,8 +292,8 @@ async fn without_the_database_pages_are_stale_and_heartbeats_stop_until_it_retur
     let (folder, heartbeats) = (tempfile::tempdir().unwrap(), Receiver::start().await);
     let url = format!("http://{}/ping", heartbeats.address);
     let interval = HEARTBEAT_INTERVAL.as_secs().to_string();
-    // With `--public-listen`, the API's port serves pages only if the coordinator knows its own name.
     let args = [
+        "--pages-on-http-listen",
         "--external-url",
         "http://mesh.test",
         "--heartbeat-url",

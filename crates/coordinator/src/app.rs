@@ -14,9 +14,12 @@ mod loading;
 pub(crate) mod local_agent;
 mod next_steps;
 pub(crate) mod replica;
+mod shared_port;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 mod store_alarm;
+#[cfg(feature = "rocksdb")]
+mod store_upgrade;
 mod wiring;
 
 use std::sync::Arc;
@@ -99,14 +102,62 @@ async fn run_supervised(
     shutdown: CancellationToken,
     bound: oneshot::Sender<Bound>,
 ) -> anyhow::Result<()> {
-    let Listeners { sockets, addresses } = Listeners::bind(config).await?;
+    let listeners = Listeners::bind(config).await?;
+    let started = CancellationToken::new();
+    let run = |former_format| {
+        let start = Start {
+            listeners,
+            former_format,
+            started: started.clone(),
+            bound,
+        };
+        Box::pin(start_and_serve(
+            config,
+            start,
+            local_agent,
+            consumers,
+            supervisor,
+            shutdown,
+        ))
+    };
+
+    #[cfg(feature = "rocksdb")]
+    if let Storage::Embedded { folder, .. } = &config.storage {
+        return store_upgrade::guard(folder, &started, run).await;
+    }
+    run(None).await
+}
+
+/// One attempt to start a coordinator.
+struct Start {
+    listeners: Listeners,
+    /// The format of the embedded store, if this start raises it.
+    former_format: Option<u64>,
+    /// Cancelled when the start has succeeded, before any request is served.
+    started: CancellationToken,
+    bound: oneshot::Sender<Bound>,
+}
+
+async fn start_and_serve(
+    config: &Settings,
+    start: Start,
+    local_agent: Option<(LocalAgent, CancellationToken)>,
+    consumers: FeedConsumers,
+    supervisor: &Supervisor,
+    shutdown: CancellationToken,
+) -> anyhow::Result<()> {
+    let Listeners { sockets, addresses } = start.listeners;
     let store = open_store(config)?;
+    if let Some(..shared_port::FIRST_SHARING_FORMAT) = start.former_format {
+        shared_port::record_older_pages(&store).await?;
+    }
     config.check_sso(&store).await?;
     let ledger = Ledger::open(&store).await;
     let ledger = ledger.context("taking ownership of the shards")?;
     let push_targets = data_plane::push_targets(config)?;
     let (data, requests) = DataPlane::new(store, ledger, config, push_targets, shutdown.clone());
     let state = build_state(config, &data, addresses).await?;
+    let watch = store_alarm::StoreWatch::new(config)?;
 
     let mut listener_tasks = supervisor.group();
     let certificates = Certificates::start(
@@ -134,15 +185,15 @@ async fn run_supervised(
     if is_new {
         next_steps::log(config, addresses.http, has_local_agent);
     }
+    start.started.cancel();
     // The caller may have dropped the receiver because it does not need the addresses.
-    let _ = bound.send(addresses);
+    let _ = start.bound.send(addresses);
 
     tasks.spawn(
         "agent-requests",
         state.agents.requests.clone().run(requests),
     );
     tasks.spawn("history-cleanup", data.cleanup(&data.store).run());
-    let watch = store_alarm::StoreWatch::new(config)?;
     tasks.spawn("store-alarm", watch.run(Arc::clone(&state)));
     tasks.spawn("backfill", loading::backfill(Arc::clone(&state), omitted));
     let mut renewer = supervisor.group();

@@ -128,24 +128,34 @@ pub fn restoring(
 /// then still contains no store.
 pub fn restored(folder: &Path, seed: u64, secrets_key: Option<&Path>) -> Result<(), OpenError> {
     let staging = folder.join("restoring");
-    let key = load_key(folder, secrets_key)?;
     let db = open_database(&staging)?;
     checked_format(&staging, &db)?;
+    prepare_for_reuse(folder, &db, seed, secrets_key)?;
+    drop(db);
+    let moved = std::fs::rename(staging.join("db"), folder.join("db"))
+        .and_then(|()| std::fs::remove_dir_all(&staging))
+        .and_then(|()| std::fs::File::open(folder)?.sync_all());
+    moved.map_err(|error| OpenError::io(folder, &error))
+}
+
+/// Checks the key of an earlier copy of the store in `folder`, and changes it as [`restored`] describes.
+pub(crate) fn prepare_for_reuse(
+    folder: &Path,
+    db: &DB,
+    seed: u64,
+    secrets_key: Option<&Path>,
+) -> Result<(), OpenError> {
+    let key = load_key(folder, secrets_key)?;
     let failed = |error: StoreError| OpenError::io(folder, &error);
-    if let Some(needed) = key_id(&db).map_err(failed)?.filter(|id| *id != key.id()) {
+    if let Some(needed) = key_id(db).map_err(failed)?.filter(|id| *id != key.id()) {
         return Err(OpenError::OtherKey {
             path: folder.to_owned(),
             given: key.id(),
             needed: needed.to_string(),
         });
     }
-    advance_counters(&db, seed).map_err(failed)?;
-    delete_temporary_access(&db, &Keyring::new(key)).map_err(failed)?;
-    drop(db);
-    let moved = std::fs::rename(staging.join("db"), folder.join("db"))
-        .and_then(|()| std::fs::remove_dir_all(&staging))
-        .and_then(|()| std::fs::File::open(folder)?.sync_all());
-    moved.map_err(|error| OpenError::io(folder, &error))
+    advance_counters(db, seed).map_err(failed)?;
+    delete_temporary_access(db, &Keyring::new(key)).map_err(failed)
 }
 
 fn load_key(folder: &Path, secrets_key: Option<&Path>) -> Result<Key, OpenError> {

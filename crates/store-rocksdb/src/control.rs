@@ -118,6 +118,16 @@ pub(crate) fn initialize(db: &DB, format: u64, seed: u64, key: KeyId) -> Result<
     db.write(batch).map_err(db_error)
 }
 
+pub(crate) fn set_format(db: &DB, format: u64) -> Result<(), StoreError> {
+    let mut batch = WriteBatch::default();
+    batch.put_cf(
+        family(db, keys::CONTROL)?,
+        keys::FORMAT,
+        format.to_be_bytes(),
+    );
+    write_batch(db, batch, true)
+}
+
 /// Writes a batch on the calling thread. With `sync`, the write survives a power failure.
 pub(crate) fn write_batch(db: &DB, batch: WriteBatch, sync: bool) -> Result<(), StoreError> {
     let mut options = WriteOptions::default();

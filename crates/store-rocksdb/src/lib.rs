@@ -28,8 +28,16 @@ mod rollups;
 mod rows;
 mod sealing;
 mod store;
+mod upgrade;
 mod write_retry;
 mod writer;
+
+/// Internal to Parallax. These items can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::open::overwrite_format;
+    pub use crate::upgrade::{CHECKPOINT_DAYS, Downgraded, Upgrade, downgrade, expire_checkpoint};
+}
 
 pub use backup::{restored, restoring, vouches};
 pub use export::Export;

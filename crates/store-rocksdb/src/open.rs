@@ -8,8 +8,8 @@ use vault::{Key, KeyId, Keyring};
 use crate::{keys, sealing};
 
 /// The format version that this release writes. Older stores, down to [`OLDEST_FORMAT`], are
-/// migrated when they are opened. Adding a column family does not need a new version, because
-/// missing ones are created.
+/// migrated when they are opened. Raise it also for a new column family, which older releases
+/// refuse, so that the [upgrade](crate::upgrade) can be undone.
 ///
 /// | Format | Change |
 /// |---|---|
@@ -23,7 +23,7 @@ pub(crate) const DATA_KEY_FORMAT: u64 = 2;
 /// The oldest format version that this release can read.
 const OLDEST_FORMAT: u64 = 1;
 /// Ends the errors about a store that a newer release has opened.
-pub(crate) const DOWNGRADE_HINT: &str = "a newer release wrote it; run that release, or downgrade by running `restore` with a backup from before the upgrade";
+pub(crate) const DOWNGRADE_HINT: &str = "a newer release wrote it; run that release or its `downgrade` command, or run `restore` with a backup from before the upgrade";
 /// Maximum total size of all memtables.
 const MAX_MEMTABLE_BYTES: usize = 64 << 20;
 /// Size of the memtable for data that is written rarely, or that overwrites a few keys. A larger one
@@ -144,6 +144,9 @@ pub(crate) fn open(folder: &Path, options: &Options) -> Result<(DB, Keyring), Op
     {
         // Never generate a key for an existing store, because it could not decrypt anything.
         let ring = sealing::unlock(folder, &db, given)?;
+        if checked_format(folder, &db)? < FORMAT {
+            crate::control::set_format(&db, FORMAT).map_err(io)?;
+        }
         return Ok((db, ring));
     }
     let key = match given {
@@ -170,14 +173,32 @@ pub(crate) fn checked_format(folder: &Path, db: &DB) -> Result<u64, OpenError> {
 
 /// Opens the database in `folder` without loading a key, and creates missing column families.
 pub(crate) fn open_database(folder: &Path) -> Result<DB, OpenError> {
-    let path = folder.join("db");
-    if path.join("CURRENT").exists() {
+    if has_database(folder) {
         known_families(folder)?;
     }
-    let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
-    let families =
-        keys::ALL.map(|name| ColumnFamilyDescriptor::new(name, family_options(name, &cache)));
-    DB::open_cf_descriptors(&options(), path, families).map_err(|error| {
+    open_families(folder, keys::ALL.map(str::to_owned).into())
+}
+
+/// Opens an existing database without adding a column family, which an older release would refuse.
+pub(crate) fn open_unchanged(folder: &Path) -> Result<DB, OpenError> {
+    open_families(folder, known_families(folder)?)
+}
+
+/// Changes the format's number, and no data, so that a test can start an upgrade.
+///
+/// # Errors
+/// Fails if there is no store, or it is in use.
+pub fn overwrite_format(folder: &Path, format: u64) -> Result<(), OpenError> {
+    let written = crate::control::set_format(&open_unchanged(folder)?, format);
+    written.map_err(|error| OpenError::io(folder, &error))
+}
+
+pub(crate) fn has_database(folder: &Path) -> bool {
+    folder.join("db/CURRENT").exists()
+}
+
+fn open_families(folder: &Path, names: Vec<String>) -> Result<DB, OpenError> {
+    DB::open_cf_descriptors(&options(), folder.join("db"), descriptors(names)).map_err(|error| {
         // RocksDB has no error code for a held lock. The first message means that another process
         // holds it, and the second that this process does.
         let text = error.to_string();
@@ -191,13 +212,17 @@ pub(crate) fn open_database(folder: &Path) -> Result<DB, OpenError> {
 
 /// Opens the database in `folder` without changing any file, and without taking its lock.
 pub(crate) fn open_read_only(folder: &Path) -> Result<DB, OpenError> {
-    let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
-    let families = known_families(folder)?.into_iter().map(|name| {
-        let options = family_options(&name, &cache);
-        ColumnFamilyDescriptor::new(name, options)
-    });
+    let families = descriptors(known_families(folder)?);
     DB::open_cf_descriptors_read_only(&options(), folder.join("db"), families, false)
         .map_err(|error| OpenError::io(folder, &error))
+}
+
+fn descriptors(names: Vec<String>) -> impl Iterator<Item = ColumnFamilyDescriptor> {
+    let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
+    names.into_iter().map(move |name| {
+        let options = family_options(&name, &cache);
+        ColumnFamilyDescriptor::new(name, options)
+    })
 }
 
 /// Returns the column families of an existing database. Fails if a newer release has added one.

@@ -14,10 +14,10 @@ use rocksdb::{
 use store::StoreError;
 use vault::{Key, KeyId, Keyring};
 
-use crate::control::{family, key_id, write_batch};
+use crate::control::{family, key_id};
 use crate::error::db_error;
 use crate::keys;
-use crate::open::{DATA_KEY_FORMAT, FORMAT, OpenError, checked_format, open_database};
+use crate::open::{DATA_KEY_FORMAT, OpenError, checked_format, has_database, open_unchanged};
 
 /// The column families whose values are encrypted.
 const ENCRYPTED_FAMILIES: [&str; 2] = [keys::MONITORS, keys::ENTRIES];
@@ -72,7 +72,7 @@ pub fn rotate_key(
     current: Option<&Path>,
     new: Option<&Path>,
 ) -> Result<KeyId, OpenError> {
-    if !folder.join("db").join("CURRENT").exists() {
+    if !has_database(folder) {
         return Err(OpenError::Missing(folder.to_owned()));
     }
     let own = std::fs::canonicalize(own_key(folder)).ok();
@@ -80,7 +80,7 @@ pub fn rotate_key(
         // The rotation ends by deleting this file, which would leave the store without a key.
         return Err(OpenError::OwnKey(new.to_owned()));
     }
-    let db = open_database(folder)?;
+    let db = open_unchanged(folder)?;
     checked_format(folder, &db)?;
     let ring = match (current, new) {
         (Some(_), None) => return Err(OpenError::NoNewKey),
@@ -110,21 +110,12 @@ pub fn rotate_key(
     Ok(ring.id())
 }
 
-/// Ensures that the store has the current format and is encrypted with the keyring's current key.
+/// Ensures that the store has data keys, and is encrypted with the keyring's current key.
 fn ensure_current_key(folder: &Path, db: &DB, ring: &Keyring) -> Result<(), OpenError> {
     let io = |error: StoreError| OpenError::io(folder, &error);
     let (format, current_id) = (checked_format(folder, db)?, key_id(db).map_err(io)?);
-    if format == FORMAT && current_id == Some(ring.id()) {
-        return Ok(());
-    }
     if format >= DATA_KEY_FORMAT && current_id == Some(ring.id()) {
-        let mut batch = WriteBatch::default();
-        batch.put_cf(
-            family(db, keys::CONTROL).map_err(io)?,
-            keys::FORMAT,
-            FORMAT.to_be_bytes(),
-        );
-        return write_batch(db, batch, true).map_err(io);
+        return Ok(());
     }
     if let Some(other) = current_id.filter(|other| !ring.has(*other)) {
         return Err(OpenError::OtherKey {
@@ -133,20 +124,24 @@ fn ensure_current_key(folder: &Path, db: &DB, ring: &Keyring) -> Result<(), Open
             needed: other.to_string(),
         });
     }
-    let count = reencrypt(db, ring).map_err(io)?;
+    if current_id.is_some_and(|id| id != ring.id()) {
+        // The copies hold ciphertexts of the key that is being retired.
+        crate::upgrade::delete_copies(folder).map_err(|error| OpenError::io(folder, &error))?;
+    }
+    let count = reencrypt(db, ring, format.max(DATA_KEY_FORMAT)).map_err(io)?;
     tracing::info!(values = count, key = %ring.id(), "re-encrypted the store");
     Ok(())
 }
 
 /// Re-encrypts every value that does not use the keyring's current key, and purges the old
 /// ciphertexts. Returns the number of re-encrypted values.
-fn reencrypt(db: &DB, ring: &Keyring) -> Result<usize, StoreError> {
+fn reencrypt(db: &DB, ring: &Keyring, format: u64) -> Result<usize, StoreError> {
     let control = family(db, keys::CONTROL)?;
     let mut durable = WriteOptions::default();
     durable.set_sync(true);
     // From here on, releases that only support an older format refuse to open the store.
     let mut begin = WriteBatch::default();
-    begin.put_cf(control, keys::FORMAT, FORMAT.to_be_bytes());
+    begin.put_cf(control, keys::FORMAT, format.to_be_bytes());
     begin.delete_cf(control, keys::KEY_ID);
     db.write_opt(begin, &durable).map_err(db_error)?;
     let mut count = 0;
@@ -192,8 +187,7 @@ pub(crate) fn decryption_error(key: &[u8], error: &vault::SealError) -> StoreErr
 /// Removes overwritten ciphertexts from all files. Flushing discards the write-ahead log, and a
 /// forced compaction rewrites the table files, including the bottom level.
 fn purge(db: &DB) -> Result<(), StoreError> {
-    let families = keys::ALL.map(|name| family(db, name));
-    let families: Vec<_> = families.into_iter().collect::<Result<_, _>>()?;
+    let families = Vec::from_iter(keys::ALL.iter().filter_map(|name| db.cf_handle(name)));
     db.flush_cfs_opt(&families, &FlushOptions::default())
         .map_err(db_error)?;
     let mut options = CompactOptions::default();
@@ -204,7 +198,7 @@ fn purge(db: &DB) -> Result<(), StoreError> {
     Ok(())
 }
 
-fn sync_dir(folder: &Path) -> std::io::Result<()> {
+pub(crate) fn sync_dir(folder: &Path) -> std::io::Result<()> {
     File::open(folder)?.sync_all()
 }
 

@@ -2,6 +2,7 @@
 //! extension.
 
 pub(super) mod batch;
+mod lockout;
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,7 @@ use super::listing::Listing;
 use super::monitors::put_options;
 use super::problem::{Id, Json, Problem};
 use super::query::Query;
+use super::sessions::ClientHost;
 use super::{Shared, convert};
 use crate::access::audit::Unchanged;
 use crate::resources::audit::status_of;
@@ -111,19 +113,24 @@ pub(super) async fn put(
     Extension(caller): Extension<Caller>,
     Id(name): Id,
     query: Result<Query, Problem>,
-    headers: HeaderMap,
+    (host, headers): (ClientHost, HeaderMap),
     Json(fields): Json<Map<String, Value>>,
 ) -> Result<Response, Problem> {
     let options = put_options(query, &headers)?;
     let (spec, own) = Options::read(kind, fields.into()).map_err(Problem::fields)?;
     let mut given = OptionSet::default();
     given.insert(kind, &name, own.clone());
+    let put = Put {
+        name,
+        spec,
+        if_generation: options.if_generation,
+    };
+    if let Some(rejection) = lockout::rejection(&state, &host, &put) {
+        return Err(problem(&state, &caller, rejection));
+    }
+
     let batch = Batch {
-        puts: vec![Put {
-            name,
-            spec,
-            if_generation: options.if_generation,
-        }],
+        puts: vec![put],
         ..Batch::default()
     };
     let effect = apply_one(&state, &caller, batch, given, options.dry_run).await?;

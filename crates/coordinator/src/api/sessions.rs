@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api_types::Time;
 use api_types::sessions::LoginLink;
-use axum::extract::{Request, State};
+use axum::extract::{FromRequestParts, Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use axum::{Extension, Json, Router};
@@ -70,6 +70,22 @@ pub(super) fn base_url(
 pub(crate) fn host(uri: &Uri, headers: &HeaderMap) -> Option<Authority> {
     let from_header = || headers.get(header::HOST)?.to_str().ok()?.parse().ok();
     uri.authority().cloned().or_else(from_header)
+}
+
+/// The host at which a client reached the coordinator. The web UI passes on its browser's.
+#[derive(Debug, Clone)]
+pub(crate) struct ClientHost(pub(crate) Option<Authority>);
+
+impl<S: Sync> FromRequestParts<S> for ClientHost {
+    type Rejection = std::convert::Infallible;
+
+    async fn from_request_parts(
+        parts: &mut http::request::Parts,
+        _: &S,
+    ) -> Result<Self, Self::Rejection> {
+        let of_browser = parts.extensions.get::<Self>().cloned();
+        Ok(of_browser.unwrap_or_else(|| Self(host(&parts.uri, &parts.headers))))
+    }
 }
 
 /// Returns whether clients use HTTPS. `X-Forwarded-Proto` needs no trusted proxy here, because a

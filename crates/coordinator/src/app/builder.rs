@@ -36,6 +36,7 @@ pub(crate) struct Settings {
     pub(crate) probe_proxy: Option<agent::ProbeProxy>,
     pub(crate) prometheus_access: PrometheusAccess,
     pub(crate) release_dir: Option<PathBuf>,
+    pub(crate) shares_http_listen: bool,
     sso: Option<SingleSignOn>,
 }
 
@@ -74,6 +75,7 @@ impl From<Config> for Settings {
             base,
             acme: None,
             groups_storms: true,
+            shares_http_listen: false,
             notification_proxy: None,
             probe_proxy: None,
             prometheus_access: PrometheusAccess::default(),
@@ -181,6 +183,13 @@ impl Coordinator {
     /// Sets whether a team's outages share one incident when many begin together. The default is `true`.
     pub const fn with_storm_grouping(mut self, is_on: bool) -> Self {
         self.settings.groups_storms = is_on;
+        self
+    }
+
+    /// Sets whether [`Config::http_listen`] serves each status page at its domain even if
+    /// [`Config::public_listen`] is set, or the page is from a release before 0.6.0. The default is `false`.
+    pub const fn with_pages_on_http_listen(mut self, is_on: bool) -> Self {
+        self.settings.shares_http_listen = is_on;
         self
     }
 

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::app::config::Config;
-use crate::base::public_names::{PrivateNames, PublicNames};
+use crate::base::public_names::PublicNames;
 use crate::base::tasks::TaskGroup;
 use crate::identity::certificates::Certificates;
 use crate::identity::tls::{self, Listener, Service};
@@ -80,18 +80,6 @@ pub(super) async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
         bound => bound,
     };
     bound.with_context(|| format!("cannot listen on {address} (is the port in use?)"))
-}
-
-/// Returns the names at which `http-listen` never serves status pages.
-pub(super) fn private_names(config: &Config) -> PrivateNames {
-    if let Some(url) = &config.external_url {
-        return PrivateNames::Own(url.host_str().map(str::to_owned));
-    }
-    if config.public_listen.is_some() {
-        return PrivateNames::All;
-    }
-    let endpoint = config.endpoint.as_deref().unwrap_or_default();
-    PrivateNames::Own(endpoint.rsplit_once(':').map(|(host, _)| host.to_owned()))
 }
 
 /// Bound sockets. Connections wait in their backlogs until the TLS certificates are ready.

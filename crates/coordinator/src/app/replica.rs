@@ -28,7 +28,7 @@ use super::config::Config;
 use super::listeners::{self, Bound, Listeners};
 use crate::base::clock::unix_ms;
 use crate::base::limits::MAX_CLUSTER_MONITORS;
-use crate::base::public_names::PublicNames;
+use crate::base::public_names::{PrivateNames, PublicNames};
 use crate::base::tasks::{Supervisor, TaskGroup};
 use crate::cluster::peers::{Inbound, Peers, Purpose};
 use crate::cluster::tls::ReplicaTls;
@@ -38,7 +38,6 @@ use crate::identity::ca::CaManager;
 use crate::identity::certificates::Certificates;
 use crate::metrics::push::PushTargets;
 use crate::replica::status::ReplicaStatus;
-use crate::resources::storage::status_pages;
 use leader::Services;
 use settings::Cluster;
 use term::TermEnd;
@@ -60,6 +59,7 @@ struct Process {
     public: Option<std::net::SocketAddr>,
     /// Only the status pages, whose domains the listeners need.
     pages: watch::Sender<Arc<resource::ResourceSet>>,
+    private_names: PrivateNames,
     peers: Arc<Peers>,
     view: watch::Sender<Arc<View>>,
     status: Arc<ReplicaStatus>,
@@ -75,7 +75,7 @@ struct Process {
 impl Process {
     fn public_names(&self) -> PublicNames {
         PublicNames {
-            private: listeners::private_names(&self.config),
+            private: self.private_names.clone(),
             resources: self.pages.subscribe(),
         }
     }
@@ -126,9 +126,8 @@ pub(super) async fn run(
     let ca = Arc::new(ca.context("opening the certificate authority")?);
     let tls = ReplicaTls::open(&shared).await;
     config.check_sso(&shared).await?;
-    let pages = status_pages(&shared)
-        .await
-        .context("reading status pages")?;
+    let pages = routing::read_pages(&config, &store).await;
+    let (pages, private_names) = pages.context("reading status pages")?;
     drop(shared);
     let id = format!("{:08x}", fastrand::u32(..));
     let (peers, inbound) = Peers::new(id.clone(), tls.context("setting up TLS between replicas")?);
@@ -139,6 +138,7 @@ pub(super) async fn run(
         push_targets: super::data_plane::push_targets(&config)?,
         public: sockets.public_address(),
         pages: watch::Sender::new(Arc::new(pages)),
+        private_names,
         evidence: watch::Sender::new(None),
         leader: watch::Sender::new(None),
         shutdown: shutdown.clone(),

@@ -18,7 +18,7 @@ use super::visit::Visit;
 use super::{Web, login};
 use crate::access::keys::{KeyProof, KeyRecord};
 use crate::access::sessions::Lifetime;
-use crate::api::sessions::{AuthError, authenticate, host, is_https, run_limited};
+use crate::api::sessions::{AuthError, ClientHost, authenticate, host, is_https, run_limited};
 use crate::base::clock::unix_ms;
 use crate::base::token_hash;
 use crate::state::AppState;
@@ -112,7 +112,8 @@ pub(super) async fn require(
         }
     }
     let key_id = proof.id.clone();
-    let api = Client::new(web.api.clone(), proof, &head.extensions);
+    let api = Client::new(web.api.clone(), proof, &head.extensions)
+        .with(ClientHost(host(&head.uri, &head.headers)));
     let visit = Visit {
         web: Arc::clone(&web),
         api,

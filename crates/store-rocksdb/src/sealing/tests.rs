@@ -1,5 +1,5 @@
 use super::*;
-use crate::open::DOWNGRADE_HINT;
+use crate::open::{DOWNGRADE_HINT, FORMAT, open_database};
 use crate::{Durability, Options, RocksStore};
 use model::{MonitorId, MonitorSpec};
 use std::os::unix::fs::PermissionsExt as _;

@@ -9,10 +9,11 @@ use model::monitor::{FieldError, is_id};
 use resource::internal::{OptionSet, Options};
 use resource::{Batch, Effect, Kind, Owner, Put, Reason, Rejection};
 
-use super::{may_change, problem, put_change, warnings};
+use super::{lockout, may_change, problem, put_change, warnings};
 use crate::access::audit::{Call, Calls};
 use crate::api::keys::Caller;
 use crate::api::problem::{Json, Problem};
+use crate::api::sessions::ClientHost;
 use crate::api::{Shared, convert};
 use crate::resources::audit::{actions, call};
 use crate::resources::{ApplyError, ApplyOptions};
@@ -23,10 +24,12 @@ pub(in crate::api) const MAX_BODY_BYTES: usize = model::file::MAX_FILE_BYTES;
 pub(in crate::api) async fn apply(
     State(state): Shared,
     Extension(caller): Extension<Caller>,
+    host: ClientHost,
     Json(mut request): Json<ResourceBatch>,
 ) -> Result<Response, Problem> {
     validate(&request).map_err(|error| Problem::fields(vec![error]))?;
-    let result = match read(std::mem::take(&mut request.resources)) {
+    let check = |put: &Put| lockout::rejection(&state, &host, put);
+    let result = match read(std::mem::take(&mut request.resources), check) {
         Err(rejections) => Err(ApplyError::Rejected(rejections)),
         Ok((puts, given)) => {
             let batch = Batch {
@@ -108,7 +111,10 @@ fn validate(request: &ResourceBatch) -> Result<(), FieldError> {
     Err(FieldError::new(pointer, detail))
 }
 
-fn read(items: Vec<ResourceItem>) -> Result<(Vec<Put>, OptionSet), Vec<Rejection>> {
+fn read(
+    items: Vec<ResourceItem>,
+    check: impl Fn(&Put) -> Option<Rejection>,
+) -> Result<(Vec<Put>, OptionSet), Vec<Rejection>> {
     let (mut puts, mut rejections) = (Vec::new(), Vec::new());
     let mut given = OptionSet::default();
     for ResourceItem { kind, name, spec } in items {
@@ -124,6 +130,7 @@ fn read(items: Vec<ResourceItem>) -> Result<(Vec<Put>, OptionSet), Vec<Rejection
             Err(errors) => rejections.push(Rejection::new(kind, &name, Reason::Fields(errors))),
         }
     }
+    rejections.extend(puts.iter().filter_map(check));
     if rejections.is_empty() {
         Ok((puts, given))
     } else {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 
 use super::Parts;
-use crate::app::listeners::private_names;
+use crate::app::shared_port::private_names;
 use crate::base::tasks::TaskGroup;
 use crate::incidents::Incidents;
 use crate::state::AppState;
@@ -27,7 +27,7 @@ pub(super) async fn build(
     let addresses = Addresses {
         public_url: parts.config.public_url.clone(),
         external_url: parts.config.external_url.clone(),
-        private_names: private_names(parts.config),
+        private_names: private_names(parts.config, parts.store).await?,
     };
     let pages = StatusPages::load(sources, addresses).await;
     Ok(Arc::new(

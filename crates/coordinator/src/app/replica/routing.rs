@@ -13,7 +13,10 @@ use tokio_util::sync::CancellationToken;
 use super::{Process, window_parts};
 use crate::access::callers::Access;
 use crate::api::front::Front;
+use crate::app::builder::Settings;
 use crate::app::listeners::Incoming;
+use crate::app::shared_port;
+use crate::base::public_names::PrivateNames;
 use crate::base::tasks::TaskGroup;
 use crate::cluster::messages;
 use crate::cluster::peers::{Inbound, Peers, Port, Purpose};
@@ -64,6 +67,21 @@ pub(super) fn spawn_servers(
         };
         servers.spawn("http-front", front.serve(connections, stop.clone()));
     }
+}
+
+/// Returns the status pages, and the names at which `http-listen` does not serve them.
+pub(super) async fn read_pages(
+    config: &Settings,
+    store: &PostgresStore,
+) -> Result<(resource::ResourceSet, PrivateNames), store::StoreError> {
+    let shared = DynStore::new(store.clone());
+    // Window parts came in the same release as pages on `http-listen`.
+    if !store_postgres::internal::allows_window_parts(store).await? {
+        shared_port::record_older_pages(&shared).await?;
+    }
+
+    let private_names = shared_port::private_names(config, &shared).await?;
+    Ok((status_pages(&shared).await?, private_names))
 }
 
 /// Keeps the status pages' domains current. The last known ones stay while the database is away.

@@ -12,9 +12,10 @@ use crate::{AuditOutputArg, DurabilityArg, cluster, flags, notification_proxy, p
 
 /// Assign monitors to the agents of a Parallax mesh, evaluate their results and serve the API
 ///
-/// Three more commands work on a data directory while the coordinator is stopped:
+/// Four more commands work on a data directory while the coordinator is stopped:
 /// `parallax-coordinator rotate-key` replaces its encryption key, `parallax-coordinator restore
-/// FROM` creates it from a backup, and `parallax-coordinator import` copies it into PostgreSQL.
+/// FROM` creates it from a backup, `parallax-coordinator downgrade` undoes an upgrade of its format,
+/// and `parallax-coordinator import` copies it into PostgreSQL.
 /// `parallax-coordinator migrate` creates or upgrades the schema of a PostgreSQL database, and
 /// `rotate-key` also replaces the key of a database.
 #[derive(Debug, Clone, Parser)]

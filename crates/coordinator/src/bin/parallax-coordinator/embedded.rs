@@ -1,4 +1,5 @@
-//! The commands for the embedded store of a stopped coordinator: key rotation, restore and import.
+//! The commands for the embedded store of a stopped coordinator: key rotation, restore, downgrade
+//! and import.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -12,6 +13,20 @@ use telemetry::daemon;
 
 use crate::cluster::DatabaseArgs;
 use crate::offline::{DataDirArgs, runtime};
+
+/// What an operator must repeat after returning to an earlier state.
+const LOST_CHANGES: &str = "\
+    - Agents revoked since then are enrolled again. Revoke them again.\n\
+    - API keys revoked or rotated since then are valid again. Check `parallax key list` and \
+    revoke them again.\n\
+    - Existing enrolment tokens are no longer valid.\n\
+    - Pending invitations are void, and all web sessions have ended. Invite those people \
+    again, including anyone who joined since then.\n\
+    - Alerts sent since then are unknown to this coordinator, which never resolves them. \
+    Resolve them in PagerDuty and in webhook receivers. An incident that continues pages \
+    again.\n\
+    - If the CA was rotated since then (`parallax agents rotate-ca`), agents do not trust \
+    this coordinator. Restore a backup made after the rotation, or enrol every agent again.";
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -27,6 +42,13 @@ pub(super) enum Command {
         folder: DataDirArgs,
         #[command(flatten)]
         database: RejectedDatabaseArgs,
+    },
+    /// Return a stopped coordinator's store to its state just before a release raised its format,
+    /// for up to 7 days. Later results and changes are set aside. Run it before you install the
+    /// older release
+    Downgrade {
+        #[command(flatten)]
+        folder: DataDirArgs,
     },
     /// Copy a stopped coordinator's data directory into an empty PostgreSQL database. The data
     /// directory is not changed. If the command is interrupted, run it again
@@ -56,6 +78,7 @@ impl Command {
                 )?;
                 restore(&from, unsealed, folder)
             }
+            Self::Downgrade { folder } => downgrade(folder),
             Self::Import { folder, database } => {
                 let (folder, key) = folder.resolve()?;
                 crate::import::run(&folder, key.as_deref(), &database.required_url()?)
@@ -139,6 +162,25 @@ pub(super) fn rotate_key(folder: DataDirArgs, new: Option<&Path>) -> anyhow::Res
     ))
 }
 
+fn downgrade(folder: DataDirArgs) -> anyhow::Result<String> {
+    let (folder, key) = folder.resolve()?;
+    let seed = u64::try_from(telemetry::clock::wall().as_microsecond()).unwrap_or_default();
+    let result = store_rocksdb::internal::downgrade(&folder, seed, key.as_deref());
+    // Even a failed attempt can create files.
+    let owned = match_directory_owner(&folder);
+    let done = result?;
+    owned?;
+
+    Ok(format!(
+        "Returned {} to format {} and its state at {:.0}. Install the older release now.\n\
+         The upgraded store is in {}; delete it when you no longer need it.\n{LOST_CHANGES}",
+        folder.display(),
+        done.format,
+        jiff::Timestamp::try_from(done.taken_at)?,
+        done.replaced.display(),
+    ))
+}
+
 fn restore(from: &str, unsealed: bool, folder: DataDirArgs) -> anyhow::Result<String> {
     let (folder, key) = folder.resolve()?;
     let location = Place::find(from)?;
@@ -148,17 +190,7 @@ fn restore(from: &str, unsealed: bool, folder: DataDirArgs) -> anyhow::Result<St
     match_directory_owner(&folder)?;
     Ok(format!(
         "Restored {} to its state at {}.\n\
-         - Agents revoked since then are enrolled again. Revoke them again.\n\
-         - API keys revoked or rotated since then are valid again. Check `parallax key list` and \
-         revoke them again.\n\
-         - Existing enrolment tokens are no longer valid.\n\
-         - Pending invitations are void, and all web sessions have ended. Invite those people \
-         again, including anyone who joined since then.\n\
-         - Alerts sent since then are unknown to this coordinator, which never resolves them. \
-         Resolve them in PagerDuty and in webhook receivers. An incident that continues pages \
-         again.\n\
-         - If the CA was rotated since then (`parallax agents rotate-ca`), agents do not trust \
-         this coordinator. Restore a backup made after the rotation, or enrol every agent again.",
+         {LOST_CHANGES}",
         folder.display(),
         about.made_at
     ))

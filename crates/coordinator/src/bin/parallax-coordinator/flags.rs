@@ -29,6 +29,14 @@ pub(super) struct UrlArgs {
         help_heading = "Status pages"
     )]
     public_listen: Option<SocketAddr>,
+    /// Serve each status page at its domain on --http-listen even if --public-listen is set, or the
+    /// page is from a release before 0.6.0. The API is then unavailable at those domains
+    #[arg(
+        long,
+        env = "PARALLAX_PAGES_ON_HTTP_LISTEN",
+        help_heading = "Status pages"
+    )]
+    pub(super) pages_on_http_listen: bool,
     /// URL at which visitors reach --public-listen, such as `https://status.example.com`. Links to
     /// status pages start with it
     #[arg(

@@ -98,7 +98,9 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     let acme = cli.acme.apply(&mut config)?;
     let config = config.check().map_err(|error| error.to_string())?;
     let (cluster, local_agent) = (cli.cluster.check(&config)?, cli.local.check(&config)?);
-    let mut coordinator = Coordinator::new(config).with_storm_grouping(!cli.no_storm_grouping);
+    let mut coordinator = Coordinator::new(config)
+        .with_storm_grouping(!cli.no_storm_grouping)
+        .with_pages_on_http_listen(cli.urls.pages_on_http_listen);
     if let Some(acme) = acme {
         coordinator = coordinator.with_acme(acme);
     }

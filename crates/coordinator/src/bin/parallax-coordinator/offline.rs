@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use crate::cluster::DatabaseArgs;
 
 /// The commands that only a build with the embedded store has.
-const EMBEDDED_COMMANDS: [&str; 2] = ["restore", "import"];
+const EMBEDDED_COMMANDS: [&str; 3] = ["restore", "downgrade", "import"];
 
 /// Maintain a coordinator's data directory or database
 #[derive(Debug, Parser)]
