@@ -7,7 +7,11 @@
 mod alerts;
 mod api;
 mod data;
+mod domains;
+mod downgrades;
 mod flags;
+mod gates;
+mod installer;
 mod metrics;
 mod recording;
 mod scripts;

@@ -105,7 +105,11 @@ impl Recording {
         Server::start(options).await.unwrap()
     }
 
-    fn command(&self, line: &str) -> Command {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub(super) fn command(&self, line: &str) -> Command {
         let mut words = line.split_whitespace();
         let mut command = Command::new(binary(words.next().unwrap()));
         command
@@ -122,7 +126,7 @@ impl Recording {
         Daemon::run(self.command(line), &log)
     }
 
-    fn run(&self, line: &str) {
+    pub(super) fn run(&self, line: &str) {
         let output = self.command(line).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     }
