@@ -151,7 +151,7 @@ impl EraMemory {
 }
 
 /// Returns how long a handshake must fail in this way before the era is detected again, or `None` if
-/// the failure is no reason for that. Some servers hang or crash on a request of the other era.
+/// this failure does not trigger a detection. Some servers hang or crash on a request of the other era.
 fn retry_delay(remembered: Revision, report: &Report) -> Option<Duration> {
     let reason = report.outcome.reason()?;
     let status = report.failed_step().and_then(|step| step.http_status);
