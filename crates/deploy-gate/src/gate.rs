@@ -140,11 +140,13 @@ impl Gate {
             self.rollback.add_weak(&participant.agent);
         }
         let expected = self.expect_version.as_deref();
-        let is_expected = (expected.is_none() || probe.version == expected)
-            && !self.former_versions.contains(probe.version);
+        let is_success = matches!(probe.result, ProbeResult::Ok(_));
+        let may_be_former = self.former_versions.contains(probe.version)
+            || !self.former_versions.is_empty() && probe.version.is_none() && !is_success;
+        let is_expected = (expected.is_none() || probe.version == expected) && !may_be_former;
         self.is_version_seen |= is_expected;
         // A failed probe often has no version, so it is charged to the new one.
-        if is_expected || (self.is_version_seen && !matches!(probe.result, ProbeResult::Ok(_))) {
+        if is_expected || (self.is_version_seen && !is_success) {
             participant.candidate.add(sample);
         }
         for threshold in &mut self.thresholds {
@@ -207,6 +209,16 @@ impl Gate {
             self.decide(Decision::Inconclusive, reason.to_owned(), now);
         }
         self.armed_until = None;
+    }
+
+    /// Starts again at `now`, without the agents and their probes.
+    pub(crate) fn discard_probes(&mut self, now: Ms) {
+        *self = Self {
+            former_versions: std::mem::take(&mut self.former_versions),
+            conditions: std::mem::take(&mut self.conditions),
+            usual_refusals: self.usual_refusals,
+            ..Self::new(self.spec.clone(), self.expect_version.take(), now)
+        };
     }
 
     /// Starts the warm-up again at `now`.

@@ -19,6 +19,8 @@ use crate::{Ms, ms};
 
 /// The time within which a caller that blocks on its new gate first asks for the decision.
 const FIRST_WAIT_DELAY: Ms = 5000;
+/// More frequent failures may come from the first instances of the new release.
+const PROBES_PER_PASSING_FAILURE: u64 = 5;
 
 /// The caller that started a gate, if its API key also recorded the gate's deploy as running.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -78,13 +80,21 @@ impl Watch {
             self.core.former_versions = FormerVersions::default();
         }
         self.is_rollout_unconfirmed = running.is_some() && !self.is_release_served(seen);
-        if !self.awaits_deploy {
-            return;
-        }
 
         let is_running = running.is_some_and(|marker| {
             self.deploy_deadline.is_some() || now < unix_ms(marker.at) + MAX_DEPLOY_DURATION
         });
+        if is_running && self.has_former_release_recovered(seen) {
+            self.core.discard_probes(now);
+            for agent in &seen.agents {
+                self.widgets.remove(&agent.name);
+            }
+            self.awaits_deploy = true;
+        }
+        if !self.awaits_deploy {
+            return;
+        }
+
         let is_released = is_running && self.blocks_deployer(seen);
         self.awaits_deploy = is_running && !is_released;
         // The first request of a blocked caller follows the start, and must not cost it any time.
@@ -123,6 +133,14 @@ impl Watch {
 
         let mut agents = self.included(seen).into_iter();
         agents.clone().any(sees_former) && !agents.any(|agent| agent.may_vote && sees_change(agent))
+    }
+
+    /// Returns whether the failure that ended the wait was a passing one of the former release.
+    fn has_former_release_recovered(&self, seen: &Observation) -> bool {
+        let failed = self.core.failed();
+        !self.core.is_version_seen
+            && failed.probes >= PROBES_PER_PASSING_FAILURE * failed.bad.max(1)
+            && self.is_former_release_served(seen)
     }
 
     /// Returns whether the server reports the gate's version to every agent that has seen a version.

@@ -9,7 +9,7 @@ use super::*;
 fn after(earlier: &[(&str, DeployResult)], served: &str) -> Run {
     let mut run = Run::lenient(PAIR);
     for (id, (version, result)) in (1..).zip(earlier.iter().chain(&[("3", Running)])) {
-        let mut marker = Deploy::new(id, Vec::new(), *version, Time::from_unix_ms(0));
+        let mut marker = Deploy::new(id, Vec::new(), version, Time::from_unix_ms(0));
         marker.result = (*result).into();
         run.history.deploys.push(marker);
         run.watch.gate.deploy = Some(id);
@@ -64,6 +64,21 @@ fn a_former_release_is_never_promoted() {
             assert!(gate.why.contains("an earlier deploy"), "{}", gate.why);
         }
     }
+}
+
+#[test]
+fn a_passing_failure_of_the_former_release_starts_no_clock() {
+    let mut run = after(&[("2", Succeeded)], "2");
+    run.run(PAIR, 0..200, |_, at| fails(at == 20));
+    serve(&mut run, "3");
+    assert_eq!(
+        run.run(PAIR, 200..244, |_, _| Outcome::Ok).decision,
+        Pending
+    );
+    assert_eq!(
+        run.run(PAIR, 244..250, |_, _| Outcome::Ok).decision,
+        Promote
+    );
 }
 
 #[test]
