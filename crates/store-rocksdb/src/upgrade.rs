@@ -21,6 +21,8 @@ pub const CHECKPOINT_DAYS: u64 = 7;
 const CHECKPOINT: &str = "before-upgrade";
 /// The directory of the upgraded database after a downgrade.
 const REPLACED: &str = "before-downgrade";
+/// The directory of the upgraded database while a failed start is being undone.
+const DISCARDED: &str = "failed-upgrade";
 
 /// A change of the format that can be undone.
 #[derive(Debug)]
@@ -38,6 +40,13 @@ impl Upgrade {
     /// # Errors
     /// Fails if the store is in use or unsupported, or if the checkpoint cannot be written.
     pub fn begin(folder: &Path) -> Result<Option<Self>, OpenError> {
+        if !has_database(folder) && has_database(&folder.join(CHECKPOINT)) {
+            let problem = format!(
+                "has a checkpoint but no store, as after an interrupted downgrade; run \
+                 `parallax-coordinator downgrade`, or delete `{CHECKPOINT}` to start with an empty store"
+            );
+            return Err(OpenError::io(folder, &problem));
+        }
         // Opening completes an interrupted rotation, and deletes the key that a checkpoint would need.
         if !has_database(folder) || next_key(folder).exists() {
             return Ok(None);
@@ -75,8 +84,8 @@ impl Upgrade {
     /// Fails with [`OpenError::InUse`] while the store is open.
     pub fn undo(&self) -> Result<(), OpenError> {
         require_closed(&self.folder)?;
-        swap_in_checkpoint(&self.folder)
-            .and_then(|()| delete_copies(&self.folder))
+        swap_in_checkpoint(&self.folder, DISCARDED)
+            .and_then(|()| delete(&self.folder.join(DISCARDED)))
             .map_err(|error| OpenError::io(&self.folder, &error))
     }
 }
@@ -120,7 +129,7 @@ pub fn downgrade(
     prepare_for_reuse(folder, &db, seed, secrets_key)?;
     drop(db);
 
-    swap_in_checkpoint(folder).map_err(io)?;
+    swap_in_checkpoint(folder, REPLACED).map_err(io)?;
     Ok(Downgraded {
         format,
         taken_at,
@@ -137,7 +146,7 @@ pub fn expire_checkpoint(folder: &Path, now: SystemTime) -> std::io::Result<bool
     let lifetime = Duration::from_secs(CHECKPOINT_DAYS * 86_400);
     let has_expired = modified(&checkpoint).is_ok_and(|taken_at| now >= taken_at + lifetime);
     if has_expired {
-        delete_copies(folder)?;
+        delete(&checkpoint)?;
     }
     Ok(has_expired)
 }
@@ -145,6 +154,7 @@ pub fn expire_checkpoint(folder: &Path, now: SystemTime) -> std::io::Result<bool
 /// Deletes the copies of the database that an upgrade or a downgrade has left.
 pub(crate) fn delete_copies(folder: &Path) -> std::io::Result<()> {
     delete(&folder.join(REPLACED))?;
+    delete(&folder.join(DISCARDED))?;
     delete(&folder.join(CHECKPOINT))
 }
 
@@ -169,11 +179,16 @@ fn require_closed(folder: &Path) -> Result<(), OpenError> {
     }
 }
 
-fn swap_in_checkpoint(folder: &Path) -> std::io::Result<()> {
+/// Moves the database to the directory `aside`, and the checkpoint to its place.
+fn swap_in_checkpoint(folder: &Path, aside: &str) -> std::io::Result<()> {
+    if !has_database(&folder.join(CHECKPOINT)) {
+        return Err(std::io::Error::other("the checkpoint was deleted"));
+    }
+
     let database = folder.join("db");
     if database.exists() {
-        delete(&folder.join(REPLACED))?;
-        std::fs::rename(&database, folder.join(REPLACED))?;
+        delete(&folder.join(aside))?;
+        std::fs::rename(&database, folder.join(aside))?;
     }
 
     std::fs::rename(folder.join(CHECKPOINT).join("db"), database)?;

@@ -71,9 +71,11 @@ async fn a_downgrade_reuses_no_generation_even_if_it_was_interrupted() {
         assert!(Upgrade::begin(folder).unwrap().is_none());
         if is_interrupted {
             std::fs::rename(folder.join("db"), folder.join(REPLACED)).unwrap();
+            assert!(Upgrade::begin(folder).is_err());
         }
 
         let done = downgrade(folder, 0, None).unwrap();
+        Upgrade::begin(folder).unwrap().unwrap().undo().unwrap();
         assert!(done.replaced.join("CURRENT").exists());
         assert_is_old(folder);
         let downgraded = add(folder, "c").await;
