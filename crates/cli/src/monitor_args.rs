@@ -20,17 +20,15 @@ type StoredNames = BTreeMap<String, String>;
 
 /// Looks up the aliases among the arguments that `command` has parsed.
 pub(crate) async fn find_aliases(mut command: &Command, mut matches: &ArgMatches) -> StoredNames {
-    let mut path = Vec::new();
     while let Some((name, inner)) = matches.subcommand()
         && let Some(subcommand) = command.find_subcommand(name)
     {
-        path.push(name);
         command = subcommand;
         matches = inner;
     }
 
     let mut names = monitor_names(command, matches);
-    names.retain(|name| may_be_alias(&path, name));
+    names.retain(aliases::is_hashed);
     if names.is_empty() {
         return StoredNames::new();
     }
@@ -58,16 +56,6 @@ fn monitor_names(command: &Command, matches: &ArgMatches) -> BTreeSet<MonitorId>
         .flat_map(|value| split(value).1.split(','))
         .filter_map(|name| name.trim().parse().ok())
         .collect()
-}
-
-fn may_be_alias(path: &[&str], name: &MonitorId) -> bool {
-    match path {
-        // These commands accept a monitor that does not exist. Many URLs share a short name, so it
-        // must not make them delete, overwrite or grant access to an unrelated monitor.
-        [.., "delete"] | ["verify" | "key", ..] => aliases::is_hashed(name),
-        [.., "maintenance"] => !matches!(name.as_str(), "list" | "ls"),
-        _ => true,
-    }
 }
 
 fn names_monitors(arg: &Arg) -> bool {

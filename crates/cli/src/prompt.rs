@@ -5,12 +5,16 @@ use std::io::IsTerminal as _;
 use rustix::process::{getpid, getsid};
 use rustix::termios::tcgetpgrp;
 
-/// Returns whether all three streams are a terminal, outside of CI. Scripts can have one too.
-pub(crate) fn has_terminal() -> bool {
+/// Returns whether a question could be shown and answered, which is also true in some scripts.
+pub(crate) fn can_ask() -> bool {
     std::io::stdin().is_terminal()
-        && std::io::stdout().is_terminal()
         && std::io::stderr().is_terminal()
         && std::env::var_os("CI").is_none()
+}
+
+/// Returns whether all three streams are a terminal, outside of CI. Scripts can have one too.
+pub(crate) fn has_terminal() -> bool {
+    can_ask() && std::io::stdout().is_terminal()
 }
 
 /// Returns whether a person typed this command, and can therefore answer a question.
@@ -26,7 +30,12 @@ pub(crate) fn is_person_typing() -> bool {
 
 /// Returns whether the answer is yes. Returns `false` without asking unless a person is typing.
 pub(crate) fn confirm(question: &str) -> bool {
-    if !is_person_typing() {
+    is_person_typing() && confirm_even_in_script(question)
+}
+
+/// Like [`confirm`], for the safeguards that scripts on a terminal have always had, and may rely on.
+pub(crate) fn confirm_even_in_script(question: &str) -> bool {
+    if !can_ask() {
         return false;
     }
 

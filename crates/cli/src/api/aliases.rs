@@ -1,18 +1,19 @@
-//! Finds a monitor by its other derived name.
+//! Finds a monitor by the hashed name of its URL, such as `docs-example-com-5f1c0e6a9b3d7c42`.
 //!
-//! A URL has a short name such as `docs`, and a hashed name such as
-//! `docs-example-com-5f1c0e6a9b3d7c42`. If a monitor has one of them, the other is its alias.
+//! When `monitor add` chooses a short name such as `docs`, it stores the hashed name in a label, as
+//! the monitor's *alias*. A monitor that a person named has no alias, even with the same URL.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api_types::internal::short_name;
 use api_types::monitors::Monitor;
 use model::MonitorId;
 
 use super::monitors::{self, Filter};
 use super::{Error, NO_SUCH_MONITOR, OTHER_MONITOR, Options, Request, monitor_path, statuses};
 
+/// The label that holds the alias.
+pub(crate) const LABEL: &str = "hashed_name";
 /// For more names than this, listing all monitors replaces one request for each name.
 const MAX_SINGLE_LOOKUPS: usize = 5;
 /// Limits the delay that a coordinator that does not respond adds to a command.
@@ -54,16 +55,7 @@ pub(crate) async fn find(
 }
 
 fn alias_of(monitor: &Monitor) -> Option<MonitorId> {
-    let url = &monitor.definition()?.url;
-    let hashed = MonitorId::of_url(url);
-    let short = short_name(url);
-    if monitor.id == hashed {
-        return short.parse().ok();
-    }
-
-    let suffix = monitor.id.as_str().strip_prefix(&short)?;
-    let is_derived = suffix.is_empty() || suffix.strip_prefix('-')?.parse::<u32>().is_ok();
-    is_derived.then_some(hashed)
+    monitor.definition()?.labels.get(LABEL)?.parse().ok()
 }
 
 async fn is_any_missing(api: &Options, names: &BTreeSet<MonitorId>) -> bool {

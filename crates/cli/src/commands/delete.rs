@@ -24,7 +24,7 @@ pub(crate) struct DeleteArgs {
         conflicts_with = "monitors"
     )]
     label: Vec<String>,
-    /// Delete without asking. In a script, only --label needs this
+    /// Delete without asking. Without a terminal, only --label needs this
     #[arg(long, short)]
     yes: bool,
     /// Only name the status pages, SLOs and routes that use the monitors
@@ -77,7 +77,7 @@ async fn confirm(
         }
     }
     let names = crate::table::join(names, ", ");
-    if !needs_consent || prompt::confirm(&format!("Delete {names}?")) {
+    if !needs_consent || prompt::confirm_even_in_script(&format!("Delete {names}?")) {
         return Ok(());
     }
     Err(monitor::Error::Usage(format!(

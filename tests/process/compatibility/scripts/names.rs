@@ -54,17 +54,15 @@ async fn the_hashed_name_finds_a_monitor_that_was_added_on_a_terminal() {
 }
 
 #[tokio::test]
-async fn an_unambiguous_short_name_finds_a_monitor_but_does_not_delete_it() {
+async fn a_monitor_that_a_person_named_has_no_alias() {
     let rig = Rig::start(&[]).await;
+    rig.parallax(&format!("{} --name wiki", add(URL))).await;
+
     rig.parallax(&add(URL)).await;
-    assert_found(&rig, "wiki", &hashed(URL)).await;
-
-    rig.parallax("delete wiki").await;
-    assert_eq!(monitor_names(&rig).await, [hashed(URL)]);
-
-    rig.parallax(&add(SIMILAR_URL)).await;
-    let ambiguous = rig.command("monitor pause wiki").output().await.unwrap();
-    assert_eq!(ambiguous.status.code(), Some(1));
+    for _ in 0..2 {
+        rig.parallax(&format!("delete {}", hashed(URL))).await;
+    }
+    assert_eq!(monitor_names(&rig).await, ["wiki"]);
 }
 
 #[tokio::test]
@@ -79,6 +77,8 @@ async fn adding_a_url_again_creates_no_duplicate() {
         "slos": { "a": { "monitors": [hashed(URL)], "objective": 99 } },
     });
     std::fs::write(rig.path("all.json"), file.to_string()).unwrap();
-    rig.parallax("apply all.json").await;
+    for _ in 0..2 {
+        rig.parallax("apply all.json").await;
+    }
     assert_eq!(monitor_names(&rig).await, ["wiki"]);
 }

@@ -1,4 +1,4 @@
-//! A script is never asked a question, even on a terminal.
+//! A script on a terminal is asked only the questions that 0.5.0 asked.
 
 use serde_json::json;
 use support::terminal::Caller;
@@ -7,8 +7,7 @@ use super::{monitor_names, on_terminal};
 use crate::rig::Rig;
 
 /// Each of these commands asks a person.
-const COMMANDS: [&str; 5] = [
-    "apply FILE",
+const COMMANDS: [&str; 4] = [
     "delete shop",
     "page delete main",
     "route delete all",
@@ -20,7 +19,7 @@ async fn with_resources() -> Rig {
     let all = json!({
         "monitors": {
             "docs": { "url": rig.url, "headers": { "x-key": "s3cret" } },
-            "shop": { "url": rig.url },
+            "shop": { "url": rig.url, "labels": { "team": "a" } },
         },
         "channels": { "ops": { "type": "webhook", "url": "http://127.0.0.1:9/" } },
         "routes": { "all": { "channels": ["ops"] } },
@@ -66,11 +65,20 @@ async fn a_person_is_asked_unless_the_output_is_redirected() {
     let rig = with_resources().await;
     for line in COMMANDS {
         assert!(asks(&rig, Caller::Person, line).await, "{line}");
-        if line.contains("delete") {
-            assert!(!asks(&rig, Caller::Person, &format!("{line} --yes")).await);
-        }
+        assert!(!asks(&rig, Caller::Person, &format!("{line} --yes")).await);
     }
 
     assert_eq!(monitor_names(&rig).await, ["docs"]);
-    assert!(!asks(&rig, Caller::Person, "apply FILE >/dev/null").await);
+
+    rig.parallax("apply all.json").await;
+    assert!(!asks(&rig, Caller::Person, "delete shop >/dev/null").await);
+    assert_eq!(monitor_names(&rig).await, ["docs"]);
+}
+
+#[tokio::test]
+async fn a_script_keeps_the_safeguards_of_0_5() {
+    let rig = with_resources().await;
+    for line in ["apply FILE", "delete --label team=a"] {
+        assert!(asks(&rig, Caller::Script, line).await, "{line}");
+    }
 }

@@ -39,7 +39,7 @@ pub(super) fn describe(monitor: &AppliedMonitor) -> String {
 
 /// Asks a person at a terminal before anything is lost. Returns whether to go on.
 pub(super) async fn confirm(api: &Options, mut changes: &[Change]) -> bool {
-    if !prompt::is_person_typing() {
+    if !prompt::can_ask() {
         return true;
     }
     let mut options = ApplyRequest::default();
@@ -53,5 +53,5 @@ pub(super) async fn confirm(api: &Options, mut changes: &[Change]) -> bool {
         warnings.extend(sent.applied.iter().map(|it| describe(&it.monitor)));
         changes = changes.get(sent.applied.len()..).unwrap_or_default();
     }
-    warnings.is_empty() || prompt::confirm(&format!("{warnings}Apply anyway?"))
+    warnings.is_empty() || prompt::confirm_even_in_script(&format!("{warnings}Apply anyway?"))
 }

@@ -36,7 +36,12 @@ pub(super) async fn resolve(args: &ApplyArgs, contents: &mut Contents) {
 
     let rename = |id: &MonitorId| found.get(id).map_or(id, |monitor| &monitor.id).clone();
     contents.kept = contents.kept.iter().map(rename).collect();
-    for (id, _) in &mut contents.file.monitors {
+    for (id, definition) in &mut contents.file.monitors {
+        if found.contains_key(id) {
+            definition
+                .labels
+                .insert(aliases::LABEL.to_owned(), id.to_string());
+        }
         *id = rename(id);
     }
     for (_, series) in &mut contents.series {

@@ -75,7 +75,11 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
     args.settings.apply(&mut fields)?;
     let (mut id, mut spec) = parse_fields(&fields, &Variables::default())?;
     if args.name.is_none() {
-        id = default_name(args, &spec.url).await;
+        let hashed = std::mem::replace(&mut id, default_name(args, &spec.url).await);
+        if id != hashed {
+            spec.labels
+                .insert(aliases::LABEL.to_owned(), hashed.to_string());
+        }
     }
     if monitors::find(&args.api, id.as_str()).await?.is_some() {
         return Err(Error::Conflict(format!(
