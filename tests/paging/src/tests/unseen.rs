@@ -217,7 +217,7 @@ fn losing_the_agents_does_not_renew_the_deadline_of_a_failing_server() {
     for delay in [60, 120, 170] {
         let steps = [
             (60, Step::ReplaceAgents),
-            (1, Step::Set(0, Target::Stopped)),
+            (1, Set(0, Stopped)),
             (delay, StopAgents),
         ];
         let [(outages, gaps), _] = pages(setup, &steps);
@@ -233,9 +233,9 @@ fn the_outage_of_a_neighbour_does_not_stand_in_for_that_page() {
         ..Setup::PLAIN
     };
     let steps = [
-        (420, Step::Set(0, Target::Stopped)),
+        (420, Set(0, Stopped)),
         (60, Step::ReplaceAgents),
-        (1, Step::SetAll(Target::Unavailable)),
+        (1, SetAll(Unavailable)),
         (120, StopAgents),
     ];
     assert!(pages(setup, &steps).iter().all(|(_, gaps)| *gaps > 0));
