@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Checks the Rust toolchain, and installs the missing Debian 12 packages that a build needs, as root
-# or through sudo. Each argument names a further requirement as COMMAND:PACKAGE.
+# or through sudo. Each argument names a further requirement as COMMAND:PACKAGE or /FILE:PACKAGE.
+# With --cli as the first argument, it omits what only RocksDB needs.
 set -euo pipefail
 
 # These directories are not on an ordinary user's PATH.
@@ -18,16 +19,21 @@ printf '%s\n' "$required" "$found" | sort --version-sort --check=quiet ||
   fail "Rust $required or newer is required, but found ${found:-none}; install it from https://rustup.rs, then try again"
 
 missing=()
-for need in make:make cc:gcc c++:g++ git:git ccache:ccache pkg-config:pkg-config "$@"; do
-  command -v "${need%%:*}" > /dev/null || missing+=("${need##*:}")
+if [ "${1:-}" = --cli ]; then
+  shift
+else
+  command -v c++ > /dev/null || missing+=(g++)
+  # bindgen needs libclang to read RocksDB's header. The pattern must not match libclang-cpp.
+  ls /usr/lib/llvm-*/lib/libclang[.-][s0-9]* > /dev/null 2>&1 || missing+=(libclang-dev)
+fi
+for need in make:make cc:gcc /usr/include/stdio.h:libc6-dev git:git ccache:ccache pkg-config:pkg-config "$@"; do
+  command -v "${need%%:*}" > /dev/null || [[ $need = /* && -e ${need%%:*} ]] || missing+=("${need##*:}")
   if [ "$need" = python3:python3 ]; then
     python3 -c 'import ensurepip' 2> /dev/null || missing+=(python3-venv)
   fi
 done
 # Cargo, npm and pip download over HTTPS.
 [ -s /etc/ssl/certs/ca-certificates.crt ] || missing+=(ca-certificates)
-# bindgen needs libclang to read RocksDB's header. The pattern must not match libclang-cpp.
-ls /usr/lib/llvm-*/lib/libclang[.-][s0-9]* > /dev/null 2>&1 || missing+=(libclang-dev)
 [ ${#missing[@]} -gt 0 ] || exit 0
 
 if ! command -v apt-get > /dev/null; then
