@@ -83,8 +83,9 @@ impl TaskGroup {
         task: impl Future<Output = anyhow::Result<()>> + Send + 'static,
     ) {
         let supervisor = self.supervisor.clone();
+        // Erasing the type compiles the supervisor and Tokio's task code once instead of for each task.
         self.tasks
-            .spawn(supervisor.supervise(name.to_owned(), task));
+            .spawn(supervisor.supervise(name.to_owned(), task.boxed()));
     }
 
     /// Waits until all tasks have returned.
