@@ -21,6 +21,8 @@ RUN useradd --uid 65532 --user-group --no-log-init --home-dir /var/lib/parallax 
     && install -d -m 700 -o parallax -g parallax /var/lib/parallax
 COPY --from=build /image /
 COPY deploy/compose/start.sh /usr/local/bin/parallax-start
+# The copy has the mode that the checkout's umask gave it.
+RUN chmod 755 /usr/local/bin/parallax-start
 USER 65532:65532
 ENV PARALLAX_DATA_DIR=/var/lib/parallax \
     PARALLAX_API_KEY_FILE=/var/lib/parallax/admin.key

@@ -18,6 +18,10 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 export CARGO_TARGET_DIR=$work CARGO_INCREMENTAL=0 CCACHE_DISABLE=1
 
+# Docker's virtual machine often has many cores and little memory, so allow 2 GB for each compiler.
+jobs=$(awk '/^MemTotal:/ { print int($2 / 2000000 + 0.5) }' /proc/meminfo)
+((jobs >= $(nproc))) || export CARGO_BUILD_JOBS=$((jobs > 0 ? jobs : 1))
+
 tools=/opt/parallax
 environment=$(make --no-print-directory env "PROFILE=$profile" "TOOLS=$tools")
 eval "$environment"
