@@ -51,12 +51,13 @@ export PARALLAX_REVISION := $(or $(shell [ ! -e .git ] || git rev-parse --short=
 TARGET_DIR = $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 BIN = $(TARGET_DIR)/$(PROFILE)
 
-.PHONY: help run up demo down build where env prepare prepare-build prepare-test prepare-lint rocksdb tools real real-long postfix \
+.PHONY: help probe run up demo down build where env prepare prepare-build prepare-test prepare-lint rocksdb tools real real-long postfix \
   check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver deny build-tests nextest nextest-long test-releases test-seeds test-unity \
-  generate captures screenshots debs release packages installs containers bench
+  generate captures screenshots debs release packages installs containers test-compose bench
 
 define HELP
-Run a mesh on this machine
+Run Parallax on this machine
+  make probe         Build only the CLI, and probe TARGET=https://... once.
   make run           Build and run a coordinator with a local agent, and keep its data.
                      TARGET=https://... adds a monitor. ALLOW=10.1.0.0/16 allows a private network.
   make up            Build and start a demonstration mesh. TARGET=https://... also monitors your server.
@@ -65,7 +66,7 @@ Run a mesh on this machine
   make down          Stop the demonstration mesh.
 
 Build and test
-  make build         Build the four binaries. ROCKSDB=auto, unity or bundled
+  make build         Build the four binaries, or those in PROGRAMS. ROCKSDB=auto, unity or bundled
   make where         Print the directory that holds the binaries.
   make env           Print the variables that let plain `cargo` share this build: eval "$$(make env)"
   make test          Build and run the tests. CRATE=coordinator FILTER=history:: selects some of them.
@@ -83,7 +84,8 @@ Package
   make debs          Build optimised packages for this host's architecture into dist/.
   make release       Build the release files into dist/.
   make packages      Install, upgrade and remove the packages in a disposable Debian system (root).
-  make containers    Build the images and test compose.yaml with four agents (root).
+  make containers    Build the images and test deploy/compose.yaml with four agents (root).
+  make test-compose  Compile the Dockerfile and test compose.yaml (root).
 
 Benchmark
   make bench         Measure up to 100,000 monitors, and the agent beside its peers. BENCH_ARGS=--help
@@ -108,16 +110,25 @@ help:
 	$(info $(HELP))
 	@:
 
-# --- A coordinator with a local agent
+# --- One probe, or a coordinator with a local agent
 
 # The environment carries the values, so that neither make nor a shell interprets a URL's characters.
 unexport TARGET ALLOW
-run: export RUN_TARGETS := $(value TARGET)
+probe run: export RUN_TARGETS := $(value TARGET)
 run: export RUN_ALLOW := $(value ALLOW)
+
+probe:
+	@case "$$RUN_TARGETS" in [hH][tT][tT][pP]*://?*) ;; *) \
+	  echo "make probe: TARGET: not a valid URL; use a form such as TARGET=https://mcp.example.com/mcp" >&2; exit 2 ;; esac
+	@scripts/prepare.sh --cli
+	@$(MAKE) --no-print-directory build PROGRAMS=parallax
+	@echo "For more options, run $(BIN)/parallax probe --help" >&2
+	@"$(BIN)/parallax" probe "$$RUN_TARGETS"
+
 run:
 	@scripts/run.sh --check
 	@scripts/prepare.sh
-	@$(MAKE) --no-print-directory build
+	@$(MAKE) --no-print-directory build PROGRAMS="parallax parallax-coordinator"
 	@exec scripts/run.sh "$(BIN)"
 
 # --- The demonstration mesh
@@ -157,8 +168,7 @@ TEST_PACKAGES := npm:npm python3:python3 faketime:faketime ps:procps ip:iproute2
   jq:jq openssl:openssl chromium:chromium prometheus:prometheus \
   prometheus-alertmanager:prometheus-alertmanager victoria-metrics:victoria-metrics /usr/sbin/nginx:nginx-light initdb:postgresql \
   pgbouncer:pgbouncer tinyproxy:tinyproxy-bin /usr/sbin/squid:squid pebble:pebble
-# This package has no command, so it is listed only while its file is missing.
-TEST_PACKAGES += $(if $(wildcard /usr/lib/nginx/modules/ngx_stream_module.so),,ngx_stream_module:libnginx-mod-stream)
+TEST_PACKAGES += /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
 
 prepare-test:
 	@scripts/prepare.sh $(TEST_PACKAGES)
@@ -176,10 +186,10 @@ else ifneq ($(ROCKSDB),bundled)
 	$(error ROCKSDB: "$(ROCKSDB)" is not valid; use auto, unity or bundled)
 endif
 
+PROGRAMS := parallax parallax-agent parallax-coordinator parallax-testbed
 # `--workspace` resolves features as the tests do, so both use the same compiled dependencies.
-build: rocksdb
-	$(cargo) build --locked --workspace --profile $(PROFILE) \
-	  --bin parallax --bin parallax-agent --bin parallax-coordinator --bin parallax-testbed
+build: $(if $(filter parallax-coordinator,$(PROGRAMS)),rocksdb)
+	$(cargo) build --locked --workspace --profile $(PROFILE) $(addprefix --bin ,$(PROGRAMS))
 
 where:
 	@echo "$(BIN)"
@@ -242,7 +252,7 @@ fmt:
 
 # `make packages` checks the scripts that are shipped.
 shellcheck:
-	shellcheck .ci/run scripts/*.sh tests/run.sh tests/stages.sh \
+	shellcheck .ci/run scripts/*.sh deploy/compose/start.sh tests/packages/compose.sh tests/run.sh tests/stages.sh \
 	  tests/compatibility/*.sh tests/fixtures/fragile/install.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
 	shellcheck --external-sources tests/deploy/*.sh
 
@@ -352,10 +362,14 @@ release:
 	  aarch64-linux-gnu-objdump:binutils-aarch64-linux-gnu
 	@scripts/release.sh
 
-# Like `release`, but only for this host's architecture.
+# Like `release`, but only for this host's architecture, and with a prebuilt RocksDB unless ROCKSDB=bundled.
+STATIC_ROCKSDB_DIR := $(TOOLS)/rocksdb-static-$(ROCKSDB_VERSION)
 debs:
 	@scripts/prepare.sh python3:python3 jq:jq dh:debhelper
-	@ARCHITECTURES=$$(uname -m) scripts/release.sh
+	@if [ $(ROCKSDB) != bundled ] && scripts/static-rocksdb.sh $(ROCKSDB_VERSION) $(STATIC_ROCKSDB_DIR); then \
+	  export STATIC_ROCKSDB=$(STATIC_ROCKSDB_DIR); \
+	else echo "building everything from source, which takes about two hours on two cores" >&2; fi; \
+	ARCHITECTURES=$$(uname -m) scripts/release.sh
 
 # Writes only the files for the coordinator's --release-dir: the agent, the CLI, install.sh and their checksums.
 .PHONY: release-agent
@@ -383,6 +397,11 @@ containers:
 	@scripts/prepare.sh dockerd:docker.io docker-compose:docker-compose jq:jq curl:curl
 	@$(BUILD_BUNDLED)
 	@tests/packages/containers.sh $(BUNDLED_BIN)
+
+test-compose: prepare-test real
+	@scripts/prepare.sh dockerd:docker.io docker-compose:docker-compose mmdebstrap:mmdebstrap
+	@$(MAKE) --no-print-directory build PROGRAMS=parallax-testbed
+	@tests/packages/compose.sh $(BIN)/parallax-testbed
 
 # --- Benchmark
 

@@ -13,6 +13,8 @@
 #   ARCHITECTURES   architectures to build (default "x86_64 aarch64")
 #   COORDINATOR     prebuilt coordinator binary; saves most of the build time
 #   PROFILE         Cargo profile (default release); `ci` is faster for trial builds
+#   STATIC_ROCKSDB  result of static-rocksdb.sh. The three x86_64 programs are then built together, which
+#                   is much faster. They need glibc 2.28 or newer instead of being static
 #   RELEASE_URL     URL at which the files will be published; install.sh downloads them from there
 #
 # Requires rustup, python3 with venv, jq, debhelper, git, and binutils for each architecture.
@@ -31,7 +33,9 @@ tools=${TOOLS:-$HOME/.cache/parallax/tools}
 target=${CARGO_TARGET_DIR:-$PWD/target}
 cargo_home=${CARGO_HOME:-$HOME/.cargo}
 export CARGO_TARGET_DIR=$target
-# Releases always contain the bundled RocksDB.
+static_rocksdb=${STATIC_ROCKSDB:-}
+coordinator=${COORDINATOR:-}
+# These belong to development builds.
 unset ROCKSDB_LIB_DIR ROCKSDB_STATIC AWS_LC_SYS_NO_JITTER_ENTROPY
 PARALLAX_REVISION=${PARALLAX_REVISION:-$(git rev-parse --short=12 HEAD)}
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
@@ -43,7 +47,7 @@ RUSTFLAGS+=" --remap-path-prefix=$target=/target --remap-path-prefix=$(rustc --p
 CFLAGS="-ffile-prefix-map=$cargo_home=/cargo -ffile-prefix-map=$target=/target"
 export RUSTFLAGS CFLAGS "CARGO_PROFILE_${profile^^}_STRIP=symbols"
 
-# aws-lc is written in C. Zig provides a C cross-compiler for musl on both architectures.
+# aws-lc is written in C. Zig provides a C cross-compiler for musl and for an old glibc.
 zig=$tools/zig-0.17.1
 if [ ! -x "$zig/bin/cargo-zigbuild" ]; then
   python3 -m venv "$zig"
@@ -66,10 +70,12 @@ pack() {
     --directory="$built" "$name-$architecture" | gzip -9n > "$dist/$name-$architecture.tar.gz"
 }
 
-# bill NAME TRIPLE: prints a bill of materials of the crates linked into a package.
+# bill NAME TRIPLE [FILE]: prints a bill of materials of the crates linked into a package, and of the
+# components in FILE.
 bill() {
   cargo tree --locked --package "$1" --target "$2" --edges normal --prefix none --format '{p}|{l}' |
-    jq --raw-input --null-input --arg name "$1" --arg revision "$PARALLAX_REVISION" --from-file scripts/sbom.jq
+    jq --raw-input --null-input --arg name "$1" --arg revision "$PARALLAX_REVISION" --slurpfile others "${3:-/dev/null}" \
+      --from-file scripts/sbom.jq
 }
 
 # add_installer DIRECTORY: adds the install script and the checksums.
@@ -84,13 +90,27 @@ finish() {
   ls -l "$dist"
 }
 
-for architecture in $architectures; do
-  triple=$architecture-unknown-linux-musl
-  rustup target add "$triple"
+zigbuild() {
   # mimalloc would otherwise use transparent huge pages, which add over 10 MB to an idle agent.
-  CFLAGS="$CFLAGS -DMI_DEFAULT_ALLOW_THP=0" CARGO_PROFILE_RELEASE_LTO=thin PATH=$zig/bin:$PATH \
-    cargo-zigbuild zigbuild --locked --profile "$profile" --target "$triple" \
-    --package parallax-agent --package parallax-cli --bins
+  CFLAGS="$CFLAGS -DMI_DEFAULT_ALLOW_THP=0" PATH=$zig/bin:$PATH \
+    cargo-zigbuild zigbuild --locked --profile "$profile" --package parallax-agent --package parallax-cli --bins "$@"
+}
+
+oldest_glibc=2.28
+libc=musl
+[ -z "$static_rocksdb" ] || libc=gnu
+for architecture in $architectures; do
+  triple=$architecture-unknown-linux-$libc
+  if [ -n "$static_rocksdb" ]; then
+    # The library includes libstdc++. Naming libm in its place keeps Zig from adding its own libc++.
+    ROCKSDB_LIB_DIR=$static_rocksdb/lib ROCKSDB_STATIC=1 CXXSTDLIB=m \
+      zigbuild --target "$triple.$oldest_glibc" --package parallax-coordinator
+    [ -n "$coordinator" ] || export GLIBC=$oldest_glibc
+    coordinator=${coordinator:-$target/$triple/$profile/parallax-coordinator}
+  else
+    rustup target add "$triple"
+    CARGO_PROFILE_RELEASE_LTO=thin zigbuild --target "$triple"
+  fi
   binaries=$built/binaries-$architecture
   mkdir "$binaries"
   cp "$target/$triple/$profile/"{parallax-agent,parallax} "$binaries/"
@@ -106,7 +126,6 @@ fi
 
 # The coordinator links against the host's libraries, so it cannot be cross-compiled.
 if [ "$(uname -m)" = x86_64 ]; then
-  coordinator=${COORDINATOR:-}
   if [ -z "$coordinator" ]; then
     cargo build --locked --profile "$profile" --package parallax-coordinator --bins
     coordinator=$target/$profile/parallax-coordinator
@@ -114,10 +133,11 @@ if [ "$(uname -m)" = x86_64 ]; then
   strip -o "$built/binaries-x86_64/parallax-coordinator" "$coordinator"
   pack parallax-coordinator x86_64 "$built/binaries-x86_64/parallax-coordinator" \
     deploy/systemd/parallax-coordinator.service deploy/examples/coordinator.toml
-  bill parallax-coordinator x86_64-unknown-linux-gnu > "$dist/parallax-coordinator.cdx.json"
+  bill parallax-coordinator x86_64-unknown-linux-gnu "${static_rocksdb:+$static_rocksdb/components.json}" \
+    > "$dist/parallax-coordinator.cdx.json"
 fi
 for name in parallax-agent parallax-cli; do
-  bill "$name" x86_64-unknown-linux-musl > "$dist/$name.cdx.json"
+  bill "$name" "x86_64-unknown-linux-$libc" > "$dist/$name.cdx.json"
 done
 
 # The coordinator's package includes the files that it serves to new agents.

@@ -1,4 +1,4 @@
-//! `make run`, without its build.
+//! `make run` and `make probe`, without their builds.
 
 use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
@@ -118,4 +118,27 @@ async fn mistakes_are_named_and_do_not_affect_the_next_run() {
         "not a valid network",
     );
     assert!(host.run("", || ()).await.contains("Parallax is running"));
+}
+
+#[tokio::test]
+async fn make_probe_builds_only_the_cli_and_passes_the_url_as_text() {
+    let rig = crate::rig::Rig::with_server().await;
+    let make = |target: &str| {
+        let programs = binary("parallax").parent().unwrap().to_owned();
+        let mut command = Command::new("make");
+        command
+            .args(["probe", "CARGO=true", &format!("TARGET={target}")])
+            .arg(format!("BIN={}", programs.display()))
+            .env_remove("MAKEFLAGS")
+            .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+        command
+    };
+    assert_fails(&mut make(""), "TARGET: ");
+
+    let url = format!("{}?a=$(TARGET)&b='", rig.url);
+    let output = make(&url).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{output:?}");
+    assert!(text.contains("ci --bin parallax\n"), "{text}");
+    assert!(text.contains("tools_list"), "{text}");
 }
