@@ -257,7 +257,11 @@ async fn every_replica_serves_the_same_product() {
     let mut cluster = start(
         folder.path(),
         &postgres,
-        &["--external-url", "http://mesh.test"],
+        &[
+            "--pages-on-http-listen",
+            "--external-url",
+            "http://mesh.test",
+        ],
     )
     .await;
     let leader = cluster.until_balanced().await;
