@@ -8,7 +8,6 @@
 # The script runs the binaries to generate man pages and shell completions. For a foreign
 # architecture, set PAGES_BY to a directory with the same binaries built for the host.
 # SERVED_FILES is a directory of release files to include in the coordinator's package.
-# GLIBC is the version against which the binaries were linked, if it is not the host's.
 # PACKAGE_VERSION overrides the workspace version. Requires debhelper.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -38,13 +37,6 @@ parallax ($version) stable; urgency=medium
 
  -- $(sed -n 's/^Maintainer: //p' deploy/debian/control)  $(date -uRd "@$SOURCE_DATE_EPOCH")
 END
-
-# dpkg would otherwise require the glibc that has the same symbols in the same libraries as the host's.
-if [ -n "${GLIBC:-}" ]; then
-  for library in 'libc 6' 'libm 6' 'libdl 2' 'libpthread 0' 'ld-linux-x86-64 2'; do
-    echo "$library libc6 (>= $GLIBC)"
-  done > "$root/debian/shlibs.local"
-fi
 
 for name in agent coordinator cli; do
   binary=parallax-$name

@@ -14,7 +14,7 @@
 #   COORDINATOR     prebuilt coordinator binary; saves most of the build time
 #   PROFILE         Cargo profile (default release); `ci` is faster for trial builds
 #   STATIC_ROCKSDB  result of static-rocksdb.sh. The three x86_64 programs are then built together, which
-#                   is much faster. They need glibc 2.28 or newer instead of being static
+#                   is much faster. The agent and the CLI then include glibc instead of musl
 #   RELEASE_URL     URL at which the files will be published; install.sh downloads them from there
 #
 # Requires rustup, python3 with venv, jq, debhelper, git, and binutils for each architecture.
@@ -45,14 +45,9 @@ export PARALLAX_REVISION SOURCE_DATE_EPOCH
 RUSTFLAGS="--remap-path-prefix=$cargo_home=/cargo --remap-path-prefix=$PWD=/parallax"
 RUSTFLAGS+=" --remap-path-prefix=$target=/target --remap-path-prefix=$(rustc --print sysroot)=/rust"
 CFLAGS="-ffile-prefix-map=$cargo_home=/cargo -ffile-prefix-map=$target=/target"
+# mimalloc would otherwise use transparent huge pages, which add over 10 MB to an idle agent.
+CFLAGS+=" -DMI_DEFAULT_ALLOW_THP=0"
 export RUSTFLAGS CFLAGS "CARGO_PROFILE_${profile^^}_STRIP=symbols"
-
-# aws-lc is written in C. Zig provides a C cross-compiler for musl and for an old glibc.
-zig=$tools/zig-0.17.1
-if [ ! -x "$zig/bin/cargo-zigbuild" ]; then
-  python3 -m venv "$zig"
-  "$zig/bin/pip" install --quiet --disable-pip-version-check cargo-zigbuild==0.24.1 ziglang==0.17.1
-fi
 
 mkdir -p "$dist"
 dist=$(realpath "$dist")
@@ -67,7 +62,7 @@ pack() {
   mkdir -p "$folder"
   cp "$binary" LICENSE "$@" "$folder/"
   tar --create --sort=name --owner=0 --group=0 --numeric-owner --mode=go=rX,u+rw --mtime="@$SOURCE_DATE_EPOCH" \
-    --directory="$built" "$name-$architecture" | gzip -9n > "$dist/$name-$architecture.tar.gz"
+    --directory="$built" "$name-$architecture" | gzip -n > "$dist/$name-$architecture.tar.gz"
 }
 
 # bill NAME TRIPLE [FILE]: prints a bill of materials of the crates linked into a package, and of the
@@ -90,26 +85,29 @@ finish() {
   ls -l "$dist"
 }
 
+# aws-lc is written in C. Zig provides a C cross-compiler for musl.
 zigbuild() {
-  # mimalloc would otherwise use transparent huge pages, which add over 10 MB to an idle agent.
-  CFLAGS="$CFLAGS -DMI_DEFAULT_ALLOW_THP=0" PATH=$zig/bin:$PATH \
-    cargo-zigbuild zigbuild --locked --profile "$profile" --package parallax-agent --package parallax-cli --bins "$@"
+  local zig=$tools/zig-0.17.1
+  if [ ! -x "$zig/bin/cargo-zigbuild" ]; then
+    python3 -m venv "$zig"
+    "$zig/bin/pip" install --quiet --disable-pip-version-check cargo-zigbuild==0.24.1 ziglang==0.17.1
+  fi
+  PATH=$zig/bin:$PATH cargo-zigbuild zigbuild "$@"
 }
 
-oldest_glibc=2.28
+agent_and_cli=(--locked --profile "$profile" --package parallax-agent --package parallax-cli --bins)
 libc=musl
 [ -z "$static_rocksdb" ] || libc=gnu
 for architecture in $architectures; do
   triple=$architecture-unknown-linux-$libc
   if [ -n "$static_rocksdb" ]; then
-    # The library includes libstdc++. Naming libm in its place keeps Zig from adding its own libc++.
-    ROCKSDB_LIB_DIR=$static_rocksdb/lib ROCKSDB_STATIC=1 CXXSTDLIB=m \
-      zigbuild --target "$triple.$oldest_glibc" --package parallax-coordinator
-    [ -n "$coordinator" ] || export GLIBC=$oldest_glibc
+    # The library includes libstdc++. Naming libm in its place keeps the linker from adding the host's.
+    ROCKSDB_LIB_DIR=$static_rocksdb/lib ROCKSDB_STATIC=1 CXXSTDLIB=m RUSTC_WRAPPER=$PWD/scripts/static-glibc.sh \
+      cargo build "${agent_and_cli[@]}" --package parallax-coordinator --target "$triple"
     coordinator=${coordinator:-$target/$triple/$profile/parallax-coordinator}
   else
     rustup target add "$triple"
-    CARGO_PROFILE_RELEASE_LTO=thin zigbuild --target "$triple"
+    CARGO_PROFILE_RELEASE_LTO=thin zigbuild "${agent_and_cli[@]}" --target "$triple"
   fi
   binaries=$built/binaries-$architecture
   mkdir "$binaries"

@@ -22,6 +22,11 @@ if [ "$(uname -m)" != x86_64 ] || ! hash micromamba dpkg-query 2> /dev/null; the
     "to use it, press Ctrl-C, install micromamba (https://mamba.readthedocs.io) and try again" >&2
   exit 1
 fi
+# static-glibc.sh depends on this.
+if dpkg --compare-versions "$(getconf GNU_LIBC_VERSION | cut -d ' ' -f 2)" lt 2.34; then
+  echo "the build with the prebuilt RocksDB needs glibc 2.34 or newer" >&2
+  exit 1
+fi
 libraries=/usr/lib/x86_64-linux-gnu
 "$(dirname "$0")/prepare.sh" jq:jq "$libraries/libsnappy.a:libsnappy-dev" "$libraries/libz.a:zlib1g-dev"
 
