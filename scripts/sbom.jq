@@ -30,6 +30,6 @@ def crate:
           purl: "pkg:cargo/\(.name)@\(.version)",
           licenses: [{expression: (.licence | gsub("\\s*/\\s*"; " OR "))}]
         })
-      + $others
+      + ($others | unique)
     )
   }
