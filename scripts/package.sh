@@ -4,6 +4,7 @@
 #   scripts/package.sh BINARIES PACKAGES [ARCHITECTURE]
 #
 # BINARIES is a directory with one or more of parallax-agent, parallax-coordinator and parallax.
+# A file PROGRAM.notices beside a program is packaged as its THIRD-PARTY-NOTICES.
 # PACKAGES is the output directory. ARCHITECTURE is a Debian architecture name (default: the host's).
 # The script runs the binaries to generate man pages and shell completions. For a foreign
 # architecture, set PAGES_BY to a directory with the same binaries built for the host.
@@ -44,8 +45,11 @@ for name in agent coordinator cli; do
   [ -x "$binaries/$binary" ] || continue
   to=$root/usr-$name
   install -Dm 755 "$binaries/$binary" "$to/bin/$binary"
-  # Binaries for a foreign architecture come from release.sh, which has already stripped them.
+  # Binaries for a foreign architecture come from release-compile.sh, which has already stripped them.
   if [ "$architecture" = "$(dpkg --print-architecture)" ]; then strip "$to/bin/$binary"; fi
+  if [ -e "$binaries/$binary.notices" ]; then
+    install -Dm 644 "$binaries/$binary.notices" "$to/share/doc/parallax-$name/THIRD-PARTY-NOTICES"
+  fi
   install -d "$to/share/bash-completion/completions" "$to/share/zsh/vendor-completions" \
     "$to/share/fish/vendor_completions.d"
   "$pages/$binary" completion bash > "$to/share/bash-completion/completions/$binary"

@@ -17,8 +17,8 @@
 #   PROFILE        `ci` compresses faster, for trial builds
 #   RELEASE_URL    URL at which the files will be published; the installers download them from there
 #
-# Runs with the same BINARIES and different ARCHITECTURES can be merged, because the files that they share
-# are identical, except for SHA256SUMS. checksums.sh then rewrites that file.
+# Runs with the same BINARIES and tools but different ARCHITECTURES can be merged, because the files that
+# they share are identical, except for SHA256SUMS. checksums.sh then rewrites that file.
 #
 # Requires Rust, python3, jq, debhelper, git, and binutils for each architecture.
 set -euo pipefail
@@ -85,6 +85,16 @@ triple() {
   fi
 }
 
+# static_library NAME PLATFORM: prints which prebuilt library a program contains besides its crates.
+static_library() {
+  case $1/$(triple "$1" "$2") in
+    coordinator/*) if [ -e "$binaries/$2/static-rocksdb.json" ]; then echo rocksdb; else echo none; fi ;;
+    *-musl) echo musl ;;
+    *-gnu) echo glibc ;;
+    *) echo none ;;
+  esac
+}
+
 # pack NAME PLATFORM DIRECTORY: creates a reproducible archive, and stages the program for package.sh.
 pack() {
   local name=$1 platform=$2 program=${programs[$1]} archive=parallax-$1-$2
@@ -95,18 +105,21 @@ pack() {
   # A prebuilt COORDINATOR can still have its symbols.
   if [ "$name" = coordinator ] && [ "$platform" = "$host" ]; then strip "$folder/$program"; fi
   cp LICENSE "$folder/"
+  scripts/notices/generate.py "parallax-$name" "$(triple "$name" "$platform")" "$(static_library "$name" "$platform")" \
+    > "$folder/THIRD-PARTY-NOTICES"
   [ "$name" = cli ] || cp "deploy/systemd/$program.service" "deploy/examples/$name.toml" "$folder/"
   tar --create --sort=name --owner=0 --group=0 --numeric-owner --mode=go=rX,u+rw --mtime="@$SOURCE_DATE_EPOCH" \
     --directory="$work" "$archive" | gzip -n "-$gzip_level" > "$3/$archive.tar.gz"
   mv "$folder/$program" "$staged/"
+  mv "$folder/THIRD-PARTY-NOTICES" "$staged/$program.notices"
 }
 
-# libraries NAME PLATFORM: prints the statically linked libraries that no crate contains, as CycloneDX components.
+# libraries NAME PLATFORM: prints the CycloneDX components of a program's prebuilt library.
 libraries() {
-  case $1/$(triple "$1" "$2") in
-    coordinator/*) [ ! -e "$binaries/$2/static-rocksdb.json" ] || cat "$binaries/$2/static-rocksdb.json" ;;
-    *-musl) jq --null-input '{type: "library", name: "musl", purl: "pkg:generic/musl", licenses: [{expression: "MIT"}]}' ;;
-    *-gnu)
+  case $(static_library "$1" "$2") in
+    rocksdb) cat "$binaries/$2/static-rocksdb.json" ;;
+    musl) jq --null-input '{type: "library", name: "musl", purl: "pkg:generic/musl", licenses: [{expression: "MIT"}]}' ;;
+    glibc)
       jq --raw-input '{type: "library", name: "glibc", version: ., purl: "pkg:generic/glibc@\(.)",
         licenses: [{expression: "LGPL-2.1-or-later"}]}' "$binaries/$2/glibc-version"
       ;;
