@@ -52,8 +52,8 @@ TARGET_DIR = $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 BIN = $(TARGET_DIR)/$(PROFILE)
 
 .PHONY: help probe run up demo down build where env prepare prepare-build prepare-test prepare-lint rocksdb tools real real-long postfix \
-  check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver deny build-tests nextest nextest-long test-releases test-seeds test-unity \
-  generate captures screenshots debs release packages installs containers test-compose bench
+  check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver deny advisories check-macos build-tests nextest nextest-long test-releases test-seeds test-unity \
+  generate captures screenshots debs release packages installs containers test-compose test-release-files test-publishing bench
 
 define HELP
 Run Parallax on this machine
@@ -74,6 +74,8 @@ Build and test
   make check         Run the formatter's check, Clippy and the fastest tests.
   make test-long     Run the slow tests and checks, and those that need root. Accepts CRATE and FILTER.
   make semver        Compare the exported items with the last release. CRATES="model store"
+  make check-macos   Type-check the three programs for macOS.
+  make advisories    Look up security advisories for the dependencies.
   make test-deploy   Run the integrations in deploy/ with the real tools (root).
   make generate      Regenerate the reference pages, the OpenAPI document and the dashboards.
   make captures      Regenerate the probe screenshots in docs/captures.
@@ -86,6 +88,7 @@ Package
   make packages      Install, upgrade and remove the packages in a disposable Debian system (root).
   make containers    Build the images and test deploy/compose.yaml with four agents (root).
   make test-compose  Compile the Dockerfile and test compose.yaml (root).
+  make test-publishing  Publish a release on loopback, and install it from there (root).
 
 Benchmark
   make bench         Measure up to 100,000 monitors, and the agent beside its peers. BENCH_ARGS=--help
@@ -163,9 +166,11 @@ prepare-build:
 prepare: prepare-build
 	@scripts/cargo-tools.sh $(TOOLS) fmt clippy
 
+# PARALLAX_CHROMIUM is the path of another browser, such as Chrome.
+BROWSER_PACKAGE := $(if $(PARALLAX_CHROMIUM),,chromium:chromium)
 # COMMAND:PACKAGE for each Debian package that the tests run.
 TEST_PACKAGES := npm:npm python3:python3 faketime:faketime ps:procps ip:iproute2 systemd-analyze:systemd curl:curl \
-  jq:jq openssl:openssl chromium:chromium prometheus:prometheus \
+  jq:jq openssl:openssl $(BROWSER_PACKAGE) prometheus:prometheus \
   prometheus-alertmanager:prometheus-alertmanager victoria-metrics:victoria-metrics /usr/sbin/nginx:nginx-light initdb:postgresql \
   pgbouncer:pgbouncer tinyproxy:tinyproxy-bin /usr/sbin/squid:squid pebble:pebble
 TEST_PACKAGES += /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
@@ -241,7 +246,8 @@ LONG_TESTS := prepare-test real-long postfix build-tests nextest-long
 test-long: export PARALLAX_REQUIRE_REAL ?= $(if $(IS_ROOT),1,0)
 test-long:
 ifeq ($(CRATE)$(FILTER),)
-	@$(STAGES) prepare clippy-lean doc doctest semver $(LONG_TESTS) test-releases test-seeds test-unity $(ROOT_STAGES)
+	@$(STAGES) prepare clippy-lean check-macos doc doctest semver $(LONG_TESTS) test-releases test-seeds test-unity \
+	  test-release-files $(ROOT_STAGES)
 	@$(if $(ROOT_STAGES),:,echo "skipped: test-deploy and installs need root")
 else
 	@$(STAGES) $(LONG_TESTS)
@@ -254,6 +260,7 @@ fmt:
 shellcheck:
 	shellcheck .ci/run scripts/*.sh deploy/compose/start.sh tests/packages/compose.sh tests/run.sh tests/stages.sh \
 	  tests/compatibility/*.sh tests/fixtures/fragile/install.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
+	shellcheck deploy/install-cli.sh tests/packages/install-cli.sh tests/packages/release-files.sh
 	shellcheck --external-sources tests/deploy/*.sh
 
 lint-fixtures:
@@ -275,6 +282,10 @@ clippy: rocksdb
 clippy-lean:
 	$(cargo) clippy --locked $(LEAN) --profile $(PROFILE) -- -D warnings
 
+check-macos:
+	@scripts/prepare.sh python3:python3
+	@TOOLS=$(TOOLS) scripts/check-macos.sh
+
 doc: rocksdb
 	RUSTDOCFLAGS="-D warnings" $(cargo) doc --locked $(ALL) $(SCENARIOS) --no-deps --document-private-items --profile $(PROFILE)
 
@@ -294,6 +305,10 @@ semver: rocksdb
 deny:
 	@scripts/cargo-tools.sh $(TOOLS) deny
 	cargo-deny --locked check bans licenses sources
+
+# A new advisory can appear at any time, so this is not a part of `lint`.
+advisories:
+	@scripts/cargo-tools.sh $(TOOLS) deny
 	@if output=$$(cargo-deny --locked check advisories 2>&1); then \
 	  echo "advisories: none"; \
 	elif echo "$$output" | grep -q "failed to fetch advisory database"; then \
@@ -344,7 +359,7 @@ captures: build
 # Every page at two widths and in both themes goes to SCREENSHOTS_DIR, and a few to docs/images.
 SCREENSHOTS_DIR ?= $(CACHE)/screenshots
 screenshots: build
-	@scripts/prepare.sh npm:npm python3:python3 faketime:faketime chromium:chromium
+	@scripts/prepare.sh npm:npm python3:python3 faketime:faketime $(BROWSER_PACKAGE)
 	@tests/fixtures/install.sh
 	$(BUILD_SCENARIO) screenshots
 	@$(BIN)/screenshots $(SCREENSHOTS_DIR) docs/images
@@ -402,6 +417,14 @@ test-compose: prepare-test real
 	@scripts/prepare.sh dockerd:docker.io docker-compose:docker-compose mmdebstrap:mmdebstrap
 	@$(MAKE) --no-print-directory build PROGRAMS=parallax-testbed
 	@tests/packages/compose.sh $(BIN)/parallax-testbed
+
+test-release-files:
+	@scripts/prepare.sh python3:python3 jq:jq dh:debhelper curl:curl shasum:perl
+	@tests/packages/install-cli.sh
+	@tests/packages/release-files.sh
+
+test-publishing: build
+	@tests/packages/publishing.sh $(BIN)
 
 # --- Benchmark
 

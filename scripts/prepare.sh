@@ -15,8 +15,13 @@ fail() {
 
 required=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$(dirname "$0")/../Cargo.toml")
 found=$(cargo --version 2> /dev/null | cut -d ' ' -f 2) || true
-printf '%s\n' "$required" "$found" | sort --version-sort --check=quiet ||
+printf '%s\n' "$required" "$found" | sort -c -t . -k 1,1n -k 2,2n 2> /dev/null ||
   fail "Rust $required or newer is required, but found ${found:-none}; install it from https://rustup.rs, then try again"
+
+if [ "$(uname -s)" = Darwin ]; then
+  xcode-select -p > /dev/null 2>&1 || fail "a C compiler is required; run xcode-select --install, then try again"
+  exit 0
+fi
 
 missing=()
 if [ "${1:-}" = --cli ]; then

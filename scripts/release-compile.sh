@@ -22,7 +22,6 @@ cd "$(dirname "$0")/.."
 
 host=$(uname -m)
 profile=${PROFILE:-release}
-tools=${TOOLS:-$HOME/.cache/parallax/tools}
 target=${CARGO_TARGET_DIR:-$PWD/target}
 cargo_home=${CARGO_HOME:-$HOME/.cargo}
 export CARGO_TARGET_DIR=$target
@@ -51,16 +50,6 @@ collect() {
   cp "$@" "$folder/"
 }
 
-# aws-lc is written in C. Zig provides a C cross-compiler for musl.
-zigbuild() {
-  local zig=$tools/zig-0.17.1
-  if [ ! -x "$zig/bin/cargo-zigbuild" ]; then
-    python3 -m venv "$zig"
-    "$zig/bin/pip" install --quiet --disable-pip-version-check cargo-zigbuild==0.24.1 ziglang==0.17.1
-  fi
-  PATH=$zig/bin:$PATH cargo-zigbuild zigbuild "$@"
-}
-
 compile_for_macos() {
   local triple=$1-apple-darwin
   rustup target add "$triple"
@@ -85,7 +74,7 @@ compile_with_static_rocksdb() {
 compile_from_source() {
   local triple=$1-unknown-linux-musl
   rustup target add "$triple"
-  CARGO_PROFILE_RELEASE_LTO=thin zigbuild "${agent_and_cli[@]}" --target "$triple"
+  CARGO_PROFILE_RELEASE_LTO=thin scripts/zigbuild.sh zigbuild "${agent_and_cli[@]}" --target "$triple"
   collect "$1" "$target/$triple/$profile/"{parallax-agent,parallax}
   # The coordinator links against the host's libraries, so it cannot be cross-compiled.
   if [ "$only" != agent ] && [ "$1" = "$host" ]; then

@@ -6,6 +6,11 @@
 # --check only reports the mistakes that show without a build. If this script is already running with
 # the same data directory, it adds the targets there and prints a new login link.
 set -euo pipefail
+if [ "$(uname -s)" != Linux ]; then
+  echo "make run: this needs Linux; use docker compose up, or make probe TARGET=URL for one probe" >&2
+  exit 1
+fi
+
 bin=${1:?usage: scripts/run.sh BINARIES|--check}
 data=$(realpath -m "${PARALLAX_DATA_DIR:-${XDG_STATE_HOME:-$HOME/.local/state}/parallax}")
 http=${PARALLAX_HTTP_LISTEN:-127.0.0.1:7080}

@@ -2,7 +2,7 @@
 """Prints the licence notices of the third-party code and data in a released program.
 
 The texts come from the crates' sources, the Rust toolchain and the host's Debian packages.
-musl.txt and zig.txt are copies from the Zig version that release-compile.sh installs.
+musl.txt and zig.txt are copies from the Zig version that zigbuild.sh installs.
 """
 
 import argparse

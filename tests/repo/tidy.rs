@@ -375,9 +375,7 @@ fn unsafe_code_is_confined_to_its_modules() {
         let text = std::fs::read_to_string(&file).unwrap();
         let expects = text.contains("expect(unsafe_code");
         let within = file.parent().unwrap();
-        let may = file.ends_with("x509/src/aws_lc.rs")
-            || file.ends_with("dial/src/tcp_info.rs")
-            || within.ends_with("dial/src/tcp_info");
+        let may = file.ends_with("x509/src/aws_lc.rs") || within.ends_with("dial/src/linux");
         assert!(!expects || may, "{} uses unsafe code", file.display());
     }
 }

@@ -18,9 +18,10 @@ pub fn script(name: &str) -> Option<Command> {
     let modules = real.join("browser");
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut candidates = std::env::split_paths(&path).map(|folder| folder.join("chromium"));
-    let found = candidates.find(|file| file.is_file());
+    let chosen = std::env::var_os("PARALLAX_CHROMIUM").map(Into::into);
+    let found = chosen.or_else(|| candidates.find(|file| file.is_file()));
     let Some(chromium) = found.filter(|_| modules.exists()) else {
-        let fix = "install chromium and run tests/fixtures/install.sh";
+        let fix = "install chromium or set PARALLAX_CHROMIUM, and run tests/fixtures/install.sh";
         let required = std::env::var("PARALLAX_REQUIRE_REAL").is_ok_and(|value| value == "1");
         assert!(!required, "a browser is required; {fix}");
         eprintln!("skipped: no browser is installed; {fix}");

@@ -209,7 +209,7 @@ impl Link {
             runs_on_demand: true,
             peer_port: self.peer_port.into(),
             name_servers: resolvers::upstream_addresses(&self.route.dialer.current_name_servers()),
-            traces: cfg!(target_os = "linux") && self.config.probe_proxy.is_none(),
+            traces: trace::internal::IS_SUPPORTED && self.config.probe_proxy.is_none(),
             renews: true,
             sealing_key: sealing_key.to_vec(),
             shows_certificates: true,

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use crate::tcp_info::{self, TcpInfo};
+use crate::tcp_info::TcpInfo;
 
 /// The byte stream of a connection.
 #[derive(Debug)]
@@ -37,8 +37,8 @@ impl TcpStats {
     #[must_use]
     pub fn of(io: &Io) -> Option<Self> {
         match io {
-            Io::Plain(stream) => tcp_info::read_stats(stream.as_fd()),
-            Io::Tls(stream) => tcp_info::read_stats(stream.get_ref().0.as_fd()),
+            Io::Plain(stream) => crate::os::tcp_stats(stream.as_fd()),
+            Io::Tls(stream) => crate::os::tcp_stats(stream.get_ref().0.as_fd()),
         }
     }
 }

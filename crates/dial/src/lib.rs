@@ -12,7 +12,7 @@
 //! - A proxy is used only if the caller passes one. It is never taken from the environment, because
 //!   it would distort the measurements. Targets of [`Origin::Remote`] use only the egress proxy
 //!   of the host's operator, which must then block private addresses itself.
-//! - Only the module [`tcp_info`] contains `unsafe` code.
+//! - Only the module `linux` contains `unsafe` code.
 
 mod address;
 mod chain_cache;
@@ -44,6 +44,15 @@ mod tls;
 mod trust;
 mod tunnel;
 mod verify;
+
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(any(test, not(target_os = "linux")))]
+mod portable;
+#[cfg(target_os = "linux")]
+use linux as os;
+#[cfg(not(target_os = "linux"))]
+use portable as os;
 
 pub use address::{AddressPolicy, Allow, AllowError, Origin};
 pub use client_certificate::{Identity, IdentityError, alert_reason, late_alert};

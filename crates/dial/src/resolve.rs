@@ -2,8 +2,9 @@
 //! that has moved.
 
 pub(crate) mod facts;
-mod servers;
-mod sources;
+mod getaddrinfo;
+pub(crate) mod servers;
+pub(crate) mod sources;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -32,10 +33,10 @@ const MAX_ADDRESSES: usize = 16;
 pub struct Resolution {
     /// The addresses that the address policy allows.
     pub addresses: Vec<IpAddr>,
-    /// The smallest TTL of the records in seconds. `None` if the result did not come from DNS.
+    /// The smallest TTL of the records in seconds. `None` if the result did not come directly from DNS.
     pub ttl: Option<u32>,
     /// The source of the result: the name servers as `ip:port`, any of which may have responded, or
-    /// `hosts file`, or `this host` for `localhost`.
+    /// `hosts file`, or `system resolver`, or `this host` for `localhost`.
     pub resolver: Vec<String>,
 }
 
@@ -79,9 +80,10 @@ impl NameResolver {
 
     /// Like [`Self::new`], with the system's files in the directory `etc`.
     fn open(etc: &Path, servers: &[SocketAddr], family: Family) -> Result<Self, SetupError> {
-        let sources = Sources::open(etc, servers)?;
+        let sources =
+            Sources::open(etc, servers).map_err(|error| SetupError::Resolver(error.to_string()))?;
         let resolver = Self {
-            initial_servers: sources.servers().addresses.as_slice().into(),
+            initial_servers: sources.server_addresses().into(),
             sources: Arc::new(sources),
             has_v4: true,
             has_v6: true,
@@ -96,7 +98,7 @@ impl NameResolver {
 
     /// Returns the name servers that the next lookup uses, as `ip:port`.
     pub(crate) fn current_servers(&self) -> Vec<String> {
-        self.sources.servers().addresses.clone()
+        self.sources.server_addresses()
     }
 
     pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
@@ -133,7 +135,18 @@ impl NameResolver {
                 resolver: vec!["hosts file".to_owned()],
             });
         }
-        let servers = self.sources.servers();
+
+        let Some(servers) = self.sources.servers() else {
+            let is_wanted = |ip: &IpAddr| {
+                if ip.is_ipv4() {
+                    self.has_v4
+                } else {
+                    self.has_v6
+                }
+            };
+            return getaddrinfo::resolve(name, is_wanted).await;
+        };
+
         let resolved = self.find(&servers, name, wait, recorder).await?;
         let (ttl, resolver) = if is_localhost(name) {
             (None, vec!["this host".to_owned()])
@@ -254,7 +267,10 @@ pub async fn reverse_name(dialer: &crate::Dialer, address: IpAddr) -> Option<Str
     if address.to_canonical().is_loopback() {
         return None;
     }
-    dialer.names.sources.servers().reverse(address).await
+    match dialer.names.sources.servers() {
+        Some(servers) => servers.reverse(address).await,
+        None => getaddrinfo::reverse(address).await,
+    }
 }
 
 /// Returns `true` for a name that is resolved without a name server (RFC 6761 §6.3).

@@ -11,13 +11,13 @@ pub fn wall() -> jiff::Timestamp {
     jiff::Timestamp::now()
 }
 
-/// Returns how long this machine has been suspended since it booted. The monotonic clock does not
-/// advance during that time.
+/// Returns how long this machine has been suspended: on Linux since it booted, and elsewhere since
+/// the first call. The monotonic clock does not advance during that time.
 #[must_use]
 pub fn slept() -> Duration {
-    let read = |clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
-    // Read the boot clock first, so that the time between the two reads is never counted as suspend
-    // time.
-    let since_boot = read(ClockId::Boottime);
-    since_boot.saturating_sub(read(ClockId::Monotonic))
+    crate::os::slept()
+}
+
+pub(crate) fn read(clock: ClockId) -> Duration {
+    Duration::try_from(clock_gettime(clock)).unwrap_or_default()
 }

@@ -49,17 +49,14 @@ fn raise_open_file_limit() -> std::io::Result<()> {
     Ok(setrlimit(Resource::Nofile, raised)?)
 }
 
-/// Disables core dumps, and stops other processes of the same user from reading this one's memory
-/// (`PR_SET_DUMPABLE` in `prctl(2)`).
+/// Disables core dumps, and stops other processes of the same user from reading this one's memory.
 fn disable_core_dumps() -> std::io::Result<()> {
     let none = Rlimit {
         current: Some(0),
         maximum: Some(0),
     };
     setrlimit(Resource::Core, none)?;
-    #[cfg(target_os = "linux")]
-    rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
-    Ok(())
+    crate::os::protect_memory()
 }
 
 /// Prints a configuration error that prevents startup, and returns the exit code for it.

@@ -14,6 +14,15 @@ pub mod service;
 pub mod signal;
 mod text_format;
 
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(any(test, not(target_os = "linux")))]
+mod portable;
+#[cfg(target_os = "linux")]
+use linux as os;
+#[cfg(not(target_os = "linux"))]
+use portable as os;
+
 /// Items that only other Parallax crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {

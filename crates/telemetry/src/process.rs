@@ -1,16 +1,15 @@
 //! Resource usage of this process, under the metric names that the Prometheus client libraries use.
-//!
-//! Only `/proc/self` is read, because the packaged systemd units hide the rest of `/proc`
-//! (`ProcSubset=pid`).
-
-use std::sync::LazyLock;
 
 use rustix::process::{Resource, getrlimit};
-use rustix::time::{ClockId, clock_gettime};
+use rustix::time::ClockId;
 
-/// The unit of the times in `/proc` (`USER_HZ`), which is the same on all current Linux
-/// architectures.
-const TICKS_PER_SECOND: f64 = 100.0;
+/// The values that each system reports in its own way. `None` means not measured.
+pub(crate) struct Usage {
+    pub(crate) resident_bytes: Option<f64>,
+    pub(crate) open_fds: Option<f64>,
+    /// In seconds since the Unix epoch.
+    pub(crate) start_time: Option<f64>,
+}
 
 /// A metric of the process.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -25,12 +24,6 @@ pub struct Measure {
     pub value: f64,
 }
 
-/// The process start time in seconds since the Unix epoch. The kernel reports it relative to boot.
-static START_TIME: LazyLock<Option<f64>> = LazyLock::new(|| {
-    let booted = seconds(ClockId::Realtime) - seconds(ClockId::Boottime);
-    Some(booted + stat_fields()?.get(19)?.parse::<f64>().ok()? / TICKS_PER_SECOND)
-});
-
 /// Returns this machine's host name, or an empty string if it is not valid UTF-8.
 #[must_use]
 pub fn host_name() -> String {
@@ -41,6 +34,10 @@ pub fn host_name() -> String {
 /// Returns the process metrics, omitting any that cannot be read.
 #[must_use]
 pub fn measures() -> Vec<Measure> {
+    measures_of(&crate::os::usage())
+}
+
+fn measures_of(usage: &Usage) -> Vec<Measure> {
     let measure = |name, help, is_counter, value: Option<f64>| {
         value.map(|value| Measure {
             name,
@@ -54,19 +51,19 @@ pub fn measures() -> Vec<Measure> {
             "process_cpu_seconds",
             "Total user and system CPU time of the process in seconds",
             true,
-            cpu_seconds(),
+            Some(crate::clock::read(ClockId::ProcessCPUTime).as_secs_f64()),
         ),
         measure(
             "process_resident_memory_bytes",
             "Resident memory size of the process in bytes",
             false,
-            resident_bytes(),
+            usage.resident_bytes,
         ),
         measure(
             "process_open_fds",
             "Number of open file descriptors, including sockets",
             false,
-            open_fds(),
+            usage.open_fds,
         ),
         measure(
             "process_max_fds",
@@ -78,49 +75,16 @@ pub fn measures() -> Vec<Measure> {
             "process_start_time_seconds",
             "Start time of the process in seconds since the Unix epoch",
             false,
-            *START_TIME,
+            usage.start_time,
         ),
     ];
     all.into_iter().flatten().collect()
 }
 
-/// Returns the fields of `/proc/self/stat` from the third on (see proc_pid_stat(5)). The second is
-/// the process name, which can contain any character.
-fn stat_fields() -> Option<Vec<String>> {
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let (_, stat_fields) = stat.rsplit_once(')')?;
-    Some(
-        stat_fields
-            .split_ascii_whitespace()
-            .map(str::to_owned)
-            .collect(),
-    )
-}
-
+/// Counts the entries of a directory that lists the open file descriptors.
 #[expect(clippy::cast_precision_loss, reason = "metric values are f64")]
-fn seconds(clock: ClockId) -> f64 {
-    let time = clock_gettime(clock);
-    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
-}
-
-fn cpu_seconds() -> Option<f64> {
-    let stat_fields = stat_fields()?;
-    let ticks = |at: usize| stat_fields.get(at)?.parse::<f64>().ok();
-    Some((ticks(11)? + ticks(12)?) / TICKS_PER_SECOND)
-}
-
-fn resident_bytes() -> Option<f64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let resident = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kib: f64 = resident.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kib * 1024.0)
-}
-
-#[expect(clippy::cast_precision_loss, reason = "metric values are f64")]
-fn open_fds() -> Option<f64> {
-    let open = std::fs::read_dir("/proc/self/fd").ok()?.count();
+pub(crate) fn open_fds(directory: &str) -> Option<f64> {
+    let open = std::fs::read_dir(directory).ok()?.count();
     // Do not count the descriptor used for reading the directory.
     Some(open.saturating_sub(1) as f64)
 }
@@ -142,16 +106,16 @@ mod tests {
         found.unwrap().value
     }
 
-    /// Both values are computed without the `/proc` files that systemd hides, and must match them.
     #[test]
-    fn boot_time_and_host_name_match_the_kernel() {
-        let kernel = |path: &str| std::fs::read_to_string(path).unwrap();
-        let stat = kernel("/proc/stat");
-        let booted = stat.lines().find_map(|line| line.strip_prefix("btime "));
-        let booted: f64 = booted.unwrap().parse().unwrap();
-        let computed = seconds(ClockId::Realtime) - seconds(ClockId::Boottime);
-        assert!((computed - booted).abs() < 2.0, "{computed} {booted}");
-        assert_eq!(host_name(), kernel("/proc/sys/kernel/hostname").trim());
+    fn other_systems_omit_what_they_do_not_measure() {
+        let all = measures_of(&crate::portable::usage());
+
+        let names: Vec<_> = all.iter().map(|measure| measure.name).collect();
+        assert_eq!(
+            names,
+            ["process_cpu_seconds", "process_open_fds", "process_max_fds"]
+        );
+        assert!(all.iter().all(|measure| measure.value > 0.0), "{all:?}");
     }
 
     /// Compares the metrics with what the test knows about its own process.

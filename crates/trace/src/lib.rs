@@ -12,15 +12,24 @@
 //! - It causes little load: one packet every 50 ms, at most 93 packets (most of them 60 bytes), and
 //!   at most 10 s in total. It stops sending to the target once the target responds.
 
-#[cfg(target_os = "linux")]
-mod icmp;
 mod run;
-#[cfg(target_os = "linux")]
-mod socket;
-#[cfg(not(target_os = "linux"))]
-#[path = "socket_absent.rs"]
-mod socket;
 mod tracer;
+
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(not(target_os = "linux"))]
+mod portable;
+#[cfg(target_os = "linux")]
+use linux as os;
+#[cfg(not(target_os = "linux"))]
+use portable as os;
+
+/// Items that only other Parallax crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    /// Whether this system can run traceroutes.
+    pub const IS_SUPPORTED: bool = cfg!(target_os = "linux");
+}
 
 pub use run::{TraceError, run};
 pub use tracer::{Asks, Next, PATIENCE, Packet, Reply, TIME, Tracer};

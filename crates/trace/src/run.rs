@@ -8,7 +8,7 @@ use futures_util::stream::FuturesUnordered;
 use model::trace::{Protocol, Trace};
 use tokio::time::Instant;
 
-use crate::socket;
+use crate::os;
 use crate::tracer::{Next, PATIENCE, Tracer};
 
 /// The reason why a traceroute could not run.
@@ -47,13 +47,13 @@ pub async fn run(
     let target = first.map_err(std::io::Error::from)?;
     // An IPv4-mapped IPv6 address is reached over IPv4, so the replies are ICMPv4.
     let target = SocketAddr::new(target.ip().to_canonical(), target.port());
-    socket::is_supported(target)?;
+    os::is_supported(target)?;
     let mut tracer = Tracer::new(target, protocol, max_hops, now());
     let mut in_flight = FuturesUnordered::new();
     loop {
         match tracer.poll(now()) {
             Next::Send(packet) => in_flight.push(async move {
-                let reply = tokio::time::timeout(PATIENCE, socket::send(target, packet));
+                let reply = tokio::time::timeout(PATIENCE, os::send(target, packet));
                 (packet.id, reply.await.ok().flatten())
             }),
             Next::Wait(until) => tokio::select! {

@@ -32,7 +32,7 @@ const NXDOMAIN_DELAY: Duration = Duration::from_secs(1);
 const MAX_REPORTED: usize = 8;
 
 /// The name servers and the search list.
-pub(super) struct NameServers {
+pub(crate) struct NameServers {
     resolvers: Vec<TokioResolver>,
     /// The servers as `ip:port`.
     pub(super) addresses: Vec<String>,
@@ -50,7 +50,7 @@ impl NameServers {
         Self::new(config, ResolverOpts::default())
     }
 
-    pub(super) fn new(config: ResolverConfig, mut options: ResolverOpts) -> Result<Self, NetError> {
+    pub(crate) fn new(config: ResolverConfig, mut options: ResolverOpts) -> Result<Self, NetError> {
         options.cache_size = 0;
         options.timeout = SERVER_TIMEOUT;
         // hickory counts only the repetitions.

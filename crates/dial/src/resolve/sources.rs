@@ -7,11 +7,9 @@ use std::sync::Arc;
 
 use hickory_resolver::Hosts;
 use hickory_resolver::net::NetError;
-use hickory_resolver::system_conf::parse_resolv_conf;
 use parking_lot::Mutex;
 
 use super::servers::NameServers;
-use crate::options::SetupError;
 
 /// The hosts file and the name servers.
 pub(super) struct Sources {
@@ -19,43 +17,49 @@ pub(super) struct Sources {
     servers: Servers,
 }
 
-enum Servers {
+#[allow(dead_code, reason = "a system uses only one of `Listed` and `System`")]
+pub(crate) enum Servers {
     Configured(Arc<NameServers>),
-    System(Watched<NameServers>),
+    /// The servers in `resolv.conf`.
+    Listed(Watched<NameServers>),
+    /// The system's resolver chooses the servers.
+    System,
 }
 
 impl Sources {
-    /// Reads the files in `etc`. `resolv.conf` is used only if `servers` is empty.
-    pub(super) fn open(etc: &Path, servers: &[SocketAddr]) -> Result<Self, SetupError> {
-        let failed = |error: NetError| SetupError::Resolver(error.to_string());
+    /// Reads the files in `etc`. The system's name servers are used only if `servers` is empty.
+    pub(super) fn open(etc: &Path, servers: &[SocketAddr]) -> Result<Self, NetError> {
         let servers = if servers.is_empty() {
-            let system = Watched::open(etc.join("resolv.conf"), read_resolv_conf);
-            Servers::System(system.map_err(failed)?)
+            crate::os::default_servers(etc)?
         } else {
-            Servers::Configured(Arc::new(NameServers::at(servers).map_err(failed)?))
+            Servers::Configured(Arc::new(NameServers::at(servers)?))
         };
-        let hosts = Watched::open(etc.join("hosts"), |path| Ok(read_hosts(path)));
-        Ok(Self {
-            hosts: hosts.map_err(failed)?,
-            servers,
-        })
+        Self::with(etc, servers)
+    }
+
+    pub(super) fn with(etc: &Path, servers: Servers) -> Result<Self, NetError> {
+        let hosts = Watched::open(etc.join("hosts"), |path| Ok(read_hosts(path)))?;
+        Ok(Self { hosts, servers })
     }
 
     pub(super) fn hosts(&self) -> Arc<Hosts> {
         self.hosts.current()
     }
 
-    pub(super) fn servers(&self) -> Arc<NameServers> {
+    /// Returns `None` if the system's resolver chooses the servers.
+    pub(super) fn servers(&self) -> Option<Arc<NameServers>> {
         match &self.servers {
-            Servers::Configured(servers) => Arc::clone(servers),
-            Servers::System(file) => file.current(),
+            Servers::Configured(servers) => Some(Arc::clone(servers)),
+            Servers::Listed(file) => Some(file.current()),
+            Servers::System => None,
         }
     }
-}
 
-fn read_resolv_conf(path: &Path) -> Result<NameServers, NetError> {
-    let (config, options) = parse_resolv_conf(std::fs::read(path)?)?;
-    NameServers::new(config, options)
+    /// Returns the known name servers as `ip:port`.
+    pub(super) fn server_addresses(&self) -> Vec<String> {
+        self.servers()
+            .map_or_else(Vec::new, |servers| servers.addresses.clone())
+    }
 }
 
 /// Reads a hosts file. If it is missing or unreadable, all names go to DNS.
@@ -68,7 +72,7 @@ fn read_hosts(path: &Path) -> Hosts {
 }
 
 /// The parsed contents of a file.
-struct Watched<T> {
+pub(crate) struct Watched<T> {
     path: PathBuf,
     read: fn(&Path) -> Result<T, NetError>,
     loaded: Mutex<(Option<Stamp>, Arc<T>)>,
@@ -83,7 +87,10 @@ fn stamp(path: &Path) -> Option<Stamp> {
 }
 
 impl<T> Watched<T> {
-    fn open(path: PathBuf, read: fn(&Path) -> Result<T, NetError>) -> Result<Self, NetError> {
+    pub(crate) fn open(
+        path: PathBuf,
+        read: fn(&Path) -> Result<T, NetError>,
+    ) -> Result<Self, NetError> {
         // The stamp comes first, so that a change during the read causes another read.
         let loaded = Mutex::new((stamp(&path), Arc::new(read(&path)?)));
         Ok(Self { path, read, loaded })

@@ -1,5 +1,7 @@
 //! Sends one packet and reads the resulting ICMP error from the kernel (`IP_RECVERR` in `ip(7)`).
 
+mod icmp;
+
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
@@ -10,7 +12,6 @@ use socket2::{Domain, Socket, Type};
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UdpSocket};
 
-use crate::icmp;
 use crate::tracer::{Asks, Packet, Reply};
 
 /// Payload size of a UDP datagram that probes a hop.

@@ -7,7 +7,10 @@ use crate::tracer::{Packet, Reply};
 
 /// Always fails, because this platform is not supported.
 pub(crate) fn is_supported(_: SocketAddr) -> io::Result<()> {
-    Err(io::ErrorKind::Unsupported.into())
+    Err(io::Error::new(
+        io::ErrorKind::Unsupported,
+        "traceroutes need Linux",
+    ))
 }
 
 #[expect(
