@@ -1,5 +1,6 @@
 # Installs Parallax from a packaged chart. Flux drops the symbolic links of a Git repository, through
-# which the chart reads the alert rules and dashboards. To publish the chart:
+# which the chart reads the alert rules and dashboards. A release's chart is at
+# oci://ghcr.io/OWNER/charts/parallax, and needs no `image` value. To publish your own:
 #   helm package deploy/helm/parallax && helm push parallax-0.7.0.tgz oci://registry.example.com/charts
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: OCIRepository
