@@ -1,5 +1,5 @@
 # Deploys an MCP server, checks it, and rolls it back if the server is at fault. Copy deploy/github/verify
-# into your repository, or refer to it as OWNER/REPOSITORY/deploy/github/verify@COMMIT.
+# into your repository, or refer to it as OWNER/REPOSITORY/deploy/github/verify@TAG and omit release-url.
 name: Deploy
 on:
   push:

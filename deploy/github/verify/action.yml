@@ -38,7 +38,7 @@ inputs:
   api-key:
     description: "An API key. Without one, the action uses the job's OIDC token, which needs the permission `id-token: write`."
   release-url:
-    description: Base URL of a Parallax release to download. Without it, `parallax` must be on the PATH.
+    description: Base URL of a Parallax release to download. Without it, the action uses the `parallax` on the PATH, or else downloads its own release.
   sha256:
     description: The expected checksum of the release's parallax-cli archive. The default is the one in its SHA256SUMS.
 
@@ -84,6 +84,7 @@ runs:
       shell: bash
       run: exec bash "$GITHUB_ACTION_PATH/run.sh"
       env:
+        ACTION_REPOSITORY: ${{ github.action_repository }}
         INPUT_ARGS: ${{ inputs.args }}
         INPUT_API_KEY: ${{ inputs.api-key }}
         INPUT_RELEASE_URL: ${{ inputs.release-url }}

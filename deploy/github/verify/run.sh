@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The step of action.yml. Downloads `parallax` if a release is given, and runs `parallax verify`.
+# The step of action.yml. Downloads `parallax` if necessary, and runs `parallax verify`.
 set -euo pipefail
 
 fail() {
@@ -7,27 +7,40 @@ fail() {
   exit 7
 }
 
-# Downloads and checks the release, and sets $parallax to the program in it.
+# Prints the URL of the action's own release. The version is read from the action's checkout, because
+# a workflow may refer to the action by its commit.
+own_release() {
+  local version
+  [ -n "${ACTION_REPOSITORY:-}" ] && [ -d "$GITHUB_ACTION_PATH/../../../crates/cli" ] || return 1
+  version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$GITHUB_ACTION_PATH/../../../Cargo.toml" | head -1)
+  echo "$GITHUB_SERVER_URL/$ACTION_REPOSITORY/releases/download/v$version"
+}
+
+# download URL: downloads and checks a release, and sets $parallax to the program in it.
 download() {
-  local base=${INPUT_RELEASE_URL%/} name sum=${INPUT_SHA256:-}
+  local base=${1%/} name sum=${INPUT_SHA256:-} checker=(sha256sum)
   case $base in
     https://* | http://127.0.0.1:*) ;;
     *) fail "release-url: use https://, so that the download cannot be modified in transit" ;;
   esac
   case $(uname -sm) in
     'Linux x86_64' | 'Linux aarch64') name=parallax-cli-$(uname -m) ;;
-    *) fail "release-url: releases exist only for Linux on x86_64 and aarch64; install parallax in an earlier step" ;;
+    'Darwin x86_64' | 'Darwin arm64')
+      name=parallax-cli-macos-$(uname -m | sed s/arm64/aarch64/)
+      checker=(shasum --algorithm 256)
+      ;;
+    *) fail "release-url: releases exist only for Linux and macOS on x86_64 and aarch64; install parallax in an earlier step" ;;
   esac
   fetch() {
     curl --fail --silent --show-error --location --proto-redir =https --retry 3 --output "$work/$1" "$base/$1" ||
-      fail "release-url: cannot download $1; check the URL"
+      fail "release-url: cannot download $1; set it to the URL of a release that needs no login"
   }
   fetch "$name.tar.gz"
   if [ -z "$sum" ]; then
     fetch SHA256SUMS
     sum=$(awk -v file="$name.tar.gz" '$2 == file { print $1 }' "$work/SHA256SUMS")
   fi
-  sha256sum --check --status <<<"$sum  $work/$name.tar.gz" ||
+  "${checker[@]}" --check --status <<<"$sum  $work/$name.tar.gz" ||
     fail "the checksum of $name.tar.gz does not match; check release-url and sha256"
   tar --extract --file "$work/$name.tar.gz" --directory "$work"
   parallax=$work/$name/parallax
@@ -35,8 +48,12 @@ download() {
 
 work=$(mktemp -d "${RUNNER_TEMP:-/tmp}/parallax.XXXXXX")
 parallax=parallax
-[ -z "${INPUT_RELEASE_URL:-}" ] || download
-command -v "$parallax" >/dev/null || fail "parallax is not on the PATH; set release-url, or install it in an earlier step"
+if [ -n "${INPUT_RELEASE_URL:-}" ]; then
+  download "$INPUT_RELEASE_URL"
+elif ! command -v parallax >/dev/null; then
+  release=$(own_release) || fail "parallax is not on the PATH; set release-url, or install it in an earlier step"
+  download "$release"
+fi
 
 args=()
 while read -r line; do
