@@ -1,5 +1,5 @@
-# Runs `make lint test` for every change, and `make test-long` every night. All logic is in .ci/run, so
-# that it also runs outside GitHub.
+# Runs `make lint test advisories` for every change, and `make test-long` every night.
+# All logic is in .ci/run and the Makefile, so that it also runs outside GitHub.
 name: ci
 
 on:
@@ -18,6 +18,18 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  # A new advisory can appear without any change, so it must not block the tests.
+  advisories:
+    runs-on: ubuntu-24.04
+    container: rust:1.95.0-bookworm
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
+      - run: make advisories
+
   test:
     runs-on: ubuntu-24.04
     container:
@@ -25,7 +37,7 @@ jobs:
       image: rust:1.95.0-bookworm
       # Tests create network namespaces and boot systemd.
       options: --privileged
-    timeout-minutes: 120
+    timeout-minutes: 300
     env:
       # Incremental state would not fit into GitHub's cache.
       CARGO_INCREMENTAL: "0"

@@ -1,9 +1,11 @@
-# Tests a tag such as v1.2.3, builds it for both architectures, and attests and publishes the result.
+# Builds, tests and publishes a tag such as v1.2.3. A manual run rehearses this, and publishes nothing.
+# `make test-publishing` tests the scripts. The time limits allow for runners with two cores.
 name: release
 
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -11,115 +13,219 @@ permissions:
 concurrency:
   group: release-${{ github.ref }}
 
+env:
+  # Incremental state would fill a runner's disk.
+  CARGO_INCREMENTAL: "0"
+
 jobs:
+  version:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - run: scripts/locations.sh
+
   test:
+    needs: version
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [lint, advisories, test, test-long]
     runs-on: ubuntu-24.04
     container:
       # The Debian release that the packages target.
       image: rust:1.95.0-bookworm
       # Tests create network namespaces and boot systemd.
       options: --privileged
-    timeout-minutes: 150
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
           # `make semver` needs the commit of the last release.
           fetch-depth: 0
-      - name: Check that the tag matches the version in Cargo.toml
-        run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: git config --global --add safe.directory "$PWD"
-      # Without micromamba, these test the bundled RocksDB that the release contains.
-      - run: .ci/run
-      - run: .ci/run test-long
+      - run: .ci/run ${{ matrix.target }}
 
-  build:
-    needs: test
-    runs-on: ubuntu-24.04
+  # No cache is used, so that a release is built from the source alone.
+  compile-linux:
+    needs: version
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     # This image's glibc is the oldest one that the coordinator supports.
     container: rust:1.95.0-bookworm
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
+      - run: scripts/prepare.sh python3:python3
+      - run: scripts/release-compile.sh binaries
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with: {name: "binaries-${{ matrix.runner }}", path: binaries, if-no-files-found: error, overwrite: true, retention-days: 7}
+
+  compile-macos:
+    needs: version
+    runs-on: macos-15
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
-      # No cache is used, so that a release is built from the source alone.
-      - run: git config --global --add safe.directory "$PWD"
-      - run: make release
-        env:
-          RELEASE_URL: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ github.ref_name }}
+      - run: rustup default 1.95.0
+      - run: scripts/release-compile.sh binaries
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
-        with:
-          name: release
-          path: dist
-          if-no-files-found: error
+        with: {name: binaries-macos, path: binaries, if-no-files-found: error, overwrite: true, retention-days: 7}
 
-  images:
-    needs: build
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
-    permissions:
-      contents: read
-      packages: write # to push the images; their visibility is set in each package's settings
-      id-token: write
-      attestations: write
+  # Each coordinator package includes the agents of both architectures.
+  pack:
+    needs: [compile-linux, compile-macos]
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    container: rust:1.95.0-bookworm
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
-        with:
-          name: release
-          path: dist
-      - run: cd dist && sha256sum --check SHA256SUMS
-      - run: sudo apt-get update && sudo apt-get install --yes busybox-static # the shell of parallax-ci
-      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
-        env:
-          TOKEN: ${{ github.token }}
-      - id: push
-        run: |
-          export IMAGES=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/
-          deploy/images/push.sh dist "${GITHUB_REF_NAME#v}" >> "$GITHUB_OUTPUT"
-          echo "images=$IMAGES" >> "$GITHUB_OUTPUT"
-      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
-        with:
-          subject-name: ${{ steps.push.outputs.images }}parallax-agent
-          subject-digest: ${{ steps.push.outputs.agent }}
-          push-to-registry: true
-      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
-        with:
-          subject-name: ${{ steps.push.outputs.images }}parallax-cli
-          subject-digest: ${{ steps.push.outputs.cli }}
-          push-to-registry: true
-      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
-        with:
-          subject-name: ${{ steps.push.outputs.images }}parallax-ci
-          subject-digest: ${{ steps.push.outputs.ci }}
-          push-to-registry: true
-      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
-        with:
-          subject-name: ${{ steps.push.outputs.images }}parallax-coordinator
-          subject-digest: ${{ steps.push.outputs.coordinator }}
-          push-to-registry: true
+        with: {pattern: "binaries-*", merge-multiple: true, path: binaries}
+      - run: git config --global --add safe.directory "$PWD"
+      - run: scripts/locations.sh >> "$GITHUB_ENV"
+      - run: scripts/prepare.sh python3:python3 jq:jq dh:debhelper
+      - run: BINARIES=binaries scripts/release.sh
+      - run: scripts/smoke.sh archives dist
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with: {name: "dist-${{ matrix.runner }}", path: dist, if-no-files-found: error, overwrite: true, retention-days: 7}
 
-  publish:
-    # Wait for the images too, so that a published release is complete.
-    needs: [build, images]
+  images:
+    needs: pack
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {name: "dist-${{ matrix.runner }}", path: dist}
+      - run: scripts/locations.sh >> "$GITHUB_ENV"
+      - run: sudo apt-get update && sudo apt-get install --yes busybox-static # the shell of parallax-ci
+      - run: deploy/images/save.sh dist "$VERSION" images
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with: {name: "images-${{ matrix.runner }}", path: images, if-no-files-found: error, overwrite: true, retention-days: 7}
+
+  assemble:
+    needs: images
     runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    services:
+      registry:
+        image: registry:2.8.3
+        ports: ["127.0.0.1:5000:5000"]
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {pattern: "dist-*", merge-multiple: true, path: dist}
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {pattern: "images-*", merge-multiple: true, path: images}
+      - run: scripts/locations.sh >> "$GITHUB_ENV"
+      - run: scripts/recipes.sh dist "$VERSION"
+      - run: scripts/checksums.sh dist
+      - name: Rehearse the pushes with a registry on the runner
+        run: |
+          export IMAGES=127.0.0.1:5000/
+          deploy/images/push.sh images "$VERSION"
+          deploy/helm/push.sh dist "$VERSION"
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with: {name: release, path: dist, if-no-files-found: error, overwrite: true, retention-days: 7}
+
+  smoke-macos:
+    needs: assemble
+    strategy:
+      matrix:
+        runner: [macos-15, macos-15-intel]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {name: release, path: dist}
+      - run: scripts/smoke.sh archives dist
+
+  # Only this job has permission to write.
+  publish:
+    if: github.event_name == 'push'
+    needs: [test, assemble, smoke-macos]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
     permissions:
       contents: write # to create the release
+      packages: write # to push the images and the charts
       id-token: write # to sign the attestations
       attestations: write # to store the attestations
     steps:
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
-          name: release
-          path: dist
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {name: release, path: dist}
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {pattern: "images-*", merge-multiple: true, path: images}
+      - run: scripts/locations.sh >> "$GITHUB_ENV"
       - run: cd dist && sha256sum --check SHA256SUMS
+      - name: Log in to the registry
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+        env:
+          TOKEN: ${{ github.token }}
+      - id: push
+        run: deploy/images/push.sh images "$VERSION" >> "$GITHUB_OUTPUT"
+      - run: deploy/helm/push.sh dist "$VERSION"
+      # In a private repository, attestations need GitHub Enterprise Cloud.
       - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+        if: ${{ !github.event.repository.private }}
+        with:
+          subject-name: ${{ env.IMAGES }}parallax-agent
+          subject-digest: ${{ steps.push.outputs.agent }}
+          push-to-registry: true
+      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+        if: ${{ !github.event.repository.private }}
+        with:
+          subject-name: ${{ env.IMAGES }}parallax-cli
+          subject-digest: ${{ steps.push.outputs.cli }}
+          push-to-registry: true
+      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+        if: ${{ !github.event.repository.private }}
+        with:
+          subject-name: ${{ env.IMAGES }}parallax-ci
+          subject-digest: ${{ steps.push.outputs.ci }}
+          push-to-registry: true
+      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+        if: ${{ !github.event.repository.private }}
+        with:
+          subject-name: ${{ env.IMAGES }}parallax-coordinator
+          subject-digest: ${{ steps.push.outputs.coordinator }}
+          push-to-registry: true
+      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+        if: ${{ !github.event.repository.private }}
         with:
           subject-checksums: dist/SHA256SUMS
+      # The release comes last, so that it is complete when it appears.
       - run: >-
           gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes
           ${{ contains(github.ref_name, '-') && '--prerelease' || '' }} dist/*

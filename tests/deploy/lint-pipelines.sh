@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints the Terraform module, the Ansible roles, the GitHub Action and the GitLab template.
+# Lints the Terraform module, the Ansible roles, the GitHub Action, the workflows and the GitLab template.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -12,14 +12,14 @@ trap 'wait; rm -rf "$work"' EXIT
 # The tools write into the directory that they check, so they get a copy.
 mkdir -p "$work"/{deploy,.github/workflows,.git}
 cp -r deploy/{ansible,github,terraform} "$work/deploy/"
-cp deploy/github/example.yml "$work/.github/workflows/"
+cp deploy/github/example.yml .github/workflows/*.yml "$work/.github/workflows/"
 
 # The slowest check runs beside the others.
 (cd "$work/deploy/ansible" && ANSIBLE_HOME=$work/ansible ansible-lint --offline --profile production --strict --nocolor \
   --project-dir . -q </dev/null >"$work/ansible.log" 2>&1) &
 ansible=$!
 
-shellcheck deploy/github/verify/run.sh deploy/images/{build,push}.sh
+shellcheck deploy/github/verify/run.sh deploy/images/*.sh deploy/helm/push.sh tests/packages/publishing.sh
 check-jsonschema --quiet --builtin-schema vendor.gitlab-ci deploy/gitlab/parallax.gitlab-ci.yml
 check-jsonschema --quiet --builtin-schema vendor.github-actions deploy/github/verify/action.yml
 cd "$work"
