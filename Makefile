@@ -424,6 +424,8 @@ test-release-files:
 	@tests/packages/release-files.sh
 
 test-publishing: build
+	@scripts/prepare.sh python3:python3 curl:curl jq:jq ip:iproute2 dh:debhelper dockerd:docker.io \
+	  docker-registry:docker-registry buildah:buildah busybox:busybox-static
 	@tests/packages/publishing.sh $(BIN)
 
 # --- Benchmark
