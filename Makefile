@@ -241,14 +241,14 @@ test:
 
 # An ordinary user skips what needs root, unless PARALLAX_REQUIRE_REAL=1 is set.
 IS_ROOT = $(filter 0,$(shell id -u))
-ROOT_STAGES = $(if $(IS_ROOT)$(filter 1,$(PARALLAX_REQUIRE_REAL)),test-deploy installs)
+ROOT_STAGES = $(if $(IS_ROOT)$(filter 1,$(PARALLAX_REQUIRE_REAL)),test-deploy test-publishing installs)
 LONG_TESTS := prepare-test real-long postfix build-tests nextest-long
 test-long: export PARALLAX_REQUIRE_REAL ?= $(if $(IS_ROOT),1,0)
 test-long:
 ifeq ($(CRATE)$(FILTER),)
 	@$(STAGES) prepare clippy-lean check-macos doc doctest semver $(LONG_TESTS) test-releases test-seeds test-unity \
 	  test-release-files $(ROOT_STAGES)
-	@$(if $(ROOT_STAGES),:,echo "skipped: test-deploy and installs need root")
+	@$(if $(ROOT_STAGES),:,echo "skipped: test-deploy, test-publishing and installs need root")
 else
 	@$(STAGES) $(LONG_TESTS)
 endif

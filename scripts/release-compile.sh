@@ -65,6 +65,11 @@ compile_with_static_rocksdb() {
   ROCKSDB_LIB_DIR=$STATIC_ROCKSDB/lib ROCKSDB_STATIC=1 CXXSTDLIB=m RUSTC_WRAPPER=$PWD/scripts/static-glibc.sh \
     cargo build "${agent_and_cli[@]}" --package parallax-coordinator --target "$triple"
   collect "$1" "$target/$triple/$profile/"{parallax-agent,parallax}
+  # Cargo does not notice a change of the wrapper, so it could reuse a dynamically linked program.
+  if [[ $(readelf --program-headers "$out/$1"/* 2> /dev/null) = *INTERP* ]]; then
+    echo "the agent or the CLI is not static; delete $target/$triple and try again" >&2
+    exit 1
+  fi
   cp "${COORDINATOR:-$target/$triple/$profile/parallax-coordinator}" "$out/$1/parallax-coordinator"
   # release.sh reads these for the bills of materials and the licence notices.
   cp "$STATIC_ROCKSDB/components.json" "$out/$1/static-rocksdb.json"

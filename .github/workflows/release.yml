@@ -67,7 +67,7 @@ jobs:
       - run: scripts/prepare.sh python3:python3
       - run: scripts/release-compile.sh binaries
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
-        with: {name: "binaries-${{ matrix.runner }}", path: binaries, if-no-files-found: error, overwrite: true, retention-days: 7}
+        with: {name: "binaries-${{ matrix.runner }}", path: binaries, if-no-files-found: error, overwrite: true, retention-days: 1}
 
   compile-macos:
     needs: version
@@ -80,7 +80,7 @@ jobs:
       - run: rustup default 1.95.0
       - run: scripts/release-compile.sh binaries
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
-        with: {name: binaries-macos, path: binaries, if-no-files-found: error, overwrite: true, retention-days: 7}
+        with: {name: binaries-macos, path: binaries, if-no-files-found: error, overwrite: true, retention-days: 1}
 
   # Each coordinator package includes the agents of both architectures.
   pack:
@@ -103,7 +103,7 @@ jobs:
       - run: BINARIES=binaries scripts/release.sh
       - run: scripts/smoke.sh archives dist
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
-        with: {name: "dist-${{ matrix.runner }}", path: dist, if-no-files-found: error, overwrite: true, retention-days: 7}
+        with: {name: "dist-${{ matrix.runner }}", path: dist, if-no-files-found: error, overwrite: true, retention-days: 1}
 
   images:
     needs: pack
@@ -122,7 +122,7 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes busybox-static # the shell of parallax-ci
       - run: deploy/images/save.sh dist "$VERSION" images
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
-        with: {name: "images-${{ matrix.runner }}", path: images, if-no-files-found: error, overwrite: true, retention-days: 7}
+        with: {name: "images-${{ matrix.runner }}", path: images, if-no-files-found: error, overwrite: true, retention-days: 1}
 
   assemble:
     needs: images
@@ -143,6 +143,8 @@ jobs:
       - run: scripts/locations.sh >> "$GITHUB_ENV"
       - run: scripts/recipes.sh dist "$VERSION"
       - run: scripts/checksums.sh dist
+      - run: helm template mesh "dist/parallax-$VERSION.tgz" --set agent.region=eu,agent.provider=example > /dev/null
+      - run: docker compose --file dist/compose.yaml config --quiet
       - name: Rehearse the pushes with a registry on the runner
         run: |
           export IMAGES=127.0.0.1:5000/

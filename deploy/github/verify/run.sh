@@ -33,7 +33,7 @@ download() {
   esac
   fetch() {
     curl --fail --silent --show-error --location --proto-redir =https --retry 3 --output "$work/$1" "$base/$1" ||
-      fail "release-url: cannot download $1; set it to the URL of a release that needs no login"
+      fail "release-url: cannot download $1; set it to the URL of a release that needs no login, or refer to the action by a published release's tag"
   }
   fetch "$name.tar.gz"
   if [ -z "$sum" ]; then

@@ -42,6 +42,10 @@ pub async fn dns_facts(dialer: &Dialer, host: &str) -> Option<DnsFacts> {
     let mut names = dialer.names.clone();
     names.has_v4 = true;
     names.has_v6 = true;
+    if names.sources.servers().is_none() && names.lookup_hosts_file(host).is_empty() {
+        return super::getaddrinfo::facts(host).await;
+    }
+
     let recorder = Fallback::default();
     // The recorder distinguishes a name without addresses from a failed query.
     let _ = names.resolve(host, Wait::Both, Some(&recorder)).await;

@@ -1,12 +1,12 @@
-//! Resolves names with the system's resolver. It hides TTLs and may omit records, so a lookup has
-//! no [`super::DnsFacts`].
+//! Resolves names with the system's resolver. It hides TTLs, and the records of an address family
+//! that this host cannot use.
 
 use std::net::IpAddr;
 
 use dns_lookup::{LookupError, LookupErrorKind as Kind};
 use model::Reason;
 
-use super::{MAX_ADDRESSES, Resolution, is_localhost, search_list_use};
+use super::{DnsFacts, MAX_ADDRESSES, Resolution, is_localhost, search_list_use};
 use crate::error::DialError;
 
 pub(super) async fn resolve(
@@ -33,6 +33,18 @@ pub(super) async fn resolve(
         ttl: None,
         resolver: vec!["system resolver".to_owned()],
     })
+}
+
+pub(super) async fn facts(name: &str) -> Option<DnsFacts> {
+    let found = resolve(name, |_| true).await.ok()?;
+    // Only a default route leads to this documentation address. Nothing is sent.
+    let has_ipv4 = crate::has_route(IpAddr::from([203, 0, 113, 1]));
+    facts_of(&found.addresses, has_ipv4)
+}
+
+/// Returns `None` if the system may have hidden the A records.
+fn facts_of(addresses: &[IpAddr], has_ipv4: bool) -> Option<DnsFacts> {
+    (has_ipv4 || addresses.iter().any(IpAddr::is_ipv4)).then(|| DnsFacts::of(addresses))
 }
 
 pub(super) async fn reverse(address: IpAddr) -> Option<String> {
@@ -119,6 +131,15 @@ mod tests {
     async fn addresses_of_the_wrong_family_are_no_result() {
         let error = resolve("localhost", |_| false).await.unwrap_err();
         assert_eq!(error.reason, Reason::DnsNoData);
+    }
+
+    #[test]
+    fn a_missing_a_record_counts_only_on_a_host_with_ipv4() {
+        let addresses = ["2606:4700::1".parse().unwrap()];
+        assert_eq!(facts_of(&addresses, false), None);
+
+        let facts = facts_of(&addresses, true).unwrap();
+        assert!(facts.has_public_ipv6 && !facts.has_public_ipv4);
     }
 
     #[test]

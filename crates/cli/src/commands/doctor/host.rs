@@ -12,7 +12,7 @@ const MIN_FREE_BYTES: u64 = 512 << 20;
 pub(super) fn tls_roots() -> CheckResult {
     let roots = dial::system_roots();
     let check = Check::TlsRoots;
-    let apt = "install the system's CA certificates: apt install ca-certificates";
+    let apt = "install the system's CA certificates; on Debian: apt install ca-certificates";
     match (roots.usable, roots.problem) {
         (0, Some(problem)) => CheckResult::fail(
             check,

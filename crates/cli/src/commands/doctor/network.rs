@@ -96,7 +96,8 @@ impl DnsResults {
     fn result(self) -> CheckResult {
         let check = Check::Dns;
         if !self.bad.is_empty() {
-            let hint = "check the name, /etc/resolv.conf, and that UDP and TCP port 53 are open";
+            let hint =
+                "check the name, the system's DNS settings, and that UDP and TCP port 53 are open";
             return CheckResult::fail(check, self.bad.join("; "), hint);
         }
         if self.good.is_empty() {
