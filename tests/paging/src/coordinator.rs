@@ -72,6 +72,8 @@ pub(crate) struct Coordinator {
     outbox_due: Ms,
     /// The trace, if one is wanted.
     pub(crate) log: Option<Vec<String>>,
+    /// A hash of every request and stored incident row, if one is wanted.
+    pub(crate) digest: Option<std::hash::DefaultHasher>,
 }
 
 impl Coordinator {
@@ -91,6 +93,7 @@ impl Coordinator {
             has_work: true,
             outbox_due: now,
             log,
+            digest: None,
         };
         coordinator.start(truth, now);
         for agent in 0..truth.agents.len() {

@@ -26,7 +26,7 @@ pub use history::{
 };
 pub use oracle::{Promise, Violation};
 pub use shrink::shrink;
-pub use world::{Report, run, trace};
+pub use world::{Report, digest, run, trace};
 
 /// Milliseconds since the Unix epoch, or a duration in milliseconds.
 type Ms = u64;

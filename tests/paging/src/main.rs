@@ -1,6 +1,7 @@
 //! Runs the histories of a range of seeds, and prints a short history for each kind of violation.
 //!
-//! Usage: `simulate-paging COUNT [FIRST_SEED]`. With a count of 1, it also prints the trace.
+//! Usage: `simulate-paging [--digests] COUNT [FIRST_SEED]`. With a count of 1, it also prints the trace.
+//! `--digests` prints only a hash of each history's output, which a refactoring must not change.
 
 #![expect(
     clippy::print_stdout,
@@ -11,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use paging_simulation::{generate, run, shrink, trace};
+use paging_simulation::{digest, generate, run, shrink, trace};
 
 /// Number of histories that are shrunk for each kind of violation.
 const EXAMPLES: u64 = 3;
@@ -19,15 +20,28 @@ const EXAMPLES: u64 = 3;
 const HISTORIES_PER_FAILURE: u64 = 200;
 
 fn main() -> ExitCode {
-    let arguments = std::env::args().skip(1).map(|it| it.parse::<u64>());
+    let mut arguments = std::env::args().skip(1).peekable();
+    let wants_digests = arguments.next_if_eq("--digests").is_some();
+    let arguments = arguments.map(|text| text.parse::<u64>());
     let (count, first) = match arguments.collect::<Result<Vec<_>, _>>().as_deref() {
         Ok(&[count]) => (count, 0),
         Ok(&[count, first]) => (count, first),
         Ok(_) | Err(_) => {
-            eprintln!("usage: simulate-paging COUNT [FIRST_SEED], with whole numbers");
+            eprintln!("usage: simulate-paging [--digests] COUNT [FIRST_SEED], with whole numbers");
             return ExitCode::from(2);
         }
     };
+
+    if !wants_digests {
+        return check(first, count);
+    }
+    for seed in first..first.saturating_add(count) {
+        println!("{seed} {:016x}", digest(&generate(seed)));
+    }
+    ExitCode::SUCCESS
+}
+
+fn check(first: u64, count: u64) -> ExitCode {
     let (mut seconds, mut counts) = (0, [0; 4]);
     let mut failures = BTreeMap::new();
     for seed in first..first.saturating_add(count) {

@@ -5,6 +5,7 @@ mod releases;
 mod steps;
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hasher as _};
 
 use fastrand::Rng;
 use verdict::Ask;
@@ -128,6 +129,16 @@ pub fn trace(history: &History) -> Vec<String> {
     // The caller already has the result.
     let _ = world.play(history);
     world.coordinator.log.unwrap_or_default()
+}
+
+/// Plays a history, and returns a hash of every request and stored incident row, with their times.
+#[must_use]
+pub fn digest(history: &History) -> u64 {
+    let mut world = World::new(history, None);
+    world.coordinator.digest = Some(DefaultHasher::new());
+    // A violation ends the history at the same point in builds that behave alike.
+    let _ = world.play(history);
+    world.coordinator.digest.unwrap_or_default().finish()
 }
 
 impl World {

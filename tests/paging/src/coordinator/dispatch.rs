@@ -1,5 +1,6 @@
 //! Stores the incident engine's changes, and makes the outbox's attempts.
 
+use std::hash::Hash as _;
 use std::time::Duration;
 
 use api_types::failures::IncidentDetail;
@@ -50,6 +51,9 @@ impl Coordinator {
         }
         let (store, mut changed) = (&mut self.store, Vec::new());
         for write in self.tracker.engine.take_writes() {
+            if let Some(digest) = &mut self.digest {
+                (now, format!("{write:?}")).hash(digest);
+            }
             match write {
                 Write::Header { header, is_changed } => {
                     changed.extend(is_changed.then_some(header.id));
@@ -96,6 +100,9 @@ impl Coordinator {
     fn attempt(&mut self, dispatch: Dispatch, services: &mut [Service], now: Ms) -> (Ms, Finished) {
         let mut duration = RESPONSE_TIME;
         let mut post = |url: &str, body: &serde_json::Value| {
+            if let Some(digest) = &mut self.digest {
+                (now, url, body.to_string()).hash(digest);
+            }
             let service = &mut services[resources::destination_of(url, body)];
             let response = service.post(body, now);
             if response.is_none() {
