@@ -10,10 +10,10 @@ use api_types::incidents::{
     IncidentEvidence, IncidentKind, IncidentSeverity, IncidentWitness, WitnessState,
 };
 use assessment::internal::{
-    Assessment, Cause, Closure, finding_headline, is_path, place_name, sides,
+    Assessment, Cause, Closure, Concern, finding_headline, is_path, place_name, sides,
 };
 use incident::internal::{
-    edit_window, failing_details, finding_subject, incident_of, offer_facts, record_closure,
+    Topic, edit_window, failing_details, incident_of, offer_facts, record_closure,
 };
 use incident::{Condition, Details, Group, Observation, Signal, Subject};
 use model::verdict::Verdict;
@@ -53,7 +53,7 @@ impl Tracker {
                 continue;
             };
             for symptom in Symptom::ALL {
-                let subject = finding_subject(symptom, name);
+                let subject = Topic::Monitor(name, Concern::Network(symptom)).subject();
                 match state.findings.get(symptom) {
                     None => self.end_finding(facts, subject, closure(&state.findings, symptom)),
                     Some(_) if monitor.verdict == Verdict::Maintenance => {
@@ -275,7 +275,7 @@ impl<'a> Warning<'a> {
             condition.severity = IncidentSeverity::Critical;
         }
         Self {
-            subject: finding_subject(finding.symptom, monitor),
+            subject: Topic::Monitor(monitor, Concern::Network(finding.symptom)).subject(),
             finding,
             assessment,
             condition,

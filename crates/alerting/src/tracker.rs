@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
-use assessment::internal::Closure;
+use assessment::internal::{Closure, Concern};
 use incident::internal::{
-    TeamRule, has_warned_about, member_name, set_storm_channels, set_teams, set_warning_channels,
+    TeamRule, Topic, has_warned_about, member_name, set_storm_channels, set_teams,
+    set_warning_channels,
 };
 use incident::{Engine, MINUTE, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
@@ -17,7 +18,6 @@ use crate::agents::AgentFaults;
 use crate::facts::Facts;
 use crate::findings::Findings;
 use crate::graces::Graces;
-use crate::unseen::is_gap;
 use crate::widgets::BrokenWidgets;
 
 /// If scans are further apart, the process was paused, and only [`PAUSED_SCAN`] counts as running time.
@@ -190,7 +190,7 @@ impl Tracker {
         self.engine
             .handle_deletions(|name| facts.state(name).is_some(), now);
         for subject in self.engine.subjects() {
-            let is_anomaly = subject.monitor().is_some_and(|it| it != subject.name);
+            let is_anomaly = Topic::of(&subject).is(Concern::Anomaly);
             let is_scanned = findings.kinds.contains(&subject.kind)
                 && !is_anomaly
                 && !findings.skipped.contains(&subject);
@@ -199,7 +199,7 @@ impl Tracker {
             } else if subject.kind == IncidentKind::Slo && !facts.has_slo(&subject.name) {
                 // The monitor has not recovered: its SLO was deleted or no longer selects it.
                 Signal::Deleted
-            } else if is_gap(&subject)
+            } else if Topic::of(&subject).is(Concern::Gap)
                 && facts
                     .state(&subject.name)
                     .is_some_and(|it| it.verdict == Verdict::Maintenance)
@@ -213,7 +213,9 @@ impl Tracker {
             let is_known = is_scanned && self.engine.reason(&subject) == Some("credential_expiry");
             // A gap that is not due keeps an alert open, but must not open one that release 0.5.0 left pending.
             let is_known = is_known
-                || is_scanned && is_gap(&subject) && self.engine.reason(&subject).is_none();
+                || is_scanned
+                    && Topic::of(&subject).is(Concern::Gap)
+                    && self.engine.reason(&subject).is_none();
             let signal = findings.signals.entry(subject).or_insert(absent);
             if is_known && *signal == Signal::Unknown {
                 *signal = Signal::Clear;
@@ -234,7 +236,8 @@ impl Tracker {
             if !self.engine.is_news(&subject, &signal) {
                 continue;
             }
-            let is_new_gap = is_gap(&subject) && matches!(signal, Signal::Failing(_));
+            let is_new_gap =
+                Topic::of(&subject).is(Concern::Gap) && matches!(signal, Signal::Failing(_));
             gaps += usize::from(is_new_gap);
             if is_new_gap && gaps > MAX_NEW_GAPS {
                 continue;
@@ -269,7 +272,7 @@ impl Tracker {
         let Some(name) = observation.subject.monitor() else {
             return Ok(Some(observation));
         };
-        if is_gap(&observation.subject)
+        if Topic::of(&observation.subject).is(Concern::Gap)
             && let Signal::Failing(condition) = &mut observation.signal
         {
             let obstacles = if is_detailed {

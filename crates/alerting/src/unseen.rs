@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
-use assessment::internal::WHOLE_MESH;
-use incident::internal::incident_of;
+use assessment::internal::{Concern, WHOLE_MESH};
+use incident::internal::{Topic, incident_of};
 use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Verdict;
 use notify::internal::mesh_owners;
@@ -97,7 +97,7 @@ pub(crate) struct Gap {
     obstacle: Obstacle,
     /// The running time for which that has been the obstacle, up to [`DELAY`].
     obstacle_lasted: Ms,
-    /// How long the server had served nobody, without a page, when the gap began. That time counts
+    /// How long every probe had been failing, without a page, when the gap began. That time counts
     /// towards the delay, so that the loss of the agents does not renew the deadline.
     #[serde(default)]
     head_start: Ms,
@@ -116,11 +116,6 @@ impl Gap {
         let lasted = self.head_start + self.lasted;
         lasted >= DELAY && (has_no_agent || lasted >= REBOOT_TIME + self.probe_time)
     }
-}
-
-/// Returns whether a subject is the lack of evidence about a monitor.
-pub(crate) fn is_gap(subject: &Subject) -> bool {
-    subject.kind == IncidentKind::Mesh && subject.monitor() == Some(&subject.name)
 }
 
 impl Tracker {
@@ -165,7 +160,7 @@ impl Tracker {
             else {
                 continue;
             };
-            let subject = Subject::new(IncidentKind::Mesh, &*sight.name);
+            let subject = Topic::Monitor(&sight.name, Concern::Gap).subject();
             let is_due = gap.is_due()
                 && (gap.has_known_cause() || incident_of(&self.engine, &subject).is_none());
             // Just after a start, the mesh has no agent either.
@@ -191,7 +186,11 @@ impl Tracker {
             gaps.insert(sight.name.to_string(), gap);
         }
         // A monitor that moves between replicas has no state for a while, which is no evidence either.
-        for subject in findings.skipped.iter().filter(|it| is_gap(it)) {
+        for subject in findings
+            .skipped
+            .iter()
+            .filter(|subject| Topic::of(subject).is(Concern::Gap))
+        {
             gaps.extend(self.graces.gaps.remove_entry(&subject.name));
         }
         self.graces.gaps = gaps;

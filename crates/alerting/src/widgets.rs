@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use assessment::internal::names;
-use incident::internal::widgets_subject;
+use assessment::internal::{Concern, names};
+use incident::internal::Topic;
 use incident::{Engine, Ms, Signal, Subject};
 use model::internal::{WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
 
@@ -22,7 +22,7 @@ impl BrokenWidgets {
         self.0
             .retain(|subject, _| engine.is_news(subject, &Signal::Clear));
         for (monitor, report) in &findings.widgets {
-            let subject = widgets_subject(monitor);
+            let subject = Topic::Monitor(monitor, Concern::Widgets).subject();
             let signal = self.signal(&subject, report, now);
             findings.signals.insert(subject, signal);
         }
@@ -77,7 +77,7 @@ mod tests {
                 widget("map", state),
             ];
             broken.signal(
-                &widgets_subject("docs"),
+                &Topic::Monitor("docs", Concern::Widgets).subject(),
                 &WidgetReport { items, omitted: 0 },
                 0,
             )

@@ -2,6 +2,7 @@
 //! server's users. `docs/design/assessment.md` lists who reads these decisions.
 
 mod access;
+mod concern;
 mod episode;
 mod grade;
 mod impact;
@@ -21,6 +22,7 @@ pub mod internal {
         AFTER_DEPLOY, Access, Answer, Credential, LATE_DEPLOY, Lockout, is_counted, is_refusal,
         is_serving,
     };
+    pub use crate::concern::Concern;
     pub use crate::episode::{Closure, first_failure};
     pub use crate::grade::Grade;
     pub use crate::impact::{Alert, Impact, Response, Service};

@@ -1,10 +1,10 @@
 //! Lists the monitors whose failed probes an incident keeps, and the subjects that page.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
-use assessment::internal::Part;
+use assessment::internal::{Concern, Part};
 use model::verdict::Verdict;
 
-use crate::engine::findings::widgets_monitor;
+use crate::topic::Topic;
 use crate::{Engine, Member, Ms, Record, Subject};
 
 /// A monitor in an incident about availability.
@@ -33,11 +33,8 @@ fn lead(record: &Record) -> Option<&str> {
 
 fn records(engine: &Engine) -> impl Iterator<Item = &Record> {
     engine.records().filter(|record| {
-        // Failed probes are no evidence about a widget.
-        let first = record.members.keys().next();
-        record.header.kind == IncidentKind::Availability
-            && record.header.manual_title.is_none()
-            && first.is_none_or(|name| widgets_monitor(name).is_none())
+        let concern = Topic::of_first_member(record).and_then(Topic::concern);
+        record.header.manual_title.is_none() && concern.is_some_and(Concern::is_probed)
     })
 }
 

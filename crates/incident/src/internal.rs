@@ -13,19 +13,17 @@ pub mod affected {
 use assessment::internal::Closure;
 
 pub use crate::engine::actions::{DEFAULT_SNOOZE, MAX_SNOOZE};
-pub use crate::engine::expiries::{has_warned_about, set_warning_channels};
 pub use crate::engine::facts::{edit_window, offer_facts};
-pub use crate::engine::findings::{
-    failing_details, finding_in, finding_subject, member_name, widgets_monitor, widgets_subject,
-};
 pub use crate::engine::notes::{RevisionError, add_note, revise_note};
+pub use crate::engine::observe::{failing_details, has_warned_about};
 pub use crate::engine::past::record_past_outage;
 pub use crate::engine::responses::{Author, acknowledge, resolve};
 pub use crate::engine::rewind::rewind;
 pub use crate::engine::storms::{set_storm_channels, set_storm_grouping};
-pub use crate::engine::teams::{Team, TeamRule};
+pub use crate::engine::teams::{Team, TeamRule, set_warning_channels};
 pub use crate::engine::timers::{defer_opening, openings};
 pub use crate::render::edit_sentence;
+pub use crate::topic::{Topic, member_name};
 pub use crate::verdicts::{member_facts, observations};
 use crate::{ActionError, Engine, Ms, Note, Subject};
 

@@ -24,6 +24,7 @@ mod observation;
 mod perspective;
 mod record;
 mod render;
+mod topic;
 mod verdicts;
 
 pub use engine::{ActionError, Engine, Manual, Note, Track, Write};

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use api_types::incidents::{IncidentDeploy, IncidentEvidence, IncidentKind, IncidentSeverity};
-use assessment::internal::Cause;
+use assessment::internal::{Cause, Concern};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 use crate::Ms;
+use crate::topic::Topic;
 
 /// Something that can have one kind of problem.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -28,18 +29,13 @@ impl Subject {
     /// Returns the subject that records whether a monitor is affected by a mesh anomaly.
     #[must_use]
     pub fn anomaly(monitor: &str) -> Self {
-        Self::new(IncidentKind::Mesh, format!("anomaly {monitor}"))
+        Topic::Monitor(monitor, Concern::Anomaly).subject()
     }
 
     /// Returns the monitor whose deletion or pause ends this subject's problem.
     #[must_use]
     pub fn monitor(&self) -> Option<&str> {
-        // The name of a part of the mesh has a space.
-        if self.kind == IncidentKind::Mesh && self.name.contains(' ') {
-            self.name.strip_prefix("anomaly ")
-        } else {
-            Some(self.member_name())
-        }
+        Topic::of(self).monitor()
     }
 }
 

@@ -9,9 +9,9 @@ use api_types::incidents::{
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use crate::engine::findings::member_name;
 use crate::engine::storms::Storm;
 use crate::engine::teams::Team;
+use crate::topic::{Topic, member_name};
 use crate::{DEPLOY_WINDOW, Member, Ms};
 
 /// The part of an incident that has a fixed size.
@@ -221,11 +221,11 @@ impl Record {
             .map(|(name, member)| (member_name(name), member))
     }
 
-    /// Returns a monitor's row. All members of a finding's incident have the same symptom.
+    /// Returns a monitor's row.
     pub(crate) fn member_of(&self, monitor: &str) -> Option<&Member> {
-        let first = self.members.keys().next()?;
-        let prefix = first.strip_suffix(member_name(first))?;
-        self.members.get(&format!("{prefix}{monitor}"))
+        let concern = Topic::of_first_member(self)?.concern()?;
+        self.members
+            .get(&Topic::Monitor(monitor, concern).subject().name)
     }
 
     /// Creates a record without members or timeline.

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use alerting::internal::{AgentState, Findings, PeerPath, ToolChange, warning};
 use api_types::incidents::IncidentKind;
-use incident::internal::{finding_in, widgets_monitor, widgets_subject};
+use assessment::internal::Concern;
+use incident::internal::Topic;
 use incident::{Condition, Group, Ms, Signal, Subject};
 use jiff::Timestamp;
 use model::contract::ChangeClass;
@@ -168,7 +169,8 @@ impl Scan {
     pub(super) fn scan_network(&mut self, summaries: &Summaries, known: &BTreeSet<Subject>) {
         let warned = known
             .iter()
-            .filter_map(|it| Some(finding_in(&it.name)?.1.into()));
+            .map(Topic::of)
+            .filter_map(|topic| topic.symptom().and(topic.monitor()).map(Arc::from));
         for name in BTreeSet::from_iter(summaries.with_findings().chain(warned)) {
             let row = self.current(summaries, IncidentKind::Availability, &name);
             let summary = row.map(|row| row.summary);
@@ -184,7 +186,13 @@ impl Scan {
     pub(super) fn scan_widgets(&mut self, sources: &Sources, known: &BTreeSet<Subject>) {
         let summaries = sources.status.summaries();
         let checked = BTreeSet::from_iter(sources.assignments.options.names(|it| it.widgets));
-        let warned = BTreeSet::from_iter(known.iter().filter_map(|it| widgets_monitor(&it.name)));
+        let warned = BTreeSet::from_iter(
+            known
+                .iter()
+                .map(Topic::of)
+                .filter(|topic| topic.is(Concern::Widgets))
+                .filter_map(Topic::monitor),
+        );
         for name in &checked {
             if let Some(report) = summaries.widgets(name)
                 && (report.broken().next().is_some() || warned.contains(name.as_str()))
@@ -202,7 +210,9 @@ impl Scan {
                 .parse()
                 .is_ok_and(|id| sources.assignments.checks_only_login(&id));
             if !checked.contains(name) || is_only_login && row.summary.widgets.is_none() {
-                self.findings.edited.push(widgets_subject(name));
+                self.findings
+                    .edited
+                    .push(Topic::Monitor(name, Concern::Widgets).subject());
             }
         }
     }

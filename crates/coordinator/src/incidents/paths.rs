@@ -6,7 +6,7 @@ use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::Incident;
 use assessment::internal::regional_sides;
-use incident::internal::{affected, finding_in};
+use incident::internal::{Topic, affected};
 use model::verdict::Verdict;
 use store::{Store as _, StoreError, Transaction};
 use verdict::Ms;
@@ -105,7 +105,7 @@ impl Incidents {
 
     /// Returns the symptom of an incident about network findings.
     async fn symptom(&self, id: u64) -> Result<Option<Symptom>, StoreError> {
-        let of = |record: &incident::Record| Some(finding_in(record.members.keys().next()?)?.0);
+        let of = |record: &incident::Record| Topic::of_first_member(record)?.symptom();
         if let Some(symptom) = self.read(|engine| engine.record(id).map(of)).await? {
             return Ok(symptom);
         }

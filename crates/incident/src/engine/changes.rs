@@ -112,16 +112,4 @@ impl Engine {
         self.raise(id, "The tools changed again during the snooze", now);
         Some(Onset::Continues)
     }
-
-    /// Returns whether the incident about a change stands for the verdict that the tools degrade. That
-    /// ends one delay after the change does, because only new probes update the verdict.
-    pub(super) fn is_covered_by_change(&self, seen: &Observation, now: Ms) -> bool {
-        let Some(condition) = seen.condition().filter(|it| it.details.is_about_tools()) else {
-            return false;
-        };
-        let subject = Subject::new(IncidentKind::Contract, &seen.subject.name);
-        let is_recent = |it: &Member| it.until.is_none_or(|at| now < at + condition.delay);
-        self.tracks.contains_key(&subject)
-            || self.member(&subject).is_some_and(|(_, it)| is_recent(it))
-    }
 }

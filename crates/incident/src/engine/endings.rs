@@ -6,6 +6,7 @@ use assessment::internal::{Closure, Impact};
 use model::verdict::Verdict;
 
 use super::Engine;
+use super::inhibitions::BY_EXPIRY;
 use super::observe::entry;
 use crate::verdicts::rank;
 use crate::{Condition, Member, Ms, Observation, Signal, Subject};
@@ -32,7 +33,7 @@ impl Engine {
                     && condition.keeps_severity;
             let is_lesser = condition.severity < it.severity
                 || condition.details.is_about_tools() && !it.details.is_about_tools()
-                || self.is_covered_by_expiry(seen, seen.at) && !it.details.is_certificate_check()
+                || BY_EXPIRY.applies(self, seen, seen.at) && !it.details.is_certificate_check()
                 || condition.delay > 0
                     && !condition.keeps_severity
                     && rank(seen.verdict) < rank(it.worst.0);

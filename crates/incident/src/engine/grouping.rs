@@ -3,8 +3,8 @@
 use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
 
 use super::Engine;
-use super::findings::finding_in;
 use crate::engine::teams::Team;
+use crate::topic::Topic;
 use crate::{Condition, GROUP_WINDOW, Group, Header, Ms, Observation};
 
 /// Number of incidents with one key that are examined, newest first.
@@ -203,7 +203,9 @@ fn place_keys(seen: &Observation, condition: &Condition) -> Vec<String> {
         return Vec::new();
     };
     // An incident has one row for each monitor, so symptoms do not share one.
-    let kind = finding_in(&seen.subject.name).map_or("place", |(symptom, _)| symptom.as_str());
+    let kind = Topic::of(&seen.subject)
+        .symptom()
+        .map_or("place", |symptom| symptom.as_str());
     let place = sides.label();
     let others = sides
         .sole_suspects()

@@ -3,11 +3,11 @@
 use api_types::incidents::{MemberState, TimelineEvent};
 use model::verdict::Verdict;
 
-use super::findings::LOSSY_FAILURE_DELAY;
+use super::inhibitions::{BY_EXPIRY, BY_LOSS, LOSSY_FAILURE_DELAY};
 use super::{Engine, Track};
 use crate::member::Onset;
 use crate::verdicts::rank;
-use crate::{Condition, Entry, Member, MonitorInfo, Ms, Observation, Signal, Subject};
+use crate::{Condition, Details, Entry, Member, MonitorInfo, Ms, Observation, Signal, Subject};
 
 impl Engine {
     /// Returns whether `signal`, from a periodic scan, differs from what the engine knows. A change
@@ -81,7 +81,7 @@ impl Engine {
     /// Applies the current state of a subject.
     pub fn handle_observation(&mut self, mut observation: Observation, now: Ms) {
         if self.active_incident(&observation.subject).is_none()
-            && self.is_explained_by_loss(&observation, now)
+            && BY_LOSS.applies(self, &observation, now)
             && let Signal::Failing(condition) = &mut observation.signal
         {
             condition.delay = condition.delay.max(LOSSY_FAILURE_DELAY);
@@ -172,7 +172,7 @@ impl Engine {
             due: running,
             observation: previous,
         }) = self.tracks.get(&observation.subject)
-            && !self.is_covered_by_expiry(previous, observation.at)
+            && !BY_EXPIRY.applies(self, previous, observation.at)
             && let Some(previous) = previous.condition()
             && previous.delay == condition.delay
             && previous.details.is_about_tools() == condition.details.is_about_tools()
@@ -296,4 +296,19 @@ pub(super) fn entry(event: TimelineEvent, observation: &Observation, member: &Me
         verdict: observation.verdict.filter(|_| is_monitor),
         ..Entry::new(event, &observation.text, observation.at)
     }
+}
+
+/// Returns the description of a subject that is failing in an incident.
+#[must_use]
+pub fn failing_details<'a>(engine: &'a Engine, subject: &Subject) -> Option<&'a Details> {
+    let (_, member) = engine.member(subject)?;
+    (member.state == MemberState::Failing).then_some(&member.details)
+}
+
+/// Returns whether the subject's incident was opened for the certificate with this group key.
+pub fn has_warned_about(engine: &Engine, subject: &Subject, key: &str) -> bool {
+    let header = engine
+        .active_incident(subject)
+        .and_then(|id| engine.header(id));
+    header.is_some_and(|header| header.groups.iter().any(|group| group == key))
 }

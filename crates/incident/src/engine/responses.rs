@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Engine;
 use super::actions::{DEFAULT_SNOOZE, MAX_SNOOZE, resolution_text};
-use super::findings::member_name;
 use super::notes::add_note;
 use crate::perspective::Perspective;
+use crate::topic::member_name;
 use crate::{ActionError, Entry, Header, Member, Ms, Note, Record, Subject};
 
 /// How often an expired snooze is checked while its member is recovering or in maintenance.

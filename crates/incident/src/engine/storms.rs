@@ -4,12 +4,13 @@
 //! most once in [`ALERT_INTERVAL`].
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
+use assessment::internal::Concern;
 use serde::{Deserialize, Serialize};
 
 use super::Engine;
-use super::findings::finding_in;
 use super::teams::Team;
 use super::timers::Timer;
+use crate::topic::Topic;
 use crate::{Entry, Header, MINUTE, Ms, Subject};
 
 /// A storm begins after this many critical incidents of a team have alerted within [`WINDOW`].
@@ -79,11 +80,7 @@ impl Engine {
         now: Ms,
     ) -> Option<(u64, TimelineEvent)> {
         // Findings with one symptom already share an incident, and a storm has one row for each monitor.
-        if finding_in(&subject.name).is_some() {
-            return None;
-        }
-        let kind = subject.kind;
-        if !self.storms.applies_to(team) || kind != KIND {
+        if !Topic::of(subject).is(Concern::Verdict) || !self.storms.applies_to(team) {
             return None;
         }
         let latest = self

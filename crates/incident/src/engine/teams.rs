@@ -184,3 +184,8 @@ impl Engine {
         id
     }
 }
+
+/// Sets the rule that returns the channels that a monitor's warnings of one kind reach.
+pub fn set_warning_channels(engine: &mut Engine, rule: TeamRule) {
+    engine.warning_channels = Teams(Some(rule));
+}

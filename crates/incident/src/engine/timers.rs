@@ -1,10 +1,8 @@
 //! The changes that happen when time passes.
 
-use api_types::incidents::{IncidentKind, TimelineEvent};
-use model::verdict::Verdict;
+use api_types::incidents::TimelineEvent;
 
-use super::{Engine, Track};
-
+use super::{Engine, Track, inhibitions};
 use crate::{
     DRILL_DURATION, Entry, FLAP_HOLD, FLAP_WINDOW, Header, MINUTE, Member, Ms, Observation,
     SETTLE_DELAY, Subject,
@@ -103,15 +101,9 @@ impl Engine {
             && *due == fired
         {
             let observation = observation.clone();
-            // The page about a monitor without evidence covers the warning that it has no verdict.
-            let gap = self.member(&Subject::new(IncidentKind::Mesh, &subject.name));
-            let is_covered = observation.lacks_evidence()
-                && gap.is_some_and(|(_, it)| it.is_active())
-                || observation.verdict == Some(Verdict::Degraded)
-                    && self.is_explained_by_loss(&observation, now)
-                || self.is_explained_by_address(&observation, now)
-                || self.is_covered_by_change(&observation, now)
-                || self.is_covered_by_expiry(&observation, now);
+            let is_covered = inhibitions::ALL
+                .iter()
+                .any(|rule| rule.applies(self, &observation, now));
             if let Some(condition) = observation.condition().filter(|_| is_covered) {
                 let due = now + condition.delay.max(MINUTE);
                 self.put_track(subject, Some(Track::Pending { due, observation }));

@@ -6,10 +6,10 @@ use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState}
 use api_types::internal::facts_in;
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{
-    Area, Assessment, Cause, EVERYWHERE, Part, Symptom, address_symptom, regional_sides,
+    Area, Assessment, Cause, Concern, EVERYWHERE, Part, Symptom, address_symptom, regional_sides,
 };
 use model::Reason;
-use model::internal::{WIDGET_BROKEN, login, next_step, phrase};
+use model::internal::{login, next_step, phrase};
 use model::verdict::Verdict;
 
 use super::{Message, elapsed};
@@ -86,9 +86,10 @@ pub(super) struct Problem<'a> {
 
 impl<'a> Problem<'a> {
     pub(super) fn of(incident: &'a Incident, context: &'a Context) -> Self {
-        let is_probed = incident.kind == IncidentKind::Availability
-            && !incident.drill
-            && incident.reason.as_deref() != Some(WIDGET_BROKEN);
+        let concern =
+            |kind| Concern::of(kind, incident.reason.as_deref(), incident.scope.as_deref());
+        let kind = incident.kind.known().copied();
+        let is_probed = !incident.drill && kind.map(concern).is_some_and(Concern::is_probed);
         let own = incident.reason.as_ref().filter(|_| is_probed);
         let own: Option<Reason> = own.and_then(|code| code.parse().ok());
         let why = incident.evidence.as_ref().map_or("", |it| &it.why);

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use api_types::incidents::{Incident, IncidentKind, MemberState};
-use assessment::internal::{address_symptom, is_path};
-use model::internal::WIDGET_BROKEN;
+use api_types::incidents::{Incident, MemberState};
+use assessment::internal::Concern;
 use verdict::Ms;
 
 use super::log::{Entry, Service};
@@ -14,17 +13,14 @@ use super::{MINUTE, ms};
 /// Returns the period in which each monitor failed during an ended incident.
 #[must_use]
 pub fn failing_periods(incident: &Incident) -> BTreeMap<String, Range<Ms>> {
-    let is_measured = incident.kind == IncidentKind::Availability && !incident.manual;
-    let members = incident
-        .members
-        .iter()
-        .filter(|it| is_measured && it.state != MemberState::Moved);
-    // A real outage can occur during a network finding or a widget fault, and has another incident.
-    let members = members.filter(|it| {
-        address_symptom(it.reason.as_deref()).is_none()
-            && it.reason.as_deref() != Some(WIDGET_BROKEN)
-            && !is_path(it.reason.as_deref(), it.scope.as_deref())
+    let Some(&kind) = incident.kind.known().filter(|_| !incident.manual) else {
+        return BTreeMap::new();
+    };
+    let members = incident.members.iter().filter(|member| {
+        let concern = Concern::of(kind, member.reason.as_deref(), member.scope.as_deref());
+        concern.is_downtime() && member.state != MemberState::Moved
     });
+
     let periods = members.filter_map(|member| {
         // A member's row has only its latest failure.
         let own = incident
