@@ -11,8 +11,8 @@ mod text;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::IncidentKind;
-use incident::internal::incident_of;
-use incident::{Condition, Engine, Group, MINUTE, Ms, Signal, Subject};
+use incident::internal::Engine;
+use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Fault;
 use verdict::internal::Site;
 
@@ -107,12 +107,12 @@ impl AgentFaults {
         let agents = std::mem::take(&mut findings.agents);
         let paths = std::mem::take(&mut findings.paths);
         let mut survey = Survey::new(&agents, &paths, |it| {
-            incident_of(engine, &Trouble::Loss.subject(it)).is_some()
+            engine.active_incident(&Trouble::Loss.subject(it)).is_some()
         });
         survey.has_disk_failed = std::mem::take(&mut findings.has_disk_failed);
         survey.proxy_faults = std::mem::take(&mut findings.proxy_faults);
         survey.find_slow_dns(&std::mem::take(&mut findings.dns_times), |it| {
-            incident_of(engine, &Trouble::Dns.subject(it)).is_some()
+            engine.active_incident(&Trouble::Dns.subject(it)).is_some()
         });
         let mut known = std::mem::take(&mut self.0);
         for trouble in [
@@ -212,7 +212,7 @@ fn cohorts<'a>(
     affected.sort_by_key(|it| it.0);
     let (mut cohorts, mut wave) = (BTreeMap::new(), None);
     for &(since, agent) in &affected {
-        let incident = incident_of(engine, &trouble.subject(agent));
+        let incident = engine.active_incident(&trouble.subject(agent));
         let key = if let Some(id) = incident {
             Key::Open(id)
         } else {

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use api_types::incidents::IncidentDeploy;
 use api_types::member_facts::MonitorEdit;
 use assessment::internal::Access;
-use incident::internal::access::Known;
+use incident::internal::Known;
 use incident::{MonitorInfo, Ms};
 use model::verdict::Verdict;
 use verdict::Transition;

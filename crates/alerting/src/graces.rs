@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use api_types::incidents::IncidentKind;
-use incident::internal::{defer_opening, incident_of, openings};
-use incident::{Engine, MINUTE, Ms, Subject};
+use incident::internal::Engine;
+use incident::{MINUTE, Ms, Subject};
 use serde::{Deserialize, Serialize};
 use verdict::internal::DEPARTURE_TIMEOUT;
 
@@ -52,7 +52,7 @@ impl Graces {
             (agent.name.clone(), absence.min(DEPARTURE_TIMEOUT))
         }));
         if !self.openings.is_empty() {
-            let pending = BTreeMap::from_iter(openings(engine));
+            let pending = BTreeMap::from_iter(engine.openings());
             self.openings.retain_mut(|(subject, spent)| {
                 *spent = (*spent + elapsed).min(STARTUP_GRACE);
                 pending.contains_key(subject)
@@ -65,16 +65,12 @@ impl Graces {
         if now >= started_at + STARTUP_GRACE {
             return;
         }
-        let due = openings(engine).filter(|(_, due)| *due <= now);
+        let due = engine.openings().filter(|(_, due)| *due <= now);
         let due = Vec::from_iter(due.map(|(subject, _)| subject.clone()));
         let mut spent = BTreeMap::from_iter(self.openings.drain(..));
         for subject in due {
             let left = STARTUP_GRACE.saturating_sub(*spent.entry(subject.clone()).or_default());
-            defer_opening(
-                engine,
-                &subject,
-                (now + left).min(started_at + STARTUP_GRACE),
-            );
+            engine.defer_opening(&subject, (now + left).min(started_at + STARTUP_GRACE));
         }
         self.openings.extend(spent);
     }
@@ -83,7 +79,7 @@ impl Graces {
     pub(crate) fn stored(&self, engine: &Engine) -> Self {
         let mut gaps = Vec::from_iter(&self.gaps);
         gaps.sort_by_cached_key(|(name, gap)| {
-            let incident = incident_of(engine, &Subject::new(IncidentKind::Mesh, *name));
+            let incident = engine.active_incident(&Subject::new(IncidentKind::Mesh, *name));
             (incident.is_some(), Reverse(gap.lasted))
         });
         gaps.truncate(MAX_STORED);

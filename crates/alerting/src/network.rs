@@ -12,9 +12,7 @@ use api_types::incidents::{
 use assessment::internal::{
     Assessment, Cause, Closure, Concern, finding_headline, is_path, place_name, sides,
 };
-use incident::internal::{
-    Topic, edit_window, failing_details, incident_of, offer_facts, record_closure,
-};
+use incident::internal::{Topic, Update, edit_window};
 use incident::{Condition, Details, Group, Observation, Signal, Subject};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
@@ -57,8 +55,8 @@ impl Tracker {
                 match state.findings.get(symptom) {
                     None => self.end_finding(facts, subject, closure(&state.findings, symptom)),
                     Some(_) if monitor.verdict == Verdict::Maintenance => {
-                        self.engine.handle_observation(
-                            Observation::new(subject, Signal::Muted, facts.now()),
+                        self.engine.handle(
+                            Observation::new(subject, Signal::Muted, facts.now()).into(),
                             facts.now(),
                         );
                     }
@@ -84,7 +82,7 @@ impl Tracker {
                 warning.assessment.cause = Cause::AgentNetwork;
             }
             let is_known =
-                failing_details(&self.engine, &warning.subject) == Some(&warning.condition.details);
+                self.engine.failing_details(&warning.subject) == Some(&warning.condition.details);
             if self.has_changed(&warning) || remark.is_some() && !is_known {
                 outdated.push(warning);
             }
@@ -98,10 +96,9 @@ impl Tracker {
     /// Returns a warning about paths that a verdict has opened, as up to release 0.5.0.
     /// Verdicts continue that warning until it ends.
     pub(crate) fn path_warning(&self, monitor: &str) -> Option<&Details> {
-        let details = failing_details(
-            &self.engine,
-            &Subject::new(IncidentKind::Availability, monitor),
-        )?;
+        let details = self
+            .engine
+            .failing_details(&Subject::new(IncidentKind::Availability, monitor))?;
         is_path(details.reason.as_deref(), details.scope.as_deref()).then_some(details)
     }
 
@@ -112,29 +109,31 @@ impl Tracker {
         };
         self.path_warning(&warning.evidence.monitor)
             .is_some_and(is_same)
-            && incident_of(&self.engine, &warning.subject).is_none()
+            && self.engine.active_incident(&warning.subject).is_none()
     }
 
     fn has_changed(&self, warning: &Warning) -> bool {
         let new = &warning.condition.details;
-        failing_details(&self.engine, &warning.subject).is_none_or(|old| {
-            if warning.finding.symptom.is_about_addresses() {
-                // Addresses recover one by one, which is no news.
-                let is_named = |part| {
-                    old.scope
+        self.engine
+            .failing_details(&warning.subject)
+            .is_none_or(|old| {
+                if warning.finding.symptom.is_about_addresses() {
+                    // Addresses recover one by one, which is no news.
+                    let is_named = |part| {
+                        old.scope
+                            .iter()
+                            .flat_map(|it| it.split(" + "))
+                            .any(|it| it == part)
+                    };
+                    let has_grown = !new
+                        .scope
                         .iter()
                         .flat_map(|it| it.split(" + "))
-                        .any(|it| it == part)
-                };
-                let has_grown = !new
-                    .scope
-                    .iter()
-                    .flat_map(|it| it.split(" + "))
-                    .all(is_named);
-                return has_grown || old.scope == new.scope && old.headline != new.headline;
-            }
-            old.scope != new.scope || new.regions.iter().any(|it| !old.regions.contains(it))
-        })
+                        .all(is_named);
+                    return has_grown || old.scope == new.scope && old.headline != new.headline;
+                }
+                old.scope != new.scope || new.regions.iter().any(|it| !old.regions.contains(it))
+            })
     }
 
     async fn report_finding<E>(
@@ -160,8 +159,13 @@ impl Tracker {
             evidence: Some(warning.evidence),
             ..Observation::new(warning.subject, Signal::Failing(warning.condition), now)
         };
-        offer_facts(&mut self.engine, &seen, member);
-        self.engine.handle_observation(seen, now);
+        self.engine.handle(
+            Update {
+                facts: Some(member),
+                ..seen.into()
+            },
+            now,
+        );
         Ok(())
     }
 
@@ -179,16 +183,19 @@ impl Tracker {
             .monitor()
             .and_then(|name| facts.state(name))
             .map(|it| it.verdict);
-        let mut seen = Observation::new(subject.clone(), Signal::Clear, now);
+        let mut seen = Observation::new(subject, Signal::Clear, now);
         // Any other verdict belongs to another incident.
         seen.verdict = verdict.filter(|it| *it == Verdict::Up);
         if let Some(closure) = closure {
             seen.text = format!("No recovery was seen: {}", closure.text());
         }
-        self.engine.handle_observation(seen, now);
-        if let Some(closure) = closure {
-            record_closure(&mut self.engine, &subject, closure, now);
-        }
+        self.engine.handle(
+            Update {
+                closure,
+                ..seen.into()
+            },
+            now,
+        );
     }
 }
 

@@ -72,7 +72,7 @@ impl StoreAlarm {
         };
         let engine = &mut self.tracker.engine;
         let subject = Subject::new(IncidentKind::Mesh, "the store");
-        engine.handle_observation(Observation::new(subject, signal, now), now);
+        engine.handle(Observation::new(subject, signal, now).into(), now);
         engine.handle_timeout(now);
         let is_change = |it: &Write| {
             matches!(

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use api_types::incidents::{IncidentDeploy, IncidentKind, TimelineEvent};
-use incident::internal::access::Known;
+use incident::internal::Known;
 use incident::{MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
 use resource::{Resource, ResourceSet};
@@ -160,7 +160,7 @@ fn an_earlier_releases_incident_about_all_agents_ends_when_one_returns() {
     let mut tracker = Tracker::default();
     let signal = Signal::Failing(warning("no_agents", String::new(), String::new(), START));
     let seen = Observation::new(Subject::new(IncidentKind::Mesh, "agents"), signal, START);
-    tracker.engine.handle_observation(seen, START);
+    tracker.engine.handle(seen.into(), START);
     scan(&mut tracker, &["docs"], &[false], START);
     assert_eq!(tracker.engine.record(1).unwrap().header.resolved_at, None);
     scan(&mut tracker, &[], &[true], START + 6 * MINUTE);

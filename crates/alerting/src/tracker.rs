@@ -5,11 +5,8 @@ use std::sync::Arc;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use assessment::internal::{Closure, Concern};
-use incident::internal::{
-    TeamRule, Topic, has_warned_about, member_name, set_storm_channels, set_teams,
-    set_warning_channels,
-};
-use incident::{Engine, MINUTE, Ms, Observation, Signal, Subject};
+use incident::internal::{Engine, TeamRule, Topic, member_name};
+use incident::{MINUTE, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
 use resource::{ChannelType, ResourceSet};
 use verdict::internal::AccessHistory;
@@ -70,7 +67,7 @@ impl Tracker {
 
     /// Notices a clock that was set back. Call this before any other input.
     pub fn handle_clock(&mut self, now: Ms) {
-        incident::internal::rewind(&mut self.engine, now);
+        self.engine.rewind(now);
         if std::mem::replace(&mut self.latest, now) > now {
             self.applied_ahead.retain(|_, at| *at <= now);
         }
@@ -88,12 +85,13 @@ impl Tracker {
                         .filter(|it| it.spec.channel_type() == kind);
                     channels.map(|it| it.name.clone()).collect()
                 });
-            set_storm_channels(&mut self.engine, routers, pagers);
-            set_warning_channels(&mut self.engine, warning_channels(Arc::clone(&resources)));
+            self.engine.set_storm_channels(routers, pagers);
+            self.engine
+                .set_warning_channels(warning_channels(Arc::clone(&resources)));
             let rule: TeamRule = Arc::new(move |kind, monitor, labels| {
                 notify::internal::team(&resources, kind, monitor, labels)
             });
-            set_teams(&mut self.engine, rule, now);
+            self.engine.set_teams(rule, now);
         }
     }
 
@@ -124,7 +122,7 @@ impl Tracker {
         self.broken_widgets.find(&self.engine, &mut findings, now);
         for (subject, key) in std::mem::take(&mut findings.accepted_certificates) {
             // The certificate was not renewed, so the monitor's threshold must have changed.
-            if has_warned_about(&self.engine, &subject, &key) {
+            if self.engine.has_warned_about(&subject, &key) {
                 findings.edited.push(subject);
             }
         }
@@ -246,7 +244,7 @@ impl Tracker {
             if let Some(observation) =
                 Self::observation(facts, subject, signal, is_detailed, now).await?
             {
-                self.engine.handle_observation(observation, now);
+                self.engine.handle(observation.into(), now);
             }
         }
         Ok(())

@@ -6,11 +6,8 @@ use assessment::internal::{
     Access, Answer, Assessment, Closure, Credential, Impact, LATE_DEPLOY, first_failure,
     is_refusal, needs_history, shows_success,
 };
-use incident::internal::{
-    access, edit_sentence, edit_window, incident_of, member_facts, observations, offer_facts,
-    openings, record_closure, record_past_outage,
-};
-use incident::{MonitorInfo, Ms, Observation, Signal, Subject, VerdictChange};
+use incident::internal::{Update, edit_sentence, edit_window, member_facts, observations};
+use incident::{MonitorInfo, Ms, Signal, VerdictChange};
 use verdict::Transition;
 use verdict::internal::{is_past_outage, is_path_finding};
 
@@ -19,6 +16,13 @@ use crate::tracker::Tracker;
 
 /// Maximum number of monitors that one scan reviews. Later scans review the others.
 const MAX_REVIEWS: usize = 64;
+
+/// What a transition shows.
+struct Reading {
+    verdict: Update,
+    anomaly: Update,
+    access: Access,
+}
 
 impl Tracker {
     /// Applies the next transition of the feed.
@@ -38,7 +42,8 @@ impl Tracker {
         {
             let change = change(facts, name, monitor, transition);
             let now = facts.now().max(transition.at);
-            record_past_outage(&mut self.engine, change, transition.since, now);
+            self.engine
+                .record_past_outage(change, transition.since, now);
         }
         Ok(())
     }
@@ -66,21 +71,19 @@ impl Tracker {
         name: &str,
         transition: &Transition,
     ) -> Result<(), E> {
-        let Some((observations, access)) = self.observations(facts, name, transition).await? else {
+        let Some(mut reading) = self.read_transition(facts, name, transition).await? else {
             return Ok(());
         };
-        self.record_access(name, transition, &access, transition.at);
+        self.record_access(name, transition, &reading.access, transition.at);
+
+        let has_path_warning = self.path_warning(name).is_some();
+        let closure = Assessment::of(transition).closure;
+        reading.verdict.closure =
+            closure.filter(|closure| *closure != Closure::NewBaseline || has_path_warning);
+
         let now = facts.now().max(transition.at);
-        let had_path_warning = self.path_warning(name).is_some();
-        for observation in observations {
-            self.engine.handle_observation(observation, now);
-        }
-        if let Some(closure) = Assessment::of(transition).closure
-            && (closure != Closure::NewBaseline || had_path_warning)
-        {
-            let subject = Subject::new(IncidentKind::Availability, name);
-            record_closure(&mut self.engine, &subject, closure, now);
-        }
+        self.engine.handle(reading.verdict, now);
+        self.engine.handle(reading.anomaly, now);
         Ok(())
     }
 
@@ -130,14 +133,18 @@ impl Tracker {
             self.find_challenges(facts).await?;
             self.restore_pending_facts(facts).await?;
         }
-        let mut names = access::under_review(&self.engine, troubled, facts.now());
+        let mut names = self.engine.under_review(troubled, facts.now());
         names.retain(|name| self.histories.get(name).is_none_or(|it| !it.is_unproven));
         let pages = names.len().div_ceil(MAX_REVIEWS).max(1);
         let page = names.chunks(MAX_REVIEWS).nth(self.scans % pages);
         for name in page.unwrap_or_default() {
             if let Some(latest) = facts.latest_transition(name).await?
-                && let Some(([seen, _], access)) = self.observations(facts, name, &latest).await?
-                && access::review(&mut self.engine, seen, facts.now().max(latest.at))
+                && let Some(Reading {
+                    verdict, access, ..
+                }) = self.read_transition(facts, name, &latest).await?
+                && self
+                    .engine
+                    .review_access(verdict, facts.now().max(latest.at))
             {
                 self.record_access(name, &latest, &access, facts.now());
                 self.skip_until(name, latest.at);
@@ -148,15 +155,19 @@ impl Tracker {
 
     /// Derives the facts of delayed problems again after a start, because only members store them.
     async fn restore_pending_facts<E>(&mut self, facts: &impl Facts<E>) -> Result<(), E> {
-        let pending = openings(&self.engine)
+        let pending = self
+            .engine
+            .openings()
             .filter(|(subject, _)| subject.kind == IncidentKind::Availability);
         for name in Vec::from_iter(
             pending
                 .take(MAX_REVIEWS)
                 .map(|(subject, _)| subject.name.clone()),
         ) {
-            if let Some(latest) = facts.latest_transition(&name).await? {
-                self.observations(facts, &name, &latest).await?;
+            if let Some(latest) = facts.latest_transition(&name).await?
+                && let Some(reading) = self.read_transition(facts, &name, &latest).await?
+            {
+                self.engine.restore_facts(reading.verdict);
             }
         }
         Ok(())
@@ -171,7 +182,8 @@ impl Tracker {
             .filter(|(_, it)| it.is_unproven && it.challenges.is_empty());
         for name in Vec::from_iter(lacking.take(MAX_REVIEWS).map(|(name, _)| name.clone())) {
             if let Some(latest) = facts.latest_transition(&name).await?
-                && let Some((_, access)) = self.observations(facts, &name, &latest).await?
+                && let Some(Reading { access, .. }) =
+                    self.read_transition(facts, &name, &latest).await?
                 && matches!(
                     access.answer,
                     Answer::FirstChallenge | Answer::UsualChallenge
@@ -183,21 +195,21 @@ impl Tracker {
         Ok(())
     }
 
-    /// Returns what a transition shows, and offers its facts to the engine. Returns `None` for a deleted monitor, which the periodic
-    /// scan removes from its incidents.
-    async fn observations<E>(
-        &mut self,
+    /// Returns `None` for a deleted monitor, which the periodic scan removes from its incidents.
+    async fn read_transition<E>(
+        &self,
         facts: &impl Facts<E>,
         name: &str,
         transition: &Transition,
-    ) -> Result<Option<([Observation; 2], Access)>, E> {
-        let mut known = access::known(&self.engine, name);
+    ) -> Result<Option<Reading>, E> {
+        let mut known = self.engine.known_access(name);
         if let Some(history) = self.histories.get(name) {
             known.is_setup_mistake = history.is_unproven;
         }
         let Some(diagnosis) = facts.diagnose(name, transition, known).await? else {
             return Ok(None);
         };
+
         let mut access = diagnosis.access;
         if self.histories.get(name).is_some_and(|it| it.awaits_success) {
             access.answer = Answer::Other;
@@ -205,6 +217,7 @@ impl Tracker {
         access.pages_on_refusal |= model::internal::pages_on_refusal(&diagnosis.monitor.labels);
         let mut assessment = Assessment::of(transition).with_access(&access);
         (assessment.issuer, assessment.working_era) = (diagnosis.issuer, diagnosis.era);
+
         let mut change = change(facts, name, diagnosis.monitor, transition);
         // Missing agents can return without a transition, so the incident's lasting text leaves them out.
         if let Some(weakness) = assessment.weakness.as_ref().filter(|it| it.is_transient) {
@@ -213,6 +226,7 @@ impl Tracker {
         if let Some(cause) = diagnosis.cause {
             change.evidence.why = format!("{}. {cause}", change.evidence.why);
         }
+
         let issuer_error = if let Credential::IssuerDown { detail, .. } = &access.credential {
             detail.as_deref()
         } else {
@@ -230,6 +244,7 @@ impl Tracker {
                 Some(_) => {}
             }
         }
+
         if let Some(condition) = availability.condition() {
             let since = condition.since;
             member.edit = facts.latest_edit(name, edit_window(since));
@@ -240,13 +255,20 @@ impl Tracker {
             };
             availability.deploy = facts.latest_deploy(name, until).await?;
             if let Some(edit) = &member.edit
-                && incident_of(&self.engine, &availability.subject).is_none()
+                && self.engine.active_incident(&availability.subject).is_none()
             {
                 availability.text += &format!(". The monitor was {}", edit_sentence(edit, since));
             }
         }
-        offer_facts(&mut self.engine, &availability, member);
-        Ok(Some(([availability, mesh], access)))
+
+        Ok(Some(Reading {
+            verdict: Update {
+                facts: Some(member),
+                ..availability.into()
+            },
+            anomaly: mesh.into(),
+            access,
+        }))
     }
 }
 

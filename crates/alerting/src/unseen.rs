@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use assessment::internal::{Concern, WHOLE_MESH};
-use incident::internal::{Topic, incident_of};
+use incident::internal::Topic;
 use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Verdict;
 use notify::internal::mesh_owners;
@@ -162,7 +162,7 @@ impl Tracker {
             };
             let subject = Topic::Monitor(&sight.name, Concern::Gap).subject();
             let is_due = gap.is_due()
-                && (gap.has_known_cause() || incident_of(&self.engine, &subject).is_none());
+                && (gap.has_known_cause() || self.engine.active_incident(&subject).is_none());
             // Just after a start, the mesh has no agent either.
             let obstacle = if gap.obstacle == Obstacle::MeshDown && !gap.has_known_cause() {
                 Obstacle::NoAgent

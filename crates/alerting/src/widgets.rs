@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use assessment::internal::{Concern, names};
-use incident::internal::Topic;
-use incident::{Engine, Ms, Signal, Subject};
+use incident::internal::{Engine, Topic};
+use incident::{Ms, Signal, Subject};
 use model::internal::{WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
 
 use crate::findings::{Findings, warning};

@@ -29,7 +29,8 @@ use alerting::internal::{Tracker, UnreadableRow};
 use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::failures::IncidentDetail;
 use api_types::incidents::{Incident, IncidentDelivery, TimelineEntry, TimelineEvent};
-use incident::{Engine, Write};
+use incident::Write;
+use incident::internal::Engine;
 use model::{Monitor, MonitorId};
 use store::{CommitOutcome, DynStore, Store as _, StoreError, Transaction};
 use tokio::sync::{Mutex, MutexGuard};
@@ -332,10 +333,9 @@ impl Incidents {
                 let mut tracker = Tracker::default();
                 tracker.engine = engine;
                 tracker.restore_graces(graces::read(&self.sources.store).await?);
-                incident::internal::set_storm_grouping(
-                    &mut tracker.engine,
-                    self.sources.groups_storms,
-                );
+                tracker
+                    .engine
+                    .set_storm_grouping(self.sources.groups_storms);
                 tracker.histories = ACCESS_HISTORIES
                     .scan(&self.sources.store, "")
                     .collect()

@@ -4,7 +4,9 @@ use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
 use assessment::internal::{Cause, is_refusal, is_serving};
 use model::verdict::Verdict;
 
-use crate::{Condition, DEPLOY_WINDOW, Engine, Member, Ms, Observation, Subject};
+use crate::engine::Engine;
+use crate::engine::observe::Update;
+use crate::{Condition, DEPLOY_WINDOW, Member, Ms, Subject};
 
 /// What an open incident already holds about a monitor's access. It survives a restart, unlike the
 /// coordinator's records of edits and token requests.
@@ -16,25 +18,77 @@ pub struct Known {
     pub issuer_down_at: Option<Ms>,
 }
 
-/// Returns what the engine holds about a monitor's access.
-#[must_use]
-pub fn known(engine: &Engine, monitor: &str) -> Known {
-    let member = engine.member(&Subject::new(IncidentKind::Availability, monitor));
-    let member = member.filter(|(_, it)| it.is_active() && it.state != MemberState::Recovered);
-    member.map_or_else(Known::default, |(_, member)| Known {
-        is_setup_mistake: match &member.facts.present {
-            Some(facts) => {
-                member
-                    .details
-                    .assess(Verdict::AuthWalled)
-                    .with_stored(Some(facts))
-                    .cause
-                    == Cause::Unaccepted
-            }
-            None => crate::legacy::is_setup_mistake(&member.details),
-        },
-        issuer_down_at: awaits_issuer(member).then_some(member.observed_at),
-    })
+impl Engine {
+    /// Returns what the engine holds about a monitor's access.
+    #[must_use]
+    pub fn known_access(&self, monitor: &str) -> Known {
+        let member = self.member(&Subject::new(IncidentKind::Availability, monitor));
+        let member = member.filter(|(_, it)| it.is_active() && it.state != MemberState::Recovered);
+        member.map_or_else(Known::default, |(_, member)| Known {
+            is_setup_mistake: match &member.facts.present {
+                Some(facts) => {
+                    member
+                        .details
+                        .assess(Verdict::AuthWalled)
+                        .with_stored(Some(facts))
+                        .cause
+                        == Cause::Unaccepted
+                }
+                None => crate::legacy::is_setup_mistake(&member.details),
+            },
+            issuer_down_at: awaits_issuer(member).then_some(member.observed_at),
+        })
+    }
+
+    /// Returns the monitors whose severity can change without a transition, for [`Self::review_access`].
+    /// `troubled` are the monitors whose tokens are rejected or cannot be obtained, and those
+    /// that are refused and have set `page_on_refusal`.
+    #[must_use]
+    pub fn under_review(&self, troubled: Vec<String>, now: Ms) -> Vec<String> {
+        let member = |name: &str| self.member(&Subject::new(IncidentKind::Availability, name));
+        let mut names = troubled;
+        names.retain(|name| member(name).is_none_or(|(_, it)| !is_paging(it)));
+        let may_change = |member: &Member| {
+            let labels = member.monitor.as_ref().map(|info| &info.labels);
+            let may_escalate = now < member.observed_at + DEPLOY_WINDOW
+                || labels.is_some_and(model::internal::pages_on_refusal);
+            let is_warning = member.verdict.is_some_and(is_refusal) && !is_paging(member);
+            member.state == MemberState::Failing
+                && (awaits_issuer(member) || is_warning && may_escalate)
+        };
+        let members = self.records().flat_map(|record| &record.members);
+        let members = members.filter(|(_, member)| may_change(member));
+        names.extend(members.map(|(name, _)| name.clone()));
+        let refused = self
+            .pending()
+            .filter(|it| it.verdict.is_some_and(is_refusal));
+        names.extend(refused.map(|it| it.subject.name.clone()));
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+
+    /// Applies a new reading of a monitor's latest transition, if it makes the problem critical or
+    /// shows that the authorization server has recovered. Returns whether it was applied.
+    pub fn review_access(&mut self, mut update: Update, now: Ms) -> bool {
+        let seen = &mut update.observation;
+        let member = self.member(&seen.subject).map(|(_, member)| member);
+        let is_critical = |it: &Condition| it.severity == IncidentSeverity::Critical;
+        let is_news = if seen.condition().is_some_and(is_critical) {
+            seen.verdict != Some(Verdict::Outage) && !member.is_some_and(is_paging)
+        } else {
+            seen.verdict
+                .is_some_and(|it| is_serving(it) || is_refusal(it))
+                && member.is_some_and(|it| it.state == MemberState::Failing && awaits_issuer(it))
+        };
+        if is_news {
+            seen.at = now;
+            self.handle(update, now);
+        } else {
+            self.restore_facts(update);
+        }
+        is_news
+    }
 }
 
 fn awaits_issuer(member: &Member) -> bool {
@@ -43,51 +97,4 @@ fn awaits_issuer(member: &Member) -> bool {
 
 fn is_paging(member: &Member) -> bool {
     member.state == MemberState::Failing && member.observed_severity == IncidentSeverity::Critical
-}
-
-/// Returns the monitors whose severity can change without a transition, for [`review`].
-/// `troubled` are the monitors whose tokens are rejected or cannot be obtained, and those
-/// that are refused and have set `page_on_refusal`.
-#[must_use]
-pub fn under_review(engine: &Engine, troubled: Vec<String>, now: Ms) -> Vec<String> {
-    let member = |name: &str| engine.member(&Subject::new(IncidentKind::Availability, name));
-    let mut names = troubled;
-    names.retain(|name| member(name).is_none_or(|(_, it)| !is_paging(it)));
-    let may_change = |member: &Member| {
-        let labels = member.monitor.as_ref().map(|info| &info.labels);
-        let may_escalate = now < member.observed_at + DEPLOY_WINDOW
-            || labels.is_some_and(model::internal::pages_on_refusal);
-        let is_warning = member.verdict.is_some_and(is_refusal) && !is_paging(member);
-        member.state == MemberState::Failing
-            && (awaits_issuer(member) || is_warning && may_escalate)
-    };
-    let members = engine.records().flat_map(|record| &record.members);
-    let members = members.filter(|(_, member)| may_change(member));
-    names.extend(members.map(|(name, _)| name.clone()));
-    let refused = engine
-        .pending()
-        .filter(|it| it.verdict.is_some_and(is_refusal));
-    names.extend(refused.map(|it| it.subject.name.clone()));
-    names.sort_unstable();
-    names.dedup();
-    names
-}
-
-/// Applies a new reading of a monitor's latest transition, if it makes the problem critical or
-/// shows that the authorization server has recovered. Returns whether it was applied.
-pub fn review(engine: &mut Engine, mut seen: Observation, now: Ms) -> bool {
-    let member = engine.member(&seen.subject).map(|(_, member)| member);
-    let is_critical = |it: &Condition| it.severity == IncidentSeverity::Critical;
-    let is_news = if seen.condition().is_some_and(is_critical) {
-        seen.verdict != Some(Verdict::Outage) && !member.is_some_and(is_paging)
-    } else {
-        seen.verdict
-            .is_some_and(|it| is_serving(it) || is_refusal(it))
-            && member.is_some_and(|it| it.state == MemberState::Failing && awaits_issuer(it))
-    };
-    if is_news {
-        seen.at = now;
-        engine.handle_observation(seen, now);
-    }
-    is_news
 }

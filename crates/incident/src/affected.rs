@@ -4,8 +4,9 @@ use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
 use assessment::internal::{Concern, Part};
 use model::verdict::Verdict;
 
+use crate::engine::Engine;
 use crate::topic::Topic;
-use crate::{Engine, Member, Ms, Record, Subject};
+use crate::{Member, Ms, Record, Subject};
 
 /// A monitor in an incident about availability.
 #[derive(Debug, Clone)]
@@ -50,25 +51,6 @@ fn describe(record: &Record, name: &str, member: &Member) -> Affected {
     }
 }
 
-/// Returns every monitor of the current incidents.
-#[must_use]
-pub fn all(engine: &Engine) -> Vec<Affected> {
-    let members = records(engine).flat_map(|record| {
-        let members = record.named_members();
-        members.map(move |(name, member)| describe(record, name, member))
-    });
-    members.collect()
-}
-
-/// Returns the lead monitor of each current incident, if it satisfies `is_wanted`.
-pub fn leads(engine: &Engine, is_wanted: impl Fn(&str) -> bool) -> Vec<Affected> {
-    let leads = records(engine).filter_map(|record| {
-        let name = lead(record).filter(|name| is_wanted(name))?;
-        Some(describe(record, name, record.member_of(name)?))
-    });
-    leads.collect()
-}
-
 /// A subject for which an incident pages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Paging<'a> {
@@ -90,55 +72,77 @@ fn is_about_tool(member: &Member) -> bool {
     member.is_narrow() && known.any(|it| matches!(it.assess(Verdict::Outage).part, Part::Tool(_)))
 }
 
-/// Returns the active, unmuted, critical members of unresolved incidents, and each unresolved
-/// critical incident that has no members. A snoozed incident counts as resolved until it reopens.
-#[must_use]
-pub fn paging(engine: &Engine) -> Vec<Paging<'_>> {
-    let mut found = Vec::new();
-    for Record {
-        header, members, ..
-    } in engine.records()
-    {
-        if header.resolved_at.is_some() || header.severity != IncidentSeverity::Critical {
-            continue;
-        }
-        let (kind, is_drill) = (header.kind, header.is_drill);
-        let mut add = |monitor, reason, is_about_tool| {
-            found.push(Paging {
-                kind,
-                is_drill,
-                monitor,
-                reason,
-                is_about_tool,
-            })
-        };
-        if members.is_empty() {
-            add(None, None, false);
-        }
-        for (name, member) in members {
-            if member.is_active()
-                && member.state != MemberState::Muted
-                && member.severity == IncidentSeverity::Critical
-            {
-                let subject = Subject::new(kind, name);
-                let monitor = member
-                    .monitor
-                    .as_ref()
-                    .map(|_| subject.monitor().unwrap_or(name));
-                add(
-                    monitor.map(str::to_owned),
-                    member.details.reason.as_deref(),
-                    is_about_tool(member),
-                );
+impl Engine {
+    /// Returns every monitor of the current incidents.
+    #[must_use]
+    pub fn affected(&self) -> Vec<Affected> {
+        let members = records(self).flat_map(|record| {
+            let members = record.named_members();
+            members.map(move |(name, member)| describe(record, name, member))
+        });
+        members.collect()
+    }
+
+    /// Returns the lead monitor of each current incident, if it satisfies `is_wanted`.
+    pub fn affected_leads(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<Affected> {
+        let leads = records(self).filter_map(|record| {
+            let name = lead(record).filter(|name| is_wanted(name))?;
+            Some(describe(record, name, record.member_of(name)?))
+        });
+        leads.collect()
+    }
+
+    /// Returns the active, unmuted, critical members of unresolved incidents, and each unresolved
+    /// critical incident that has no members. A snoozed incident counts as resolved until it reopens.
+    #[must_use]
+    pub fn paging(&self) -> Vec<Paging<'_>> {
+        let mut found = Vec::new();
+        for Record {
+            header, members, ..
+        } in self.records()
+        {
+            if header.resolved_at.is_some() || header.severity != IncidentSeverity::Critical {
+                continue;
+            }
+            let (kind, is_drill) = (header.kind, header.is_drill);
+            let mut add = |monitor, reason, is_about_tool| {
+                found.push(Paging {
+                    kind,
+                    is_drill,
+                    monitor,
+                    reason,
+                    is_about_tool,
+                })
+            };
+            if members.is_empty() {
+                add(None, None, false);
+            }
+            for (name, member) in members {
+                if member.is_active()
+                    && member.state != MemberState::Muted
+                    && member.severity == IncidentSeverity::Critical
+                {
+                    let subject = Subject::new(kind, name);
+                    let monitor = member
+                        .monitor
+                        .as_ref()
+                        .map(|_| subject.monitor().unwrap_or(name));
+                    add(
+                        monitor.map(str::to_owned),
+                        member.details.reason.as_deref(),
+                        is_about_tool(member),
+                    );
+                }
             }
         }
+        found
     }
-    found
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::internal::Author;
     use crate::{Condition, Details, Group, MINUTE, MonitorInfo, Observation, Signal};
 
     #[test]
@@ -148,10 +152,10 @@ mod tests {
             let mut seen =
                 Observation::new(Subject::new(IncidentKind::Availability, name), signal, at);
             seen.monitor = Some(MonitorInfo::default());
-            engine.handle_observation(seen, at);
+            engine.handle(seen.into(), at);
         };
         let names = |engine: &Engine| {
-            Vec::from_iter(paging(engine).into_iter().filter_map(|it| it.monitor))
+            Vec::from_iter(engine.paging().into_iter().filter_map(|it| it.monitor))
         };
         for (name, severity) in [
             ("down", IncidentSeverity::Critical),
@@ -168,11 +172,13 @@ mod tests {
             observe(&mut engine, name, Signal::Failing(condition), 0);
         }
         assert_eq!(names(&engine), ["down"]);
-        crate::internal::resolve_for(&mut engine, 1, None, "ada", MINUTE, 0).unwrap();
-        assert_eq!(paging(&engine), []);
+        engine
+            .resolve(1, None, Author::unrestricted("ada"), Some(MINUTE), 0)
+            .unwrap();
+        assert_eq!(engine.paging(), []);
         engine.handle_timeout(2 * MINUTE);
         assert_eq!(names(&engine), ["down"]);
         observe(&mut engine, "down", Signal::Muted, 3 * MINUTE);
-        assert_eq!(paging(&engine), []);
+        assert_eq!(engine.paging(), []);
     }
 }

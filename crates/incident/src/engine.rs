@@ -10,26 +10,28 @@ mod grouping;
 mod inhibitions;
 pub(crate) mod notes;
 pub(crate) mod observe;
-pub(crate) mod past;
+mod past;
+mod pending;
+mod queries;
 pub(crate) mod responses;
-pub(crate) mod rewind;
+mod rewind;
 pub(crate) mod storms;
 pub(crate) mod teams;
-pub(crate) mod timers;
+mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
-use api_types::member_facts::MemberFacts;
 use serde::{Deserialize, Serialize};
 
 pub use actions::{ActionError, Manual, Note};
 use current::Current;
+use pending::Pending;
 use teams::Teams;
 use timers::Timer;
 
 use crate::audience::Joining;
-use crate::{Details, Entry, Header, Member, Ms, Observation, Record, Subject};
+use crate::{Entry, Header, Member, Ms, Observation, Record, Subject};
 
 /// Maximum number of timeline entries, not counting notes.
 pub(crate) const MAX_EVENTS: usize = 200;
@@ -93,9 +95,7 @@ pub struct Engine {
     incidents: BTreeMap<u64, Current>,
     /// The incident of which each subject is a member.
     memberships: BTreeMap<Subject, u64>,
-    tracks: BTreeMap<Subject, Track>,
-    /// The facts of each subject's latest problem, until a member takes them.
-    offered_facts: BTreeMap<Subject, (Details, MemberFacts)>,
+    pending: BTreeMap<Subject, Pending>,
     /// The incidents that each group key of each team leads to.
     groups: BTreeSet<(IncidentKind, String, u64)>,
     teams: Teams,
@@ -157,16 +157,6 @@ impl Engine {
         self.schedule_end(id);
     }
 
-    /// Adds the stored state of a subject outside incidents.
-    pub fn restore_track(&mut self, subject: Subject, track: Track) {
-        if let Track::Pending { due, .. } = &track {
-            self.timers.insert((*due, Timer::Open(subject.clone())));
-            self.tracks.insert(subject, track);
-        } else {
-            self.dirty.tracks.insert(subject);
-        }
-    }
-
     /// Returns an incident that is not final.
     #[must_use]
     pub fn record(&self, id: u64) -> Option<&Record> {
@@ -181,7 +171,7 @@ impl Engine {
     /// Returns the subjects that are in an incident or have a problem.
     #[must_use]
     pub fn subjects(&self) -> BTreeSet<Subject> {
-        let subjects = self.memberships.keys().chain(self.tracks.keys());
+        let subjects = self.memberships.keys().chain(self.pending.keys());
         subjects.cloned().collect()
     }
 
@@ -203,7 +193,7 @@ impl Engine {
             writes.push(Write::Entry(id, number, entry.cloned()));
         }
         for subject in dirty.tracks {
-            let track = self.tracks.get(&subject).cloned();
+            let track = self.pending.get(&subject).map(Pending::track);
             writes.push(Write::Track(subject, track));
         }
         for (id, is_changed) in dirty.headers {
@@ -278,16 +268,6 @@ impl Engine {
         change(&mut member);
         self.put_member(id, &subject.name, member);
         Some(id)
-    }
-
-    fn put_track(&mut self, subject: &Subject, track: Option<Track>) {
-        let existed = self.tracks.remove(subject).is_some();
-        if existed || track.is_some() {
-            self.dirty.tracks.insert(subject.clone());
-        }
-        if let Some(track) = track {
-            self.restore_track(subject.clone(), track);
-        }
     }
 
     /// Appends to a timeline. A full timeline keeps its start, its end and its notes.

@@ -23,14 +23,16 @@ mod member;
 mod observation;
 mod perspective;
 mod record;
+mod released;
 mod render;
 mod topic;
 mod verdicts;
 
-pub use engine::{ActionError, Engine, Manual, Note, Track, Write};
+pub use engine::{ActionError, Manual, Note, Track, Write};
 pub use member::Member;
 pub use observation::{Condition, Details, Group, MonitorInfo, Observation, Signal, Subject};
 pub use record::{Entry, Header, Record};
+pub use released::Engine;
 pub use render::example;
 pub use verdicts::VerdictChange;
 

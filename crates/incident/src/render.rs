@@ -13,9 +13,10 @@ use assessment::internal::{Part, names};
 use model::verdict::Verdict;
 use model::{Reason, Step};
 
+use crate::engine::Engine;
 use crate::perspective::Perspective;
 use crate::verdicts::rank;
-use crate::{Details, Engine, Header, Member, MonitorInfo, Ms, Record, VerdictChange};
+use crate::{Details, Header, Member, MonitorInfo, Ms, Record, VerdictChange};
 
 /// A member with the description that applies to it.
 type Described<'a> = (&'a str, &'a Member, &'a Details);
@@ -365,7 +366,7 @@ pub fn example() -> Incident {
     });
     let empty = Header::new(42, observation.subject.kind, IncidentSeverity::Critical, AT);
     let mut engine = Engine::new(41);
-    engine.handle_observation(observation, AT);
+    engine.handle(observation.into(), AT);
     let record = engine.record(42).cloned().unwrap_or(Record::new(empty));
     record.render(|_| true)
 }

@@ -24,10 +24,8 @@ use api_types::incidents::{
 use model::verdict::Verdict;
 use model::{Reason, Step};
 
-use crate::internal::{Team, resolve_for, set_teams};
-use crate::{
-    Engine, Entry, Header, Member, MonitorInfo, Ms, Record, Subject, Track, VerdictChange, Write,
-};
+use crate::internal::{Author, Engine, Team};
+use crate::{Entry, Header, Member, MonitorInfo, Ms, Record, Subject, Track, VerdictChange, Write};
 
 const START: Ms = 1_800_000_000_000;
 
@@ -97,7 +95,7 @@ impl World {
 
     fn restart(&mut self) {
         self.engine = Engine::new(self.engine.last_id());
-        crate::internal::set_storm_grouping(&mut self.engine, self.groups_storms);
+        self.engine.set_storm_grouping(self.groups_storms);
         for header in self.rows.headers.values().filter(|h| !h.is_final) {
             self.engine.restore(self.rows.record(header.id));
         }
@@ -106,11 +104,8 @@ impl World {
         }
         let (teams, now) = (self.teams.clone(), self.now());
         let team = move |name: &str| teams.get(name).cloned().unwrap_or_default();
-        set_teams(
-            &mut self.engine,
-            Arc::new(move |_, name, _| team(name)),
-            now,
-        );
+        self.engine
+            .set_teams(Arc::new(move |_, name, _| team(name)), now);
         self.commit();
     }
 
@@ -175,7 +170,7 @@ impl World {
     /// Applies a [transition](Self::change), and returns the number of writes.
     fn set(&mut self, monitor: &str, state: &str) -> usize {
         for observation in self.change(monitor, state).observations() {
-            self.engine.handle_observation(observation, self.now());
+            self.engine.handle(observation.into(), self.now());
         }
         self.commit()
     }
@@ -223,7 +218,10 @@ impl World {
                 assert_eq!(pages, count, "pages at {elapsed} ms of: {script}");
             } else if let Some(seconds) = step.strip_prefix("snooze ") {
                 let snooze = seconds.parse::<Ms>().unwrap() * 1000;
-                resolve_for(&mut world.engine, last, None, "ops", snooze, now).unwrap();
+                world
+                    .engine
+                    .resolve(last, None, Author::unrestricted("ops"), Some(snooze), now)
+                    .unwrap();
             } else if let Some(route) = step.strip_prefix("route ") {
                 let mut words = route.split(' ').map(str::to_owned);
                 world.teams.insert(words.next().unwrap(), words.collect());
@@ -232,10 +230,16 @@ impl World {
             } else if step == "group-storms" {
                 world.groups_storms = true;
             } else if step == "ack" {
-                world.engine.acknowledge(last, None, "ops", now).unwrap();
+                world
+                    .engine
+                    .acknowledge(last, None, Author::unrestricted("ops"), now)
+                    .unwrap();
             } else {
                 assert_eq!(step, "resolve");
-                world.engine.resolve(last, None, "ops", now).unwrap();
+                world
+                    .engine
+                    .resolve(last, None, Author::unrestricted("ops"), None, now)
+                    .unwrap();
             }
             world.commit();
             world.restart();

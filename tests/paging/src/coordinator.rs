@@ -16,8 +16,7 @@ use std::sync::Arc;
 
 use alerting::internal::{Pager, Tracker};
 use api_types::incidents::{IncidentKind, MemberState};
-use incident::Engine;
-use incident::internal::resolve_for;
+use incident::internal::{Author, Engine};
 use notify::Attempt;
 use notify::outbox::{Dispatch, Table};
 use resource::ResourceSet;
@@ -121,7 +120,7 @@ impl Coordinator {
         self.tracker.histories = histories;
         self.tracker.restore_graces(reread(&self.store.graces));
         self.tracker.engine = Engine::new(self.store.last_id);
-        incident::internal::set_storm_grouping(&mut self.tracker.engine, true);
+        self.tracker.engine.set_storm_grouping(true);
         for (id, _) in self.store.headers.iter().filter(|(_, it)| !it.is_final) {
             self.store
                 .record(*id)
@@ -274,11 +273,23 @@ impl Coordinator {
         let record = self.tracker.engine.record(id);
         let is_resolved = record.is_some_and(|it| it.header.resolved_at.is_some());
         let result = match silence {
-            Silence::Acknowledged => self.tracker.engine.acknowledge(id, None, "on-call", now),
-            Silence::Resolved(None) => self.tracker.engine.resolve(id, None, "on-call", now),
-            Silence::Resolved(Some(snooze)) => {
-                resolve_for(&mut self.tracker.engine, id, None, "on-call", snooze, now)
+            Silence::Acknowledged => {
+                self.tracker
+                    .engine
+                    .acknowledge(id, None, Author::unrestricted("on-call"), now)
             }
+            Silence::Resolved(None) => {
+                self.tracker
+                    .engine
+                    .resolve(id, None, Author::unrestricted("on-call"), None, now)
+            }
+            Silence::Resolved(Some(snooze)) => self.tracker.engine.resolve(
+                id,
+                None,
+                Author::unrestricted("on-call"),
+                Some(snooze),
+                now,
+            ),
         };
         self.has_work = true;
         result.is_ok() && !(is_resolved && silence == Silence::Resolved(None))

@@ -3,7 +3,8 @@
 
 use api_types::Time;
 use api_types::incidents::IncidentEvidence;
-use incident::{Engine, MINUTE, MonitorInfo, VerdictChange, Write};
+use incident::internal::Engine;
+use incident::{MINUTE, MonitorInfo, VerdictChange, Write};
 use model::verdict::Verdict;
 use serde_json::{Value, json};
 use store::{Collection, Store as _, Transaction};
@@ -58,7 +59,7 @@ pub(super) async fn incidents(store: &RocksStore, monitors: u32) -> anyhow::Resu
             (Verdict::Up, until, until + DAY * 1000),
         ] {
             for observation in change(&monitor, verdict, at).observations() {
-                engine.handle_observation(observation, at);
+                engine.handle(observation.into(), at);
             }
             while let Some(due) = engine.poll_timeout().filter(|due| *due < end) {
                 engine.handle_timeout(due);

@@ -172,7 +172,7 @@ fn stored_incidents_about_single_agents_continue() {
         world
             .tracker
             .engine
-            .handle_observation(Observation::new(subject, signal, START), START);
+            .handle(Observation::new(subject, signal, START).into(), START);
         title
     });
     world.paths.clear();

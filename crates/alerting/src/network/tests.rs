@@ -3,8 +3,8 @@ use std::task::{Context, Poll, Waker};
 use api_types::incidents::{Incident, IncidentDeploy};
 use api_types::internal::is_closed_without_recovery;
 use assessment::internal::{Credential, access};
-use incident::internal::access::Known;
-use incident::{Engine, MINUTE, MonitorInfo, Ms};
+use incident::internal::{Engine, Known};
+use incident::{MINUTE, MonitorInfo, Ms};
 use verdict::transition::Said;
 use verdict::{Evidence, Transition};
 

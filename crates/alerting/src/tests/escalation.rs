@@ -1,6 +1,7 @@
 //! Runs the guide's example of several escalation steps in virtual time.
 
 use api_types::incidents::IncidentSeverity;
+use incident::internal::Author;
 use model::file::{Format, Source};
 use notify::{Attempt, Outcome};
 use resource::Spec;
@@ -52,11 +53,14 @@ fn messages(severity: IncidentSeverity, acknowledged_at: Option<Ms>) -> Vec<Stri
     let subject = Subject::new(IncidentKind::Availability, "docs");
     let mut seen = Observation::new(subject, Signal::Failing(condition), START);
     seen.monitor = Some(MonitorInfo::default());
-    tracker.engine.handle_observation(seen, START);
+    tracker.engine.handle(seen.into(), START);
     let mut sent = Vec::new();
     for now in (START..START + 60 * MINUTE).step_by(1000) {
         if acknowledged_at == Some(now) {
-            tracker.engine.acknowledge(1, None, "ann", now).unwrap();
+            tracker
+                .engine
+                .acknowledge(1, None, Author::unrestricted("ann"), now)
+                .unwrap();
         }
         if !tracker.engine.take_writes().is_empty() {
             let incident = tracker.engine.record(1).unwrap().render(|_| true);

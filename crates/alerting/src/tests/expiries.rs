@@ -29,7 +29,7 @@ fn incidents(routes: &[&Value]) -> u64 {
             START,
         );
         seen.monitor = Some(MonitorInfo::default());
-        tracker.engine.handle_observation(seen, START);
+        tracker.engine.handle(seen.into(), START);
     }
     tracker.engine.handle_timeout(START + 10 * MINUTE);
     tracker.engine.last_id()

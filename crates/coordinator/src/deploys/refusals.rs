@@ -7,7 +7,7 @@ use assessment::internal::{
     AFTER_DEPLOY, Access, Answer, Downtime, LATE_DEPLOY, access, first_denial, first_failure,
     needs_history, shows_success,
 };
-use incident::internal::access::Known;
+use incident::internal::Known;
 use model::{Monitor, MonitorId, Outcome};
 use store::StoreError;
 use verdict::{Ms, Transition};

@@ -7,8 +7,8 @@ use api_types::incidents::{
     Incident, IncidentAction, IncidentKind, IncidentResolution, IncidentSeverity, NewIncident,
     NewNote,
 };
-use incident::internal::{Author, RevisionError};
-use incident::{Engine, Manual, Ms, Note};
+use incident::internal::{Author, Engine, RevisionError};
+use incident::{Manual, Ms, Note};
 use model::monitor::FieldError;
 use store::{StoreError, Transaction};
 
@@ -174,7 +174,7 @@ impl Incidents {
     ) -> Result<Incident, ActionError> {
         let note = optional_note(action.note.as_deref(), action.public)?;
         self.change(id, author, |engine, now| {
-            incident::internal::acknowledge(engine, id, note.clone(), author, now)
+            engine.acknowledge(id, note.clone(), author, now)
         })
         .await
     }
@@ -191,7 +191,7 @@ impl Incidents {
                 .record(id)
                 .is_some_and(|record| is_covered(&record.render(|_| true)))
             {
-                engine.acknowledge(id, None, actor, now)?;
+                engine.acknowledge(id, None, Author::unrestricted(actor), now)?;
             }
             Ok(())
         })
@@ -210,7 +210,7 @@ impl Incidents {
             is_public: note.public,
         });
         self.change(id, author, |engine, now| {
-            incident::internal::add_note(engine, id, note.clone(), author, now)
+            engine.add_note(id, note.clone(), author, now)
         })
         .await
     }
@@ -224,22 +224,13 @@ impl Incidents {
         text: Option<&str>,
     ) -> Result<Incident, ActionError> {
         let text = text.map(|it| clean("/text", it, MAX_NOTE)).transpose()?;
-        self.act(
-            Some(id),
-            author,
-            |engine, now| match incident::internal::revise_note(
-                engine,
-                id,
-                number,
-                text.as_deref(),
-                author,
-                now,
-            ) {
+        self.act(Some(id), author, |engine, now| {
+            match engine.revise_note(id, number, text.as_deref(), author, now) {
                 Ok(()) => Ok(id),
                 Err(RevisionError::Unknown) => Err(ActionError::UnknownNote(id)),
                 Err(RevisionError::Shared) => Err(ActionError::restricted(author)),
-            },
-        )
+            }
+        })
         .await
     }
 
@@ -263,7 +254,7 @@ impl Incidents {
         }
 
         self.change(id, author, |engine, now| {
-            incident::internal::resolve(engine, id, note.clone(), author, snooze, now)
+            engine.resolve(id, note.clone(), author, snooze, now)
         })
         .await
     }

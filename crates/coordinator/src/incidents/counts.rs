@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
-use incident::internal::affected::paging;
-use incident::{Engine, Header, Ms};
+use incident::internal::Engine;
+use incident::{Header, Ms};
 
 /// How often the paging subjects are listed. That reads every member, so not every commit does it.
 const LIST_INTERVAL: Ms = 500;
@@ -52,7 +52,7 @@ impl Counter {
     fn list_critical(&mut self, engine: &Engine) {
         self.critical_monitors.clear();
         self.totals.critical_in_mesh.clear();
-        for subject in paging(engine) {
+        for subject in engine.paging() {
             // A drill has its own series, so that it neither hides nor imitates a real incident.
             let kind = if subject.is_drill {
                 "drill"

@@ -7,7 +7,7 @@ use alerting::internal::{Diagnosis, Facts, MonitorState};
 use api_types::Time;
 use api_types::incidents::IncidentDeploy;
 use api_types::member_facts::MonitorEdit;
-use incident::internal::access::Known;
+use incident::internal::Known;
 use incident::{MonitorInfo, Ms};
 use model::verdict::Verdict;
 use model::{Monitor, MonitorId};

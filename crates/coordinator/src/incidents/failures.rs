@@ -13,8 +13,7 @@ use std::time::Duration;
 
 use api_types::failures::IncidentDetail;
 use api_types::incidents::{Incident, IncidentKind, MemberState};
-use incident::Engine;
-use incident::internal::affected::{self, Affected};
+use incident::internal::{Affected, Engine};
 use model::internal::response::probe_command;
 use store::{Store as _, StoreError, Transaction};
 
@@ -127,7 +126,7 @@ impl Incidents {
         mut transaction: Transaction,
     ) -> Result<Transaction, StoreError> {
         let names: BTreeSet<&str> = transitions.iter().map(|it| it.monitor.as_str()).collect();
-        let leads = affected::leads(engine, |name| names.contains(name));
+        let leads = engine.affected_leads(|name| names.contains(name));
         for (affected, found) in self.recent_failures(&leads, FETCH_TIMEOUT).await {
             if let Some((_, row)) = self.updated_row(affected, found).await? {
                 let key = row_key(affected.incident, &affected.monitor);
@@ -162,7 +161,7 @@ impl Incidents {
     async fn keep_all_failures(&self, before: &Offered) -> Result<Offered, StoreError> {
         let (notifier, mut offered) = (&self.sources.notifier, Offered::new());
         let (all, mut sizes) = (
-            self.read(affected::all).await?,
+            self.read(Engine::affected).await?,
             BTreeMap::<u64, usize>::new(),
         );
         for affected in &all {

@@ -6,7 +6,7 @@ use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::Incident;
 use assessment::internal::regional_sides;
-use incident::internal::{Topic, affected};
+use incident::internal::Topic;
 use model::verdict::Verdict;
 use store::{Store as _, StoreError, Transaction};
 use verdict::Ms;
@@ -79,9 +79,7 @@ impl Incidents {
         before: &Announced,
     ) -> Result<Announced, StoreError> {
         let now = Time::from(telemetry::clock::wall());
-        let leads = self
-            .read(|engine| affected::leads(engine, |_| true))
-            .await?;
+        let leads = self.read(|engine| engine.affected_leads(|_| true)).await?;
         let recent = leads.iter().filter(|it| {
             it.until.is_none() && now < Time::from_unix_ms(it.observed_at + ARRIVAL_WINDOW)
         });

@@ -1,8 +1,8 @@
 //! Stores incidents as small rows, with indexes for listing.
 
 use api_types::incidents::{IncidentKind, IncidentState};
-use incident::internal::member_name;
-use incident::{Engine, Entry, Header, Member, Ms, Record, Subject, Track, Write};
+use incident::internal::{Engine, member_name};
+use incident::{Entry, Header, Member, Ms, Record, Subject, Track, Write};
 use serde::{Deserialize, Serialize};
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};
 

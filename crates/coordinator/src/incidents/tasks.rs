@@ -67,10 +67,7 @@ impl Incidents {
         findings.add_unserved(self.sources.status.unserved_since(), now);
         for (subject, signal) in findings.signals {
             let observation = Observation::new(subject, signal, now);
-            edit.loaded
-                .tracker
-                .engine
-                .handle_observation(observation, now);
+            edit.loaded.tracker.engine.handle(observation.into(), now);
         }
         edit.commit(Transaction::new()).await.map(drop)
     }

@@ -102,15 +102,11 @@ impl Engine {
             Entry::new(TimelineEvent::Opened, summary, now).by(actor),
         );
         self.schedule_end(id);
-        self.add_note(id, manual.note, actor, now)?;
+        self.add_note(id, manual.note, Author::unrestricted(actor), now)?;
         Ok(id)
     }
 
-    /// Acknowledges an incident. Repeating this only adds the note.
-    ///
-    /// # Errors
-    /// If the incident is unknown or resolved, or has too many notes.
-    pub fn acknowledge(
+    pub(super) fn acknowledge_all(
         &mut self,
         id: u64,
         note: Option<Note>,
@@ -122,7 +118,7 @@ impl Engine {
             return Err(ActionError::Resolved);
         }
         let is_new = header.acknowledged.is_none();
-        self.add_note(id, note, actor, now)?;
+        self.add_note(id, note, Author::unrestricted(actor), now)?;
         if is_new {
             self.edit(id, now, |h| h.acknowledged = Some((now, actor.to_owned())));
             self.update_members(id, Member::handle_response);
@@ -135,45 +131,15 @@ impl Engine {
         Ok(())
     }
 
-    /// Adds a note, if there is one, to an incident in any state.
-    ///
-    /// # Errors
-    /// If the incident is unknown or has too many notes.
-    pub fn add_note(
+    /// Resolves an incident. An automatic one reopens if its problem gets worse, or outlasts the snooze.
+    /// A `snooze` replaces [`DEFAULT_SNOOZE`], or the rest of an earlier snooze.
+    pub(super) fn resolve_all(
         &mut self,
         id: u64,
-        note: Option<Note>,
-        actor: &str,
-        now: Ms,
-    ) -> Result<(), ActionError> {
-        super::notes::add_note(self, id, note, Author::unrestricted(actor), now)
-    }
-
-    /// Resolves an incident. If its problem continues for 5 more minutes or gets worse, an automatic
-    /// incident reopens. Repeating this only adds the note.
-    ///
-    /// # Errors
-    /// If the incident is unknown or has too many notes.
-    pub fn resolve(
-        &mut self,
-        id: u64,
-        note: Option<Note>,
-        actor: &str,
-        now: Ms,
-    ) -> Result<(), ActionError> {
-        self.resolve_for(id, note, actor, None, now)
-    }
-
-    /// Like [`Self::resolve`]. A `snooze` replaces the 5 minutes, or the rest of an earlier snooze.
-    pub(crate) fn resolve_for(
-        &mut self,
-        id: u64,
-        note: Option<Note>,
         actor: &str,
         snooze: Option<Ms>,
         now: Ms,
     ) -> Result<(), ActionError> {
-        self.add_note(id, note, actor, now)?;
         let header = self.header(id).ok_or(ActionError::Unknown)?;
         let is_manual = header.manual_title.is_some();
         let changes_snooze = snooze.is_some() && header.snoozed_until.is_some();

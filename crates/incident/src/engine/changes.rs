@@ -2,7 +2,7 @@
 
 use api_types::incidents::IncidentKind;
 
-use super::{Engine, Track};
+use super::Engine;
 use crate::engine::teams::Team;
 use crate::member::Onset;
 use crate::{Condition, Group, Header, MINUTE, Member, Ms, Observation, Subject};
@@ -40,11 +40,9 @@ impl Engine {
     /// Returns whether a condition is about another change than the subject's last one.
     pub(super) fn is_other_change(&self, subject: &Subject, new: &Condition) -> bool {
         key(subject, new).is_some_and(|new| {
-            let known = match self.tracks.get(subject) {
-                Some(Track::Pending { observation, .. }) => observation.change(),
-                Some(Track::Dismissed { .. }) | None => {
-                    self.member(subject).and_then(|(_, it)| it.changes.last())
-                }
+            let known = match self.pending.get(subject) {
+                Some(pending) => pending.observation.change(),
+                None => self.member(subject).and_then(|(_, it)| it.changes.last()),
             };
             known != Some(new)
         })

@@ -2,6 +2,7 @@
 
 use api_types::incidents::{IncidentKind, MemberState, TimelineEvent};
 use api_types::internal::{EDIT_NOTE, has_edit_note};
+use api_types::member_facts::MemberFacts;
 use assessment::internal::{Closure, Impact};
 use model::verdict::Verdict;
 
@@ -42,7 +43,12 @@ impl Engine {
     }
 
     /// Records the recovery. The remaining problem opens its own incident once that has settled.
-    pub(super) fn end_episode(&mut self, mut seen: Observation, now: Ms) {
+    pub(super) fn end_episode(
+        &mut self,
+        mut seen: Observation,
+        facts: Option<MemberFacts>,
+        now: Ms,
+    ) {
         let (Some((id, member)), Signal::Failing(condition)) =
             (self.member(&seen.subject), &mut seen.signal)
         else {
@@ -58,12 +64,12 @@ impl Engine {
         condition.delay = condition.delay.max(settles_at.saturating_sub(seen.at));
         self.log(id, entry(TimelineEvent::Transition, &seen, &member));
         self.put_member(id, &seen.subject.name, member);
-        self.put_track(&seen.subject, None);
-        self.postpone(seen);
+        self.cancel_pending(&seen.subject);
+        self.postpone(seen, facts);
         self.evaluate(id, "", now);
     }
 
-    pub(crate) fn record_closure(&mut self, subject: &Subject, closure: Closure, now: Ms) {
+    pub(super) fn record_closure(&mut self, subject: &Subject, closure: Closure, now: Ms) {
         let has_ended = |it: &Member| {
             it.state == MemberState::Recovered && it.is_active() && it.closure().is_none()
         };

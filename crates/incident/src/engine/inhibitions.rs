@@ -133,7 +133,8 @@ fn loss_explains_timeouts(case: &Case<'_>) -> bool {
 }
 
 fn address_explains_partial_verdict(case: &Case<'_>) -> bool {
-    let known = case.engine.offered_facts.get(&case.seen.subject);
+    let pending = case.engine.pending.get(&case.seen.subject);
+    let known = pending.and_then(|pending| pending.facts.as_ref());
     let blames_addresses = known.is_none_or(|(details, facts)| {
         let assessment = details.assess(Verdict::Partial).with_stored(Some(facts));
         assessment.cause == Cause::Addresses
@@ -145,7 +146,7 @@ fn address_explains_partial_verdict(case: &Case<'_>) -> bool {
 }
 
 fn change_covers_degraded_tools(case: &Case<'_>) -> bool {
-    let is_pending = case.engine.tracks.contains_key(&case.source);
+    let is_pending = case.engine.pending.contains_key(&case.source);
     case.condition.details.is_about_tools()
         && (is_pending || case.is_source_recent(case.condition.delay))
 }

@@ -21,28 +21,75 @@ pub enum RevisionError {
     Shared,
 }
 
-/// Adds a note, if there is one, for the author's present members.
-///
-/// # Errors
-/// If the incident is unknown or has too many notes.
-pub fn add_note(
-    engine: &mut Engine,
-    id: u64,
-    note: Option<Note>,
-    author: Author<'_>,
-    now: Ms,
-) -> Result<(), ActionError> {
-    let record = engine.record(id).ok_or(ActionError::Unknown)?;
-    let Some(Note { text, is_public }) = note else {
-        return Ok(());
-    };
+impl Engine {
+    /// Adds a note, if there is one, for the author's present members.
+    ///
+    /// # Errors
+    /// If the incident is unknown or has too many notes.
+    pub fn add_note(
+        &mut self,
+        id: u64,
+        note: Option<Note>,
+        author: Author<'_>,
+        now: Ms,
+    ) -> Result<(), ActionError> {
+        let record = self.record(id).ok_or(ActionError::Unknown)?;
+        let Some(Note { text, is_public }) = note else {
+            return Ok(());
+        };
 
-    let entry = author.entry(record, TimelineEvent::Note, text, now);
-    if notes_like(record, &entry) >= MAX_NOTES {
-        return Err(ActionError::TooManyNotes(MAX_NOTES));
+        let entry = author.entry(record, TimelineEvent::Note, text, now);
+        if notes_like(record, &entry) >= MAX_NOTES {
+            return Err(ActionError::TooManyNotes(MAX_NOTES));
+        }
+        self.log(id, Entry { is_public, ..entry });
+        Ok(())
     }
-    engine.log(id, Entry { is_public, ..entry });
-    Ok(())
+
+    /// Replaces the text of the `number`th note that the author sees, or makes the note private if `text`
+    /// is `None`. A private note records the change.
+    ///
+    /// # Errors
+    /// If that is not a public note, or the author does not cover all its monitors.
+    pub fn revise_note(
+        &mut self,
+        id: u64,
+        number: usize,
+        text: Option<&str>,
+        author: Author<'_>,
+        now: Ms,
+    ) -> Result<(), RevisionError> {
+        let current = self.incidents.get_mut(&id).ok_or(RevisionError::Unknown)?;
+        let (key, number) = find_revisable(&current.record, number, author)?;
+        let note = current
+            .record
+            .timeline
+            .get_mut(&key)
+            .ok_or(RevisionError::Unknown)?;
+
+        let change = match text {
+            Some(text) if text == note.text => return Ok(()),
+            Some(text) => {
+                let old = std::mem::replace(&mut note.text, text.to_owned());
+                format!("{CORRECTED}{text}\nBefore: {old}")
+            }
+            None => {
+                note.is_public = false;
+                format!("{WITHDRAWN}{}", note.text)
+            }
+        };
+        let text = format!("{NOTE_REVISION}{number} {change}");
+        let mut revision = Entry::new(TimelineEvent::Note, text, now).by(author.name);
+        revision.own_members.clone_from(&note.own_members);
+
+        // The limit on notes must not keep a mistake public.
+        if notes_like(&current.record, &revision) < 2 * MAX_NOTES {
+            self.log(id, revision);
+        }
+        self.dirty.entries.insert((id, key));
+        self.edit(id, now, |_| {});
+        Ok(())
+    }
 }
 
 /// Counts the notes that share a limit with `note`. One key must not use up the limit of another.
@@ -54,54 +101,6 @@ fn notes_like(record: &Record, note: &Entry) -> usize {
     notes
         .filter(|entry| entry.own_members == note.own_members)
         .count()
-}
-
-/// Replaces the text of the `number`th note that the author sees, or makes the note private if `text`
-/// is `None`. A private note records the change.
-///
-/// # Errors
-/// If that is not a public note, or the author does not cover all its monitors.
-pub fn revise_note(
-    engine: &mut Engine,
-    id: u64,
-    number: usize,
-    text: Option<&str>,
-    author: Author<'_>,
-    now: Ms,
-) -> Result<(), RevisionError> {
-    let current = engine
-        .incidents
-        .get_mut(&id)
-        .ok_or(RevisionError::Unknown)?;
-    let (key, number) = find_revisable(&current.record, number, author)?;
-    let note = current
-        .record
-        .timeline
-        .get_mut(&key)
-        .ok_or(RevisionError::Unknown)?;
-
-    let change = match text {
-        Some(text) if text == note.text => return Ok(()),
-        Some(text) => {
-            let old = std::mem::replace(&mut note.text, text.to_owned());
-            format!("{CORRECTED}{text}\nBefore: {old}")
-        }
-        None => {
-            note.is_public = false;
-            format!("{WITHDRAWN}{}", note.text)
-        }
-    };
-    let text = format!("{NOTE_REVISION}{number} {change}");
-    let mut revision = Entry::new(TimelineEvent::Note, text, now).by(author.name);
-    revision.own_members.clone_from(&note.own_members);
-
-    // The limit on notes must not keep a mistake public.
-    if notes_like(&current.record, &revision) < 2 * MAX_NOTES {
-        engine.log(id, revision);
-    }
-    engine.dirty.entries.insert((id, key));
-    engine.edit(id, now, |_| {});
-    Ok(())
 }
 
 /// Returns the key of the author's `number`th note, and its number among all notes.

@@ -1,69 +1,38 @@
 //! Applies observations to subjects and their incidents.
 
 use api_types::incidents::{MemberState, TimelineEvent};
+use api_types::member_facts::MemberFacts;
+use assessment::internal::Closure;
 use model::verdict::Verdict;
 
-use super::inhibitions::{BY_EXPIRY, BY_LOSS, LOSSY_FAILURE_DELAY};
-use super::{Engine, Track};
+use super::Engine;
+use super::inhibitions::{BY_LOSS, LOSSY_FAILURE_DELAY};
 use crate::member::Onset;
 use crate::verdicts::rank;
-use crate::{Condition, Details, Entry, Member, MonitorInfo, Ms, Observation, Signal, Subject};
+use crate::{Condition, Entry, Member, MonitorInfo, Ms, Observation, Signal};
 
-impl Engine {
-    /// Returns whether `signal`, from a periodic scan, differs from what the engine knows. A change
-    /// of the summary alone does not count, because it can contain figures that always change.
-    #[must_use]
-    pub fn is_news(&self, subject: &Subject, signal: &Signal) -> bool {
-        let track = self.tracks.get(subject);
-        let member = self.member(subject).map(|(_, member)| member);
-        let state = member.map(|member| member.state);
-        match signal {
-            Signal::Failing(new) if self.is_other_change(subject, new) => true,
-            Signal::Failing(new) => match (track, member) {
-                (Some(Track::Pending { .. }), _) => new.delay == 0,
-                (Some(Track::Dismissed { .. }), _) | (None, None) => true,
-                (None, Some(member)) => {
-                    member.state != MemberState::Failing
-                        || member.observed_severity != new.severity
-                        || member.details.headline != new.details.headline
-                }
-            },
-            Signal::Unknown => false,
-            Signal::Clear => {
-                track.is_some() || matches!(state, Some(MemberState::Failing | MemberState::Muted))
-            }
-            Signal::Muted => track.is_some() || state == Some(MemberState::Failing),
-            Signal::Paused | Signal::Deleted => track.is_some() || member.is_some(),
+/// Everything that one event says about one subject.
+#[derive(Debug, Clone)]
+pub struct Update {
+    /// The subject's state.
+    pub observation: Observation,
+    /// The facts behind the description of a problem.
+    pub facts: Option<MemberFacts>,
+    /// Why the subject's episode has ended, if that was not a recovery.
+    pub closure: Option<Closure>,
+}
+
+impl From<Observation> for Update {
+    fn from(observation: Observation) -> Self {
+        Self {
+            observation,
+            facts: None,
+            closure: None,
         }
     }
+}
 
-    pub(crate) fn active_incident(&self, subject: &Subject) -> Option<u64> {
-        self.member(subject)
-            .filter(|(_, it)| it.is_active())
-            .map(|(id, _)| id)
-    }
-
-    /// Returns the reason for which a subject is in an incident.
-    #[must_use]
-    pub fn reason(&self, subject: &Subject) -> Option<&str> {
-        self.member(subject)?.1.details.reason.as_deref()
-    }
-
-    /// Returns the members of unresolved and snoozed incidents, with the generation that is known
-    /// of each.
-    pub fn generations(&self) -> impl Iterator<Item = (u64, &str, u64)> {
-        let records = self
-            .records()
-            .filter(|r| r.header.resolved_at.is_none() || r.header.snoozed_until.is_some());
-        records.flat_map(|record| {
-            let members = record.members.iter().filter(|(_, m)| !m.has_left());
-            members.filter_map(|(name, member)| {
-                let generation = member.monitor.as_ref()?.generation;
-                Some((record.header.id, name.as_str(), generation))
-            })
-        })
-    }
-
+impl Engine {
     /// Replaces the labels and contacts of a member whose monitor was edited. If it now belongs to
     /// another team, it moves in the next [`Self::take_writes`].
     pub fn handle_monitor(&mut self, id: u64, name: &str, monitor: MonitorInfo, now: Ms) {
@@ -79,13 +48,24 @@ impl Engine {
     }
 
     /// Applies the current state of a subject.
-    pub fn handle_observation(&mut self, mut observation: Observation, now: Ms) {
+    pub fn handle(&mut self, update: Update, now: Ms) {
+        let ending = update
+            .closure
+            .map(|closure| (update.observation.subject.clone(), closure));
+        self.observe(update.observation, update.facts, now);
+        if let Some((subject, closure)) = ending {
+            self.record_closure(&subject, closure, now);
+        }
+    }
+
+    fn observe(&mut self, mut observation: Observation, facts: Option<MemberFacts>, now: Ms) {
         if self.active_incident(&observation.subject).is_none()
             && BY_LOSS.applies(self, &observation, now)
             && let Signal::Failing(condition) = &mut observation.signal
         {
             condition.delay = condition.delay.max(LOSSY_FAILURE_DELAY);
         }
+
         let subject = &observation.subject;
         let is_repeated = if observation.verdict.is_none() {
             !self.is_news(subject, &observation.signal)
@@ -95,35 +75,43 @@ impl Engine {
         if is_repeated {
             return;
         }
-        if let Some(condition) = observation.condition() {
-            if self.ends_episode(&observation, condition) {
-                return self.end_episode(observation, now);
-            }
-            let is_over = |it: &Member| it.until.is_some() && it.awaits_flap(observation.at);
-            let continues = self.member(subject).is_some_and(|(_, it)| {
-                it.is_active() && !is_over(it) && !it.precedes_change(&observation)
-            });
-            if continues || condition.delay == 0 {
-                self.fail(&observation, now);
-            } else {
-                self.postpone(observation);
-            }
-            return;
+
+        let Some(condition) = observation.condition() else {
+            return self.observe_absence(&observation, now);
+        };
+        if self.ends_episode(&observation, condition) {
+            return self.end_episode(observation, facts, now);
         }
-        self.offered_facts.remove(subject);
-        let had_track = self.tracks.contains_key(subject);
-        self.put_track(subject, None);
+
+        let continues = self.member(subject).is_some_and(|(_, member)| {
+            let is_over = member.until.is_some() && member.awaits_flap(observation.at);
+            member.is_active() && !is_over && !member.precedes_change(&observation)
+        });
+        if continues || condition.delay == 0 {
+            self.fail(&observation, facts, now);
+        } else {
+            self.postpone(observation, facts);
+        }
+    }
+
+    /// Applies an observation that reports no problem.
+    fn observe_absence(&mut self, observation: &Observation, now: Ms) {
+        let subject = &observation.subject;
+        let was_pending = self.cancel_pending(subject);
         let Some((id, member)) = self.member(subject) else {
             return;
         };
+
         let mut member = member.clone();
-        let (was_active, at) = (member.is_active(), observation.at);
+        let was_active = member.is_active();
         match observation.signal {
-            Signal::Paused => return self.leave(&observation, MemberState::Paused, now),
-            Signal::Deleted => return self.leave(&observation, MemberState::Deleted, now),
-            Signal::Clear if member.state != MemberState::Recovered => member.recover(at),
+            Signal::Paused => return self.leave(observation, MemberState::Paused, now),
+            Signal::Deleted => return self.leave(observation, MemberState::Deleted, now),
+            Signal::Clear if member.state != MemberState::Recovered => {
+                member.recover(observation.at)
+            }
             // The lesser problem that had remained is over too.
-            Signal::Clear if was_active && had_track => {}
+            Signal::Clear if was_active && was_pending => {}
             Signal::Unknown if was_active => member.hold(),
             Signal::Muted if member.state == MemberState::Failing => member.mute(),
             // The repair has not lasted.
@@ -136,8 +124,10 @@ impl Engine {
             }
             Signal::Failing(_) | Signal::Clear | Signal::Unknown | Signal::Muted => return,
         }
-        (member.verdict, member.observed_at) = (observation.verdict, at);
-        self.log(id, entry(TimelineEvent::Transition, &observation, &member));
+
+        member.verdict = observation.verdict;
+        member.observed_at = observation.at;
+        self.log(id, entry(TimelineEvent::Transition, observation, &member));
         self.put_member(id, &subject.name, member);
         self.evaluate(id, "", now);
     }
@@ -148,7 +138,7 @@ impl Engine {
         let subject = &observation.subject;
         let member = self
             .member(subject)
-            .filter(|_| !self.tracks.contains_key(subject));
+            .filter(|_| !self.pending.contains_key(subject));
         member.is_some_and(|(_, member)| {
             let is_same = |new: &Condition| {
                 // Another release may have worded the same transition differently.
@@ -162,41 +152,21 @@ impl Engine {
         })
     }
 
-    /// Starts or continues the delay of a problem that does not open an incident at once.
-    pub(super) fn postpone(&mut self, mut observation: Observation) {
-        let Signal::Failing(condition) = &mut observation.signal else {
-            return;
-        };
-        let mut due = observation.at + condition.delay;
-        if let Some(Track::Pending {
-            due: running,
-            observation: previous,
-        }) = self.tracks.get(&observation.subject)
-            && !BY_EXPIRY.applies(self, previous, observation.at)
-            && let Some(previous) = previous.condition()
-            && previous.delay == condition.delay
-            && previous.details.is_about_tools() == condition.details.is_about_tools()
-        {
-            (due, condition.since) = (*running, previous.since);
-        }
-        let subject = observation.subject.clone();
-        let observation = Box::new(observation);
-        self.put_track(&subject, Some(Track::Pending { due, observation }));
-    }
-
     /// Makes the subject a failing member of the incident that it belongs in.
-    pub(super) fn fail(&mut self, observation: &Observation, now: Ms) {
+    pub(super) fn fail(&mut self, observation: &Observation, facts: Option<MemberFacts>, now: Ms) {
         let Some(condition) = observation.condition() else {
             return;
         };
         let subject = &observation.subject;
-        self.put_track(subject, None);
+        self.cancel_pending(subject);
+
         let previous = self.member(subject);
         let header = previous.and_then(|(id, _)| self.header(id));
         let before = previous.map(|(_, member)| member);
         let (mut member, mut onset) = Member::failing(before, observation, condition, header);
         let previous = previous.map(|(id, member)| (id, member.is_active()));
-        self.adopt_facts(&mut member, observation, &condition.details);
+        member.adopt_facts(facts, &condition.details);
+
         let (id, event) = self.place(observation, condition, member.severity, now);
         match previous.filter(|(old, _)| *old != id) {
             Some((_, true)) => {
@@ -214,6 +184,7 @@ impl Engine {
             Some((_, false)) => drop(self.update_member(subject, |old| old.is_superseded = true)),
             None => {}
         }
+
         self.log(id, entry(event, observation, &member));
         let onset = self
             .record_change(id, &mut member, observation, now)
@@ -230,6 +201,7 @@ impl Engine {
         }
         self.absorb(id, observation, onset, now);
         self.evaluate(id, "", now);
+
         let team = self.teams.of(subject, observation.monitor.as_ref());
         let known = self.header(id).and_then(|header| header.team.as_ref());
         if known.is_some_and(|known| *known != team) {
@@ -296,19 +268,4 @@ pub(super) fn entry(event: TimelineEvent, observation: &Observation, member: &Me
         verdict: observation.verdict.filter(|_| is_monitor),
         ..Entry::new(event, &observation.text, observation.at)
     }
-}
-
-/// Returns the description of a subject that is failing in an incident.
-#[must_use]
-pub fn failing_details<'a>(engine: &'a Engine, subject: &Subject) -> Option<&'a Details> {
-    let (_, member) = engine.member(subject)?;
-    (member.state == MemberState::Failing).then_some(&member.details)
-}
-
-/// Returns whether the subject's incident was opened for the certificate with this group key.
-pub fn has_warned_about(engine: &Engine, subject: &Subject, key: &str) -> bool {
-    let header = engine
-        .active_incident(subject)
-        .and_then(|id| engine.header(id));
-    header.is_some_and(|header| header.groups.iter().any(|group| group == key))
 }

@@ -6,33 +6,35 @@ use model::verdict::Verdict;
 use super::Engine;
 use crate::{Details, Entry, Member, Ms, VerdictChange};
 
-/// Creates a resolved incident for an outage from `change.since` to `until`, so that its team
-/// receives one message and no page.
-pub fn record_past_outage(engine: &mut Engine, change: VerdictChange, until: Ms, now: Ms) {
-    let (since, reason) = (change.since, change.reason.clone());
-    let [seen, _] = change.observations();
-    let details = Details {
-        headline: "was down while the agents could not report".to_owned(),
-        summary: seen.text.clone(),
-        reason,
-        ..Details::default()
-    };
-    let mut member = Member::new(IncidentSeverity::Critical, since);
-    member.monitor.clone_from(&seen.monitor);
-    member.worst = (Some(Verdict::Outage), details.clone());
-    (member.verdict, member.details) = (seen.verdict, details);
-    member.leave(MemberState::Recovered, until);
-    let team = engine.teams.of(&seen.subject, seen.monitor.as_ref());
-    let id = engine.create(seen.subject.kind, member.severity, now);
-    engine.edit(id, now, |header| {
-        (header.since, header.team) = (since, Some(team));
-        header.evidence = seen.evidence;
-    });
-    let mut opened = Entry::new(TimelineEvent::Opened, seen.text, now);
-    opened.monitor = Some(seen.subject.name.clone());
-    engine.log(id, opened);
-    engine.put_member(id, &seen.subject.name, member);
-    engine.evaluate(id, "The outage had already ended", now);
-    // A present problem of the monitor belongs in another incident.
-    engine.finalise(id);
+impl Engine {
+    /// Creates a resolved incident for an outage from `change.since` to `until`, so that its team
+    /// receives one message and no page.
+    pub fn record_past_outage(&mut self, change: VerdictChange, until: Ms, now: Ms) {
+        let (since, reason) = (change.since, change.reason.clone());
+        let [seen, _] = change.observations();
+        let details = Details {
+            headline: "was down while the agents could not report".to_owned(),
+            summary: seen.text.clone(),
+            reason,
+            ..Details::default()
+        };
+        let mut member = Member::new(IncidentSeverity::Critical, since);
+        member.monitor.clone_from(&seen.monitor);
+        member.worst = (Some(Verdict::Outage), details.clone());
+        (member.verdict, member.details) = (seen.verdict, details);
+        member.leave(MemberState::Recovered, until);
+        let team = self.teams.of(&seen.subject, seen.monitor.as_ref());
+        let id = self.create(seen.subject.kind, member.severity, now);
+        self.edit(id, now, |header| {
+            (header.since, header.team) = (since, Some(team));
+            header.evidence = seen.evidence;
+        });
+        let mut opened = Entry::new(TimelineEvent::Opened, seen.text, now);
+        opened.monitor = Some(seen.subject.name.clone());
+        self.log(id, opened);
+        self.put_member(id, &seen.subject.name, member);
+        self.evaluate(id, "The outage had already ended", now);
+        // A present problem of the monitor belongs in another incident.
+        self.finalise(id);
+    }
 }

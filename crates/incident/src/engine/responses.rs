@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Engine;
 use super::actions::{DEFAULT_SNOOZE, MAX_SNOOZE, resolution_text};
-use super::notes::add_note;
 use crate::perspective::Perspective;
 use crate::topic::member_name;
 use crate::{ActionError, Entry, Header, Member, Ms, Note, Record, Subject};
@@ -115,91 +114,91 @@ impl Member {
     }
 }
 
-/// Acknowledges the author's members. Repeating this only adds the note.
-///
-/// # Errors
-/// If the incident is unknown, is resolved for these members, or has too many notes.
-pub fn acknowledge(
-    engine: &mut Engine,
-    id: u64,
-    note: Option<Note>,
-    author: Author<'_>,
-    now: Ms,
-) -> Result<(), ActionError> {
-    if author.monitors.is_none() {
-        return engine.acknowledge(id, note, author.name, now);
-    }
-    let record = engine.record(id).ok_or(ActionError::Unknown)?;
-    let seen = Perspective::new(record, |name| author.covers(name)).header();
-    match seen.state() {
-        IncidentState::Resolved => return Err(ActionError::Resolved),
-        IncidentState::Acknowledged => return add_note(engine, id, note, author, now),
-        IncidentState::Open => {}
-    }
-
-    let text = format!("Acknowledged by {}", author.name);
-    let entry = author.entry(record, TimelineEvent::Acknowledged, text, now);
-    let members = author.members(record);
-    let covers_all = author.covers_all(record);
-    add_note(engine, id, note, author, now)?;
-
-    for (name, mut member) in members {
-        member.respond(author, member.snoozed_until(), now);
-        engine.put_member(id, &name, member);
-    }
-    engine.log(id, entry);
-    if covers_all {
-        engine.edit(id, now, |header| {
-            header.acknowledged = Some((now, author.name.to_owned()))
-        });
-    }
-    engine.acknowledge_if_answered(id, now);
-    Ok(())
-}
-
-/// Resolves the incident if the author covers all its members, and otherwise snoozes the author's own.
-/// Members of a manual incident cannot be snoozed, so the caller must reject that request.
-///
-/// # Errors
-/// If the incident is unknown or has too many notes.
-pub fn resolve(
-    engine: &mut Engine,
-    id: u64,
-    note: Option<Note>,
-    author: Author<'_>,
-    snooze: Option<Ms>,
-    now: Ms,
-) -> Result<(), ActionError> {
-    add_note(engine, id, note, author, now)?;
-    let record = engine.record(id).ok_or(ActionError::Unknown)?;
-    if author.covers_all(record) {
-        return engine.resolve_for(id, None, author.name, snooze, now);
-    }
-    let seen = Perspective::new(record, |name| author.covers(name)).header();
-    if record.header.resolved_at.is_some() || seen.resolved_at.is_some() && snooze.is_none() {
-        return Ok(());
-    }
-
-    let until = now + snooze.unwrap_or(DEFAULT_SNOOZE).min(MAX_SNOOZE);
-    for (name, mut member) in author.members(record) {
-        // Only a chosen snooze also covers the next flap of a member that is up at the moment.
-        if snooze.is_none() && member.state == MemberState::Recovered {
-            member.leave(MemberState::Recovered, now);
-        }
-        member.is_flap_snoozed = member.is_flapping;
-        member.respond(author, Some(until), now);
-
-        let text = resolution_text(author.name, member.snoozed_until());
-        let mut entry = Entry::new(TimelineEvent::Resolved, text, now).by(author.name);
-        entry.monitor = Some(member_name(&name).to_owned());
-        engine.log(id, entry);
-        engine.put_member(id, &name, member);
-    }
-    engine.evaluate(id, "No affected monitor is left", now);
-    Ok(())
-}
-
 impl Engine {
+    /// Acknowledges the author's members. Repeating this only adds the note.
+    ///
+    /// # Errors
+    /// If the incident is unknown, is resolved for these members, or has too many notes.
+    pub fn acknowledge(
+        &mut self,
+        id: u64,
+        note: Option<Note>,
+        author: Author<'_>,
+        now: Ms,
+    ) -> Result<(), ActionError> {
+        if author.monitors.is_none() {
+            return self.acknowledge_all(id, note, author.name, now);
+        }
+        let record = self.record(id).ok_or(ActionError::Unknown)?;
+        let seen = Perspective::new(record, |name| author.covers(name)).header();
+        match seen.state() {
+            IncidentState::Resolved => return Err(ActionError::Resolved),
+            IncidentState::Acknowledged => return self.add_note(id, note, author, now),
+            IncidentState::Open => {}
+        }
+
+        let text = format!("Acknowledged by {}", author.name);
+        let entry = author.entry(record, TimelineEvent::Acknowledged, text, now);
+        let members = author.members(record);
+        let covers_all = author.covers_all(record);
+        self.add_note(id, note, author, now)?;
+
+        for (name, mut member) in members {
+            member.respond(author, member.snoozed_until(), now);
+            self.put_member(id, &name, member);
+        }
+        self.log(id, entry);
+        if covers_all {
+            self.edit(id, now, |header| {
+                header.acknowledged = Some((now, author.name.to_owned()))
+            });
+        }
+        self.acknowledge_if_answered(id, now);
+        Ok(())
+    }
+
+    /// Resolves the incident if the author covers all its members, and otherwise snoozes the author's own.
+    /// Members of a manual incident cannot be snoozed, so the caller must reject that request.
+    ///
+    /// # Errors
+    /// If the incident is unknown or has too many notes.
+    pub fn resolve(
+        &mut self,
+        id: u64,
+        note: Option<Note>,
+        author: Author<'_>,
+        snooze: Option<Ms>,
+        now: Ms,
+    ) -> Result<(), ActionError> {
+        self.add_note(id, note, author, now)?;
+        let record = self.record(id).ok_or(ActionError::Unknown)?;
+        if author.covers_all(record) {
+            return self.resolve_all(id, author.name, snooze, now);
+        }
+        let seen = Perspective::new(record, |name| author.covers(name)).header();
+        if record.header.resolved_at.is_some() || seen.resolved_at.is_some() && snooze.is_none() {
+            return Ok(());
+        }
+
+        let until = now + snooze.unwrap_or(DEFAULT_SNOOZE).min(MAX_SNOOZE);
+        for (name, mut member) in author.members(record) {
+            // Only a chosen snooze also covers the next flap of a member that is up at the moment.
+            if snooze.is_none() && member.state == MemberState::Recovered {
+                member.leave(MemberState::Recovered, now);
+            }
+            member.is_flap_snoozed = member.is_flapping;
+            member.respond(author, Some(until), now);
+
+            let text = resolution_text(author.name, member.snoozed_until());
+            let mut entry = Entry::new(TimelineEvent::Resolved, text, now).by(author.name);
+            entry.monitor = Some(member_name(&name).to_owned());
+            self.log(id, entry);
+            self.put_member(id, &name, member);
+        }
+        self.evaluate(id, "No affected monitor is left", now);
+        Ok(())
+    }
+
     /// Acknowledges an open incident whose active members all have a response.
     pub(super) fn acknowledge_if_answered(&mut self, id: u64, now: Ms) {
         let Some(current) = self.incidents.get(&id) else {

@@ -60,17 +60,17 @@ impl StormPolicy {
     }
 }
 
-/// Names the channels that route and group alerts by their labels, and those that page for each alert.
-pub fn set_storm_channels(engine: &mut Engine, routers: Team, pagers: Team) {
-    (engine.storms.routers, engine.storms.pagers) = (routers, pagers);
-}
-
-/// Sets whether outages may be grouped into storm incidents. A new engine does not group them.
-pub const fn set_storm_grouping(engine: &mut Engine, is_on: bool) {
-    engine.storms.is_on = is_on;
-}
-
 impl Engine {
+    /// Names the channels that route and group alerts by their labels, and those that page for each alert.
+    pub fn set_storm_channels(&mut self, routers: Team, pagers: Team) {
+        (self.storms.routers, self.storms.pagers) = (routers, pagers);
+    }
+
+    /// Sets whether outages may be grouped into storm incidents. A new engine does not group them.
+    pub const fn set_storm_grouping(&mut self, is_on: bool) {
+        self.storms.is_on = is_on;
+    }
+
     /// Returns the storm incident for a critical problem that would otherwise alert by itself, if its
     /// team is in a storm.
     pub(super) fn place_in_storm(

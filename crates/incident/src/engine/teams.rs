@@ -45,7 +45,14 @@ impl fmt::Debug for Teams {
 }
 
 impl Engine {
-    pub(crate) fn set_teams(&mut self, rule: TeamRule, now: Ms) {
+    /// Sets the rule that returns the channels that a monitor's warnings of one kind reach.
+    pub fn set_warning_channels(&mut self, rule: TeamRule) {
+        self.warning_channels = Teams(Some(rule));
+    }
+
+    /// Sets how monitors are divided into teams, and regroups the current incidents. Call this after
+    /// the engine is restored, and after each change of the channels or routes.
+    pub fn set_teams(&mut self, rule: TeamRule, now: Ms) {
         self.teams = Teams(Some(rule));
         for id in self.incidents.keys().copied().collect::<Vec<_>>() {
             self.regroup(id, now);
@@ -183,9 +190,4 @@ impl Engine {
         }
         id
     }
-}
-
-/// Sets the rule that returns the channels that a monitor's warnings of one kind reach.
-pub fn set_warning_channels(engine: &mut Engine, rule: TeamRule) {
-    engine.warning_channels = Teams(Some(rule));
 }

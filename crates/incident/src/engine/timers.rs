@@ -2,10 +2,10 @@
 
 use api_types::incidents::TimelineEvent;
 
-use super::{Engine, Track, inhibitions};
+use super::Engine;
 use crate::{
-    DRILL_DURATION, Entry, FLAP_HOLD, FLAP_WINDOW, Header, MINUTE, Member, Ms, Observation,
-    SETTLE_DELAY, Subject,
+    DRILL_DURATION, Entry, FLAP_HOLD, FLAP_WINDOW, Header, MINUTE, Member, Ms, SETTLE_DELAY,
+    Subject,
 };
 
 /// Something that may be due.
@@ -75,41 +75,9 @@ impl Engine {
         self.timers.extend(postponed);
     }
 
-    /// Prevents the problems that are waiting out their delay from opening an incident before `at`.
-    pub fn defer_openings(&mut self, at: Ms) {
-        for subject in Vec::from_iter(self.tracks.keys().cloned()) {
-            defer_opening(self, &subject, at);
-        }
-    }
-
-    /// Returns the problems that are waiting out their delay.
-    pub(crate) fn pending(&self) -> impl Iterator<Item = &Observation> {
-        self.tracks.values().filter_map(|track| match track {
-            Track::Pending { observation, .. } => Some(&**observation),
-            Track::Dismissed { .. } => None,
-        })
-    }
-
     pub(super) fn schedule_end(&mut self, id: u64) {
         if let Some(due) = self.header(id).and_then(ends_at) {
             self.timers.insert((due, Timer::End(id)));
-        }
-    }
-
-    fn open_pending(&mut self, subject: &Subject, fired: Ms, now: Ms) {
-        if let Some(Track::Pending { due, observation }) = self.tracks.get(subject)
-            && *due == fired
-        {
-            let observation = observation.clone();
-            let is_covered = inhibitions::ALL
-                .iter()
-                .any(|rule| rule.applies(self, &observation, now));
-            if let Some(condition) = observation.condition().filter(|_| is_covered) {
-                let due = now + condition.delay.max(MINUTE);
-                self.put_track(subject, Some(Track::Pending { due, observation }));
-            } else {
-                self.fail(&observation, now);
-            }
         }
     }
 
@@ -166,42 +134,6 @@ impl Engine {
         } else {
             self.finalise(id);
         }
-    }
-}
-
-/// Returns the problems and relapses that are waiting out their delay, each with the time at which it alerts.
-pub fn openings(engine: &Engine) -> impl Iterator<Item = (&Subject, Ms)> {
-    let pending = engine
-        .tracks
-        .iter()
-        .filter_map(|(subject, track)| match track {
-            Track::Pending { due, .. } => Some((subject, *due)),
-            Track::Dismissed { .. } => None,
-        });
-    let relapses = engine.timers.iter().filter_map(|(_, timer)| {
-        let Timer::Member(subject) = timer else {
-            return None;
-        };
-        Some((subject, engine.member(subject)?.1.relapse?.1))
-    });
-    pending.chain(relapses)
-}
-
-/// Prevents a problem or relapse that is waiting out its delay from alerting before `at`.
-pub fn defer_opening(engine: &mut Engine, subject: &Subject, at: Ms) {
-    if let Some(Track::Pending { due, .. }) = engine.tracks.get_mut(subject)
-        && *due < at
-    {
-        *due = at;
-        engine.timers.insert((at, Timer::Open(subject.clone())));
-        engine.dirty.tracks.insert(subject.clone());
-    }
-    if let Some((since, due)) = engine
-        .member(subject)
-        .and_then(|(_, member)| member.relapse)
-        && due < at
-    {
-        engine.update_member(subject, |member| member.relapse = Some((since, at)));
     }
 }
 

@@ -1,7 +1,6 @@
 use assessment::internal::{Access, Answer, Assessment, Credential, Lockout};
 
 use super::*;
-use crate::internal::access::{known, review, under_review};
 
 fn access(credential: Credential, is_near_deploy: bool) -> Access {
     Access {
@@ -37,7 +36,7 @@ fn lockout(access: &Access, verdict: Verdict, reason: Option<&str>) -> Option<Lo
 impl World {
     fn set_with(&mut self, change: VerdictChange, access: &Access) {
         let [seen, _] = observe(change, access);
-        self.engine.handle_observation(seen, self.now());
+        self.engine.handle(seen.into(), self.now());
         self.commit();
         self.restart();
     }
@@ -45,9 +44,9 @@ impl World {
     /// Reads `change` again as a scan does, and returns whether that changed anything.
     fn scan(&mut self, change: &VerdictChange, access: &Access, troubled: &[&str]) -> bool {
         let (now, troubled) = (self.now(), troubled.iter().map(ToString::to_string));
-        let is_due = under_review(&self.engine, troubled.collect(), now) == ["a"];
+        let is_due = self.engine.under_review(troubled.collect(), now) == ["a"];
         let [seen, _] = observe(change.clone(), access);
-        let is_news = is_due && review(&mut self.engine, seen, now);
+        let is_news = is_due && self.engine.review_access(seen.into(), now);
         self.commit();
         self.restart();
         is_news
@@ -131,7 +130,7 @@ fn failing_authorization_server_pages_while_the_last_token_still_works() {
     let (up, down) = (world.change("a", "up"), access(issuer_down(), false));
     assert!(world.scan(&up, &down, &["a"]));
     assert!(world.incident(1).summary.contains("returned 500"));
-    assert_eq!(known(&world.engine, "a").issuer_down_at, Some(START));
+    assert_eq!(world.engine.known_access("a").issuer_down_at, Some(START));
     world.wait(9999);
     assert!(!world.scan(&up, &down, &[]));
     assert_eq!((world.outline().as_str(), world.pages), ("critical", 1));
@@ -140,7 +139,12 @@ fn failing_authorization_server_pages_while_the_last_token_still_works() {
     assert_eq!(world.outline(), "critical");
     world.wait(1);
     assert_eq!(world.outline(), "resolved");
-    assert!(under_review(&world.engine, Vec::new(), world.now()).is_empty());
+    assert!(
+        world
+            .engine
+            .under_review(Vec::new(), world.now())
+            .is_empty()
+    );
 }
 
 #[test]
@@ -161,14 +165,14 @@ fn option_pages_for_any_refusal_of_a_monitor_that_has_worked() {
         world.set_with(change, &access);
         world.wait(600);
         assert_eq!(world.outline(), expected, "{state}");
-        assert_eq!(known(&world.engine, "a").is_setup_mistake, !has_worked);
+        assert_eq!(world.engine.known_access("a").is_setup_mistake, !has_worked);
     }
 }
 
 #[test]
 fn a_refusal_is_reviewed_before_it_opens_an_incident() {
     let world = World::run("a rate_limited; =");
-    assert_eq!(under_review(&world.engine, Vec::new(), world.now()), ["a"]);
+    assert_eq!(world.engine.under_review(Vec::new(), world.now()), ["a"]);
 }
 
 #[test]
@@ -179,7 +183,7 @@ fn a_lockout_widens_the_page_about_a_tool_and_a_mere_refusal_does_not() {
             world.change("a", "auth_walled forbidden"),
             &access(credential, false),
         );
-        let paging = crate::internal::affected::paging(&world.engine);
+        let paging = world.engine.paging();
         assert_eq!(paging[0].is_about_tool, is_about_tool);
     }
 }

@@ -125,7 +125,7 @@ fn a_past_outage_is_resolved_at_once_and_leaves_other_incidents_alone() {
     let mut world = World::run("a regional region:eu; = warning");
     let (mut change, now) = (world.change("a", "up past_outage"), world.now());
     change.since = now - 600_000;
-    crate::internal::record_past_outage(&mut world.engine, change, now - 480_000, now);
+    world.engine.record_past_outage(change, now - 480_000, now);
     world.commit();
     world.restart();
     assert_eq!(world.outline(), "warning resolved");

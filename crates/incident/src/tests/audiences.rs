@@ -6,8 +6,8 @@ use api_types::incidents::{Incident, TimelineEvent};
 
 use super::World;
 use super::storms::after_outages;
-use crate::internal::{Author, RevisionError, acknowledge, add_note, resolve, revise_note};
-use crate::{Engine, Ms, Note};
+use crate::internal::{Author, Engine, RevisionError};
+use crate::{Ms, Note};
 
 /// The only user who is not restricted to the monitor of the same name.
 const ADMIN: &str = "admin";
@@ -35,19 +35,19 @@ impl World {
             is_public: true,
         });
         self.act(user, |engine, id, author, now| {
-            add_note(engine, id, note, author, now).unwrap()
+            engine.add_note(id, note, author, now).unwrap()
         });
     }
 
     fn withdraw(&mut self, user: &str, number: usize) -> Result<(), RevisionError> {
         self.act(user, |engine, id, author, now| {
-            revise_note(engine, id, number, None, author, now)
+            engine.revise_note(id, number, None, author, now)
         })
     }
 
     fn acknowledge_as(&mut self, user: &str) {
         self.act(user, |engine, id, author, now| {
-            acknowledge(engine, id, None, author, now).unwrap()
+            engine.acknowledge(id, None, author, now).unwrap()
         });
     }
 
@@ -155,7 +155,7 @@ fn a_keys_snooze_covers_its_members_and_ends_with_a_page() {
     for mut world in shared_incidents() {
         world.set("shop@h", "outage!");
         world.act("bank", |engine, id, author, now| {
-            resolve(engine, id, None, author, None, now).unwrap()
+            engine.resolve(id, None, author, None, now).unwrap()
         });
         assert_eq!(world.states(), "resolved open open");
 

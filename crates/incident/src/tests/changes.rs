@@ -1,5 +1,6 @@
 //! Changes to the tools of one server.
 
+use crate::internal::Author;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 
 use super::World;
@@ -19,7 +20,7 @@ fn alerts(world: &mut World, monitor: &str, change: &str) -> bool {
     });
     let mut seen = Observation::new(Subject::new(IncidentKind::Contract, monitor), signal, now);
     seen.monitor = Some(MonitorInfo::default());
-    world.engine.handle_observation(seen, now);
+    world.engine.handle(seen.into(), now);
     world.commit();
     world.engine.records().any(|it| it.header.raised_at >= now)
 }
@@ -31,7 +32,7 @@ fn each_change_alerts_once_for_all_monitors() {
         assert!(alerts(world, "a", change));
         world
             .engine
-            .acknowledge(1, None, "ann", world.now())
+            .acknowledge(1, None, Author::unrestricted("ann"), world.now())
             .unwrap();
         assert!(!alerts(world, "b", change));
         world.restart();
@@ -64,7 +65,7 @@ fn a_change_covers_only_the_verdict_about_the_tools() {
         let world = &mut World::default();
         alerts(world, "a", "x");
         let [seen, _] = world.change(monitor, state).observations();
-        world.engine.handle_observation(seen, world.now());
+        world.engine.handle(seen.into(), world.now());
         world.wait(3600);
         assert_eq!(world.engine.last_id(), incidents, "{monitor} {state}");
     }

@@ -5,17 +5,28 @@ use api_types::internal::{is_closed_without_recovery, is_ended_by_edit};
 use assessment::internal::Closure;
 
 use super::*;
+use crate::internal::Update;
+
+impl World {
+    /// Reports that a monitor's problem has ended without a recovery.
+    pub(super) fn close(&mut self, monitor: &str, closure: Closure) {
+        let subject = Subject::new(IncidentKind::Availability, monitor);
+        let mut update = Update::from(crate::Observation::new(
+            subject,
+            crate::Signal::Clear,
+            self.now(),
+        ));
+        update.closure = Some(closure);
+        self.engine.handle(update, self.now());
+    }
+}
 
 #[test]
 fn an_edit_keeps_the_reason_and_closes_a_group_only_if_it_ends_the_last_failure() {
     for (edited, is_closed) in [("a", false), ("b", true)] {
         let mut world = World::run("a@x outage; b@x outage; 99; a@x up; 10; b@x up");
-        let (now, before) = (world.now(), world.incident(1));
-        world.engine.record_closure(
-            &Subject::new(IncidentKind::Availability, edited),
-            Closure::Edited,
-            now,
-        );
+        let before = world.incident(1);
+        world.close(edited, Closure::Edited);
         world.wait(60);
         let incident = world.incident(1);
         assert_eq!(is_closed_without_recovery(&incident), is_closed);
@@ -34,11 +45,11 @@ fn a_page_about_missing_evidence_covers_the_missing_verdict() {
     let mut world = World::run("a unknown witnesses_silent; 300");
     let [mut gap, _] = world.change("a", "outage").observations();
     gap.subject.kind = IncidentKind::Mesh;
-    world.engine.handle_observation(gap.clone(), world.now());
+    world.engine.handle(gap.clone().into(), world.now());
     world.wait(3600);
     assert_eq!(world.outline(), "critical");
     (gap.signal, gap.at) = (crate::Signal::Clear, world.now());
-    world.engine.handle_observation(gap, world.now());
+    world.engine.handle(gap.into(), world.now());
     world.wait(3600);
     assert_eq!(world.outline(), "resolved warning");
 }
@@ -49,15 +60,16 @@ fn stored_facts_outlast_a_restart_and_any_wording() {
     let change = world.change("a", "outage");
     let facts = crate::internal::member_facts(&change, &change.assess(), None);
     let [seen, _] = change.observations();
-    crate::internal::offer_facts(&mut world.engine, &seen, facts);
-    world.engine.handle_observation(seen, world.now());
-    world.wait(99);
-    world.set("a", "up");
-    world.engine.record_closure(
-        &Subject::new(IncidentKind::Availability, "a"),
-        Closure::Edited,
+    world.engine.handle(
+        Update {
+            facts: Some(facts),
+            ..seen.into()
+        },
         world.now(),
     );
+    world.wait(99);
+    world.set("a", "up");
+    world.close("a", Closure::Edited);
     world.commit();
     for member in world
         .rows

@@ -1,5 +1,6 @@
 //! An expiring certificate, which both the scan and the verdict report.
 
+use crate::internal::Author;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 
 use super::World;
@@ -26,7 +27,7 @@ fn scan(world: &mut World, expiring: Option<&str>) {
     });
     let mut seen = Observation::new(Subject::new(IncidentKind::Expiry, "a"), signal, now);
     seen.monitor = Some(MonitorInfo::default());
-    world.engine.handle_observation(seen, now);
+    world.engine.handle(seen.into(), now);
     world.commit();
     world.restart();
 }
@@ -98,7 +99,7 @@ fn an_acknowledged_certificate_does_not_silence_a_credential() {
     let world = &mut expiring();
     world
         .engine
-        .acknowledge(1, None, "ann", world.now())
+        .acknowledge(1, None, Author::unrestricted("ann"), world.now())
         .unwrap();
     world.wait(3600);
     assert_eq!(world.outline(), "acknowledged");
@@ -113,7 +114,7 @@ fn an_acknowledged_credential_does_not_silence_a_certificate() {
     world.wait(60);
     world
         .engine
-        .acknowledge(1, None, "ann", world.now())
+        .acknowledge(1, None, Author::unrestricted("ann"), world.now())
         .unwrap();
     world.commit();
     world.wait(3600);

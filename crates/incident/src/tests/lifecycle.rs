@@ -192,7 +192,7 @@ fn scan(world: &mut World, signal: Signal) -> usize {
     let subject = Subject::new(IncidentKind::Contract, "a");
     let mut observation = Observation::new(subject, signal, world.now());
     observation.monitor = Some(MonitorInfo::default());
-    world.engine.handle_observation(observation, world.now());
+    world.engine.handle(observation.into(), world.now());
     world.commit()
 }
 
@@ -221,7 +221,10 @@ fn scanned_condition_is_written_once_and_outlasts_a_resolution() {
         (scan(&mut world, drift()), world.outline().as_str()),
         (0, "warning")
     );
-    world.engine.resolve(1, None, "ops", world.now()).unwrap();
+    world
+        .engine
+        .resolve(1, None, Author::unrestricted("ops"), None, world.now())
+        .unwrap();
     world.commit();
     world.restart();
     scan(&mut world, drift());
@@ -277,10 +280,15 @@ fn full_timeline_keeps_its_start_its_end_and_its_notes() {
     };
     for _ in 0..200 {
         world.set("a", "up");
-        world.engine.add_note(1, note(), "ops", START).unwrap();
+        world
+            .engine
+            .add_note(1, note(), Author::unrestricted("ops"), START)
+            .unwrap();
         world.set("a", "outage");
     }
-    let refused = world.engine.acknowledge(1, note(), "ops", START);
+    let refused = world
+        .engine
+        .acknowledge(1, note(), Author::unrestricted("ops"), START);
     assert_eq!(
         (refused, world.commit()),
         (Err(ActionError::TooManyNotes(200)), 0)

@@ -1,8 +1,6 @@
 //! Slow, lossy and blocked paths.
 
 use super::*;
-use crate::internal::record_closure;
-use api_types::incidents::IncidentKind;
 
 const SLOW: &str = "degraded latency in region:eu";
 
@@ -45,13 +43,7 @@ fn a_path_warning_does_not_hide_another_finding() {
 #[test]
 fn a_new_baseline_is_recorded_in_the_resolution() {
     let mut world = World::run(&format!("a {SLOW}; 9000; a up new_baseline"));
-    let now = world.now();
-    record_closure(
-        &mut world.engine,
-        &Subject::new(IncidentKind::Availability, "a"),
-        assessment::internal::Closure::NewBaseline,
-        now,
-    );
+    world.close("a", assessment::internal::Closure::NewBaseline);
     world.wait(60);
     let incident = world.incident(1);
     assert!(incident.is_resolved());

@@ -26,7 +26,7 @@ fn fail(world: &mut World, monitor: &str, state: &str, failing: &str, pending: &
     }
     change.evidence.independent_ok = 1;
     let ([seen, _], now) = (change.observations(), world.now());
-    world.engine.handle_observation(seen, now);
+    world.engine.handle(seen.into(), now);
     world.commit();
 }
 

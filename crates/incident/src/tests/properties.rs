@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::internal::Author;
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -37,8 +38,12 @@ fn apply(world: &mut World, (monitor, state, seconds, action): Step) {
     world.set(monitor, state);
     let (id, now) = (world.engine.last_id(), world.now());
     let _ = match action {
-        0 => world.engine.acknowledge(id, None, "ops", now),
-        1 => world.engine.resolve(id, None, "ops", now),
+        0 => world
+            .engine
+            .acknowledge(id, None, Author::unrestricted("ops"), now),
+        1 => world
+            .engine
+            .resolve(id, None, Author::unrestricted("ops"), None, now),
         _ => Ok(()),
     };
     world.commit();

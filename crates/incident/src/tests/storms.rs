@@ -68,7 +68,7 @@ fn warnings_that_become_outages_join_the_storm_and_stay() {
 fn a_clock_that_is_set_back_does_not_delay_the_alert() {
     let mut world = World::run(&format!("group-storms; 3600; {}", all(20, "outage!")));
     world.elapsed = 0;
-    crate::internal::rewind(&mut world.engine, super::START);
+    world.engine.rewind(super::START);
     world.wait(60);
     assert_eq!(world.pages, 12);
 }
@@ -85,7 +85,7 @@ fn a_team_that_is_paged_only_through_a_router_has_no_storm() {
         let routes = Vec::from_iter((0..20).map(|it| format!("route m{it} {channels}"))).join(";");
         let mut world = World::run(&format!("group-storms; {routes}"));
         let [routers, pagers] = ["router", "pager"].map(|it| [it.to_owned()].into());
-        crate::internal::set_storm_channels(&mut world.engine, routers, pagers);
+        world.engine.set_storm_channels(routers, pagers);
         for number in 0..20 {
             world.set(&format!("m{number}"), "outage!");
         }

@@ -2,7 +2,8 @@
 
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity};
-use incident::{Engine, Manual, MonitorInfo, Note, VerdictChange};
+use incident::internal::{Author, Engine};
+use incident::{Manual, MonitorInfo, Note, VerdictChange};
 use model::verdict::Verdict::{self, AuthWalled, Degraded, Outage, Regional, Unknown, Up};
 use resource::{ComponentSpec, StatusPageSpec};
 use verdict::{Evidence, Transition};
@@ -116,7 +117,7 @@ impl World {
         let transition = transition(self.now, verdict, detail);
         self.log(monitor).handle_transition(&transition);
         let [availability, _] = change(monitor, &transition).observations();
-        self.engine.handle_observation(availability, self.now);
+        self.engine.handle(availability.into(), self.now);
         self
     }
 
@@ -216,7 +217,10 @@ fn only_a_successful_probe_resolves_an_outage() {
 fn a_person_closes_only_an_outage_that_no_probe_shows() {
     let mut world = World::new();
     world.set("a", Outage, "").wait(1);
-    world.engine.resolve(1, None, "ops", world.now).unwrap();
+    world
+        .engine
+        .resolve(1, None, Author::unrestricted("ops"), None, world.now)
+        .unwrap();
     assert_eq!(world.wait(1).feed(), ["Outage affecting A"]);
     world.set("a", AuthWalled, "forbidden");
     assert_eq!(world.feed(), ["Closed: Outage affecting A"]);
@@ -282,12 +286,18 @@ fn a_public_note_publishes_an_incident_with_its_severity() {
         let id = world.engine.open_manual(manual, "ops", world.now).unwrap();
         assert_eq!(world.page().state(), State::Operational);
         let now = world.now;
-        world.engine.add_note(id, note("Hi"), "ops", now).unwrap();
+        world
+            .engine
+            .add_note(id, note("Hi"), Author::unrestricted("ops"), now)
+            .unwrap();
         let page = world.wait(1).page();
         assert_eq!((page.state(), page.components[0].state), (state, state));
         assert_eq!(page.components[1].state, State::Operational);
         let now = world.now;
-        world.engine.resolve(id, note("Bye"), "ops", now).unwrap();
+        world
+            .engine
+            .resolve(id, note("Bye"), Author::unrestricted("ops"), None, now)
+            .unwrap();
         assert_eq!(world.page().state(), State::Operational);
         if !is_drill {
             assert_eq!(world.feed(), ["Resolved: Incident affecting A"]);
@@ -345,7 +355,10 @@ fn a_closed_outage_stays_closed_when_the_snooze_ends() {
     let mut world = World::new();
     world.set("a", Outage, "").wait(1);
     world.set("a", AuthWalled, "forbidden").wait(1);
-    world.engine.resolve(1, None, "ops", world.now).unwrap();
+    world
+        .engine
+        .resolve(1, None, Author::unrestricted("ops"), None, world.now)
+        .unwrap();
     assert_eq!(world.wait(10).feed(), ["Closed: Outage affecting A"]);
 }
 
@@ -383,7 +396,9 @@ fn an_outage_in_a_gap_is_published_as_a_past_one() {
         since: from,
         ..change("a", &late)
     };
-    incident::internal::record_past_outage(&mut world.engine, change, late.since, late.at + 1);
+    world
+        .engine
+        .record_past_outage(change, late.since, late.at + 1);
     assert_eq!(world.feed(), ["Resolved: Outage affecting A"]);
     let page = world.page();
     assert_eq!(page.state(), State::Operational);

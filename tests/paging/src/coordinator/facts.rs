@@ -7,7 +7,7 @@ use api_types::Time;
 use api_types::incidents::IncidentDeploy;
 use assessment::internal::{Access, Credential, access};
 use incident::MonitorInfo;
-use incident::internal::access::Known;
+use incident::internal::Known;
 use verdict::Transition;
 
 use super::resources;

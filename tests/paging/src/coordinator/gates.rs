@@ -12,7 +12,7 @@ use deploy_gate::internal::{
     AgentState, History, Interruption, Observation, UsualRefusals, Watch, gate_key, marker_key,
     update_marker,
 };
-use incident::internal::access::Known;
+use incident::internal::Known;
 use model::Period;
 use model::monitor::{ErrorRateSpec, GateSpec};
 use model::verdict::Verdict;

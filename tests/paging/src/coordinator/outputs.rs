@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::deploys::DeployKind;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
+use incident::internal::Author;
 use incident::{Manual, Note};
 
 use super::{Coordinator, GateAnswer, monitor_info};
@@ -49,7 +50,10 @@ impl Coordinator {
     pub(crate) fn announce(&mut self, truth: &Truth, index: usize, now: Ms) {
         self.has_work = true;
         if let Some(id) = self.announcements.remove(&index) {
-            let resolved = self.tracker.engine.resolve(id, None, "on-call", now);
+            let resolved =
+                self.tracker
+                    .engine
+                    .resolve(id, None, Author::unrestricted("on-call"), None, now);
             return resolved.expect("an open incident can be resolved");
         }
         let name = truth.monitors[index].name.clone();

@@ -1,7 +1,7 @@
 //! The stored failures of one monitor in one incident.
 
 use api_types::failures::IncidentFailure;
-use incident::internal::affected::Affected;
+use incident::internal::Affected;
 use model::internal::response::shorten;
 use serde::{Deserialize, Serialize};
 

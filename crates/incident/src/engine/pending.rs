@@ -1,0 +1,168 @@
+//! The problems that are waiting out their delay.
+
+use api_types::member_facts::MemberFacts;
+
+use super::inhibitions::{self, BY_EXPIRY};
+use super::observe::Update;
+use super::timers::Timer;
+use super::{Engine, Track};
+use crate::{Details, MINUTE, Ms, Observation, Signal, Subject};
+
+/// A problem that opens an incident if it lasts until `due`.
+#[derive(Debug, Clone)]
+pub(super) struct Pending {
+    pub(super) due: Ms,
+    pub(super) observation: Box<Observation>,
+    /// The facts, and the description that they belong to. A [`Track`] cannot store them.
+    pub(super) facts: Option<(Details, MemberFacts)>,
+}
+
+impl Pending {
+    pub(super) fn track(&self) -> Track {
+        Track::Pending {
+            due: self.due,
+            observation: self.observation.clone(),
+        }
+    }
+}
+
+impl Engine {
+    /// Adds the stored state of a subject outside incidents.
+    pub fn restore_track(&mut self, subject: Subject, track: Track) {
+        if let Track::Pending { due, observation } = track {
+            self.timers.insert((due, Timer::Open(subject.clone())));
+            self.pending.insert(
+                subject,
+                Pending {
+                    due,
+                    observation,
+                    facts: None,
+                },
+            );
+        } else {
+            self.dirty.tracks.insert(subject);
+        }
+    }
+
+    /// Gives a pending problem the facts of a new reading of its transition, and changes nothing else.
+    pub fn restore_facts(&mut self, update: Update) {
+        if let Some(pending) = self.pending.get_mut(&update.observation.subject) {
+            let condition = update.observation.condition();
+            pending.facts = condition
+                .map(|condition| condition.details.clone())
+                .zip(update.facts);
+        }
+    }
+
+    /// Returns the problems and relapses that are waiting, each with the time at which it alerts.
+    pub fn openings(&self) -> impl Iterator<Item = (&Subject, Ms)> {
+        let pending = self
+            .pending
+            .iter()
+            .map(|(subject, pending)| (subject, pending.due));
+        let relapses = self.timers.iter().filter_map(|(_, timer)| {
+            let Timer::Member(subject) = timer else {
+                return None;
+            };
+            Some((subject, self.member(subject)?.1.relapse?.1))
+        });
+        pending.chain(relapses)
+    }
+
+    /// Prevents the pending problems from opening an incident before `at`.
+    pub(crate) fn defer_openings(&mut self, at: Ms) {
+        for subject in Vec::from_iter(self.pending.keys().cloned()) {
+            self.defer_opening(&subject, at);
+        }
+    }
+
+    /// Prevents a problem or relapse that is waiting from alerting before `at`.
+    pub fn defer_opening(&mut self, subject: &Subject, at: Ms) {
+        if let Some(pending) = self.pending.get(subject).filter(|pending| pending.due < at) {
+            self.put_pending(Pending {
+                due: at,
+                ..pending.clone()
+            });
+        }
+
+        if let Some((since, due)) = self.member(subject).and_then(|(_, member)| member.relapse)
+            && due < at
+        {
+            self.update_member(subject, |member| member.relapse = Some((since, at)));
+        }
+    }
+
+    pub(crate) fn pending(&self) -> impl Iterator<Item = &Observation> {
+        self.pending.values().map(|pending| &*pending.observation)
+    }
+
+    /// Starts or continues the delay of a problem that does not open an incident at once.
+    pub(super) fn postpone(&mut self, mut observation: Observation, facts: Option<MemberFacts>) {
+        let Signal::Failing(condition) = &mut observation.signal else {
+            return;
+        };
+
+        let mut due = observation.at + condition.delay;
+        if let Some(running) = self.pending.get(&observation.subject)
+            && !BY_EXPIRY.applies(self, &running.observation, observation.at)
+            && let Some(previous) = running.observation.condition()
+            && previous.delay == condition.delay
+            && previous.details.is_about_tools() == condition.details.is_about_tools()
+        {
+            due = running.due;
+            condition.since = previous.since;
+        }
+
+        self.put_pending(Pending {
+            due,
+            facts: facts.map(|facts| (condition.details.clone(), facts)),
+            observation: Box::new(observation),
+        });
+    }
+
+    pub(super) fn open_pending(&mut self, subject: &Subject, fired: Ms, now: Ms) {
+        let Some(pending) = self
+            .pending
+            .get(subject)
+            .filter(|pending| pending.due == fired)
+            .cloned()
+        else {
+            return;
+        };
+        let seen = &pending.observation;
+        let Some(condition) = seen.condition() else {
+            return;
+        };
+
+        if inhibitions::ALL
+            .iter()
+            .any(|rule| rule.applies(self, seen, now))
+        {
+            let due = now + condition.delay.max(MINUTE);
+            return self.put_pending(Pending { due, ..pending });
+        }
+
+        // Restored facts can belong to a later transition.
+        let facts = pending
+            .facts
+            .filter(|(details, _)| *details == condition.details);
+        self.fail(seen, facts.map(|(_, facts)| facts), now);
+    }
+
+    /// Returns whether the subject had a pending problem.
+    pub(super) fn cancel_pending(&mut self, subject: &Subject) -> bool {
+        let existed = self.pending.remove(subject).is_some();
+        if existed {
+            self.dirty.tracks.insert(subject.clone());
+        }
+        existed
+    }
+
+    fn put_pending(&mut self, pending: Pending) {
+        let subject = pending.observation.subject.clone();
+        self.dirty.tracks.insert(subject.clone());
+        self.timers
+            .insert((pending.due, Timer::Open(subject.clone())));
+        self.pending.insert(subject, pending);
+    }
+}
