@@ -6,7 +6,7 @@ use api_types::incidents::IncidentDeploy;
 use api_types::member_facts::MonitorEdit;
 use assessment::internal::Access;
 use incident::internal::Known;
-use incident::{MonitorInfo, Ms};
+use incident::{MonitorInfo, Ms, Signal};
 use model::verdict::Verdict;
 use verdict::Transition;
 
@@ -75,4 +75,13 @@ pub trait Facts<E> {
         transition: &Transition,
         known: Known,
     ) -> Result<Option<Diagnosis>, E>;
+}
+
+/// Returns the signal that is reported in place of a monitor's problems, if there is one.
+pub(crate) fn silence<E>(facts: &impl Facts<E>, monitor: &str) -> Option<Signal> {
+    match facts.state(monitor) {
+        None => Some(Signal::Deleted),
+        Some(state) if state.is_paused => Some(Signal::Paused),
+        Some(state) => (state.verdict == Verdict::Maintenance).then_some(Signal::Muted),
+    }
 }

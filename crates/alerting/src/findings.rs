@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use incident::{Condition, Details, Group, MINUTE, Ms, Signal, Subject};
-use model::internal::WidgetReport;
 use model::verdict::Fault;
 use notify::internal::Alarm;
 
 use crate::agents::PeerPath;
 use crate::burns::SloAlerts;
-use crate::network::NetworkState;
+use crate::detectors::Inputs;
 use crate::unseen::Sight;
 
 /// How long a shard may be without an owner that reports. It allows a large cluster to fail over.
@@ -25,14 +24,8 @@ pub struct Findings {
     pub signals: BTreeMap<Subject, Signal>,
     /// The subjects of a scanned kind whose monitor has no current state.
     pub skipped: BTreeSet<Subject>,
-    /// The current reports of the monitors that have a broken widget or a warning about one.
-    pub widgets: BTreeMap<String, WidgetReport>,
-    /// The subjects whose check was turned off by an edit of their monitor.
-    pub edited: Vec<Subject>,
-    /// The expiry subjects whose certificate needs no warning, each with that certificate's group key.
-    pub accepted_certificates: Vec<(Subject, String)>,
-    /// The monitors with network findings or warnings about them, if their state is current.
-    pub network: BTreeMap<String, NetworkState>,
+    /// What the detectors examine.
+    pub inputs: Inputs,
     /// The monitors whose tokens are rejected or cannot be obtained.
     pub troubled: Vec<String>,
     /// The monitors that may lack evidence. The others can be left out.

@@ -4,21 +4,20 @@
 mod addresses;
 mod agents;
 mod burns;
+mod detectors;
 mod facts;
 mod findings;
 mod graces;
-mod network;
 mod pager;
 mod periods;
+mod reporting;
 mod storage;
 mod store_alarm;
 #[cfg(test)]
 mod tests;
-mod tools;
 mod tracker;
 mod transitions;
 mod unseen;
-mod widgets;
 
 /// Items for other Parallax crates. They are not part of the stable API.
 #[doc(hidden)]
@@ -26,17 +25,16 @@ pub mod internal {
     pub use crate::addresses::BlockedAddress;
     pub use crate::agents::PeerPath;
     pub use crate::burns::SloAlerts;
+    pub use crate::detectors::*;
     pub use crate::facts::{Diagnosis, Facts, MonitorState};
     pub use crate::findings::{AgentState, Findings, warning};
     pub use crate::graces::Graces;
-    pub use crate::network::NetworkState;
     pub use crate::pager::Pager;
     pub use crate::periods::{
         MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, lead_in, period,
     };
     pub use crate::storage::UnreadableRow;
     pub use crate::store_alarm::{StoreAlarm, StoreHealth};
-    pub use crate::tools::ToolChange;
     pub use crate::tracker::Tracker;
     pub use crate::unseen::Sight;
 }

@@ -18,7 +18,7 @@ use verdict::Transition;
 use crate::internal::{
     AgentState, Diagnosis, Facts, Findings, MonitorState, Pager, Sight, Tracker, warning,
 };
-use crate::tracker::{MAX_DETAILED_GAPS, MAX_NEW_GAPS};
+use crate::reporting::{MAX_DETAILED_GAPS, MAX_NEW_GAPS};
 
 pub(crate) const START: Ms = 1_800_000_000_000;
 

@@ -3,30 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api_types::incidents::{IncidentKind, IncidentSeverity};
-use assessment::internal::{Closure, Concern};
-use incident::internal::{Engine, TeamRule, Topic, member_name};
-use incident::{MINUTE, Ms, Observation, Signal, Subject};
-use model::verdict::Verdict;
+use api_types::incidents::IncidentSeverity;
+use incident::internal::{Engine, TeamRule, member_name};
+use incident::{MINUTE, Ms};
 use resource::{ChannelType, ResourceSet};
 use verdict::internal::AccessHistory;
 
 use crate::agents::AgentFaults;
+use crate::detectors::Detectors;
 use crate::facts::Facts;
 use crate::findings::Findings;
 use crate::graces::Graces;
-use crate::widgets::BrokenWidgets;
 
 /// If scans are further apart, the process was paused, and only [`PAUSED_SCAN`] counts as running time.
 const MAX_SCAN_INTERVAL: Ms = MINUTE;
 const PAUSED_SCAN: Ms = 10_000;
 /// Maximum number of incidents, and of members of each, for which a scan looks for a late deploy.
 const MAX_DEPLOY_LOOKUPS: usize = 20;
-/// Maximum number of monitors without evidence that one scan reports. Each needs a read of the store,
-/// during which no outage can page. Later scans report the others.
-pub(crate) const MAX_NEW_GAPS: usize = 512;
-/// How many of those get their obstacles and their deploy, which need further reads.
-pub(crate) const MAX_DETAILED_GAPS: usize = 32;
 
 /// The incident engine and the rules that feed it. A method fails only if [`Facts`] does, and the
 /// tracker must then be restored from the store.
@@ -49,7 +42,7 @@ pub struct Tracker {
     /// The latest result of [`Self::take_graces`].
     stored_graces: Graces,
     pub(crate) agent_faults: AgentFaults,
-    broken_widgets: BrokenWidgets,
+    pub(crate) detectors: Detectors,
 }
 
 impl Tracker {
@@ -110,26 +103,20 @@ impl Tracker {
             _ => PAUSED_SCAN,
         };
         self.graces.advance(&findings.agents, &self.engine, elapsed);
+
         let deleted = self
             .histories
             .extract_if(.., |name, _| facts.state(name).is_none());
         self.changed_histories.extend(deleted.map(|(name, _)| name));
         self.refresh_monitors(facts).await?;
+        self.engine
+            .handle_deletions(|name| facts.state(name).is_some(), now);
+
         self.agent_faults
             .find(&self.engine, &mut findings, facts.now());
         self.find_gaps(facts, &mut findings, elapsed);
-        self.apply_network(facts, &findings.network).await?;
-        self.broken_widgets.find(&self.engine, &mut findings, now);
-        for (subject, key) in std::mem::take(&mut findings.accepted_certificates) {
-            // The certificate was not renewed, so the monitor's threshold must have changed.
-            if self.engine.has_warned_about(&subject, &key) {
-                findings.edited.push(subject);
-            }
-        }
-        for subject in std::mem::take(&mut findings.edited) {
-            self.end_finding(facts, subject, Some(Closure::Edited));
-        }
-        self.apply_findings(facts, findings).await?;
+        self.report(facts, findings).await?;
+
         self.find_late_deploys(facts).await?;
         self.review_access(facts, troubled).await
     }
@@ -177,117 +164,6 @@ impl Tracker {
             }
         }
         Ok(())
-    }
-
-    async fn apply_findings<E>(
-        &mut self,
-        facts: &impl Facts<E>,
-        mut findings: Findings,
-    ) -> Result<(), E> {
-        let now = facts.now();
-        self.engine
-            .handle_deletions(|name| facts.state(name).is_some(), now);
-        for subject in self.engine.subjects() {
-            let is_anomaly = Topic::of(&subject).is(Concern::Anomaly);
-            let is_scanned = findings.kinds.contains(&subject.kind)
-                && !is_anomaly
-                && !findings.skipped.contains(&subject);
-            let absent = if !is_scanned {
-                Signal::Unknown
-            } else if subject.kind == IncidentKind::Slo && !facts.has_slo(&subject.name) {
-                // The monitor has not recovered: its SLO was deleted or no longer selects it.
-                Signal::Deleted
-            } else if Topic::of(&subject).is(Concern::Gap)
-                && facts
-                    .state(&subject.name)
-                    .is_some_and(|it| it.verdict == Verdict::Maintenance)
-            {
-                // The verdict does not show whether evidence has returned.
-                Signal::Muted
-            } else {
-                Signal::Clear
-            };
-            // An unseen certificate leaves no doubt about a credential.
-            let is_known = is_scanned && self.engine.reason(&subject) == Some("credential_expiry");
-            // A gap that is not due keeps an alert open, but must not open one that release 0.5.0 left pending.
-            let is_known = is_known
-                || is_scanned
-                    && Topic::of(&subject).is(Concern::Gap)
-                    && self.engine.reason(&subject).is_none();
-            let signal = findings.signals.entry(subject).or_insert(absent);
-            if is_known && *signal == Signal::Unknown {
-                *signal = Signal::Clear;
-            }
-        }
-        let mut gaps = 0;
-        for (subject, signal) in findings.signals {
-            let is_failing = matches!(signal, Signal::Failing(_));
-            let monitor = subject
-                .monitor()
-                .filter(|_| !self.is_former_subject(&subject));
-            let signal = match monitor.map(|name| facts.state(name)) {
-                Some(None) => Signal::Deleted,
-                Some(Some(it)) if it.is_paused => Signal::Paused,
-                Some(Some(it)) if is_failing && it.verdict == Verdict::Maintenance => Signal::Muted,
-                Some(Some(_)) | None => signal,
-            };
-            if !self.engine.is_news(&subject, &signal) {
-                continue;
-            }
-            let is_new_gap =
-                Topic::of(&subject).is(Concern::Gap) && matches!(signal, Signal::Failing(_));
-            gaps += usize::from(is_new_gap);
-            if is_new_gap && gaps > MAX_NEW_GAPS {
-                continue;
-            }
-            let is_detailed = !is_new_gap || gaps <= MAX_DETAILED_GAPS;
-            if let Some(observation) =
-                Self::observation(facts, subject, signal, is_detailed, now).await?
-            {
-                self.engine.handle(observation.into(), now);
-            }
-        }
-        Ok(())
-    }
-
-    /// Adds the monitor and its deploy to a finding. Returns `None` if the monitor was just deleted.
-    async fn observation<E>(
-        facts: &impl Facts<E>,
-        subject: Subject,
-        signal: Signal,
-        is_detailed: bool,
-        now: Ms,
-    ) -> Result<Option<Observation>, E> {
-        let mut observation = Observation::new(subject, signal, now);
-        if observation.subject.kind == IncidentKind::Slo && observation.signal == Signal::Deleted {
-            "The monitor was deleted, or no SLO selects it any more"
-                .clone_into(&mut observation.text);
-        }
-        let Some(since) = observation.condition().map(|condition| condition.since) else {
-            return Ok(Some(observation));
-        };
-        observation.at = since;
-        let Some(name) = observation.subject.monitor() else {
-            return Ok(Some(observation));
-        };
-        if Topic::of(&observation.subject).is(Concern::Gap)
-            && let Signal::Failing(condition) = &mut observation.signal
-        {
-            let obstacles = if is_detailed {
-                facts.obstacles(name).await?
-            } else {
-                None
-            };
-            let obstacles =
-                obstacles.unwrap_or_else(|| "`parallax status` shows the cause".to_owned());
-            observation.text = format!("{}. {obstacles}", observation.text);
-            condition.details.summary.clone_from(&observation.text);
-        }
-        if is_detailed {
-            observation.deploy = facts.latest_deploy(name, now).await?;
-        }
-        observation.monitor = facts.monitor_info(name).await?;
-        Ok(observation.monitor.is_some().then_some(observation))
     }
 
     /// Looks again for the deploys of recent incidents, because a pipeline can report one late.

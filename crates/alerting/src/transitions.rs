@@ -11,6 +11,7 @@ use incident::{MonitorInfo, Ms, Signal, VerdictChange};
 use verdict::Transition;
 use verdict::internal::{is_past_outage, is_path_finding};
 
+use crate::detectors::network::path_warning;
 use crate::facts::Facts;
 use crate::tracker::Tracker;
 
@@ -76,7 +77,7 @@ impl Tracker {
         };
         self.record_access(name, transition, &reading.access, transition.at);
 
-        let has_path_warning = self.path_warning(name).is_some();
+        let has_path_warning = path_warning(&self.engine, name).is_some();
         let closure = Assessment::of(transition).closure;
         reading.verdict.closure =
             closure.filter(|closure| *closure != Closure::NewBaseline || has_path_warning);
@@ -236,7 +237,7 @@ impl Tracker {
         let [mut availability, mesh] = observations(change, &assessment, issuer_error);
         // The verdict only summarises findings, which have their own warnings.
         if is_path_finding(&transition.evidence) && facts.lists_findings(name) {
-            match self.path_warning(name) {
+            match path_warning(&self.engine, name) {
                 None => availability.signal = Signal::Clear,
                 Some(old) if old.reason != transition.reason => {
                     availability.signal = Signal::Unknown

@@ -12,6 +12,7 @@ mod counts;
 mod facts;
 mod failures;
 mod false_alarms;
+mod inputs;
 mod listing;
 mod paths;
 mod rows;

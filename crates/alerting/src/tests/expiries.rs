@@ -4,6 +4,7 @@ use assessment::internal::CERTIFICATE_SCOPE;
 use serde_json::Value;
 
 use super::*;
+use crate::internal::{Expiries, ExpiryCheck};
 
 /// Returns the number of incidents about one certificate, with these routes.
 fn incidents(routes: &[&Value]) -> u64 {
@@ -61,19 +62,20 @@ fn an_escalation_does_not_replace_an_immediate_warning() {
 
 #[test]
 fn only_a_new_certificate_is_a_recovery() {
-    for (accepted, is_edit) in [("old", true), ("new", false)] {
-        let subject = Subject::new(IncidentKind::Expiry, "docs");
-        let mut expiry = warning("certificate_expiry", String::new(), String::new(), START);
-        expiry.group = incident::Group::Key("old".to_owned());
-        let mut due = Findings::default();
-        due.signals.insert(subject.clone(), Signal::Failing(expiry));
-        let mut not_due = Findings::default();
-        not_due
-            .accepted_certificates
-            .push((subject, accepted.to_owned()));
+    let expiries = |days_left: i64, threshold| Expiries {
+        certificate: Some(days_left * 86_400),
+        certificate_lifetime: None,
+        check: ExpiryCheck::Days(threshold),
+        credential: None,
+        verdict: Verdict::Degraded,
+        is_probed: true,
+        wall: jiff::Timestamp::UNIX_EPOCH,
+    };
+    for (accepted, is_edit) in [(expiries(20, 10), true), (expiries(90, 30), false)] {
         let mut tracker = Tracker::default();
-        for (mut findings, now) in [(due, START), (not_due, START + MINUTE)] {
-            findings.kinds.push(IncidentKind::Expiry);
+        for (input, now) in [(expiries(20, 30), START), (accepted, START + MINUTE)] {
+            let mut findings = Findings::default();
+            findings.inputs.expiries.insert("docs".into(), input);
             let facts = Monitors(&["docs"], now);
             let polled = std::pin::pin!(tracker.handle_scan(&facts, findings))
                 .poll(&mut Context::from_waker(Waker::noop()));

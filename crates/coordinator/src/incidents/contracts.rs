@@ -4,13 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alerting::internal::ToolChange;
-use api_types::incidents::IncidentKind;
+use alerting::internal::{ToolChange, ToolList};
 use incident::Ms;
 use model::contract::ChangeClass;
 
 use super::Incidents;
-use super::conditions::Scan;
 use crate::status::detail::DetailRequest;
 
 /// How long a description is used before the tool lists are compared again.
@@ -34,18 +32,24 @@ pub(super) struct Description {
 pub(super) type Descriptions = BTreeMap<String, Description>;
 
 impl Incidents {
-    /// Adds the tools and their changes to the findings about contracts.
-    pub(super) async fn describe_contracts(&self, scan: &mut Scan, known: &mut Descriptions) {
-        if !scan.findings.kinds.contains(&IncidentKind::Contract) {
-            return;
-        }
-        let (now, mut previous) = (self.now(), std::mem::take(known));
-        let mut drifting = std::mem::take(&mut scan.drifting);
+    /// Adds the tools and their changes to the lists that differ from their contracts.
+    pub(super) async fn describe_contracts(
+        &self,
+        lists: &mut BTreeMap<String, ToolList>,
+        known: &mut Descriptions,
+    ) {
+        let now = self.now();
+        let mut previous = std::mem::take(known);
+        let mut drifting = Vec::from_iter(lists.iter().filter_map(|(name, list)| match list {
+            ToolList::Undescribed(class) => Some((name.clone(), *class)),
+            ToolList::Pinned | ToolList::Changed(_) => None,
+        }));
         for (name, class) in &drifting {
             if previous.get(name).is_some_and(|it| it.class != *class) {
                 previous.remove(name);
             }
         }
+
         // Monitors without a description come first, and then the oldest descriptions.
         drifting.sort_by_key(|(name, _)| previous.get(name).map(|it| it.at));
         let due = drifting.iter().filter(|(name, _)| {
@@ -61,6 +65,7 @@ impl Incidents {
             is_brief: false,
         });
         let requests: Vec<_> = requests.collect();
+
         let mut contracts = self.tracked_contracts(&requests).await;
         for (name, class) in drifting {
             let mut description = previous.remove(&name);
@@ -74,11 +79,7 @@ impl Incidents {
                 });
             }
             if let Some(description) = description {
-                scan.findings.add(
-                    IncidentKind::Contract,
-                    &*name,
-                    description.change.signal(now),
-                );
+                lists.insert(name.clone(), ToolList::Changed(description.change.clone()));
                 known.insert(name, description);
             }
         }

@@ -89,10 +89,11 @@ impl Incidents {
             let service = Arc::clone(self);
             let scan = tokio::task::spawn_blocking(move || service.scan(known.as_ref()));
             let mut scan = scan.await.map_err(StoreError::permanent)?;
-            self.describe_contracts(&mut scan, contracts).await;
             self.skip_unreadable_monitors(&mut scan.findings).await?;
-            if is_due {
-                *examine_at = tick + (scan.examined / EXAMINED_PER_SCAN + 1) as u64 * SCAN_TICKS;
+            if let Some(examined) = scan.examined {
+                self.describe_contracts(&mut scan.findings.inputs.contracts, contracts)
+                    .await;
+                *examine_at = tick + (examined / EXAMINED_PER_SCAN + 1) as u64 * SCAN_TICKS;
             }
             Some(scan)
         } else {
@@ -125,7 +126,7 @@ impl Incidents {
         Ok(())
     }
 
-    /// Examines contracts and expiries only if `known` has the subjects that have a problem.
+    /// Collects the detectors' inputs only if `known` has the subjects that have a problem.
     fn scan(&self, known: Option<&BTreeSet<Subject>>) -> Scan {
         let (sources, now) = (&self.sources, self.now());
         let mut scan = Scan::default();
@@ -141,15 +142,9 @@ impl Incidents {
         chosen.retain(|name| summary(name).is_some_and(|it| is_refusal(it.verdict)));
         scan.findings.troubled.extend(chosen);
         if let Some(known) = known {
-            let summaries = sources.status.summaries();
-            let credentials = sources.credentials.all(telemetry::clock::wall());
-            scan.examined += credentials.len();
-            let expiries = credentials.into_iter();
-            let expiries = expiries.filter_map(|(id, at, ..)| Some((id.to_string(), at?)));
-            scan.scan_network(summaries, known);
-            scan.scan_widgets(sources, known);
-            scan.scan_contracts(summaries, known, now);
-            scan.scan_expiries(summaries, &expiries.collect(), known, now);
+            let (inputs, examined) = super::inputs::collect(sources, known);
+            scan.findings.inputs = inputs;
+            scan.examined = Some(examined);
         }
         scan
     }

@@ -4,7 +4,6 @@
 //! parts. The [`Declaration`] comes from the monitor's spec. The [`Summary`] comes from its
 //! evaluator, which may run on another replica.
 
-mod certificate;
 mod changes;
 mod search;
 mod table;
@@ -13,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use alerting::internal::NetworkState;
+use alerting::internal::{ExpiryCheck, NetworkState};
 use model::contract::ChangeClass;
 use model::internal::WidgetReport;
 use model::verdict::Verdict;
@@ -22,7 +21,6 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use verdict::Ms;
 
-use certificate::ExpiryCheck;
 pub(crate) use changes::Changes;
 use table::Table;
 
@@ -105,7 +103,7 @@ pub(crate) struct Declaration {
     /// Whether the name was derived from the URL, and so contains the host.
     pub(crate) is_named_after_url: bool,
     shard: u16,
-    expiry_check: ExpiryCheck,
+    pub(crate) expiry_check: ExpiryCheck,
 }
 
 /// A copy of one monitor's row.
@@ -133,20 +131,6 @@ impl Row {
         let lifetime = self.summary.certificate_lifetime;
         let notice = self.monitor.expiry_check.notice(lifetime);
         Some(self.summary.certificate_expires_at?.saturating_sub(notice))
-    }
-
-    /// Returns whether the certificate needs a warning at `now`, in seconds since the Unix epoch.
-    ///
-    /// Until the renewal is overdue, a new warning also needs a `degraded` verdict. The server may have
-    /// renewed the certificate on time, after the last probe.
-    pub(crate) fn is_certificate_due(&self, has_warning: bool, now: i64) -> bool {
-        let summary = &self.summary;
-        let min_notice = certificate::min_notice(summary.certificate_lifetime);
-        let is_overdue = summary
-            .certificate_expires_at
-            .is_some_and(|at| at <= now + min_notice);
-        let is_confirmed = is_overdue || has_warning || summary.verdict == Verdict::Degraded;
-        is_confirmed && self.certificate_due_at().is_some_and(|at| at <= now)
     }
 
     fn class(&self) -> Class {

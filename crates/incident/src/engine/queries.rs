@@ -30,6 +30,12 @@ impl Engine {
         }
     }
 
+    /// Returns whether a subject is one of [`Self::subjects`].
+    #[must_use]
+    pub fn has_subject(&self, subject: &Subject) -> bool {
+        self.memberships.contains_key(subject) || self.pending.contains_key(subject)
+    }
+
     /// Returns the incident in which a subject is failing, or has not recovered for long enough.
     #[must_use]
     pub fn active_incident(&self, subject: &Subject) -> Option<u64> {

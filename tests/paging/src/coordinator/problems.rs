@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use alerting::internal::{Findings, ToolChange};
-use api_types::incidents::IncidentKind;
+use alerting::internal::{Findings, ToolChange, ToolList};
 use assessment::internal::Credential;
 use model::contract::Drift;
 use notify::internal::{Coverage, Watched, channel_alarms};
@@ -27,19 +26,21 @@ impl Coordinator {
         );
         findings.add_alarms(channel_alarms(&self.pager.outbox, now), now);
         findings.add_slos(self.slo.found.clone(), now);
-        findings.kinds.push(IncidentKind::Contract);
-        for (index, (_, list)) in self.tool_lists.iter().filter(|(_, it)| it.1 > 0) {
-            let drift = Drift {
-                security_relevant: 1,
-                ..Drift::default()
+
+        let drift = Drift {
+            security_relevant: 1,
+            ..Drift::default()
+        };
+        for (index, monitor) in truth.monitors.iter().enumerate() {
+            let list = match self.tool_lists.get(&index) {
+                None | Some((_, 0)) => ToolList::Pinned,
+                Some((_, list)) => {
+                    ToolList::Changed(ToolChange::new(list.to_string(), Some(&drift)))
+                }
             };
-            let change = ToolChange::new(list.to_string(), Some(&drift));
-            findings.add(
-                IncidentKind::Contract,
-                &truth.monitors[*index].name,
-                change.signal(now),
-            );
+            findings.inputs.contracts.insert(monitor.name.clone(), list);
         }
+
         let is_troubled =
             |it: &&Monitor| matches!(credential(it, now), Credential::IssuerDown { .. });
         findings.troubled = truth

@@ -2,32 +2,61 @@
 
 use std::collections::BTreeMap;
 
-use assessment::internal::{Concern, names};
+use assessment::internal::{Closure, Concern, names};
 use incident::internal::{Engine, Topic};
 use incident::{Ms, Signal, Subject};
 use model::internal::{WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
 
-use crate::findings::{Findings, warning};
+use super::{Detection, Detector};
+use crate::facts::Facts;
+use crate::findings::warning;
 
 /// Maximum number of broken widgets that a warning describes.
 const MAX_DESCRIBED: usize = 3;
 
-/// The tools that each warning names. They are not stored.
-#[derive(Debug, Default)]
-pub(crate) struct BrokenWidgets(BTreeMap<Subject, Vec<String>>);
+/// What is known about a monitor's widgets.
+#[derive(Debug, Clone)]
+pub enum WidgetCheck {
+    /// The current report.
+    Report(WidgetReport),
+    /// An edit of the monitor has ended the check.
+    Off,
+}
 
-impl BrokenWidgets {
-    /// Turns the reports in `findings` into signals.
-    pub(crate) fn find(&mut self, engine: &Engine, findings: &mut Findings, now: Ms) {
+/// Remembers the tools that each warning names. They are not stored.
+#[derive(Debug, Default)]
+pub(super) struct WidgetDetector(BTreeMap<Subject, Vec<String>>);
+
+impl Detector for WidgetDetector {
+    type Input = WidgetCheck;
+
+    fn detect<E>(
+        &mut self,
+        inputs: &BTreeMap<String, WidgetCheck>,
+        engine: &Engine,
+        facts: &impl Facts<E>,
+    ) -> Vec<Detection> {
         self.0
             .retain(|subject, _| engine.is_news(subject, &Signal::Clear));
-        for (monitor, report) in &findings.widgets {
-            let subject = Topic::Monitor(monitor, Concern::Widgets).subject();
-            let signal = self.signal(&subject, report, now);
-            findings.signals.insert(subject, signal);
-        }
-    }
 
+        let now = facts.now();
+        let detections = inputs.iter().filter_map(|(monitor, check)| {
+            let subject = Topic::Monitor(monitor, Concern::Widgets).subject();
+            match check {
+                WidgetCheck::Off => {
+                    Detection::ending(engine, facts, subject, Some(Closure::Edited))
+                }
+                WidgetCheck::Report(report) => {
+                    let signal = self.signal(&subject, report, now);
+                    Some(Detection::new(engine, subject, signal, now))
+                }
+            }
+        });
+        detections.collect()
+    }
+}
+
+impl WidgetDetector {
     fn signal(&mut self, subject: &Subject, report: &WidgetReport, now: Ms) -> Signal {
         match report.worst() {
             WidgetState::Ok => Signal::Clear,
@@ -70,7 +99,7 @@ mod tests {
             problem: String::new(),
             is_transient: false,
         };
-        let mut broken = BrokenWidgets::default();
+        let mut broken = WidgetDetector::default();
         let mut signal = |state| {
             let items = vec![
                 widget("chart", WidgetState::Unchecked),

@@ -1,13 +1,59 @@
 //! Decides which changes of a tool list warn, and when.
 
+use std::collections::BTreeMap;
+
+use assessment::internal::Concern;
+use incident::internal::{Engine, Topic};
 use incident::{Condition, Group, MINUTE, Ms, Signal};
 use model::contract::{ChangeClass, Drift};
 use model::internal::{changed_tools, changes, class_name};
 
+use super::{Detection, Detector};
+use crate::facts::Facts;
 use crate::findings::warning;
 
 /// How long a change that is not breaking must last to warn, so that a rollout can be approved first.
 const DRIFT_DELAY: Ms = 5 * MINUTE;
+
+/// How a monitor's tool list compares with its contract.
+#[derive(Debug, Clone)]
+pub enum ToolList {
+    /// It is the pinned one.
+    Pinned,
+    /// It differs, and at most the class of the most severe change is known so far.
+    Undescribed(Option<ChangeClass>),
+    /// It differs in this way.
+    Changed(ToolChange),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ContractDetector;
+
+impl Detector for ContractDetector {
+    type Input = ToolList;
+
+    fn detect<E>(
+        &mut self,
+        inputs: &BTreeMap<String, ToolList>,
+        engine: &Engine,
+        facts: &impl Facts<E>,
+    ) -> Vec<Detection> {
+        let now = facts.now();
+        let detections = inputs.iter().map(|(monitor, list)| {
+            let subject = Topic::Monitor(monitor, Concern::Contract).subject();
+            let signal = match list {
+                ToolList::Pinned => Signal::Clear,
+                ToolList::Changed(change) => change.signal(now),
+                ToolList::Undescribed(Some(ChangeClass::Cosmetic)) => Signal::Unknown,
+                // A vague description must not replace a precise one.
+                ToolList::Undescribed(_) if engine.has_subject(&subject) => Signal::Unknown,
+                ToolList::Undescribed(_) => ToolChange::default().signal(now),
+            };
+            Detection::new(engine, subject, signal, now)
+        });
+        detections.collect()
+    }
+}
 
 /// How a monitor's tools differ from the pinned ones. By default, nothing is known about that.
 #[derive(Debug, Clone, Default)]
@@ -31,8 +77,7 @@ impl ToolChange {
     }
 
     /// Returns the state of the monitor's contract.
-    #[must_use]
-    pub fn signal(&self, now: Ms) -> Signal {
+    fn signal(&self, now: Ms) -> Signal {
         let change = match self.class {
             // The status and the contract show it until it is approved.
             Some(ChangeClass::Cosmetic) => return Signal::Clear,

@@ -10,7 +10,7 @@ use verdict::{Evidence, Transition};
 
 use super::Symptom::{Loss, SlowNetwork};
 use super::*;
-use crate::internal::{Diagnosis, Findings, MonitorState};
+use crate::internal::{Diagnosis, Findings, MonitorState, Tracker};
 use crate::tests::START;
 
 /// Three monitors, and agents that are named after their regions.
@@ -159,10 +159,8 @@ impl World {
     fn wait(&mut self, duration: Ms) {
         for _ in 0..duration / 2000 {
             self.fleet.now += 2000;
-            let findings = Findings {
-                network: self.states.clone(),
-                ..Findings::default()
-            };
+            let mut findings = Findings::default();
+            findings.inputs.network = self.states.clone();
             run(self.tracker.handle_scan(&self.fleet, findings));
             self.tracker.handle_timeout(0, self.fleet.now);
         }

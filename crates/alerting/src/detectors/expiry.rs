@@ -1,0 +1,266 @@
+//! Warns before a monitor's certificate or credential expires.
+
+use std::collections::BTreeMap;
+
+use assessment::internal::{Closure, Concern};
+use incident::internal::{Engine, Topic};
+use incident::{Condition, Group, Ms, Signal, Subject};
+use jiff::Timestamp;
+use model::verdict::Verdict;
+use model::{CheckId, MonitorSpec, Severity};
+
+use super::{Detection, Detector};
+use crate::facts::Facts;
+use crate::findings::warning;
+
+const DAY: i64 = 86_400;
+/// The notice that applies whatever the monitor's settings, in seconds.
+const MIN_NOTICE: i64 = 7 * DAY;
+/// The probe's default threshold for `net.cert_expiry`, in seconds.
+const DEFAULT_THRESHOLD: i64 = 14 * DAY;
+/// How long the check may fail without a warning, in seconds. Many ACME clients renew exactly at the
+/// default threshold. This must be less than the 10 minutes after which a `degraded` verdict warns.
+const RENEWAL_GRACE: i64 = 9 * 60;
+/// How long before its expiry a credential opens an incident, in seconds.
+const CREDENTIAL_NOTICE: i64 = 3 * DAY;
+
+/// A monitor's settings for the check `net.cert_expiry`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExpiryCheck {
+    /// A violation does not change the outcome.
+    Note,
+    /// The threshold depends on the certificate's lifetime.
+    Default,
+    /// The monitor sets `expect.certificate_days`.
+    Days(u32),
+}
+
+impl ExpiryCheck {
+    /// Reads the settings.
+    #[must_use]
+    pub fn of(spec: &MonitorSpec) -> Self {
+        if spec.severities.get(&CheckId::NetCertExpiry) == Some(&Severity::Note) {
+            return Self::Note;
+        }
+        spec.expect
+            .certificate_days
+            .map_or(Self::Default, Self::Days)
+    }
+
+    /// Returns how long before its expiry a certificate opens an incident. Both the result and
+    /// `lifetime` are in seconds.
+    #[must_use]
+    pub fn notice(self, lifetime: Option<u32>) -> i64 {
+        let threshold = match self {
+            Self::Note => 0,
+            Self::Default => DEFAULT_THRESHOLD.min(lifetime.map_or(i64::MAX, i64::from) / 3),
+            Self::Days(days) => i64::from(days) * DAY,
+        };
+        min_notice(lifetime).max(threshold - RENEWAL_GRACE)
+    }
+}
+
+/// Returns how long before its expiry a certificate's renewal is overdue, in seconds. Clients renew
+/// when a half or a third of the lifetime is left.
+fn min_notice(lifetime: Option<u32>) -> i64 {
+    MIN_NOTICE.min(lifetime.map_or(i64::MAX, i64::from) / 4)
+}
+
+/// What can expire for one monitor. Expiries are in seconds since the Unix epoch.
+#[derive(Debug, Clone, Copy)]
+pub struct Expiries {
+    /// When the server's certificate expires, if a probe has seen one.
+    pub certificate: Option<i64>,
+    /// The certificate's lifetime in seconds.
+    pub certificate_lifetime: Option<u32>,
+    /// The monitor's settings for the certificate.
+    pub check: ExpiryCheck,
+    /// When the monitor's credential expires.
+    pub credential: Option<i64>,
+    /// The monitor's verdict.
+    pub verdict: Verdict,
+    /// Whether a probe has finished since the last edit or restart.
+    pub is_probed: bool,
+    /// The time on the system's clock.
+    pub wall: Timestamp,
+}
+
+impl Expiries {
+    /// Returns the certificate's expiry if it needs a warning.
+    ///
+    /// Until the renewal is overdue, a new warning also needs a `degraded` verdict. The server may have
+    /// renewed the certificate on time, after the last probe.
+    fn due_certificate(&self, has_warning: bool) -> Option<i64> {
+        let is_confirmed = has_warning || self.verdict == Verdict::Degraded;
+        let notice = if is_confirmed {
+            self.check.notice(self.certificate_lifetime)
+        } else {
+            min_notice(self.certificate_lifetime)
+        };
+        self.certificate
+            .filter(|at| *at <= self.wall.as_second() + notice)
+    }
+
+    fn signal(&self, engine: &Engine, subject: &Subject, now: Ms) -> Signal {
+        let certificate = self.due_certificate(engine.has_subject(subject));
+        if let Some(condition) = expiry(certificate, self.credential, self.wall, now) {
+            return Signal::Failing(condition);
+        }
+
+        // A server that cannot be reached shows no certificate. That leaves no doubt about a credential.
+        let is_reached = self.verdict == Verdict::Up && self.is_probed;
+        let is_about_credential = engine.reason(subject) == Some("credential_expiry");
+        if self.certificate.is_some() || is_reached || is_about_credential {
+            Signal::Clear
+        } else {
+            Signal::Unknown
+        }
+    }
+
+    /// Returns whether the subject's warning is about the certificate that the server still has.
+    fn is_unrenewed(&self, engine: &Engine, subject: &Subject) -> bool {
+        let expires_at = self
+            .certificate
+            .and_then(|at| Timestamp::from_second(at).ok());
+        expires_at.is_some_and(|at| engine.has_warned_about(subject, &group_key("certificate", at)))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ExpiryDetector;
+
+impl Detector for ExpiryDetector {
+    type Input = Expiries;
+
+    fn detect<E>(
+        &mut self,
+        inputs: &BTreeMap<String, Expiries>,
+        engine: &Engine,
+        facts: &impl Facts<E>,
+    ) -> Vec<Detection> {
+        let now = facts.now();
+        let detections = inputs.iter().filter_map(|(monitor, expiries)| {
+            let subject = Topic::Monitor(monitor, Concern::Expiry).subject();
+            let signal = expiries.signal(engine, &subject, now);
+
+            // Without a renewal, the monitor's threshold must have changed.
+            if signal == Signal::Clear && expiries.is_unrenewed(engine, &subject) {
+                return Detection::ending(engine, facts, subject, Some(Closure::Edited));
+            }
+            Some(Detection::new(engine, subject, signal, now))
+        });
+        detections.collect()
+    }
+}
+
+/// Returns the problem of a monitor whose certificate and credential expire at the given seconds.
+/// `certificate` is `None` unless its warning is due.
+fn expiry(
+    certificate: Option<i64>,
+    credential: Option<i64>,
+    wall: Timestamp,
+    now: Ms,
+) -> Option<Condition> {
+    let credential =
+        credential.filter(|at| at.saturating_sub(wall.as_second()) <= CREDENTIAL_NOTICE);
+    let candidates = [(certificate, "certificate"), (credential, "credential")];
+    let due = candidates
+        .into_iter()
+        .filter_map(|(at, noun)| Some((Timestamp::from_second(at?).ok()?, noun)));
+    let mut due: Vec<_> = due.collect();
+    due.sort_unstable();
+
+    let verb = |at: Timestamp| if at <= wall { "expired" } else { "expires" };
+    let sentence = |(at, noun): &(Timestamp, &str)| format!("The {noun} {} at {at}", verb(*at));
+    let summary = due.iter().map(sentence).collect::<Vec<_>>().join(". ");
+    let (at, noun) = *due.first()?;
+    let headline = format!("has a {noun} that {} on {}", verb(at), at.strftime("%F"));
+    Some(Condition {
+        group: Group::Key(group_key(noun, at)),
+        ..warning(&format!("{noun}_expiry"), headline, summary, now)
+    })
+}
+
+/// Identifies a certificate or credential. The same second of expiry almost always means the same one.
+fn group_key(noun: &str, expires_at: Timestamp) -> String {
+    format!("{noun} {expires_at}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notice_follows_the_check_but_has_a_minimum() {
+        for (threshold, severity, lifetime_days, expected) in [
+            (None, None, Some(90), 14 * DAY - 540),
+            (None, None, None, 14 * DAY - 540),
+            (None, None, Some(6), 2 * DAY - 540),
+            (Some(30), None, Some(90), 30 * DAY - 540),
+            (Some(2), None, Some(90), 7 * DAY),
+            (Some(30), Some(Severity::Note), Some(90), 7 * DAY),
+            (None, Some(Severity::Note), Some(8), 2 * DAY),
+        ] {
+            let mut spec = MonitorSpec::new("https://mcp.example.com/".parse().unwrap());
+            spec.expect.certificate_days = threshold;
+            spec.severities
+                .extend(severity.map(|severity| (CheckId::NetCertExpiry, severity)));
+            let check = ExpiryCheck::of(&spec);
+            let lifetime = lifetime_days.map(|days: u32| days * 86_400);
+            assert_eq!(
+                check.notice(lifetime),
+                expected,
+                "{check:?} {lifetime_days:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn names_the_earliest_expiry_and_gives_credentials_three_days_of_notice() {
+        let wall: Timestamp = "2026-12-01T00:00:00Z".parse().unwrap();
+        let day = |days: i64| Some(wall.as_second() + days * 86_400);
+        let table = [
+            (None, day(4), None),
+            (day(7), None, Some("certificate that expires on 2026-12-08")),
+            (None, day(3), Some("credential that expires on 2026-12-04")),
+            (
+                day(5),
+                day(-1),
+                Some("credential that expired on 2026-11-30"),
+            ),
+        ];
+        for (certificate, credential, expected) in table {
+            let found = expiry(certificate, credential, wall, 0);
+            let expected = expected.map(|text| format!("has a {text}"));
+            assert_eq!(found.map(|found| found.details.headline), expected);
+        }
+    }
+
+    #[test]
+    fn a_certificate_warns_once_it_is_overdue_or_a_probe_has_failed_the_check() {
+        for (days_left, lifetime_days, verdict, has_warning, is_due) in [
+            (15, 90, Verdict::Up, true, false),
+            (13, 90, Verdict::Up, false, false),
+            (13, 90, Verdict::Up, true, true),
+            (13, 90, Verdict::Degraded, false, true),
+            (7, 90, Verdict::Up, false, true),
+            (3, 6, Verdict::Up, false, false),
+            (1, 6, Verdict::Up, false, true),
+        ] {
+            let expiries = Expiries {
+                certificate: Some(days_left * DAY),
+                certificate_lifetime: Some(lifetime_days * 86_400),
+                check: ExpiryCheck::Default,
+                credential: None,
+                verdict,
+                is_probed: true,
+                wall: Timestamp::UNIX_EPOCH,
+            };
+            assert_eq!(
+                expiries.due_certificate(has_warning).is_some(),
+                is_due,
+                "{expiries:?}"
+            );
+        }
+    }
+}

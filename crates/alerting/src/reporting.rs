@@ -1,0 +1,179 @@
+//! Gives the engine what a scan has found. Pauses, maintenance and limits are applied here, for every
+//! kind of problem.
+
+use std::collections::{BTreeSet, HashMap};
+use std::mem::discriminant;
+
+use assessment::internal::Concern;
+use incident::internal::{Topic, Update, edit_window, member_name};
+use incident::{Observation, Signal, Subject};
+
+use crate::detectors::Detection;
+use crate::facts::{Facts, silence};
+use crate::findings::Findings;
+use crate::tracker::Tracker;
+
+/// Maximum number of network findings that one scan reports.
+const MAX_NEW_FINDINGS: usize = 256;
+/// Maximum number of monitors without evidence that one scan reports.
+pub(crate) const MAX_NEW_GAPS: usize = 512;
+/// How many of those get their obstacles and their deploy, which need further reads.
+pub(crate) const MAX_DETAILED_GAPS: usize = 32;
+
+/// Returns how many problems of a concern one scan reports. Each needs reads of the store, during
+/// which no outage can page. Later scans report the others.
+const fn limit(concern: Option<Concern>) -> usize {
+    match concern {
+        Some(Concern::Network(_)) => MAX_NEW_FINDINGS,
+        Some(Concern::Gap) => MAX_NEW_GAPS,
+        Some(_) | None => usize::MAX,
+    }
+}
+
+impl Tracker {
+    pub(crate) async fn report<E>(
+        &mut self,
+        facts: &impl Facts<E>,
+        findings: Findings,
+    ) -> Result<(), E> {
+        let now = facts.now();
+        let mut counts = HashMap::new();
+        for detection in self.detect(facts, findings) {
+            let detection = self.apply_silence(facts, detection);
+            if !detection.is_news {
+                continue;
+            }
+
+            let concern = Topic::of(detection.subject()).concern();
+            let mut update = detection.update;
+            if update.observation.condition().is_some() {
+                let count = counts
+                    .entry(concern.as_ref().map(discriminant))
+                    .or_insert(0);
+                *count += 1;
+                let is_detailed = concern != Some(Concern::Gap) || *count <= MAX_DETAILED_GAPS;
+                if *count > limit(concern) || !add_context(facts, &mut update, is_detailed).await? {
+                    continue;
+                }
+            } else if concern == Some(Concern::Slo) && update.observation.signal == Signal::Deleted
+            {
+                "The monitor was deleted, or no SLO selects it any more"
+                    .clone_into(&mut update.observation.text);
+            }
+
+            self.engine.handle(update, now);
+        }
+        Ok(())
+    }
+
+    /// Returns the state of each subject that the scan or the engine knows, by kind and monitor.
+    fn detect<E>(&mut self, facts: &impl Facts<E>, mut findings: Findings) -> Vec<Detection> {
+        let mut detections = self.detectors.detect(&findings.inputs, &self.engine, facts);
+
+        let detected = BTreeSet::from_iter(detections.iter().map(Detection::subject));
+        for subject in self.engine.subjects() {
+            if !detected.contains(&subject) {
+                self.add_known(facts, &mut findings, subject);
+            }
+        }
+
+        let now = facts.now();
+        for (subject, signal) in findings.signals {
+            let at = if let Signal::Failing(condition) = &signal {
+                condition.since
+            } else {
+                now
+            };
+            detections.push(Detection::new(&self.engine, subject, signal, at));
+        }
+
+        detections.sort_by(|left, right| order(left.subject()).cmp(&order(right.subject())));
+        detections
+    }
+
+    /// Gives a signal to a subject that the engine knows and no detector has reported.
+    fn add_known<E>(&self, facts: &impl Facts<E>, findings: &mut Findings, subject: Subject) {
+        let topic = Topic::of(&subject);
+        let is_scanned = findings.kinds.contains(&subject.kind)
+            && !topic.is(Concern::Anomaly)
+            && !findings.skipped.contains(&subject);
+        let absent = match topic {
+            _ if !is_scanned => Signal::Unknown,
+            // The monitor has not recovered: its SLO was deleted or no longer selects it.
+            Topic::Monitor(name, Concern::Slo) if !facts.has_slo(name) => Signal::Deleted,
+            // The verdict does not show whether evidence has returned.
+            Topic::Monitor(name, Concern::Gap) if silence(facts, name) == Some(Signal::Muted) => {
+                Signal::Muted
+            }
+            Topic::Monitor(..) | Topic::MeshPart(_) => Signal::Clear,
+        };
+
+        // A gap that is not due keeps an alert open, but must not open one that release 0.5.0 left pending.
+        let is_pending_gap =
+            is_scanned && topic.is(Concern::Gap) && self.engine.reason(&subject).is_none();
+        let signal = findings.signals.entry(subject).or_insert(absent);
+        if is_pending_gap && *signal == Signal::Unknown {
+            *signal = Signal::Clear;
+        }
+    }
+
+    /// Replaces the state of a monitor that is deleted or paused, and the problem of one in maintenance.
+    fn apply_silence<E>(&self, facts: &impl Facts<E>, detection: Detection) -> Detection {
+        let seen = &detection.update.observation;
+        let monitor = seen
+            .subject
+            .monitor()
+            .filter(|_| !self.is_former_subject(&seen.subject));
+        match monitor.and_then(|name| silence(facts, name)) {
+            Some(Signal::Muted) if seen.condition().is_none() => detection,
+            Some(signal) => Detection::new(&self.engine, seen.subject.clone(), signal, facts.now()),
+            None => detection,
+        }
+    }
+}
+
+fn order(subject: &Subject) -> impl Ord {
+    (subject.kind, member_name(&subject.name))
+}
+
+/// Adds the monitor, its deploy and its edit to a problem. Returns `false` if the monitor was just deleted.
+async fn add_context<E>(
+    facts: &impl Facts<E>,
+    update: &mut Update,
+    is_detailed: bool,
+) -> Result<bool, E> {
+    let Observation {
+        subject,
+        signal,
+        text,
+        deploy,
+        monitor,
+        ..
+    } = &mut update.observation;
+    let (Topic::Monitor(name, concern), Signal::Failing(condition)) = (Topic::of(subject), signal)
+    else {
+        return Ok(true);
+    };
+
+    if concern == Concern::Gap {
+        let obstacles = if is_detailed {
+            facts.obstacles(name).await?
+        } else {
+            None
+        };
+        let obstacles = obstacles
+            .as_deref()
+            .unwrap_or("`parallax status` shows the cause");
+        *text = format!("{text}. {obstacles}");
+        condition.details.summary.clone_from(text);
+    }
+    if is_detailed {
+        *deploy = facts.latest_deploy(name, facts.now()).await?;
+    }
+    if let Some(member) = &mut update.facts {
+        member.edit = facts.latest_edit(name, edit_window(condition.since));
+    }
+
+    *monitor = facts.monitor_info(name).await?;
+    Ok(monitor.is_some())
+}
