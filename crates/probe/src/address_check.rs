@@ -54,5 +54,5 @@ pub async fn probe_at(
         cancel,
     ))
     .await;
-    report::assemble(*probed, None).0.report
+    report::assemble(*probed, None).survey.report
 }

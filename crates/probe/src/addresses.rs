@@ -54,7 +54,7 @@ pub(crate) async fn probe_each(
                     driver::run_sequence(&dialer, &job, &[], Some(endpoint.clone()), None, &cancel);
                 let probed = sequence.await;
                 let challenges = probed.challenges.clone().unwrap_or_default();
-                let report = report::assemble(*probed, None).0.report;
+                let report = report::assemble(*probed, None).survey.report;
                 // A probe with a credential cannot tell whether authentication is required.
                 let mut requirement = if job.plan.has_credential {
                     let check = unauthenticated::check(&dialer, &job, endpoint);

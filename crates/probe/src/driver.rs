@@ -45,7 +45,7 @@ pub async fn run(
 /// Runs one probe like [`run`], and also returns the tool list.
 pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Survey {
     let dialer = &RebindingGuard::attach(dialer);
-    survey_with_response(dialer, job, &[], cancel).await.0
+    survey_with_response(dialer, job, &[], cancel).await.survey
 }
 
 /// Runs one probe like [`survey`], and also returns the response that failed it, without secrets.
@@ -81,11 +81,13 @@ async fn survey_with_token(
             return outage.unwrap_or_else(|| report::without_token(job, ended));
         }
     };
+
     let may_be_stale = access.may_be_stale;
-    let survey = attempt(dialer, &job, reads, access, cancel).await;
-    if !(may_be_stale && is_token_rejected(&survey.0.report)) {
-        return survey;
+    let surveyed = attempt(dialer, &job, reads, access, cancel).await;
+    if !(may_be_stale && is_token_rejected(&surveyed.survey.report)) {
+        return surveyed;
     }
+
     // The token may have expired early or been revoked. Retry once with a new one.
     authorizer.reject();
     let mut job = original_job;
@@ -108,15 +110,16 @@ async fn site_outage(
     };
     let mut exchanges = access.auth.as_ref()?.exchanges.iter();
     let status = exchanges
-        .rfind(|it| it.step == AuthStep::Challenge)?
+        .rfind(|exchange| exchange.step == AuthStep::Challenge)?
         .http_status;
     if refusal.reason != Reason::AuthMalformed || !matches!(status, Some(402 | 403 | 429)) {
         return None;
     }
+
     let mut job = job.clone();
     job.plan.calls.clear();
-    let survey = attempt(dialer, &job, &[], Access::default(), cancel).await;
-    (survey.0.report.outcome.reason() == Some(Reason::Client4xx)).then_some(survey)
+    let surveyed = attempt(dialer, &job, &[], Access::default(), cancel).await;
+    (surveyed.survey.report.outcome.reason() == Some(Reason::Client4xx)).then_some(surveyed)
 }
 
 async fn authorize(
@@ -231,7 +234,7 @@ pub(crate) async fn run_check(
     cancel: &CancellationToken,
 ) -> Option<Survey> {
     let probed = collect_check(dialer, job, depth, cancel).await?;
-    Some(report::assemble(*probed, None).0)
+    Some(report::assemble(*probed, None).survey)
 }
 
 /// Like [`run_check`], but stops before the report is built.

@@ -54,7 +54,7 @@ pub(crate) async fn probe(
         cancel,
     ))
     .await;
-    let report = report::assemble(*second, None).0.report;
+    let report = report::assemble(*second, None).survey.report;
     let connection = report.connection;
     Some(Http3Report {
         authority: alternative.authority.clone(),

@@ -9,6 +9,7 @@ use dial::internal::RebindingGuard;
 use mcp::internal::Read;
 use mcp::{Findings, ToolCall};
 use model::internal::login::{ONLY_VERSION_2, is_challenge, is_failure};
+use model::internal::response::Captured;
 use model::report::StepReport;
 use model::{CheckId, Class, Client, Era, Failure, Outcome, Phase, Reason, Report, Severity, Step};
 use tokio_util::sync::CancellationToken;
@@ -16,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::access::{self, Access};
 use crate::clock::now;
 use crate::job::Extras;
-use crate::report::{self, Surveyed};
+use crate::report::{self, Readings, Surveyed};
 use crate::{Job, Survey, driver, other_era, summary};
 
 const UNPROTECTED: &str = "the server is no longer protected: it answers without a credential. If that is intended, turn off login_check";
@@ -30,25 +31,29 @@ pub async fn survey_with_extras(
     job: Job,
     extras: &Extras,
     cancel: &CancellationToken,
-) -> Surveyed {
+) -> (Survey, Option<Captured>, Readings) {
     let dialer = &RebindingGuard::attach(dialer);
     let reads = &extras.reads;
-    let Some(login) = &extras.login else {
-        return driver::survey_with_response(dialer, job, reads, cancel).await;
-    };
-    let deadline = now() + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
-    let run = Run {
-        dialer,
-        login,
-        reads,
-        deadline,
-        cancel,
-    };
-    if job.plan.has_credential || job.authorizer.is_some() {
-        Box::pin(run.with_credential(job)).await
+
+    let surveyed = if let Some(login) = &extras.login {
+        let deadline = now() + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
+        let run = Run {
+            dialer,
+            login,
+            reads,
+            deadline,
+            cancel,
+        };
+        if job.plan.has_credential || job.authorizer.is_some() {
+            Box::pin(run.with_credential(job)).await
+        } else {
+            Box::pin(run.without_credential(job)).await
+        }
     } else {
-        Box::pin(run.without_credential(job)).await
-    }
+        driver::survey_with_response(dialer, job, reads, cancel).await
+    };
+
+    (surveyed.survey, surveyed.response, surveyed.readings)
 }
 
 struct Run<'a> {
@@ -62,54 +67,72 @@ struct Run<'a> {
 impl Run<'_> {
     /// The login decides the outcome.
     async fn without_credential(&self, job: Job) -> Surveyed {
-        let ((mut survey, mut response, readings), mut checked) =
-            self.visit(job.clone(), self.reads).await;
+        let (mut surveyed, mut checked) = self.visit(job.clone(), self.reads).await;
         let mut call = None;
-        if checked.is_none() && is_admitted(&survey.report) {
-            let (visit, login) = Box::pin(self.call_anonymously(&job, &survey, None)).await;
-            (call, checked) = (Some(visit), login);
+        if checked.is_none() && is_admitted(&surveyed.survey.report) {
+            let (visit, login) =
+                Box::pin(self.call_anonymously(&job, &surveyed.survey, None)).await;
+            call = Some(visit);
+            checked = login;
         }
-        let report = &mut survey.report;
+
+        let report = &mut surveyed.survey.report;
         let findings = findings(call.as_ref(), checked.as_ref());
         if call.is_none() && checked.is_some() {
             for step in report
                 .steps
                 .iter_mut()
-                .filter(|it| it.http_status == Some(401))
+                .filter(|step| step.http_status == Some(401))
             {
-                (step.reason, step.failed_phase, step.detail) = (None, None, None);
+                step.reason = None;
+                step.failed_phase = None;
+                step.detail = None;
             }
             // The 401 was the expected status.
-            report.checks.retain(|it| it.id != CheckId::HttpStatus);
-            (report.outcome, response) = (Outcome::Ok, None);
+            report
+                .checks
+                .retain(|check| check.id != CheckId::HttpStatus);
+            report.outcome = Outcome::Ok;
+            surveyed.response = None;
         }
+
         if let Some(CheckedLogin { auth, failure, .. }) = checked {
-            if let Some(failure) = failure.filter(|_| report.outcome.reason().is_none()) {
+            if let Some(failure) = failure
+                && report.outcome.reason().is_none()
+            {
                 fail(report, failure, auth.total_us);
             }
             report.auth = Some(auth);
         }
+
         add_checks(report, &findings, &job.plan.severities);
-        (survey, response, readings)
+        surveyed
     }
 
     /// The monitor's own credential decides the outcome, and the login can only degrade it.
     async fn with_credential(&self, job: Job) -> Surveyed {
-        let (mut survey, response, readings) =
+        let mut surveyed =
             driver::survey_with_response(self.dialer, job.clone(), self.reads, self.cancel).await;
+
+        let survey = &mut surveyed.survey;
         if survey.report.outcome.reason().is_none() {
             let (mut visit, mut checked) =
-                Box::pin(self.call_anonymously(&job, &survey, None)).await;
+                Box::pin(self.call_anonymously(&job, survey, None)).await;
             // Some servers protect only certain tools.
             let tool = self.login.repeatable_tool.as_ref();
-            let own = job.plan.calls.first().filter(|it| Some(&it.name) == tool);
+            let own = job
+                .plan
+                .calls
+                .first()
+                .filter(|call| Some(&call.name) == tool);
             if own.is_some() && is_call_admitted(&visit) {
-                (visit, checked) = Box::pin(self.call_anonymously(&job, &survey, own)).await;
+                (visit, checked) = Box::pin(self.call_anonymously(&job, survey, own)).await;
             }
+
             let findings = findings(Some(&visit), checked.as_ref());
             add_checks(&mut survey.report, &findings, &job.plan.severities);
         }
-        (survey, response, readings)
+        surveyed
     }
 
     /// Connects without a credential and makes one call, by default of [`ABSENT_TOOL`].
@@ -124,19 +147,23 @@ impl Run<'_> {
         for name in job
             .headers
             .keys()
-            .filter(|it| model::header::is_credential(it.as_str()))
+            .filter(|name| model::header::is_credential(name.as_str()))
         {
             anonymous.headers.remove(name);
         }
-        (anonymous.authorizer, anonymous.plan.has_credential) = (None, false);
-        (anonymous.plan.known, anonymous.network.alt_svc) = (first.era, false);
+        anonymous.authorizer = None;
+        anonymous.plan.has_credential = false;
+
+        anonymous.plan.known = first.era;
+        anonymous.network.alt_svc = false;
         // A new user may be shown fewer tools.
         anonymous.plan.expect.tools.clear();
         anonymous.plan.lists.clear();
         let absent = || ToolCall::new(ABSENT_TOOL, serde_json::Map::new());
         anonymous.plan.calls = vec![call.cloned().unwrap_or_else(absent)];
-        let ((visit, ..), checked) = self.visit(anonymous, &[]).await;
-        (visit.report, checked)
+
+        let (visit, checked) = self.visit(anonymous, &[]).await;
+        (visit.survey.report, checked)
     }
 
     /// Probes as a new user, and checks the login if the server asks for one.
@@ -146,10 +173,11 @@ impl Run<'_> {
             driver::collect(self.dialer, &job, reads, Access::default(), self.cancel).await;
         let challenges = probed.challenges.take().unwrap_or_default();
         let mut surveyed = report::assemble(*probed, comparison);
-        let report = &mut surveyed.0.report;
+        let report = &mut surveyed.survey.report;
         if !is_challenge(&report.outcome) {
             return (surveyed, None);
         }
+
         let home = access::home(&job, report.connection.as_ref(), Vec::new());
         let left = self.deadline.saturating_duration_since(now());
         let check = Box::pin(self.login.run(self.dialer, home, &challenges, left));

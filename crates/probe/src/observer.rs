@@ -49,13 +49,36 @@ pub(crate) struct NetworkObserver {
     is_answered: bool,
     session: Option<Session>,
     resumed: Option<(bool, Option<Duration>)>,
-    sockets: Vec<(Socket, TcpInfoHandle, bool)>,
+    sockets: Vec<ObservedSocket>,
     /// The QUIC statistics of the first connection, if it uses HTTP/3.
     quic: Option<h3::StatsHandle>,
     instance_header: Option<HeaderName>,
     edge: Option<Edge>,
     instances: Vec<String>,
     alt_svc: Vec<Alternative>,
+}
+
+/// A connection whose kernel statistics become available when it closes.
+#[derive(Debug)]
+struct ObservedSocket {
+    socket: Socket,
+    stats: TcpInfoHandle,
+    /// Whether the connection uses TCP without a proxy, so that `stats` covers the whole path.
+    is_direct_tcp: bool,
+}
+
+impl ObservedSocket {
+    /// Returns the socket for the report, with the statistics of a direct TCP connection.
+    fn into_report(self) -> Socket {
+        let mut socket = self.socket;
+        if self.is_direct_tcp
+            && let Some(stats) = self.stats.read()
+        {
+            socket.kernel_min_rtt_us = min_rtt(stats.info);
+            socket.retransmits = Some(stats.info.retransmits);
+        }
+        socket
+    }
 }
 
 impl Facts {
@@ -148,7 +171,7 @@ impl NetworkObserver {
     pub(crate) fn opened(&mut self, connection: &dial::Connection, is_h2: bool) -> TcpInfoHandle {
         let stats = TcpInfoHandle::default();
         // Through a proxy, the kernel's statistics only cover the path to the proxy.
-        let is_direct = self.first.proxy.is_none();
+        let is_direct_tcp = self.first.proxy.is_none();
         if self.sockets.len() <= MAX_SOCKETS {
             let socket = Socket {
                 address: connection.address.to_string(),
@@ -156,8 +179,13 @@ impl NetworkObserver {
                 kernel_min_rtt_us: None,
                 retransmits: None,
             };
-            self.sockets.push((socket, stats.clone(), is_direct));
+            self.sockets.push(ObservedSocket {
+                socket,
+                stats: stats.clone(),
+                is_direct_tcp,
+            });
         }
+
         if !self.is_settled {
             self.is_settled = true;
             self.has_details = true;
@@ -182,8 +210,13 @@ impl NetworkObserver {
                 kernel_min_rtt_us: None,
                 retransmits: None,
             };
-            self.sockets.push((socket, TcpInfoHandle::default(), false));
+            self.sockets.push(ObservedSocket {
+                socket,
+                stats: TcpInfoHandle::default(),
+                is_direct_tcp: false,
+            });
         }
+
         if !self.is_settled {
             self.is_settled = true;
             self.has_details = true;
@@ -222,26 +255,21 @@ impl NetworkObserver {
 
     /// Returns the collected information. Call it after the connections are closed.
     pub(crate) fn facts(&mut self) -> Facts {
-        let direct = self.sockets.iter().filter(|(.., is_direct)| *is_direct);
+        let direct = self.sockets.iter().filter(|socket| socket.is_direct_tcp);
         let out_of_order = direct
-            .filter_map(|(_, stats, _)| stats.read()?.out_of_order)
+            .filter_map(|socket| socket.stats.read()?.out_of_order)
             .reduce(u32::saturating_add);
-        let mut sockets = std::mem::take(&mut self.sockets).into_iter();
-        let mut sockets = sockets.by_ref().map(|(socket, stats, is_direct)| {
-            let info = stats.read().filter(|_| is_direct).map(|stats| stats.info);
-            Socket {
-                kernel_min_rtt_us: info.and_then(min_rtt),
-                retransmits: info.map(|info| info.retransmits),
-                ..socket
-            }
-        });
+
+        let observed = std::mem::take(&mut self.sockets);
+        let mut sockets = observed.into_iter().map(ObservedSocket::into_report);
         let mut first = std::mem::take(&mut self.first);
         // If the first connection failed, every recorded socket is an additional connection.
         let is_open = first.http_version.is_some();
-        if let Some(socket) = is_open.then(|| sockets.next()).flatten() {
+        if is_open && let Some(socket) = sockets.next() {
             first.kernel_min_rtt_us = socket.kernel_min_rtt_us;
             first.retransmits = socket.retransmits;
         }
+
         first.quic = self.quic.take().map(|stats| stats.read());
         if let (Some(tls), Some(session)) = (&mut first.tls, &self.session) {
             tls.resumption = Some(Resumption {
@@ -250,6 +278,7 @@ impl NetworkObserver {
                 handshake_us: self.resumed.and_then(|(_, took)| micros(took?)),
             });
         }
+
         Facts {
             more_connections: sockets.collect(),
             connection: self.has_details.then_some(first),

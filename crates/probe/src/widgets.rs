@@ -63,7 +63,7 @@ pub async fn check_widgets(dialer: &Dialer, job: &Job, cancel: &CancellationToke
             widgets = Some(WidgetReport { items, omitted }.bounded());
         }
     }
-    let session = Some(report::assemble(*probed, None).0.report);
+    let session = Some(report::assemble(*probed, None).survey.report);
     WidgetCheck { widgets, session }
 }
 
