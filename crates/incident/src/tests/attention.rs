@@ -1,3 +1,5 @@
+//! When a worse or new failure asks for attention. [`World::run`] defines the scripts' syntax.
+
 use api_types::Time;
 use api_types::incidents::IncidentDeploy;
 use model::verdict::Verdict;
@@ -5,29 +7,95 @@ use model::verdict::Verdict;
 use super::{START, World};
 
 #[test]
-fn worse_or_new_failure_asks_for_attention() {
-    for script in [
-        "a outage tool x; 9; a outage; pages 2; 9; a outage tool x; 9; a outage; pages 2",
-        "a outage; 9; a outage tool x; snooze 86400; 600; a outage; = critical; pages 2",
+fn tool_outage_that_widens_pages_again_only_once() {
+    World::run("a outage tool x; 9; a outage; pages 2; 9; a outage tool x; 9; a outage; pages 2");
+}
+
+#[test]
+fn snooze_of_a_tool_outage_does_not_cover_a_full_outage() {
+    World::run("a outage; 9; a outage tool x; snooze 86400; 600; a outage; = critical; pages 2");
+}
+
+#[test]
+fn full_outage_that_returns_pages_after_ten_minutes_if_only_a_tool_was_acknowledged() {
+    World::run(
         "a outage; 9; a outage tool x; ack; 60; a outage; 599; pages 1; 1; = critical; pages 2",
+    );
+}
+
+#[test]
+fn failure_of_another_tool_ends_an_acknowledgement_and_pages_once() {
+    World::run(
         "a outage tool x; ack; 9; a outage tool y; = critical; 200; a outage tool x; pages 2",
-        "a regional r; ack; a regional s; = warning; ack; a degraded; = warning",
-        "a outage; 9; a outage timeout; 9; a unknown no_evidence; 9; a outage; pages 1",
-        "a outage; a partial; 20; a outage; 9999; a up; 60; = resolved; pages 1",
-        "a outage; ack; a up; 40; a outage; a up; 119; a outage; = acknowledged; pages 1",
-        "a outage; ack; a up; 40; a outage; a up; 120; a outage; = critical; pages 2",
+    );
+}
+
+#[test]
+fn warning_with_another_region_or_verdict_ends_an_acknowledgement() {
+    World::run("a regional r; ack; a regional s; = warning; ack; a degraded; = warning");
+}
+
+#[test]
+fn another_reason_or_a_gap_in_evidence_does_not_page_again() {
+    World::run("a outage; 9; a outage timeout; 9; a unknown no_evidence; 9; a outage; pages 1");
+}
+
+#[test]
+fn outage_that_is_briefly_partial_pages_once() {
+    World::run("a outage; a partial; 20; a outage; 9999; a up; 60; = resolved; pages 1");
+}
+
+#[test]
+fn acknowledgement_covers_a_relapse_within_two_minutes() {
+    World::run("a outage; ack; a up; 40; a outage; a up; 119; a outage; = acknowledged; pages 1");
+}
+
+#[test]
+fn relapse_after_two_minutes_ends_an_acknowledgement() {
+    World::run("a outage; ack; a up; 40; a outage; a up; 120; a outage; = critical; pages 2");
+}
+
+#[test]
+fn auth_challenge_during_a_recovery_does_not_extend_an_acknowledgement() {
+    World::run(
         "a outage; a up; 40; a outage; ack; a up; 400; a auth_walled; a up; 9; a outage; pages 2",
-        "a outage; a up; 40; a outage; a up; 400; a unknown no_evidence; 200; = resolved",
-        "a outage; a maintenance; 600; a unknown no_evidence; pages 1; a outage; pages 2",
-        // The pager may have been acknowledged in its own service.
-        "a@h outage; 119; b@h outage; pages 1; 119; c@h outage; pages 2",
-        "a@h outage; 120; b@h outage; = critical; pages 2",
-        "a@h outage tool x; b@h outage; pages 2",
-        "a@h outage; b@h partial; ack; b@h outage; = critical; pages 2",
-        "a@h outage; 200; b@h partial; pages 1",
-    ] {
-        World::run(script);
-    }
+    );
+}
+
+#[test]
+fn gap_in_evidence_does_not_delay_the_end_of_flapping() {
+    World::run("a outage; a up; 40; a outage; a up; 400; a unknown no_evidence; 200; = resolved");
+}
+
+#[test]
+fn outage_pages_again_when_it_is_confirmed_after_maintenance() {
+    World::run("a outage; a maintenance; 600; a unknown no_evidence; pages 1; a outage; pages 2");
+}
+
+/// The pager may have been acknowledged in its own service.
+#[test]
+fn monitors_share_a_page_only_within_two_minutes_of_it() {
+    World::run("a@h outage; 119; b@h outage; pages 1; 119; c@h outage; pages 2");
+}
+
+#[test]
+fn monitor_that_joins_after_two_minutes_pages_in_the_same_incident() {
+    World::run("a@h outage; 120; b@h outage; = critical; pages 2");
+}
+
+#[test]
+fn full_outage_that_joins_a_tool_outage_pages_at_once() {
+    World::run("a@h outage tool x; b@h outage; pages 2");
+}
+
+#[test]
+fn member_that_worsens_to_an_outage_ends_an_acknowledgement() {
+    World::run("a@h outage; b@h partial; ack; b@h outage; = critical; pages 2");
+}
+
+#[test]
+fn partial_failure_that_joins_an_outage_does_not_page() {
+    World::run("a@h outage; 200; b@h partial; pages 1");
 }
 
 #[test]

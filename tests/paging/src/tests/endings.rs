@@ -1,4 +1,11 @@
 //! Where episodes start and end.
+//!
+//! [`play`] makes the assertions: it panics if a history breaks any [`Promise`](crate::Promise).
+//! Among other things, it checks that an outage is paged and resolved in time with the correct
+//! start, that a wider failure is announced, that uptime counts only what was observed, and that
+//! gates and the status page agree with the targets' real state.
+//!
+//! The number in each step is the delay in seconds before that step.
 
 use super::{fleets, play};
 use crate::Channel::PagerB;
