@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::mem::discriminant;
 
 use assessment::internal::Concern;
-use incident::internal::{Topic, Update, edit_window, member_name};
+use incident::internal::{Topic, Update, edit_window};
 use incident::{Observation, Signal, Subject};
 
 use crate::detectors::Detection;
@@ -37,13 +37,13 @@ impl Tracker {
         findings: Findings,
     ) -> Result<(), E> {
         let now = facts.now();
-        let mut counts = HashMap::new();
-        for detection in self.detect(facts, findings) {
-            let detection = self.apply_silence(facts, detection);
-            if !detection.is_news {
-                continue;
-            }
+        let found = self.detect(facts, findings).into_iter();
+        let silenced = found.map(|detection| self.apply_silence(facts, detection));
+        let mut news = Vec::from_iter(silenced.filter(|detection| detection.is_news));
+        news.sort_by(|left, right| Phase::of(&left.update).cmp(&Phase::of(&right.update)));
 
+        let mut counts = HashMap::new();
+        for detection in news {
             let concern = Topic::of(detection.subject()).concern();
             let mut update = detection.update;
             if update.observation.condition().is_some() {
@@ -66,7 +66,7 @@ impl Tracker {
         Ok(())
     }
 
-    /// Returns the state of each subject that the scan or the engine knows, by kind and monitor.
+    /// Returns the state of each subject that the scan or the engine knows.
     fn detect<E>(&mut self, facts: &impl Facts<E>, mut findings: Findings) -> Vec<Detection> {
         let mut detections = self.detectors.detect(&findings.inputs, &self.engine, facts);
 
@@ -86,8 +86,6 @@ impl Tracker {
             };
             detections.push(Detection::new(&self.engine, subject, signal, at));
         }
-
-        detections.sort_by(|left, right| order(left.subject()).cmp(&order(right.subject())));
         detections
     }
 
@@ -132,8 +130,30 @@ impl Tracker {
     }
 }
 
-fn order(subject: &Subject) -> impl Ord {
-    (subject.kind, member_name(&subject.name))
+/// The order of a scan's updates. A finding that replaces a recovered one supplies the incident's
+/// evidence, and one that replaces a paused monitor keeps the incident open.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Phase<'a> {
+    FindingEnds,
+    Finding,
+    Closure,
+    Other(&'a Subject),
+}
+
+impl<'a> Phase<'a> {
+    fn of(update: &'a Update) -> Self {
+        let seen = &update.observation;
+        let is_finding = Topic::of(&seen.subject).symptom().is_some();
+        if is_finding && matches!(seen.signal, Signal::Clear | Signal::Muted) {
+            Self::FindingEnds
+        } else if is_finding && seen.condition().is_some() {
+            Self::Finding
+        } else if update.closure.is_some() {
+            Self::Closure
+        } else {
+            Self::Other(&seen.subject)
+        }
+    }
 }
 
 /// Adds the monitor, its deploy and its edit to a problem. Returns `false` if the monitor was just deleted.

@@ -53,7 +53,13 @@ impl<'a> Topic<'a> {
     pub fn subject(self) -> Subject {
         match self {
             Self::Monitor(monitor, concern) => match concern.prefix() {
-                Some(prefix) => Subject::new(concern.kind(), format!("{prefix} {monitor}")),
+                Some(prefix) => {
+                    debug_assert!(
+                        Concern::prefixed().any(|known| known == concern),
+                        "add {concern:?} to Concern::prefixed"
+                    );
+                    Subject::new(concern.kind(), format!("{prefix} {monitor}"))
+                }
                 None => Subject::new(concern.kind(), monitor),
             },
             Self::MeshPart(name) => Subject::new(IncidentKind::Mesh, name),

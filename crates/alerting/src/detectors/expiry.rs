@@ -143,6 +143,10 @@ impl Detector for ExpiryDetector {
             let subject = Topic::Monitor(monitor, Concern::Expiry).subject();
             let signal = expiries.signal(engine, &subject, now);
 
+            // Most monitors with a dated credential have no problem, and need no further work.
+            if !matches!(signal, Signal::Failing(_)) && !engine.has_subject(&subject) {
+                return None;
+            }
             // Without a renewal, the monitor's threshold must have changed.
             if signal == Signal::Clear && expiries.is_unrenewed(engine, &subject) {
                 return Detection::ending(engine, facts, subject, Some(Closure::Edited));

@@ -328,3 +328,16 @@ fn ipv4_that_claude_needs_pages_and_blames_no_region() {
     assert_eq!(incident.severity, IncidentSeverity::Critical);
     assert!(incident.raised_at > incident.opened_at && incident.regions.is_empty());
 }
+
+#[test]
+fn a_monitor_that_joins_as_the_lead_recovers_supplies_the_evidence() {
+    let mut world = World::new();
+    world.find("c", Loss, "eu");
+
+    world.list("c").open.clear();
+    world.list("c").recovered.push(Loss);
+    world.find("a", Loss, "eu");
+
+    let incident = world.tracker.engine.record(1).unwrap().render(|_| true);
+    assert_eq!(incident.evidence.unwrap().monitor, "a");
+}
