@@ -37,7 +37,9 @@ RUSTFLAGS+=" --remap-path-prefix=$target=/target --remap-path-prefix=$(rustc --p
 CFLAGS="-ffile-prefix-map=$cargo_home=/cargo -ffile-prefix-map=$target=/target"
 # mimalloc would otherwise use transparent huge pages, which add over 10 MB to an idle agent.
 CFLAGS+=" -DMI_DEFAULT_ALLOW_THP=0"
-export RUSTFLAGS CFLAGS "CARGO_PROFILE_$(echo "$profile" | tr '[:lower:]' '[:upper:]')_STRIP=symbols"
+# A profile's `strip` does not reach a package that has its own settings, such as the CLI.
+RUSTFLAGS+=" -C strip=symbols"
+export RUSTFLAGS CFLAGS
 
 agent_and_cli=(--locked --profile "$profile" --package parallax-agent --package parallax-cli --bins)
 
