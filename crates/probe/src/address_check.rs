@@ -45,14 +45,6 @@ pub async fn probe_at(
 ) -> Report {
     let endpoint =
         driver::endpoint(dialer, job, &job.plan.url).map(|endpoint| endpoint.pinned(address));
-    let probed = Box::pin(driver::run_sequence(
-        dialer,
-        job,
-        &[],
-        endpoint,
-        None,
-        cancel,
-    ))
-    .await;
+    let probed = driver::run_sequence(dialer, job, &[], endpoint, None, cancel).await;
     report::assemble(*probed, None).survey.report
 }

@@ -1,5 +1,6 @@
 //! Runs a probe: obtains its token, runs the sequence and any extra probes, and builds the report.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use auth::Authorizer;
@@ -173,7 +174,7 @@ pub(crate) async fn collect(
     let has_extra_probes = (job.network.alt_svc && HAS_HTTP3) || job.network.all_addresses;
     let direct = direct.filter(|_| has_extra_probes).cloned();
     let began = now();
-    let mut probed = Box::pin(run_sequence(dialer, job, reads, endpoint, None, cancel)).await;
+    let mut probed = run_sequence(dialer, job, reads, endpoint, None, cancel).await;
     let mut comparison = None;
     match &direct {
         Some(endpoint) if job.network.alt_svc && HAS_HTTP3 => {
@@ -250,20 +251,25 @@ pub(crate) async fn collect_check(
             .ok()?;
     }
     let endpoint = endpoint(dialer, &job, &job.plan.url);
-    let probed = Box::pin(run_sequence(
-        dialer,
-        &job,
-        &[],
-        endpoint,
-        Some(depth),
-        cancel,
-    ))
-    .await;
+    let probed = run_sequence(dialer, &job, &[], endpoint, Some(depth), cancel).await;
     Some(probed)
 }
 
 /// Runs one sequence against one endpoint. `check` is set if it checks the other era or widgets.
-pub(crate) async fn run_sequence(
+///
+/// Erasing the future's type keeps that of a caller within the compiler's recursion limit.
+pub(crate) fn run_sequence<'a>(
+    dialer: &'a Dialer,
+    job: &'a Job,
+    reads: &'a [Read],
+    endpoint: Option<Endpoint>,
+    check: Option<Depth>,
+    cancel: &'a CancellationToken,
+) -> Pin<Box<dyn Future<Output = Box<Probed>> + Send + 'a>> {
+    Box::pin(drive_sequence(dialer, job, reads, endpoint, check, cancel))
+}
+
+async fn drive_sequence(
     dialer: &Dialer,
     job: &Job,
     reads: &[Read],

@@ -45,15 +45,7 @@ pub(crate) async fn probe(
         job.origin = Origin::Remote;
     }
     let endpoint = endpoint.clone().advertised(host, port);
-    let second = Box::pin(driver::run_sequence(
-        &dialer,
-        &job,
-        &[],
-        Some(endpoint),
-        None,
-        cancel,
-    ))
-    .await;
+    let second = driver::run_sequence(&dialer, &job, &[], Some(endpoint), None, cancel).await;
     let report = report::assemble(*second, None).survey.report;
     let connection = report.connection;
     Some(Http3Report {
