@@ -1,5 +1,10 @@
 //! The counterpart of the module `linux` for other systems.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a paused Tokio clock would count as sleep"
+)]
+
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
