@@ -5,6 +5,7 @@ mod families;
 mod requests;
 mod state;
 mod target;
+mod unused_family;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

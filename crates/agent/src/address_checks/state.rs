@@ -3,7 +3,10 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use model::{Class, Reason};
+
 use super::requests::RequestSuspects;
+use super::unused_family::UnusedFamily;
 use super::{CheckResult, Kind, MAX_RESULTS};
 
 #[derive(Debug, Default)]
@@ -22,6 +25,7 @@ pub(super) struct Address {
 pub(super) struct Monitor {
     pub(super) unsent: VecDeque<CheckResult>,
     pub(super) suspects: RequestSuspects,
+    pub(super) unused_family: UnusedFamily,
     pub(super) interval: Duration,
     /// Pairs of requests are at least one interval apart, so that throttling applies to them too.
     pub(super) requests_at: Instant,
@@ -43,8 +47,21 @@ impl Address {
 }
 
 impl Monitor {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            unsent: VecDeque::new(),
+            suspects: RequestSuspects::default(),
+            unused_family: UnusedFamily::default(),
+            interval: Duration::ZERO,
+            requests_at: now,
+        }
+    }
+
     pub(super) fn handle_result(&mut self, result: CheckResult, is_reported: bool) {
         if result.kind == Kind::Request {
+            if result.failure.map(Reason::class) == Some(Class::Refused) {
+                self.unused_family.handle_refusal(result.started);
+            }
             if is_reported && result.failure.is_some() {
                 self.suspects.handle_failure(result.address);
             } else {

@@ -3,14 +3,13 @@
 //! A *round* checks addresses that the latest probe did not use. A *suspect* is an address that has
 //! failed, and is retried on its own schedule.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use model::{Class, Reason};
 
 use super::families::{Families, is_silence};
-use super::requests::RequestSuspects;
 use super::state::{Address, Monitor};
 use super::{Check, CheckResult, Ending, Kind, Observation};
 
@@ -45,6 +44,8 @@ pub(super) struct Target {
     extra_gap: Duration,
     /// The earliest time for the next pair of requests.
     requests_at: Instant,
+    /// The earliest time for the next request over an unused family.
+    family_at: Instant,
 }
 
 impl Target {
@@ -60,17 +61,12 @@ impl Target {
             extra_at: None,
             extra_gap: MIN_EXTRA_GAP,
             requests_at: now,
+            family_at: now,
         }
     }
 
     pub(super) fn add(&mut self, id: &str, now: Instant) {
-        let monitor = Monitor {
-            unsent: VecDeque::new(),
-            suspects: RequestSuspects::default(),
-            interval: Duration::ZERO,
-            requests_at: now,
-        };
-        self.monitors.insert(id.to_owned(), monitor);
+        self.monitors.insert(id.to_owned(), Monitor::new(now));
     }
 
     /// Removes a monitor. Returns `true` if it was the last one.
@@ -122,6 +118,7 @@ impl Target {
         }
         if let Some(monitor) = self.monitors.get_mut(id) {
             monitor.interval = probe.interval;
+            monitor.unused_family.handle_probe(probe);
             if let Ending::RequestFailed(ip) = probe.ending {
                 monitor.suspects.handle_failure(ip);
             } else if let Ending::Succeeded(ip) = probe.ending {
@@ -287,6 +284,9 @@ impl Target {
             .values()
             .filter(|monitor| !monitor.suspects.is_empty());
         let requests = failing.map(|monitor| monitor.requests_at.max(self.requests_at));
+        let monitors = self.monitors.values();
+        let routine = monitors.filter_map(|monitor| monitor.unused_family.poll_timeout());
+        let requests = requests.chain(routine.map(|due| due.max(self.family_at)));
         let due = retries.chain(requests).fold(self.round_at, Instant::min);
         (due < self.resolved_at + MAX_ANSWER_AGE).then_some(due)
     }
@@ -309,6 +309,11 @@ impl Target {
         let mut checks = Vec::new();
         if let Some((id, pair)) = self.poll_requests(now) {
             checks.extend(pair.into_iter().map(|ip| check(&id, ip, Kind::Request)));
+        }
+        if let Some((id, ip)) = self.poll_unused_family(now)
+            && !is_paused(&id)
+        {
+            checks.push(check(&id, ip, Kind::Request));
         }
         if self.round_at <= now {
             self.start_round(&checks, now);
@@ -346,6 +351,21 @@ impl Target {
             .filter(|(_, address)| address.failing_since.is_none());
         let reachable = reachable.map(|(ip, _)| *ip).collect();
         Some((id.clone(), monitor.suspects.next_pair(reachable)))
+    }
+
+    /// Returns the monitor that has waited longest for its routine request, and the address.
+    fn poll_unused_family(&mut self, now: Instant) -> Option<(String, IpAddr)> {
+        let monitors = self.monitors.iter_mut();
+        let (due, id, monitor) = monitors
+            .filter_map(|(id, monitor)| Some((monitor.unused_family.poll_timeout()?, id, monitor)))
+            .min_by_key(|(due, ..)| *due)?;
+        if now < due.max(self.family_at) {
+            return None;
+        }
+
+        self.family_at = now + REQUEST_INTERVAL;
+        let address = monitor.unused_family.take_turn(&self.addresses, now)?;
+        monitor.suspects.is_empty().then(|| (id.clone(), address))
     }
 
     /// Makes the unused addresses due that have waited longest.

@@ -127,7 +127,11 @@ fn rounds_take_turns_and_each_monitor_reports_each_check_once() {
     );
     for monitor in ["a", "a2"] {
         assert_eq!(
-            world.sent.iter().filter(|(id, _)| *id == monitor).count(),
+            world
+                .sent
+                .iter()
+                .filter(|(id, result)| *id == monitor && result.kind == Kind::Handshake)
+                .count(),
             9
         );
         world.scheduler.remove(monitor);
@@ -250,4 +254,46 @@ fn checks_wait_for_a_pause_and_for_a_slow_path() {
         .iter()
         .map(|check| check.handshake_timeout.as_secs());
     assert_eq!(Vec::from_iter(timeouts), [5, 12]);
+}
+
+#[test]
+fn http_error_over_the_unused_family_is_found_and_followed_up() {
+    let mut world = World::new(&[("a", &[v6(1), v6(2), v4(1)])]);
+    world.run_until(300);
+    assert!(world.times(v6(2), Kind::Request).is_empty());
+
+    world.faults.insert(v4(1), Reason::Upstream5xx);
+    world.run_until(600);
+    assert_eq!(
+        world.times(v4(1), Kind::Request),
+        [195, 375, 375, 435, 495, 555]
+    );
+    assert_eq!(world.failures(), 5);
+}
+
+#[test]
+fn unused_family_gets_one_request_a_minute_for_all_monitors_in_turn() {
+    let (ids, addresses) = (["a1", "a2", "a3", "a4", "a5"], [v6(1), v4(1)]);
+    let mut world = World::new(&ids.map(|id| (id, &addresses[..])));
+    world.run_until(480);
+
+    assert_eq!(world.times(v4(1), Kind::Request), [195, 255, 315, 375, 435]);
+    world.checks.retain(|check| check.kind == Kind::Request);
+    assert!(world.checks.iter().map(|check| &check.monitor).eq(ids));
+}
+
+#[test]
+fn unused_family_is_spared_after_a_refusal_during_a_pause_and_without_a_handshake() {
+    for (fault, is_paused, expected) in [
+        (Reason::RateLimited, false, &[195, 3795][..]),
+        (Reason::Upstream5xx, true, &[]),
+        (Reason::TcpTimeout, false, &[]),
+    ] {
+        let mut world = World::new(&[("a", &[v6(1), v4(1)])]);
+        world.faults.insert(v4(1), fault);
+        world.run_until(100);
+        world.is_paused = is_paused;
+        world.run_until(4000);
+        assert_eq!(world.times(v4(1), Kind::Request), expected, "{fault}");
+    }
 }
