@@ -215,3 +215,18 @@ fn a_buffered_success_makes_a_singled_out_agent_a_witness_again() {
 fn a_rate_limit_is_reported_although_the_other_agent_is_blocked() {
     play(TWO, &[(300, Block(0, true)), (1, Set(0, RateLimiting))]);
 }
+
+#[test]
+fn a_block_during_a_tool_failure_pages_as_unseen_when_the_other_agent_stops() {
+    for delay in [60, 90] {
+        let steps = [
+            (300, Set(0, ToolFailing)),
+            (200, Block(0, true)),
+            (delay, StopAgent(1)),
+            (900, Set(0, Healthy)),
+        ];
+        let report = play(TWO, &steps);
+        assert_eq!(report.unseen_pages(PagerDuty(0)), 1, "{delay}");
+        assert_eq!(report.pages(PagerDuty(0)), 2, "{delay}");
+    }
+}

@@ -1,14 +1,16 @@
 //! Finds the agents that a target singles out, and rule 2g, for when no other agent is left.
 
 use model::Reason;
-use model::verdict::Verdict;
+use model::verdict::{Fault, Verdict};
 
 use super::outage::outvotes;
 use super::{Memory, Proposal};
 use crate::Ms;
 use crate::labels::{Cause, RuleId};
+use crate::stages::evidence::Vote;
 use crate::stages::view::{Tally, View, tally_without};
 use crate::stages::witnesses::singled_out::first_error;
+use crate::witness::Set;
 
 /// How long after an agent's first error another must still get the usual answer. An outage does not
 /// reach all agents at the same moment.
@@ -41,18 +43,29 @@ pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize
             .witnesses
             .singled_out
             .contains(&view.panel.witnesses()[index].agent);
-        let served = tally.eligible
+        let is_denied = at == 0 && own.observation.is_denied();
+        // An agent that got through during the denials remains a proof after it has stopped.
+        let others = if is_denied {
+            trusted(view)
+        } else {
+            tally.eligible
+        };
+        let served = others
             & view.set_of(|other| {
                 // An agent whose tool call fails has got further than one that is refused at once.
                 let gets_further = first_error(view.ballots.votes(other))
-                    .is_none_or(|(level, _)| at == 0 && level > 0 && own.observation.is_denied());
+                    .is_none_or(|(level, _)| is_denied && level > 0);
+                let probed_at = match admitted_at(view.ballots.votes(other)) {
+                    Some(time) if is_denied => time,
+                    Some(_) | None => vote(other).began(),
+                };
                 let other = vote(other);
                 let is_steady = gets_further
                     && verdict != Verdict::AuthWalled
                     && other.observation.is_ok()
                     && (other.oks >= STEADY_SUCCESSES || other.last_fail().is_none());
-                other.began().min(own.began()) >= since + overlap
-                    && (!has_changed || other.began() > own.began())
+                probed_at.min(own.began()) >= since + overlap
+                    && (!has_changed || probed_at > own.began())
                     && (is_steady
                         || may_be_challenged
                             && other.observation.is_challenge()
@@ -71,6 +84,22 @@ pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize
         .members(suspects & tally.eligible)
         .filter_map(check)
         .collect()
+}
+
+/// Returns the agents that are not singled out, and have no fault other than silence.
+fn trusted(view: &View) -> Set {
+    let fault = |index: usize| view.mesh.fault(&view.panel.witnesses()[index].agent);
+    !view.witnesses.blocked
+        & view.set_of(|index| matches!(fault(index), None | Some(Fault::Silent)))
+}
+
+/// Returns the start of an agent's latest probe that got past the protocol's steps, unless those fail
+/// now. A tool call that ends with an HTTP error or a timeout does not renew the vote on the protocol.
+pub(super) fn admitted_at(votes: &[Vote]) -> Option<Ms> {
+    if !votes[0].observation.is_ok() {
+        return None;
+    }
+    votes.iter().map(Vote::began).max()
 }
 
 /// Rule 2g: the only agents that report are singled out.

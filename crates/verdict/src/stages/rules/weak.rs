@@ -9,6 +9,7 @@ use model::verdict::{Fault, Verdict};
 use super::Proposal;
 use super::backstop::MAX_DISAGREEMENT;
 use super::share::{has_outage_evidence, hung_until, mostly_failing};
+use super::singled_out::admitted_at;
 use crate::Ms;
 use crate::labels::{Cause, RuleId};
 use crate::stages::evidence::Vote;
@@ -136,9 +137,8 @@ fn weak_proposal(view: &View, level_index: usize, live: Set, tally: &Tally) -> O
     let mut missing = view.panel.members(view.panel.all() & !live);
     let is_opposed = missing.any(|(index, witness)| {
         let fault = view.mesh.fault(&witness.agent);
-        let has_reached = vote(index).last_ok().is_some_and(|time| {
-            time > began + view.policy.span && view.now.saturating_sub(time) < MAX_DISAGREEMENT
-        });
+        let has_reached = recent_success(view, index, level_index, is_denial)
+            .is_some_and(|time| time > began + view.policy.span);
         // An agent that pauses for a rate limit, or has only just left, was refused in another way.
         let own = vote(index);
         let is_witness =
@@ -156,6 +156,20 @@ fn weak_proposal(view: &View, level_index: usize, live: Set, tally: &Tally) -> O
     });
     (failing & !has_lasted == 0 && !is_opposed)
         .then(|| Proposal::new(verdict, RuleId::WeakOutage).on(view, level_index, failing))
+}
+
+/// Returns when a missing agent last got through, if that still opposes the others' errors. It opposes
+/// denials until they are enough to single an agent out.
+fn recent_success(view: &View, index: usize, level: usize, is_denial: bool) -> Option<Ms> {
+    let votes = view.ballots.votes(index);
+    let mut reached_at = votes[level].last_ok();
+    let mut max_age = MAX_DISAGREEMENT;
+    if is_denial && level == 0 {
+        reached_at = reached_at.max(admitted_at(votes));
+        max_age = max_age.max(Ms::from(MIN_DENIALS) * view.policy.interval);
+    }
+
+    reached_at.filter(|time| view.now.saturating_sub(*time) < max_age)
 }
 
 /// Returns whether an outage without a quorum is over: at least as many agents have succeeded
