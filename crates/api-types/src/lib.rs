@@ -67,6 +67,7 @@ pub mod statuses;
 pub mod summary;
 mod time;
 pub mod transitions;
+mod witness_errors;
 
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
@@ -86,6 +87,7 @@ pub mod internal {
         ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases, RegionWithPhases, StatusPhases,
     };
     pub use crate::reviews::ReviewedContract;
+    pub use crate::witness_errors::differing_errors;
 }
 
 pub use lenient::Lenient;

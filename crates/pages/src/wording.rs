@@ -6,7 +6,7 @@ use model::internal::{failure, read_summary};
 use crate::format::Text as _;
 
 /// An error, with the server's own words first.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ShownError {
     /// The server's words, or the plain phrase if there are none.
     pub(crate) words: String,

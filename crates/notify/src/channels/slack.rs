@@ -252,7 +252,11 @@ fn payload(message: &Message) -> Value {
         Tone::Neutral => '🔵',
     };
     let headline = escape_and_fit(&message.headline, MAX_SECTION, escape);
-    let header = format!("{symbol} {}", message.headline);
+    let mut header = format!("{symbol} {}", message.headline);
+    if header.len() > MAX_HEADER {
+        // The next block has the whole headline.
+        header = format!("{symbol} {}", message.title);
+    }
     let header = escape_and_fit(&header, MAX_HEADER, escape);
     let mut blocks = vec![block("header", &header)];
     if !header.ends_with(&headline) {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::incidents::{Incident, WitnessState};
-use assessment::internal::{affected_places, regional_sides, unaffected_places};
+use assessment::internal::{Assessment, Part, affected_places, regional_sides, unaffected_places};
+use model::verdict::Verdict;
 
 use super::Message;
 use crate::context::{Context, is_about_path};
@@ -44,7 +45,7 @@ pub(super) fn describe(message: &mut Message, incident: &Incident, context: &Con
         let mut silent = other_regions(incident, WitnessState::Abstaining);
         silent.retain(|region| is_recent && !reached.contains(region));
         message.fact("No result from", &*list(&silent, MAX_PLACES));
-        if sides.is_some() {
+        if sides.is_some() || is_server_down(incident) {
             message.fact("Address", &*addresses(incident, context));
         }
         message.fact(
@@ -57,6 +58,14 @@ pub(super) fn describe(message: &mut Message, incident: &Incident, context: &Con
         "Trace",
         context.trace.as_deref().unwrap_or_default(),
     );
+}
+
+/// Returns whether the whole server is down. Its address says nothing about a tool or a login.
+fn is_server_down(incident: &Incident) -> bool {
+    let (reason, scope) = (incident.reason.as_deref(), incident.scope.as_deref());
+    let evidence = incident.evidence.as_ref();
+    evidence.is_some_and(|evidence| evidence.verdict == Verdict::Outage)
+        && Assessment::of_verdict(Verdict::Outage, reason, scope, false).part == Part::Whole
 }
 
 /// Lists the addresses at which probes failed for the incident's reason.

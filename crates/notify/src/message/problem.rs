@@ -3,7 +3,7 @@
 use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
-use api_types::internal::facts_in;
+use api_types::internal::{differing_errors, facts_in};
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{
     Area, Assessment, Cause, Concern, EVERYWHERE, Part, Symptom, address_symptom, regional_sides,
@@ -76,6 +76,8 @@ pub(super) struct Problem<'a> {
     incident: &'a Incident,
     /// The failed probe that is quoted.
     failure: Option<&'a IncidentFailure>,
+    /// Each error with its agents, if the agents have different ones.
+    errors: Option<String>,
     /// The error of the probes, which a verdict such as `flapping` does not name itself.
     reason: Option<Reason>,
     /// The facts about the member that the incident describes.
@@ -122,6 +124,10 @@ impl<'a> Problem<'a> {
         Self {
             incident,
             failure,
+            errors: incident
+                .evidence
+                .as_ref()
+                .and_then(|evidence| differing_errors(evidence, &context.failures)),
             reason: own.or_else(|| failure?.reason.known().copied()),
             facts,
             edit: edits.max_by_key(|(_, edit)| edit.at),
@@ -320,8 +326,10 @@ impl<'a> Problem<'a> {
 
     /// Returns the one line about witnesses.
     pub(super) fn evidence(&self, now: Time) -> String {
-        let mut parts =
-            Vec::from_iter(self.facts.seen_by().map(|count| format!("seen by {count}")));
+        let mut parts = Vec::from_iter(self.facts.seen_by().map(|count| match &self.errors {
+            Some(errors) => format!("failing for {count}: {errors}"),
+            None => format!("seen by {count}"),
+        }));
         let is_current = self.incident.evidence.as_ref().is_some_and(|evidence| {
             evidence
                 .witnesses

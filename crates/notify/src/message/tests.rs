@@ -300,3 +300,37 @@ fn times_follow_the_summer_time_and_the_date_of_the_channel() {
     );
     assert_eq!(clock(now, &Context::default(), now), "22:30:00 UTC");
 }
+
+#[test]
+fn an_outage_names_its_address_and_counts_each_error() {
+    let results = [
+        ("eu", Reason::Server5xx, 500),
+        ("us", Reason::Server5xx, 500),
+        ("ap", Reason::Upstream5xx, 502),
+    ];
+    let witnesses = results.map(|(region, reason, _)| {
+        json!({"agent": region, "region": region, "provider": region, "state": "failing", "reason": reason})
+    });
+    let failures = results.map(|(region, reason, status)| {
+        let mut failure = IncidentFailure::new("docs", Time::default(), Step::Ping, reason);
+        region.clone_into(&mut failure.agent);
+        failure.http_status = Some(status);
+        failure.address = Some([192, 0, 2, 7].into());
+        failure
+    });
+    let mut outage = incident("server_5xx", "X, seen by 3 of 3 independent witnesses");
+    outage.evidence = serde_json::from_value(json!({
+        "monitor": "docs", "at": outage.since, "verdict": "outage", "why": "", "independent": 3,
+        "independent_failing": 3, "independent_ok": 0, "witnesses": witnesses,
+    }))
+    .unwrap();
+
+    let context = context(json!({ "failures": failures })).confined_to(&outage);
+    let text = report(Change::Opened, outage, &context).0.plain(4_000);
+    for part in [
+        "Address: 192.0.2.7 (from eu)",
+        "HTTP 500 from the server for 2 agents (eu, us); HTTP 502 from the gateway for 1 agent (ap)",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+}

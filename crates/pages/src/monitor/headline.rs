@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::FieldError;
+use model::Step;
 use model::internal::{failure, read_summary};
 use model::verdict::Flag;
 
@@ -18,12 +19,21 @@ impl MonitorView<'_> {
     /// widespread come first.
     pub(super) fn errors(&self) -> Vec<(ShownError, String)> {
         let mut errors = BTreeMap::<(Tone, ShownError), BTreeSet<&str>>::new();
+        let mut opening_errors = BTreeMap::new();
         for region in &self.status.regions {
             for probe in &region.agents {
                 let Some(detail) = &probe.detail else {
                     continue;
                 };
-                let key = (probe.outcome.tone(), ShownError::of_summary(detail));
+                // Agents start with different requests, which does not make their errors differ.
+                let mut error = ShownError::of_summary(detail);
+                if let Some((Step::Discover | Step::Stream | Step::Initialize, reason, status, _)) =
+                    read_summary(detail)
+                {
+                    let kind = (reason, status, error.words.clone());
+                    error = opening_errors.entry(kind).or_insert(error).clone();
+                }
+                let key = (probe.outcome.tone(), error);
                 errors.entry(key).or_default().insert(&region.region);
             }
         }
@@ -43,7 +53,9 @@ impl MonitorView<'_> {
         let mut why = self.status.why.clone();
         for (step, reason, status, _) in failures {
             for status in [status, None] {
-                why = why.replace(&format!(" ({})", failure(reason, status, Some(step))), "");
+                for step in [Some(step), None] {
+                    why = why.replace(&format!(" ({})", failure(reason, status, step)), "");
+                }
             }
         }
         why
