@@ -36,6 +36,9 @@ pub struct MemberFacts {
     pub edit: Option<MonitorEdit>,
     /// Whether the problem ended with an edit of the monitor, instead of a recovery.
     pub ended_by_edit: bool,
+    /// The edit that made the monitor ignore this warning. The problem may continue, and `ended_by_edit` is true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ignored: Option<MonitorEdit>,
 }
 
 /// How many witnesses or probes fail.

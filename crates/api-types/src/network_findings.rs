@@ -33,6 +33,9 @@ pub struct NetworkFinding {
     pub affected_share: Option<f64>,
     /// The finding in words.
     pub summary: String,
+    /// Whether the monitor's `ignore_warnings` turns off the warning about it. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignored: bool,
 }
 
 impl NetworkFinding {
@@ -49,6 +52,7 @@ impl NetworkFinding {
             usual_ms: None,
             affected_share: None,
             summary,
+            ignored: false,
         }
     }
 
@@ -132,6 +136,12 @@ pub struct StatusFindings {
     /// The target's addresses. Coordinators up to release 0.5.0 report none.
     #[serde(default)]
     pub addresses: Vec<AddressStatus>,
+    /// The kinds of warning that the monitor ignores.
+    #[serde(default)]
+    pub ignore_warnings: Vec<String>,
+    /// The patterns of the tools whose changes it ignores.
+    #[serde(default)]
+    pub ignore_tools: Vec<String>,
     /// The server's widgets, if the monitor checks them. The type is not part of the stable API.
     #[doc(hidden)]
     #[serde(default)]

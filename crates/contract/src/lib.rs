@@ -34,7 +34,7 @@ mod tracker;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::review::identity::change_id;
+    pub use crate::review::identity::{change_id, change_id_without};
     pub use crate::review::{add_growth, diff_with_findings, review, rule_id, with_requirements};
     pub use crate::tracker::{breaking_since, earlier_breaking_list, restart_breaking};
 }

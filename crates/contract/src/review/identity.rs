@@ -11,13 +11,23 @@ use crate::surface::{self, Surface};
 /// Titles and icons count only if they have hidden text, or if nothing else has changed.
 #[must_use]
 pub fn change_id(old: &Surface, new: &Surface) -> String {
+    change_id_without(old, new, |_| false)
+}
+
+/// Like [`change_id`], without the tools whose names `is_ignored` selects.
+#[must_use]
+pub fn change_id_without(
+    old: &Surface,
+    new: &Surface,
+    is_ignored: impl Fn(&str) -> bool,
+) -> String {
     let mut tools = BTreeMap::<&str, [Vec<Value>; 2]>::new();
     for (side, list) in [old, new].into_iter().enumerate() {
         for tool in list.tools() {
             tools.entry(surface::name(tool)).or_default()[side].push(without_display(tool));
         }
     }
-    tools.retain(|_, [old, new]| old != new);
+    tools.retain(|name, [old, new]| old != new && !is_ignored(name));
     let instructions =
         Some([old.instructions(), new.instructions()]).filter(|[old, new]| old != new);
     let change = if tools.is_empty() && instructions.is_none() {

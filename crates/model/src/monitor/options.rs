@@ -8,7 +8,7 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::{FieldError, MonitorSpec};
+use super::{FieldError, MonitorSpec, WarningKind};
 use crate::Application;
 
 /// Maximum number of resources, and of prompts, that a probe fetches.
@@ -54,6 +54,13 @@ pub struct MonitorOptions {
     /// warning. Default: false.
     #[serde(skip_serializing_if = "Not::not")]
     pub widgets: bool,
+    /// Kinds of warning that open no incident. The status still shows their findings, and a critical
+    /// problem is never ignored.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub ignore_warnings: BTreeSet<WarningKind>,
+    /// Names of tools whose changes do not warn, at most 64. `*` matches any text, as in `beta_*`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignore_tools: Vec<String>,
 }
 
 impl Default for MonitorOptions {
@@ -68,6 +75,8 @@ impl Default for MonitorOptions {
             get_prompts: Vec::new(),
             address_checks: true,
             widgets: false,
+            ignore_warnings: BTreeSet::new(),
+            ignore_tools: Vec::new(),
         }
     }
 }
@@ -96,6 +105,8 @@ impl MonitorOptions {
         "get_prompts",
         "address_checks",
         "widgets",
+        "ignore_warnings",
+        "ignore_tools",
     ];
 
     /// Returns whether agents check the target's addresses that probes do not use.
@@ -161,6 +172,7 @@ impl MonitorOptions {
                 ));
             }
         }
+        problems.extend(super::ignored::pattern_problem(&self.ignore_tools));
         problems
     }
 

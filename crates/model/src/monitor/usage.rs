@@ -88,6 +88,8 @@ const FIELDS: &[(&str, Role, &[Usage])] = &[
     ("runbook", Bookkeeping, &[]),
     ("gate", Bookkeeping, &[]),
     ("page_on_refusal", Bookkeeping, &[]),
+    ("ignore_warnings", Bookkeeping, &[]),
+    ("ignore_tools", Bookkeeping, &[]),
     ("capture_response", Bookkeeping, &[]),
 ];
 

@@ -80,6 +80,9 @@ impl Settings {
     }
 }
 
+/// The lists that `--set` also accepts as names with commas between them.
+const NAME_LISTS: [&str; 2] = ["ignore_warnings", "ignore_tools"];
+
 /// Applies the value of one `--set`.
 pub(crate) fn set_field(fields: &mut Value, setting: &str) -> Result<(), Error> {
     let (field, text) = split(setting, '=', "--set: expected FIELD=VALUE")?;
@@ -87,6 +90,14 @@ pub(crate) fn set_field(fields: &mut Value, setting: &str) -> Result<(), Error> 
     let is_text =
         path.iter().rev().nth(1).is_some_and(|it| MAPS.contains(it)) && path[0] != "calls";
     let json = serde_json::from_str(text).ok().filter(|_| !is_text);
+    if json.is_none() && NAME_LISTS.contains(&field) {
+        let names = text.trim_matches(['[', ']']).split(',').map(str::trim);
+        return set(
+            fields,
+            &path,
+            names.filter(|name| !name.is_empty()).collect(),
+        );
+    }
     set(fields, &path, json.unwrap_or_else(|| text.into()))
 }
 

@@ -4,13 +4,21 @@ use api_types::network_findings::{AddressStatus, NetworkFinding, StatusFindings}
 
 use crate::table::{join, optional, prose, seconds, table, text, when};
 
-/// Returns a paragraph for each finding, and a table of the addresses.
+/// Returns what the monitor ignores, a paragraph for each finding, and a table of the addresses.
 pub(super) fn render(status: &StatusFindings) -> String {
     let mut lines = String::new();
+    for (noun, names) in [
+        ("warnings", &status.ignore_warnings),
+        ("tools", &status.ignore_tools),
+    ] {
+        if !names.is_empty() {
+            lines += &format!("\nignored {noun}: {}\n", join(names, ", "));
+        }
+    }
     for finding in &status.network_findings {
         lines += &format!(
             "\nnetwork finding: {}, since {}\n  {}\n  agents: {}\n",
-            text(finding.title()),
+            text(title(finding)),
             seconds(finding.since),
             prose(&finding.summary),
             join(&finding.agents, ", ")
@@ -35,6 +43,11 @@ pub(super) fn render(status: &StatusFindings) -> String {
     lines
 }
 
+fn title(finding: &NetworkFinding) -> String {
+    let mark = if finding.ignored { " (ignored)" } else { "" };
+    finding.title() + mark
+}
+
 fn address_row(status: &AddressStatus) -> [String; 6] {
     let agents = |names: &[String]| optional((!names.is_empty()).then(|| names.join(", ")));
     [
@@ -52,7 +65,7 @@ pub(super) fn note(status: &StatusFindings) -> String {
     if status.network_findings.is_empty() {
         return String::new();
     }
-    let titles = status.network_findings.iter().map(NetworkFinding::title);
+    let titles = status.network_findings.iter().map(title);
     format!(" (network findings: {})", join(titles, "; "))
 }
 
