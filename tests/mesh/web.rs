@@ -7,6 +7,7 @@ mod cold_start;
 mod content;
 mod contract;
 mod forms;
+mod ignored;
 mod invitations;
 mod monitors;
 mod network_findings;
@@ -50,7 +51,8 @@ const RECORDS: [&str; 13] = [
     "/ui/slos/docs/report.csv",
 ];
 /// The actions of all forms that need a scope.
-const FORMS: [&str; 41] = [
+const FORMS: [&str; 42] = [
+    "/ui/monitors/docs/ignore?kind=ipv6",
     "/ui/monitors/docs/clone",
     "/ui/incidents/new",
     "/ui/incidents/1/false-alarm",

@@ -21,6 +21,7 @@ mod figures;
 mod fragile_servers;
 mod gates;
 mod gitops;
+mod ignored_warnings;
 mod import;
 mod local_agent;
 mod make_run;

@@ -14,15 +14,20 @@ use api_types::incidents::IncidentKind;
 use incident::internal::Engine;
 use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Fault;
+use notify::internal::agent_warning_channels;
+use resource::ResourceSet;
 use verdict::internal::Site;
 
+use crate::detectors::network::warned_channels;
 use crate::findings::{AgentState, Findings};
 pub use paths::PeerPath;
 use paths::{Reach, Survey};
-pub(crate) use text::COORDINATOR_CUT;
+pub(crate) use text::{COORDINATOR_CUT, COORDINATOR_CUT_TITLE};
 
 /// How long a new title must apply to replace that of an open incident. Agents return within it.
 const RETITLE_DELAY: Ms = 2 * MINUTE;
+/// How long agents have to reconnect after the first has reached the coordinator again.
+const RECONNECT_TIME: Ms = 2 * MINUTE;
 /// How long a warning about loss outlasts the measurements, which may never resume.
 const UNMEASURED_TIMEOUT: Ms = 10 * MINUTE;
 
@@ -36,6 +41,14 @@ enum Trouble {
 }
 
 impl Trouble {
+    const ALL: [Self; 5] = [
+        Self::Silence,
+        Self::Loss,
+        Self::Dns,
+        Self::Disk,
+        Self::Proxy,
+    ];
+
     fn subject(self, agent: &AgentState) -> Subject {
         let part = match self {
             Self::Silence => "agent",
@@ -92,7 +105,11 @@ struct Watch {
 
 /// The faults of agents between scans.
 #[derive(Debug, Default)]
-pub(crate) struct AgentFaults(BTreeMap<Subject, Watch>);
+pub(crate) struct AgentFaults {
+    watches: BTreeMap<Subject, Watch>,
+    /// When the page about a cut-off coordinator last stood for the warnings about silence.
+    covered_at: Option<Ms>,
+}
 
 /// Agents that share an incident.
 struct Cohort<'a> {
@@ -102,8 +119,20 @@ struct Cohort<'a> {
 }
 
 impl AgentFaults {
+    /// Withholds new warnings about silence for [`RECONNECT_TIME`], because the monitors' gaps page
+    /// the same channels for the same fault.
+    pub(crate) const fn cover_silence(&mut self, now: Ms) {
+        self.covered_at = Some(now);
+    }
+
     /// Turns the agents and paths of a scan into signals.
-    pub(crate) fn find(&mut self, engine: &Engine, findings: &mut Findings, now: Ms) {
+    pub(crate) fn find(
+        &mut self,
+        engine: &Engine,
+        resources: &ResourceSet,
+        findings: &mut Findings,
+        now: Ms,
+    ) {
         let agents = std::mem::take(&mut findings.agents);
         let paths = std::mem::take(&mut findings.paths);
         let mut survey = Survey::new(&agents, &paths, |it| {
@@ -114,18 +143,14 @@ impl AgentFaults {
         survey.find_slow_dns(&std::mem::take(&mut findings.dns_times), |it| {
             engine.active_incident(&Trouble::Dns.subject(it)).is_some()
         });
-        let mut known = std::mem::take(&mut self.0);
-        for trouble in [
-            Trouble::Silence,
-            Trouble::Loss,
-            Trouble::Dns,
-            Trouble::Disk,
-            Trouble::Proxy,
-        ] {
+        let mut known = std::mem::take(&mut self.watches);
+        for trouble in Trouble::ALL {
             let mut affected = Vec::new();
             for agent in &agents {
                 let state = survey.has(trouble, agent);
-                if state == Some(false) {
+                let is_lossy = trouble == Trouble::Loss && state == Some(true);
+                if state == Some(false) || is_lossy && is_loss_known(engine, resources, agent, now)
+                {
                     continue;
                 }
                 let subject = trouble.subject(agent);
@@ -152,7 +177,7 @@ impl AgentFaults {
                 if trouble != Trouble::Loss || unknown_for < UNMEASURED_TIMEOUT || is_cut_off() {
                     findings.signals.insert(subject.clone(), Signal::Unknown);
                 }
-                self.0.insert(subject, watch);
+                self.watches.insert(subject, watch);
             }
             for cohort in cohorts(engine, &survey, trouble, affected) {
                 findings.is_coordinator_cut |=
@@ -179,11 +204,24 @@ impl AgentFaults {
         findings: &mut Findings,
         now: Ms,
     ) {
+        let is_covered = self
+            .covered_at
+            .is_some_and(|at| (at..at + RECONNECT_TIME).contains(&now));
+        if trouble == Trouble::Silence && is_covered && !cohort.is_open {
+            // This also cancels a warning that is waiting out its delay.
+            for agent in &cohort.agents {
+                findings
+                    .signals
+                    .insert(trouble.subject(agent), Signal::Clear);
+            }
+            return;
+        }
+
         let first = trouble.subject(cohort.agents[0]);
         condition.group = Group::Key(format!("{} {}", first.name, cohort.since));
         for agent in &cohort.agents {
             let subject = trouble.subject(agent);
-            let title = &mut self.0.entry(subject.clone()).or_default().title;
+            let title = &mut self.watches.entry(subject.clone()).or_default().title;
             if title.0 != condition.details.headline || title.1 > now {
                 *title = (condition.details.headline.clone(), now);
             }
@@ -195,6 +233,20 @@ impl AgentFaults {
             }
         }
     }
+}
+
+/// Returns whether a warning about lost pings would only repeat the open one about the agent's
+/// network. Its delay then starts when that one ends.
+fn is_loss_known(engine: &Engine, resources: &ResourceSet, agent: &AgentState, now: Ms) -> bool {
+    if engine
+        .active_incident(&Trouble::Loss.subject(agent))
+        .is_some()
+    {
+        return false;
+    }
+
+    let warned = warned_channels(engine, &agent.name, now);
+    !warned.is_empty() && agent_warning_channels(resources).is_subset(&warned)
 }
 
 /// Groups agents by their incident, or else by the start and the cause of their fault.

@@ -115,6 +115,12 @@ impl Detection {
         })
     }
 
+    /// Sets when the problem ended, if that is known.
+    const fn dated(mut self, ended_at: Option<Ms>) -> Self {
+        self.update.ended_at = ended_at;
+        self
+    }
+
     pub(crate) const fn subject(&self) -> &Subject {
         &self.update.observation.subject
     }

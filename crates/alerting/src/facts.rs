@@ -2,11 +2,12 @@
 
 use std::ops::RangeInclusive;
 
-use api_types::incidents::IncidentDeploy;
+use api_types::incidents::{IncidentDeploy, IncidentWitness, WitnessState};
 use api_types::member_facts::MonitorEdit;
 use assessment::internal::Access;
 use incident::internal::Known;
 use incident::{MonitorInfo, Ms, Signal};
+use model::MonitorOptions;
 use model::verdict::Verdict;
 use verdict::Transition;
 
@@ -56,6 +57,14 @@ pub trait Facts<E> {
     fn lists_findings(&self, _name: &str) -> bool {
         true
     }
+    /// Returns a monitor's options, which list the warnings that it ignores.
+    fn options(&self, _name: &str) -> MonitorOptions {
+        MonitorOptions::default()
+    }
+    /// Returns whether a monitor's tool list violates its `required_clients` or `max_tool_tokens`.
+    fn rejects_tools(&self, _name: &str) -> bool {
+        false
+    }
     /// Returns a monitor's labels and contacts.
     async fn monitor_info(&self, name: &str) -> Result<Option<MonitorInfo>, E>;
     /// Returns the latest deploy at or before `at`.
@@ -83,5 +92,22 @@ pub(crate) fn silence<E>(facts: &impl Facts<E>, monitor: &str) -> Option<Signal>
         None => Some(Signal::Deleted),
         Some(state) if state.is_paused => Some(Signal::Paused),
         Some(state) => (state.verdict == Verdict::Maintenance).then_some(Signal::Muted),
+    }
+}
+
+/// Returns an agent with its location, and without an error.
+pub(crate) fn witness<E>(
+    facts: &impl Facts<E>,
+    agent: &str,
+    state: WitnessState,
+) -> IncidentWitness {
+    let (region, provider) = facts.location(agent).unwrap_or_default();
+    IncidentWitness {
+        agent: agent.to_owned(),
+        region,
+        provider,
+        state: state.into(),
+        step: None,
+        reason: None,
     }
 }

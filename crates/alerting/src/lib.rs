@@ -8,6 +8,7 @@ mod detectors;
 mod facts;
 mod findings;
 mod graces;
+mod ignored;
 mod pager;
 mod periods;
 mod reporting;

@@ -6,7 +6,7 @@ use std::mem::discriminant;
 
 use assessment::internal::Concern;
 use incident::internal::{Topic, Update, edit_window};
-use incident::{Observation, Signal, Subject};
+use incident::{Ms, Observation, Signal, Subject};
 
 use crate::detectors::Detection;
 use crate::facts::{Facts, silence};
@@ -24,7 +24,7 @@ pub(crate) const MAX_DETAILED_GAPS: usize = 32;
 /// which no outage can page. Later scans report the others.
 const fn limit(concern: Option<Concern>) -> usize {
     match concern {
-        Some(Concern::Network(_)) => MAX_NEW_FINDINGS,
+        Some(Concern::Network(_) | Concern::AgentNetwork) => MAX_NEW_FINDINGS,
         Some(Concern::Gap) => MAX_NEW_GAPS,
         Some(_) | None => usize::MAX,
     }
@@ -37,8 +37,11 @@ impl Tracker {
         findings: Findings,
     ) -> Result<(), E> {
         let now = facts.now();
+        let is_cut_off = findings.is_coordinator_cut;
         let found = self.detect(facts, findings).into_iter();
-        let silenced = found.map(|detection| self.apply_silence(facts, detection));
+        let silenced = found
+            .map(|detection| self.apply_ignored(facts, detection))
+            .map(|detection| self.apply_silence(facts, detection));
         let mut news = Vec::from_iter(silenced.filter(|detection| detection.is_news));
         news.sort_by(|left, right| Phase::of(&left.update).cmp(&Phase::of(&right.update)));
 
@@ -52,7 +55,9 @@ impl Tracker {
                     .or_insert(0);
                 *count += 1;
                 let is_detailed = concern != Some(Concern::Gap) || *count <= MAX_DETAILED_GAPS;
-                if *count > limit(concern) || !add_context(facts, &mut update, is_detailed).await? {
+                if *count > limit(concern)
+                    || !add_context(facts, &mut update, is_detailed, is_cut_off).await?
+                {
                     continue;
                 }
             } else if concern == Some(Concern::Slo) && update.observation.signal == Signal::Deleted
@@ -61,7 +66,7 @@ impl Tracker {
                     .clone_into(&mut update.observation.text);
             }
 
-            self.engine.handle(update, now);
+            self.handle_detected(facts, update, now);
         }
         Ok(())
     }
@@ -69,6 +74,8 @@ impl Tracker {
     /// Returns the state of each subject that the scan or the engine knows.
     fn detect<E>(&mut self, facts: &impl Facts<E>, mut findings: Findings) -> Vec<Detection> {
         let mut detections = self.detectors.detect(&findings.inputs, &self.engine, facts);
+
+        self.renew_figures(&detections, facts.now());
 
         let detected = BTreeSet::from_iter(detections.iter().map(Detection::subject));
         for subject in self.engine.subjects() {
@@ -87,6 +94,21 @@ impl Tracker {
             detections.push(Detection::new(&self.engine, subject, signal, at));
         }
         detections
+    }
+
+    /// Gives open warnings about the network their latest measurements.
+    fn renew_figures(&mut self, detections: &[Detection], now: Ms) {
+        for detection in detections.iter().filter(|detection| !detection.is_news) {
+            let subject = detection.subject();
+            if Topic::of(subject)
+                .concern()
+                .is_some_and(Concern::is_network)
+                && let Some(condition) = detection.update.observation.condition()
+            {
+                self.engine
+                    .restate(subject, &condition.details.summary, now);
+            }
+        }
     }
 
     /// Gives a signal to a subject that the engine knows and no detector has reported.
@@ -161,6 +183,7 @@ async fn add_context<E>(
     facts: &impl Facts<E>,
     update: &mut Update,
     is_detailed: bool,
+    is_coordinator_cut: bool,
 ) -> Result<bool, E> {
     let Observation {
         subject,
@@ -175,7 +198,8 @@ async fn add_context<E>(
         return Ok(true);
     };
 
-    if concern == Concern::Gap {
+    // Advice about single agents would contradict that about the coordinator.
+    if concern == Concern::Gap && !is_coordinator_cut {
         let obstacles = if is_detailed {
             facts.obstacles(name).await?
         } else {

@@ -2,6 +2,8 @@
 
 mod escalation;
 mod expiries;
+mod ignored;
+mod stories;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -81,6 +83,7 @@ fn scan(tracker: &mut Tracker, monitors: &[&str], votes: &[bool], from: Ms) {
         findings.sights.extend(monitors.iter().map(|name| Sight {
             name: (*name).into(),
             has_live_agent: false,
+            has_reporting_agent: false,
             overdue: None,
             unserved_since: None,
         }));

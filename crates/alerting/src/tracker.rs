@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::IncidentSeverity;
-use incident::internal::{Engine, TeamRule, member_name};
-use incident::{MINUTE, Ms};
+use incident::internal::{Engine, Ignorable, TeamRule, member_name};
+use incident::{MINUTE, Ms, Subject};
 use resource::{ChannelType, ResourceSet};
 use verdict::internal::AccessHistory;
 
@@ -43,6 +43,8 @@ pub struct Tracker {
     stored_graces: Graces,
     pub(crate) agent_faults: AgentFaults,
     pub(crate) detectors: Detectors,
+    /// The ignored warnings that the next scan closes.
+    pub(crate) closing: BTreeMap<Subject, Ignorable>,
 }
 
 impl Tracker {
@@ -113,8 +115,9 @@ impl Tracker {
             .handle_deletions(|name| facts.state(name).is_some(), now);
 
         self.agent_faults
-            .find(&self.engine, &mut findings, facts.now());
+            .find(&self.engine, &self.resources, &mut findings, facts.now());
         self.find_gaps(facts, &mut findings, elapsed);
+        self.review_ignored(facts, &mut findings.inputs).await?;
         self.report(facts, findings).await?;
 
         self.find_late_deploys(facts).await?;

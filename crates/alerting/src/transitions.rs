@@ -12,7 +12,7 @@ use verdict::Transition;
 use verdict::internal::{is_past_outage, is_path_finding};
 
 use crate::detectors::network::path_warning;
-use crate::facts::Facts;
+use crate::facts::{Facts, witness};
 use crate::tracker::Tracker;
 
 /// Maximum number of monitors that one scan reviews. Later scans review the others.
@@ -83,9 +83,22 @@ impl Tracker {
             closure.filter(|closure| *closure != Closure::NewBaseline || has_path_warning);
 
         let now = facts.now().max(transition.at);
-        self.engine.handle(reading.verdict, now);
+        self.handle_verdict(facts, reading.verdict, now);
         self.engine.handle(reading.anomaly, now);
         Ok(())
+    }
+
+    /// Returns what a monitor's latest transition shows about its availability.
+    pub(crate) async fn latest_verdict<E>(
+        &self,
+        facts: &impl Facts<E>,
+        name: &str,
+    ) -> Result<Option<Update>, E> {
+        let Some(latest) = facts.latest_transition(name).await? else {
+            return Ok(None);
+        };
+        let reading = self.read_transition(facts, name, &latest).await?;
+        Ok(reading.map(|reading| reading.verdict))
     }
 
     /// Updates a monitor's history with what was concluded from a transition at the time `at`.
@@ -305,17 +318,9 @@ fn evidence<E>(facts: &impl Facts<E>, monitor: &str, transition: &Transition) ->
     let ok = evidence.ok.iter().map(|agent| (agent, WitnessState::Ok));
     let abstaining = evidence.abstaining.iter();
     let abstaining = abstaining.map(|entry| (&entry.agent, WitnessState::Abstaining));
-    let others = ok.chain(abstaining).map(|(agent, state)| {
-        let (region, provider) = facts.location(agent).unwrap_or_default();
-        IncidentWitness {
-            agent: agent.clone(),
-            region,
-            provider,
-            state: state.into(),
-            step: None,
-            reason: None,
-        }
-    });
+    let others = ok
+        .chain(abstaining)
+        .map(|(agent, state)| witness(facts, agent, state));
     let mut witnesses: Vec<_> = failing.chain(others).collect();
     witnesses.sort_by(|a, b| (&a.region, &a.provider).cmp(&(&b.region, &b.provider)));
     IncidentEvidence {

@@ -11,7 +11,7 @@ use model::verdict::Verdict;
 use notify::internal::mesh_owners;
 use serde::{Deserialize, Serialize};
 
-use crate::agents::COORDINATOR_CUT;
+use crate::agents::{COORDINATOR_CUT, COORDINATOR_CUT_TITLE};
 use crate::facts::Facts;
 use crate::findings::{Findings, warning};
 use crate::tracker::Tracker;
@@ -24,6 +24,9 @@ const REBOOT_TIME: Ms = 3 * MINUTE;
 const CAUSE_DELAY: Ms = 2 * MINUTE;
 /// The longest time of failures that counts towards a gap. Agents can still reconnect in the rest.
 const MAX_HEAD_START: Ms = 3 * MINUTE;
+/// The total time for which a gap waits for agents that have returned. After a stall, an agent needs
+/// 45 s to regain its vote, and then a probe.
+const RETURN_WAIT: Ms = 90_000;
 /// The subject under which releases up to 0.4.0 stored a mesh without agents. It is also a valid
 /// name for a monitor.
 const FORMER_SUBJECT: &str = "agents";
@@ -35,6 +38,8 @@ pub struct Sight {
     pub name: Arc<str>,
     /// Whether one of its agents is reporting and is eligible to vote.
     pub has_live_agent: bool,
+    /// Whether one of its agents is reporting, with or without a vote.
+    pub has_reporting_agent: bool,
     /// The result of [`overdue_evidence`](verdict::internal::overdue_evidence).
     pub overdue: Option<Ms>,
     /// The result of [`unserved_since`](verdict::internal::unserved_since).
@@ -50,7 +55,7 @@ enum Obstacle {
 }
 
 impl Obstacle {
-    fn condition(self, gap: &Gap, is_coordinator_cut: bool) -> Condition {
+    fn condition(self, gap: &Gap) -> Condition {
         let (reason, lack, fix) = match self {
             Self::MeshDown => (
                 "no_agents",
@@ -68,9 +73,13 @@ impl Obstacle {
             ),
             Self::UnusableResults => ("no_usable_evidence", "no usable evidence", None),
         };
-        let fix = is_coordinator_cut.then_some(COORDINATOR_CUT).or(fix);
+        let fix = gap.is_coordinator_cut.then_some(COORDINATOR_CUT).or(fix);
         let fix = fix.map(|it| format!(". {it}")).unwrap_or_default();
-        let headline = format!("has {lack}, so Parallax cannot see the server");
+        let headline = if self == Self::MeshDown && gap.is_coordinator_cut {
+            "has no live agent: none reaches the coordinator".to_owned()
+        } else {
+            format!("has {lack}, so Parallax cannot see the server")
+        };
         let risk = if gap.head_start > 0 {
             "The last probes failed, so the server is probably down"
         } else {
@@ -84,6 +93,20 @@ impl Obstacle {
         condition.details.scope = (self == Self::MeshDown).then(|| WHOLE_MESH.to_owned());
         condition
     }
+}
+
+/// Returns the one problem that the mesh's owners get for the gaps of all monitors.
+fn mesh_condition(gap: &Gap) -> Condition {
+    let title = if gap.is_coordinator_cut {
+        COORDINATOR_CUT_TITLE
+    } else {
+        "No agent is working, so outages are not detected"
+    };
+
+    let mut condition = Obstacle::MeshDown.condition(gap);
+    title.clone_into(&mut condition.details.headline);
+    condition.group = Group::Alone;
+    condition
 }
 
 /// A time without evidence. Only a usable result, maintenance or a pause ends it.
@@ -101,9 +124,25 @@ pub(crate) struct Gap {
     /// towards the delay, so that the loss of the agents does not renew the deadline.
     #[serde(default)]
     head_start: Ms,
+    /// How much of [`RETURN_WAIT`] is used. `None` until all of the monitor's agents have been away.
+    #[serde(default)]
+    return_waited: Option<Ms>,
+    /// Whether the agents' silence points to the coordinator's network. It is stored so that a
+    /// restart does not change the title.
+    #[serde(default)]
+    is_coordinator_cut: bool,
 }
 
 impl Gap {
+    /// Returns whether an agent has just returned. The page about a failing server does not wait for it.
+    fn awaits_return(&self, sight: &Sight) -> bool {
+        sight.has_reporting_agent
+            && self.head_start == 0
+            && self
+                .return_waited
+                .is_some_and(|waited| waited < RETURN_WAIT)
+    }
+
     const fn has_known_cause(&self) -> bool {
         self.obstacle_lasted >= CAUSE_DELAY
     }
@@ -155,13 +194,14 @@ impl Tracker {
                 .state(&sight.name)
                 .is_some_and(|it| !it.is_paused && it.verdict != Verdict::Maintenance);
             let Some(gap) = self
-                .gap(&sight, findings.is_mesh_down, elapsed, now)
+                .gap(&sight, findings, elapsed, now)
                 .filter(|_| is_judged)
             else {
                 continue;
             };
             let subject = Topic::Monitor(&sight.name, Concern::Gap).subject();
             let is_due = gap.is_due()
+                && !gap.awaits_return(&sight)
                 && (gap.has_known_cause() || self.engine.active_incident(&subject).is_none());
             // Just after a start, the mesh has no agent either.
             let obstacle = if gap.obstacle == Obstacle::MeshDown && !gap.has_known_cause() {
@@ -169,16 +209,11 @@ impl Tracker {
             } else {
                 gap.obstacle
             };
-            let condition = || obstacle.condition(&gap, findings.is_coordinator_cut);
             if is_due && obstacle == Obstacle::MeshDown && mesh == Signal::Unknown {
-                let mut condition = condition();
-                "No agent is working, so outages are not detected"
-                    .clone_into(&mut condition.details.headline);
-                condition.group = Group::Alone;
-                mesh = Signal::Failing(condition);
+                mesh = Signal::Failing(mesh_condition(&gap));
             }
             let signal = if is_due {
-                Signal::Failing(condition())
+                Signal::Failing(obstacle.condition(&gap))
             } else {
                 Signal::Unknown
             };
@@ -197,6 +232,9 @@ impl Tracker {
         if !findings.is_mesh_down || self.graces.gaps.is_empty() {
             return;
         }
+        if findings.is_coordinator_cut {
+            self.agent_faults.cover_silence(now);
+        }
         // The mesh's owners get this incident in place of one for each team.
         if !mesh_owners(&self.resources).is_empty() {
             findings.add(IncidentKind::Mesh, "all agents", mesh);
@@ -207,14 +245,14 @@ impl Tracker {
         }
     }
 
-    fn gap(&self, sight: &Sight, is_mesh_down: bool, elapsed: Ms, now: Ms) -> Option<Gap> {
+    fn gap(&self, sight: &Sight, findings: &Findings, elapsed: Ms, now: Ms) -> Option<Gap> {
         let history = self.histories.get(&*sight.name);
         let obstacle = match sight.has_live_agent {
             true if sight.overdue.is_none() => return None,
             // The results are evidence of a lockout, which pages the same team until it ends.
             true if history.is_some_and(|it| it.is_locked_out(now)) => return None,
             true => Obstacle::UnusableResults,
-            false if is_mesh_down => Obstacle::MeshDown,
+            false if findings.is_mesh_down => Obstacle::MeshDown,
             false => Obstacle::NoAgent,
         };
         let probe_time = sight.overdue.unwrap_or_default();
@@ -225,16 +263,26 @@ impl Tracker {
             obstacle,
             obstacle_lasted: 0,
             head_start: 0,
+            return_waited: None,
+            is_coordinator_cut: findings.is_coordinator_cut,
         };
         if let Some(known) = self.graces.gaps.get(&*sight.name) {
             gap.since = known.since.min(now);
             gap.head_start = known.head_start;
+            gap.return_waited = known.return_waited;
             // A shorter interval must not turn the wait that the longer one allowed into a page.
             let allowed = known.probe_time.saturating_sub(probe_time);
             gap.lasted = (known.lasted.saturating_sub(allowed) + elapsed).min(DELAY + probe_time);
             if known.obstacle == obstacle {
                 gap.obstacle_lasted = (known.obstacle_lasted + elapsed).min(DELAY);
+                gap.is_coordinator_cut |= known.is_coordinator_cut && !sight.has_reporting_agent;
             }
+        }
+
+        if !sight.has_reporting_agent {
+            gap.return_waited.get_or_insert(0);
+        } else if let Some(waited) = &mut gap.return_waited {
+            *waited = (*waited + elapsed).min(RETURN_WAIT);
         }
 
         if let Some(since) = sight.unserved_since {

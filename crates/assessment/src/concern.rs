@@ -2,8 +2,10 @@
 
 use api_types::incidents::IncidentKind;
 use model::internal::WIDGET_BROKEN;
+use model::monitor::WarningKind;
 use verdict::internal::Symptom;
 
+use crate::place::uplink_agent;
 use crate::state::{address_symptom, is_path};
 
 /// What a problem of a monitor is about. It refines [`IncidentKind`], which cannot gain variants.
@@ -13,6 +15,8 @@ pub enum Concern {
     Verdict,
     /// A finding about its paths or addresses.
     Network(Symptom),
+    /// The network of one of its agents, which is slow or lossy for most monitors.
+    AgentNetwork,
     /// A broken widget.
     Widgets,
     /// A change of its tools.
@@ -33,7 +37,9 @@ impl Concern {
     /// Returns the concerns that have a [prefix](Self::prefix).
     pub fn prefixed() -> impl Iterator<Item = Self> {
         let network = Symptom::ALL.map(Self::Network);
-        [Self::Widgets, Self::Anomaly].into_iter().chain(network)
+        [Self::AgentNetwork, Self::Widgets, Self::Anomaly]
+            .into_iter()
+            .chain(network)
     }
 
     /// Returns the concern of `kind` that has no prefix.
@@ -59,6 +65,8 @@ impl Concern {
             Self::Widgets
         } else if let Some(symptom) = address_symptom(reason) {
             Self::Network(symptom)
+        } else if uplink_agent(scope).is_some() {
+            Self::AgentNetwork
         } else if !is_path(reason, scope) {
             Self::Verdict
         } else if reason == Some(Symptom::Loss.reason()) {
@@ -72,7 +80,9 @@ impl Concern {
     #[must_use]
     pub const fn kind(self) -> IncidentKind {
         match self {
-            Self::Verdict | Self::Network(_) | Self::Widgets => IncidentKind::Availability,
+            Self::Verdict | Self::Network(_) | Self::AgentNetwork | Self::Widgets => {
+                IncidentKind::Availability
+            }
             Self::Contract => IncidentKind::Contract,
             Self::Expiry => IncidentKind::Expiry,
             Self::Slo => IncidentKind::Slo,
@@ -86,6 +96,7 @@ impl Concern {
     pub const fn prefix(self) -> Option<&'static str> {
         match self {
             Self::Network(symptom) => Some(symptom.as_str()),
+            Self::AgentNetwork => Some("uplink"),
             Self::Widgets => Some("widgets"),
             Self::Anomaly => Some("anomaly"),
             Self::Verdict
@@ -97,11 +108,42 @@ impl Concern {
         }
     }
 
+    /// Returns the entry of `ignore_warnings` that turns its warning off. That of a verdict, an agent's network
+    /// or an expiry depends on the problem, and the others cannot be ignored.
+    #[must_use]
+    pub const fn warning_kind(self) -> Option<WarningKind> {
+        Some(match self {
+            Self::Network(Symptom::Loss) => WarningKind::PacketLoss,
+            Self::Network(Symptom::SlowNetwork | Symptom::OverLimit) => WarningKind::SlowPath,
+            Self::Network(Symptom::SlowServer) => WarningKind::SlowServer,
+            Self::Network(Symptom::BadAddress | Symptom::PrivateAddress) => WarningKind::Addresses,
+            Self::Network(Symptom::Ipv4Broken | Symptom::NoIpv4) => WarningKind::Ipv4,
+            Self::Network(Symptom::Ipv6Broken) => WarningKind::Ipv6,
+            Self::Widgets => WarningKind::Widgets,
+            Self::Contract => WarningKind::ToolChanges,
+            Self::Verdict
+            | Self::AgentNetwork
+            | Self::Expiry
+            | Self::Slo
+            | Self::Gap
+            | Self::Anomaly
+            | Self::Manual => {
+                return None;
+            }
+        })
+    }
+
+    /// Returns whether network findings cause it.
+    #[must_use]
+    pub const fn is_network(self) -> bool {
+        matches!(self, Self::Network(_) | Self::AgentNetwork)
+    }
+
     /// Returns whether failed probes are evidence about it.
     #[must_use]
     pub const fn is_probed(self) -> bool {
         match self {
-            Self::Verdict | Self::Network(_) => true,
+            Self::Verdict | Self::Network(_) | Self::AgentNetwork => true,
             Self::Widgets
             | Self::Contract
             | Self::Expiry

@@ -26,7 +26,10 @@ pub mod internal {
     pub use crate::episode::{Closure, first_failure};
     pub use crate::grade::Grade;
     pub use crate::impact::{Alert, Impact, Response, Service};
-    pub use crate::place::{affected_places, place_name, regional_sides, sides, unaffected_places};
+    pub use crate::place::{
+        affected_places, edges, place_name, regional_sides, sides, unaffected_places, uplink_agent,
+        uplink_scope,
+    };
     pub use crate::release::{Downtime, excluded_agents};
     pub use crate::state::{
         Assessment, Cause, Part, Place, RENEWAL_LIMITED, WHOLE_MESH, address_symptom, is_path,

@@ -9,6 +9,27 @@ use verdict::internal::{Area, EVERYWHERE, Sides, Site};
 use crate::state::is_path;
 use crate::title::names;
 
+/// Starts the scope of an incident about an agent's own network.
+const UPLINK: &str = "uplink:";
+
+/// Returns the scope of an incident about an agent's own network.
+#[must_use]
+pub fn uplink_scope(agent: &str) -> String {
+    format!("{UPLINK}{agent}")
+}
+
+/// Reads the result of [`uplink_scope`].
+#[must_use]
+pub fn uplink_agent(scope: Option<&str>) -> Option<&str> {
+    scope?.strip_prefix(UPLINK)
+}
+
+/// Returns the CDN locations or addresses that a scope names.
+pub fn edges(scope: Option<&str>) -> impl Iterator<Item = &str> {
+    let parts = scope.unwrap_or_default().split(" + ");
+    parts.map_while(|part| part.strip_prefix("edge:"))
+}
+
 /// Returns the agents on each side of the fault that the evidence shows.
 #[must_use]
 pub fn sides(evidence: &IncidentEvidence) -> Sides<'_> {
@@ -36,7 +57,10 @@ pub fn sides(evidence: &IncidentEvidence) -> Sides<'_> {
 #[must_use]
 pub fn regional_sides(incident: &Incident) -> Option<Sides<'_>> {
     let evidence = incident.evidence.as_ref()?;
-    if incident.scope.as_deref() == Some(EVERYWHERE) {
+    let scope = incident.scope.as_deref();
+    // Which agents meet a bad address is a matter of chance.
+    let is_about_addresses = incident.regions.is_empty() && edges(scope).next().is_some();
+    if scope == Some(EVERYWHERE) || is_about_addresses {
         return None;
     }
     let is_regional = matches!(

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use model::verdict::{Flag, Verdict};
 use model::{Class, Era, Reason};
 use verdict::internal::{
-    Cause as Label, Finding, Harm, RuleId, Symptom, Weakness, is_path_finding, recorded_share,
+    AddressSplit, Cause as Label, Finding, Harm, RuleId, Symptom, Weakness, is_path_finding,
+    recorded_share,
 };
 use verdict::transition::Share;
 use verdict::{Ms, Transition};
@@ -14,6 +15,7 @@ use crate::MINUTE;
 use crate::access::{Lockout, is_serving};
 use crate::episode::{self, Closure};
 use crate::impact::{Alert, Impact, Response};
+use crate::place::edges;
 
 /// The scope of an incident about a mesh in which no agent works.
 pub const WHOLE_MESH: &str = "mesh";
@@ -127,9 +129,21 @@ pub enum Part {
 pub struct Place {
     /// The regions of the affected agents.
     pub regions: BTreeSet<String>,
-
+    /// The CDN locations or addresses at fault.
+    pub edges: Vec<String>,
+    /// The addresses that fail and those that work, if that explains the failures.
+    pub addresses: Option<AddressSplit>,
     /// The number of affected agents, or 0 if it is unknown.
     pub agents: usize,
+}
+
+impl Place {
+    fn at_edges_of(scope: &str) -> Self {
+        Self {
+            edges: edges(Some(scope)).map(str::to_owned).collect(),
+            ..Self::default()
+        }
+    }
 }
 
 impl Assessment {
@@ -169,6 +183,10 @@ impl Assessment {
             it.cause = Cause::Addresses;
         }
         it.place.agents = evidence.failing.len();
+        it.place.addresses = AddressSplit::of(evidence);
+        if let Some(split) = &it.place.addresses {
+            it.place.edges = split.failing.iter().map(ToString::to_string).collect();
+        }
         it.share = recorded_share(evidence);
         it.weakness = Weakness::of(transition);
         (it.since, it.closure) = (episode::start(transition), Closure::of(transition));
@@ -250,7 +268,7 @@ impl Assessment {
                 None if scope == model::internal::login::SCOPE => Part::Login,
                 None => Part::Whole,
             },
-            place: Place::default(),
+            place: Place::at_edges_of(scope),
             since: 0,
             closure: None,
             is_answered: is_serving(verdict) && (is_reached || !is_refused),

@@ -13,6 +13,8 @@ pub const UNACCEPTED: &str = "has not accepted the monitor yet, so Parallax cann
 const BLIND: &str = "so Parallax cannot see the server";
 /// Number of names that a title lists in full.
 const MAX_NAMES: usize = 3;
+/// Allows for three IPv6 addresses.
+const MAX_EDGE_CHARS: usize = 128;
 
 impl Assessment {
     /// Returns what follows the monitor's name in a title. `place` names the affected agents.
@@ -23,15 +25,20 @@ impl Assessment {
         } else {
             format!(" from {place}")
         };
+        let edges = model::text::line(&names(&self.place.edges, "places"), MAX_EDGE_CHARS);
+        let has_edges = !edges.is_empty();
+
         match self.cause {
             Cause::None | Cause::Repaired | Cause::UsualChallenge => "has no problem".into(),
             Cause::Failures => match (self.impact, &self.part) {
+                (Impact::AllUsers, Part::Whole) if has_edges => format!("is down at {edges}"),
                 (Impact::AllUsers, Part::Whole) => "is down".into(),
                 (Impact::AllUsers, Part::Login) => "has a login that fails".into(),
                 (Impact::AllUsers, Part::Tool(tool)) => {
                     format!("is failing calls to {}", model::text::line(tool, 64))
                 }
                 (Impact::SomeRequests, _) => "fails some requests".into(),
+                _ if has_edges => format!("is failing at {edges}"),
                 _ if self.verdict == Verdict::Partial => format!("is partly down{from}"),
                 _ => format!("is failing{from}"),
             },
@@ -40,6 +47,7 @@ impl Assessment {
             Cause::SlowPath => format!("is slow{from}"),
             Cause::LossyPath => format!("is losing packets{from}"),
             Cause::AgentNetwork => format!("has a poor network path{from}"),
+            Cause::Addresses if has_edges => format!("is failing at {edges}"),
             Cause::Addresses => "is failing at some of its addresses".into(),
             Cause::Checks if self.impact == Impact::NoUsers => {
                 "is working, but failing checks".into()

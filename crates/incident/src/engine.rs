@@ -7,6 +7,7 @@ mod current;
 mod endings;
 pub(crate) mod facts;
 mod grouping;
+pub(crate) mod ignored;
 mod inhibitions;
 pub(crate) mod notes;
 pub(crate) mod observe;

@@ -5,6 +5,7 @@ pub use crate::affected::{Affected, Paging};
 pub use crate::engine::Engine;
 pub use crate::engine::actions::{DEFAULT_SNOOZE, MAX_SNOOZE};
 pub use crate::engine::facts::edit_window;
+pub use crate::engine::ignored::Ignorable;
 pub use crate::engine::notes::RevisionError;
 pub use crate::engine::observe::Update;
 pub use crate::engine::responses::Author;

@@ -19,6 +19,7 @@ mod engine;
 #[doc(hidden)]
 pub mod internal;
 mod legacy;
+mod local_fault;
 mod member;
 mod observation;
 mod perspective;

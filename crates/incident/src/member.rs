@@ -1,5 +1,7 @@
 //! The life of one subject in an incident: when its failure is news, and when it is over.
 
+mod onset;
+
 use std::collections::BTreeSet;
 
 use api_types::incidents::{IncidentSeverity, MemberState};
@@ -9,29 +11,12 @@ use serde::{Deserialize, Serialize};
 use crate::audience::Joining;
 use crate::engine::facts::StoredFacts;
 use crate::engine::responses::Response;
-use crate::render::unix_ms;
-use crate::verdicts::rank;
-use crate::{
-    Condition, Details, FLAP_HOLD, FLAP_WINDOW, Header, MIN_FLAP, MINUTE, MonitorInfo, Ms,
-    Observation, RESPONSE_TIMEOUT, SETTLE_DELAY,
-};
+use crate::local_fault::LocalFault;
+use crate::{Details, FLAP_HOLD, FLAP_WINDOW, MonitorInfo, Ms, SETTLE_DELAY};
+pub(crate) use onset::Onset;
 
 /// The scope of a problem that affects the whole subject. It includes every other scope.
 const WHOLE: &str = "protocol";
-
-/// How long the first relapse must last to page. Each further one doubles this, up to [`FLAP_HOLD`].
-const FIRST_RELAPSE: Ms = 2 * MINUTE;
-
-/// How a failing observation relates to what a member has already reported.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Onset {
-    /// The failure is known.
-    Continues,
-    /// A known failure is back while its alert is still open.
-    Returns,
-    /// The failure is new, more severe or wider.
-    New,
-}
 
 /// A subject in an incident.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +62,8 @@ pub struct Member {
     pub(crate) joining: Option<Joining>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) response: Option<Response>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) local_fault: Option<LocalFault>,
 }
 
 impl Member {
@@ -104,6 +91,7 @@ impl Member {
             changes: Vec::new(),
             joining: None,
             response: None,
+            local_fault: None,
         }
     }
 
@@ -122,6 +110,12 @@ impl Member {
             && self
                 .improved
                 .is_some_and(|(at, _)| at + SETTLE_DELAY <= now)
+    }
+
+    /// Returns whether the problem continues, or its end was seen less than `lag` ago.
+    pub(crate) fn is_recent(&self, lag: Ms, now: Ms) -> bool {
+        self.until
+            .is_none_or(|end| now < end.max(self.observed_at) + lag)
     }
 
     pub(crate) const fn has_left(&self) -> bool {
@@ -155,147 +149,7 @@ impl Member {
             .chain(&mut self.settles_at)
             .chain(self.improved.iter_mut().map(|(at, _)| at))
             .chain(relapse)
-    }
-
-    /// Returns the row of a member after a failing observation.
-    pub(crate) fn failing(
-        previous: Option<&Self>,
-        seen: &Observation,
-        condition: &Condition,
-        header: Option<&Header>,
-    ) -> (Self, Onset) {
-        let active = previous.filter(|member| member.is_active());
-        let mut member = active.cloned().unwrap_or_else(|| Self {
-            improved: previous.and_then(|member| member.improved),
-            ..Self::new(condition.severity, condition.since)
-        });
-        // An unknown verdict has no evidence that would describe the problem better.
-        let is_unknown = seen.lacks_evidence() && condition.severity < IncidentSeverity::Critical;
-        // A credential shares its subject with the certificate, but each needs its own alert.
-        let is_other_expiry =
-            member.details.is_certificate_expiry() != condition.details.is_certificate_expiry();
-        let onset = if active.is_none() || is_other_expiry || condition.severity > member.severity {
-            member.begin(condition, seen.at);
-            Onset::New
-        } else if condition.severity < member.severity
-            && (!condition.keeps_severity || !is_unknown && member.awaits_flap(seen.at))
-        {
-            member.observed_severity = condition.severity;
-            member.improve(seen.at);
-            Onset::Continues
-        } else if condition.severity < member.severity || is_unknown {
-            member.hold();
-            Onset::Continues
-        } else {
-            member.persist(condition, seen, header)
-        };
-        if active.is_none() || !is_unknown || member.verdict == seen.verdict {
-            member.details = condition.details.clone();
-        }
-        // A lockout and a mere refusal share a verdict, and differ in severity.
-        if member.closure().is_some()
-            || (rank(seen.verdict), condition.severity) >= (rank(member.worst.0), member.severity)
-        {
-            member.worst = (seen.verdict, condition.details.clone());
-        }
-        member.monitor.clone_from(&seen.monitor);
-        (member.state, member.until) = (MemberState::Failing, None);
-        (member.verdict, member.observed_at) = (seen.verdict, seen.at);
-        (member, onset)
-    }
-
-    /// Starts a failure that is new or more severe.
-    fn begin(&mut self, condition: &Condition, at: Ms) {
-        let improved = self
-            .improved
-            .take_if(|(_, from)| *from <= condition.severity);
-        // A problem that remained when another ended is not a return of that one.
-        self.is_flapping = improved.is_some_and(|(then, from)| {
-            from == condition.severity && condition.since != then && is_recent(then, at)
-        });
-        self.severity = condition.severity;
-        self.announced = Some([topic(&condition.details)].into());
-        (self.since, self.relapse) = (condition.since, None);
-        self.hold();
-    }
-
-    /// Applies a failure of the member's own severity. One that follows an improvement or is wider
-    /// starts a new episode.
-    fn persist(
-        &mut self,
-        condition: &Condition,
-        seen: &Observation,
-        header: Option<&Header>,
-    ) -> Onset {
-        self.hold();
-        let (known, current) = (scope(&self.details), scope(&condition.details));
-        let improved = self
-            .improved
-            .take_if(|(_, from)| *from == condition.severity);
-        self.is_flapping |= improved.is_some_and(|(at, _)| at + MIN_FLAP <= seen.at);
-        // Narrowing to one part, or to a slow or lossy path, was an improvement too.
-        let is_wider = known != WHOLE && current == WHOLE
-            || self.details.is_path() && !condition.details.is_path();
-        let narrowed_at = is_wider.then_some(self.observed_at);
-        let better_since = improved.map(|(at, _)| at).or(narrowed_at);
-        let announced = self
-            .announced
-            .get_or_insert_with(|| [topic(&self.details)].into());
-        let is_unannounced = !announced.contains(WHOLE)
-            && !announced.contains(current)
-            && announced.insert(topic(&condition.details));
-        if better_since.is_some() || known != current {
-            self.relapse = None;
-        }
-        if is_unannounced || better_since.is_some_and(|at| self.needs_attention(at, seen, header)) {
-            // A failure that has outlasted maintenance is still the same episode.
-            if better_since.is_some() || known != current {
-                self.since = condition.since;
-            }
-            self.announced = self.announced.take().filter(|_| is_unannounced);
-            return Onset::New;
-        }
-        let Some(better_since) = better_since else {
-            return Onset::Continues;
-        };
-        let mut delay = FLAP_HOLD;
-        if improved.is_some_and(|(at, _)| at + RESPONSE_TIMEOUT <= seen.at)
-            && !self.is_silenced(header)
-        {
-            delay = delay
-                .min(FIRST_RELAPSE.saturating_mul(Ms::saturating_pow(2, self.relapses.into())));
-            self.relapses = self.relapses.saturating_add(1);
-            // If this episode becomes wider, that is news even if an earlier one was as wide.
-            self.announced = None;
-        }
-        // Parallax cannot see an acknowledgement in a pager, so that silence needs an end too.
-        if (self.is_flapping || narrowed_at.is_some())
-            && self.severity == IncidentSeverity::Critical
-        {
-            self.relapse = Some((condition.since, seen.at + delay));
-        }
-        if seen.at < better_since + MIN_FLAP {
-            return Onset::Continues;
-        }
-        self.since = condition.since;
-        Onset::Returns
-    }
-
-    /// Returns whether the alert of the last episode cannot stand for the one that `seen` starts.
-    fn needs_attention(
-        &self,
-        better_since: Ms,
-        seen: &Observation,
-        header: Option<&Header>,
-    ) -> bool {
-        let pause = seen.at.saturating_sub(better_since);
-        let is_expected = self.is_flap_snoozed && self.is_snoozed(header);
-        let has_deploy = seen
-            .deploy
-            .as_ref()
-            .is_some_and(|it| unix_ms(it.at) > better_since);
-        let has_expired = self.is_silenced(header) && pause >= RESPONSE_TIMEOUT;
-        pause >= FLAP_HOLD || !is_expected && (has_deploy || has_expired)
+            .chain(self.local_fault.iter_mut().map(|fault| &mut fault.since))
     }
 
     /// Keeps the member failing at its severity, and cancels any improvement that has not settled.
@@ -320,6 +174,7 @@ impl Member {
     }
 
     pub(crate) fn recover(&mut self, at: Ms) {
+        self.local_fault = None;
         self.improve(at);
         self.settles_at = self.settles_at.max(Some(at + SETTLE_DELAY));
         (self.state, self.until) = (MemberState::Recovered, Some(at));
@@ -329,6 +184,7 @@ impl Member {
     pub(crate) fn mute(&mut self) {
         (self.state, self.announced) = (MemberState::Muted, Some(BTreeSet::new()));
         (self.settles_at, self.relapse, self.until) = (None, None, None);
+        self.local_fault = None;
     }
 
     /// Ends the member's part in its incident at once.
@@ -367,6 +223,7 @@ impl Member {
         self.relapses = 0;
         if self.state == MemberState::Failing {
             (self.severity, self.announced) = (self.observed_severity, None);
+            self.adopt_local_start();
         }
         false
     }
@@ -381,12 +238,6 @@ fn scope(details: &Details) -> &str {
         .as_deref()
         .filter(|it| *it != assessment::internal::WHOLE_MESH)
         .unwrap_or(WHOLE)
-}
-
-/// Returns what an alert announces. A path finding does not cover a failure of the same scope.
-fn topic(details: &Details) -> String {
-    let prefix = if details.is_path() { "path " } else { "" };
-    format!("{prefix}{}", scope(details))
 }
 
 /// Returns whether a problem that improved at `then` and returns at `now` is flapping.

@@ -186,7 +186,7 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
     let Some((_, first, details @ Details { headline, .. })) = leading.first() else {
         return String::new();
     };
-    if first.monitor.is_none() {
+    if first.monitor.is_none() || details.is_about_uplink() {
         return headline.clone();
     }
     let is_login = blocks_logins(first, details);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity, WitnessState};
+use api_types::internal::differing_errors;
 use api_types::member_facts::{FailingCount, MemberFacts};
 use assessment::internal::{
     Alert, Assessment, Cause, Impact, Lockout, Part, is_path, is_refusal, place_name, sides,
@@ -115,11 +116,15 @@ impl VerdictChange {
             [&self.reason, &self.scope].map(|it| it.as_deref().unwrap_or_default());
         Group::Key(match (it.cause, self.verdict) {
             (Cause::Lockout(_), _) => format!("lockout {hosting}"),
-            // A network fault hits servers at any hosting provider.
+            (Cause::Addresses, _) => format!("address {scope}"),
+            // A fault of a network or a CDN location hits servers at any hosting provider.
             (_, Verdict::Partial)
                 if self.evidence.independent_ok > 0
                     && self.scope.is_some()
-                    && it.error.is_some_and(|it| it.class() == Class::Network) =>
+                    && (!it.place.edges.is_empty()
+                        || it
+                            .error
+                            .is_some_and(|error| error.class() == Class::Network)) =>
             {
                 return Group::Scope {
                     is_hosting_failing: self.is_hosting_failing,
@@ -159,7 +164,13 @@ impl VerdictChange {
             headline += " for most requests";
         }
         let summary = match self.counted_error().zip(facts.seen_by()) {
-            Some((error, count)) => join(&format!("{error}, seen by {count}"), &facts.remark),
+            Some((error, count)) => {
+                let errors = match differing_errors(&self.evidence, &[]) {
+                    Some(errors) => format!("Failing for {count}: {errors}"),
+                    None => format!("{error}, seen by {count}"),
+                };
+                join(&errors, &facts.remark)
+            }
             None => facts.remark,
         };
         Details {
@@ -171,7 +182,11 @@ impl VerdictChange {
                 self.reason.clone()
             },
             scope: self.scope.clone(),
-            regions: it.place.regions.iter().cloned().collect(),
+            regions: if it.cause == Cause::Addresses {
+                Vec::new()
+            } else {
+                it.place.regions.iter().cloned().collect()
+            },
         }
     }
 
@@ -191,9 +206,19 @@ impl VerdictChange {
     fn counted_error(&self) -> Option<String> {
         let evidence = &self.evidence;
         let mut errors: BTreeMap<String, usize> = BTreeMap::new();
+        let steps = Vec::from_iter(
+            evidence
+                .witnesses
+                .iter()
+                .filter_map(|witness| witness.step.as_ref()?.known().copied()),
+        );
+        // Agents start with different requests, so a step is named only if they agree on it.
+        let step = steps
+            .first()
+            .copied()
+            .filter(|first| steps.iter().all(|step| step == first));
         for witness in &evidence.witnesses {
             if let Some(reason) = witness.reason.as_ref().and_then(|it| it.known()) {
-                let step = witness.step.as_ref().and_then(|it| it.known()).copied();
                 *errors.entry(failure(*reason, None, step)).or_default() += 1;
             }
         }
@@ -226,7 +251,8 @@ pub fn member_facts(
 ) -> MemberFacts {
     let mut facts = it.facts();
     let evidence = &change.evidence;
-    let remark = it.remark().unwrap_or_default();
+    let addresses = it.place.addresses.as_ref().map(ToString::to_string);
+    let remark = addresses.as_deref().or(it.remark()).unwrap_or_default();
     facts.remark = if it.lockout() == Some(Lockout::IssuerDown) {
         let error = issuer_error
             .map(|it| format!(" ({it})"))
@@ -239,6 +265,8 @@ pub fn member_facts(
             evidence.independent_failing,
             evidence.independent,
         ));
+        remark.to_owned()
+    } else if addresses.is_some() {
         remark.to_owned()
     } else {
         join(&evidence.why, remark)
@@ -285,6 +313,11 @@ pub fn observations(
 impl Details {
     pub(crate) fn is_path(&self) -> bool {
         is_path(self.reason.as_deref(), self.scope.as_deref())
+    }
+
+    /// Returns whether the problem is an agent's, so that its headline is the whole title.
+    pub(crate) fn is_about_uplink(&self) -> bool {
+        assessment::internal::uplink_agent(self.scope.as_deref()).is_some()
     }
 
     /// Returns whether only the tool list degrades the monitor.

@@ -3,6 +3,7 @@
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, MemberState, TimelineEntry, TimelineEvent};
 use api_types::internal::{has_ended_without_recovery, is_ended_by_edit};
+use api_types::member_facts::MonitorEdit;
 use assessment::internal::Closure;
 use serde::{Deserialize, Serialize};
 
@@ -25,12 +26,21 @@ pub(crate) enum Ending {
     ChannelDeleted,
     NewBaseline,
     Edited,
+    Ignored,
 }
 
 /// Returns why a member that is no longer failing has not recovered.
 pub(crate) fn closure_of(member: &IncidentMember, context: &Context) -> Option<Closure> {
     let edited = is_ended_by_edit(member, &context.facts).then_some(Closure::Edited);
     edited.or(Closure::from_code(member.reason.as_deref()))
+}
+
+/// Returns the edit that has made a member's monitor ignore its warning.
+pub(crate) fn ignoring_edit<'a>(
+    member: &IncidentMember,
+    context: &'a Context,
+) -> Option<&'a MonitorEdit> {
+    context.facts.get(&member.monitor)?.ignored.as_ref()
 }
 
 /// Returns whether a member's problem continues.
@@ -68,6 +78,11 @@ impl Ending {
             Self::Moved
         } else if has(MemberState::Paused) {
             Self::Paused
+        } else if members
+            .iter()
+            .any(|member| ignoring_edit(member, context).is_some())
+        {
+            Self::Ignored
         } else {
             match members
                 .iter()
@@ -80,10 +95,12 @@ impl Ending {
         }
     }
 
-    /// Returns the value that a thread stores. Earlier releases cannot read `new_baseline` or `edited`.
+    /// Returns the value that a thread stores. Earlier releases cannot read `new_baseline`, `edited` or `ignored`.
     pub(crate) const fn stored(self) -> Self {
         if matches!(self, Self::NewBaseline | Self::Edited) {
             Self::Recovered
+        } else if matches!(self, Self::Ignored) {
+            Self::ClosedByUser
         } else {
             self
         }
@@ -107,6 +124,7 @@ impl Ending {
             Self::Recovered => "the problem has ended",
             Self::NewBaseline => Closure::NewBaseline.text(),
             Self::Edited => Closure::Edited.text(),
+            Self::Ignored => "the warning was ignored",
             Self::Paused => "the monitor was paused",
             Self::Deleted => "the monitor was deleted",
             Self::Moved => "the problem has moved to another incident",

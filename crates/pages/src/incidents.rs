@@ -2,6 +2,8 @@
 
 mod headline;
 
+use std::collections::BTreeMap;
+
 use api_types::Time;
 use api_types::contract::Contract;
 use api_types::deliveries::{Delivery, DeliveryState};
@@ -11,10 +13,11 @@ use api_types::gitops::GitOpsState;
 use api_types::incidents::{
     Incident, IncidentMember, IncidentState, MemberState, TimelineEntry, TimelineEvent,
 };
-use api_types::internal::{EDIT_NOTE, facts_in, has_ended_without_recovery};
+use api_types::internal::{EDIT_NOTE, differing_errors, facts_in, has_ended_without_recovery};
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
 use api_types::status::{Status, TraceComparison};
 use askama::Template;
+use model::monitor::WarningKind;
 
 use crate::deploys::Named as _;
 use crate::evidence::Votes;
@@ -142,6 +145,8 @@ pub struct IncidentDetailPage<'a> {
     pub false_alarm: Option<&'a FalseAlarm>,
     /// What to do first, in the words of the alert. It can be empty.
     pub next_step: &'a str,
+    /// The kind of each monitor's warning, if it can be ignored.
+    pub ignorable: &'a BTreeMap<String, WarningKind>,
 }
 
 /// Lets both pages use one template.
@@ -154,6 +159,10 @@ impl<'a> std::ops::Deref for IncidentDetailPage<'a> {
 }
 
 impl IncidentDetailPage<'_> {
+    fn ignorable_kind(&self, member: &IncidentMember) -> Option<&WarningKind> {
+        self.ignorable.get(&member.monitor)
+    }
+
     const fn advice(&self) -> &str {
         self.next_step
     }
@@ -199,11 +208,14 @@ fn after_error(
         .map_or_else(|| facts_in(&incident.summary, ""), |(_, own)| own.clone());
     let stop = if lead.remark.is_empty() { "" } else { ". " };
     let edit = if lead.ended_by_edit { EDIT_NOTE } else { "" };
-    is_shown.then_some(format!(
-        "Seen by {}{stop}{}{edit}",
-        lead.seen_by()?,
-        lead.remark
-    ))
+
+    let count = lead.seen_by()?;
+    let evidence = incident.evidence.as_ref();
+    let witnesses = match evidence.and_then(|evidence| differing_errors(evidence, failures)) {
+        Some(errors) => format!("Failing for {count}: {errors}"),
+        None => format!("Seen by {count}"),
+    };
+    is_shown.then_some(format!("{witnesses}{stop}{}{edit}", lead.remark))
 }
 
 fn summary(incident: &Incident, failures: &[IncidentFailure], facts: &FactsByMonitor) -> String {
@@ -241,6 +253,11 @@ fn repeats_failure(
 }
 
 impl IncidentPage<'_> {
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    const fn ignorable_kind(&self, _: &IncidentMember) -> Option<&WarningKind> {
+        None
+    }
+
     #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
     const fn advice(&self) -> &'static str {
         ""
@@ -307,8 +324,13 @@ impl IncidentPage<'_> {
         Paths::of_incident(self.incident, self.trace)
     }
 
-    fn member_state(&self, member: &IncidentMember) -> State {
-        if member.state != MemberState::Failing {
+    fn member_state(&self, member: &IncidentMember, facts: &FactsByMonitor) -> State {
+        if facts
+            .get(&member.monitor)
+            .is_some_and(|own| own.ignored.is_some())
+        {
+            Tone::Paused.named("Ignored")
+        } else if member.state != MemberState::Failing {
             member.state.shown()
         } else if self.is_tool_change() {
             Tone::Degraded.named("Tools changed")

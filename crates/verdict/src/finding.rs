@@ -1,5 +1,6 @@
 //! A problem on the paths from some or all agents to a target, which is reported beside its verdict.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use model::Reason;
@@ -54,6 +55,14 @@ impl Symptom {
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|it| it.as_str() == word)
+    }
+
+    /// Returns the first symptom with this [reason](Self::reason).
+    #[must_use]
+    pub fn of_reason(reason: Option<&str>) -> Option<Self> {
+        Self::ALL
+            .into_iter()
+            .find(|symptom| Some(symptom.reason()) == reason)
     }
 
     /// Returns whether the symptom is one of the target's addresses, rather than of some agents' paths.
@@ -111,6 +120,9 @@ pub struct Finding {
     pub symptom: Symptom,
     /// The start of the first affected probe.
     pub since: Ms,
+    /// When the symptom ended, while the finding waits for that to last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub eased_at: Option<Ms>,
     /// The smallest place that contains the agents, or [`EVERYWHERE`].
     pub place: String,
     /// Every explanation, as in the scope of a verdict. `None` if the place is [`EVERYWHERE`].
@@ -151,6 +163,7 @@ impl Finding {
         Self {
             symptom,
             since,
+            eased_at: None,
             place: EVERYWHERE.to_owned(),
             scope: None,
             agents: panel.names(agents),
@@ -177,6 +190,12 @@ pub struct FindingList {
     pub recovered: Vec<Symptom>,
     /// The symptoms whose latest finding ended with the first probes after an edit.
     pub edited: Vec<Symptom>,
+    /// When the symptom of each recovered finding ended.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ended_at: BTreeMap<Symptom, Ms>,
+    /// The only agent whose path is slow or lossy, even if that has not lasted long enough for a finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspect: Option<String>,
 }
 
 impl FindingList {
@@ -184,6 +203,12 @@ impl FindingList {
         &self.open[..self
             .open
             .partition_point(|it| !it.symptom.is_about_addresses())]
+    }
+
+    /// Returns whether there is an open finding or a suspect.
+    #[must_use]
+    pub const fn is_active(&self) -> bool {
+        !self.open.is_empty() || self.suspect.is_some()
     }
 
     /// Returns the open finding with a symptom.
@@ -197,6 +222,10 @@ impl FindingList {
     pub fn with_times(mut self, convert: impl Fn(Ms) -> Ms) -> Self {
         for finding in &mut self.open {
             finding.since = convert(finding.since);
+            finding.eased_at = finding.eased_at.map(&convert);
+        }
+        for at in self.ended_at.values_mut() {
+            *at = convert(*at);
         }
         self
     }

@@ -49,12 +49,15 @@ pub mod internal {
         AddressState, AddressView, Attempt, AttemptKind, DnsFacts, ProbedPath,
     };
     pub use crate::evaluator::addresses::{
-        AddressReport, addresses, handle_addresses, probed_paths, require_public_ipv4,
+        AddressReport, addresses, addresses_with_unreached, handle_addresses, probed_paths,
+        require_public_ipv4,
     };
     pub use crate::evaluator::baselines::Baselines;
-    pub use crate::evaluator::changes::handle_probe_edit;
+    pub use crate::evaluator::changes::{handle_probe_edit, ignore_slowness};
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
-    pub use crate::evaluator::findings::{finding_list, network_findings, usual_round_trips};
+    pub use crate::evaluator::findings::{
+        finding_list, network_findings, stop_address_checks, usual_round_trips,
+    };
     pub use crate::evaluator::input::handle_timing;
     pub use crate::evaluator::overdue::{overdue_evidence, unserved_since};
     pub use crate::finding::{EVERYWHERE, Finding, FindingList, Symptom};
@@ -70,6 +73,7 @@ pub mod internal {
     pub use crate::stages::view::ISSUER_TOLERANCE;
     pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;
     pub use crate::stages::witnesses::singled_out::singled_out_after;
+    pub use crate::transition::address_split::AddressSplit;
     pub use crate::transition::explanation::Weakness;
     pub use crate::transition::share::{recorded_share, without_share};
     pub use crate::witness::fault_place::{Area, Sides, Site, current_place};

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Ms, Witness};
 
+pub(crate) mod address_split;
 pub(crate) mod explanation;
 pub(crate) mod share;
 

@@ -4,6 +4,7 @@ use std::task::{Context, Poll, Waker};
 
 use api_types::incidents::Incident;
 use incident::Observation;
+use resource::ResourceSet;
 
 use super::*;
 use crate::internal::{Sight, Tracker, warning};
@@ -87,6 +88,7 @@ impl World {
             findings.sights.push(Sight {
                 name: "docs".into(),
                 has_live_agent: !findings.is_mesh_down,
+                has_reporting_agent: self.agents.iter().any(|agent| agent.is_connected),
                 overdue: None,
                 unserved_since: None,
             });
@@ -153,12 +155,50 @@ fn peers_are_mentioned_only_for_the_agents_that_they_measure() {
 #[test]
 fn silence_of_all_agents_points_to_the_coordinator() {
     let mut world = World::new();
+    let mut resources = ResourceSet::default();
+    let spec = serde_json::json!({ "match": { "kinds": ["mesh"] }, "channels": ["mesh"] });
+    let route = resource::Resource::new("mesh", serde_json::from_value(spec).unwrap(), START);
+    resources.routes.insert("mesh".into(), route.into());
+    world.tracker.handle_resources(resources.into(), START);
+
     world.set_silent("", true);
-    let titles = world.run(9);
-    assert_eq!(titles.len(), 2);
-    assert!(titles.contains(&"No agent reaches the coordinator".to_owned()));
+    assert_eq!(
+        world.run(9),
+        [
+            "No agent reaches the coordinator",
+            "docs has no live agent: none reaches the coordinator"
+        ]
+    );
     for id in [1, 2] {
-        assert!(world.incident(id).summary.contains(COORDINATOR_CUT));
+        assert!(world.incident(id).summary.ends_with(COORDINATOR_CUT));
+    }
+
+    // Only the agent that does not return gets a warning.
+    world.set_silent("eu-", false);
+    world.run(1);
+    world.set_silent("us-", false);
+    assert_eq!(
+        world.run(4),
+        ["Agent ap-vultr is silent, but peers still reach it"]
+    );
+    assert_eq!(world.tracker.engine.last_id(), 3);
+}
+
+#[test]
+fn the_page_waits_briefly_for_an_agent_that_has_returned_without_its_vote() {
+    for regains_vote in [true, false] {
+        let mut world = World::new();
+        world.agents.truncate(1);
+        world.paths.clear();
+        world.set_silent("", true);
+        world.run(4);
+
+        world.agents[0].is_connected = true;
+        world.agents[0].fault.0 = Some(Fault::Lag);
+        assert!(world.run(1).is_empty());
+
+        world.agents[0].is_voting = regains_vote;
+        assert_eq!(world.run(1).is_empty(), regains_vote);
     }
 }
 

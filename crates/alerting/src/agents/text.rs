@@ -10,6 +10,8 @@ use super::paths::{Reach, Survey};
 use super::{Cohort, Trouble, is_coordinator_cut};
 use crate::findings::warning;
 
+/// The title if all agents go silent together.
+pub(crate) const COORDINATOR_CUT_TITLE: &str = "No agent reaches the coordinator";
 /// The cause and the fix if all agents go silent together.
 pub(crate) const COORDINATOR_CUT: &str = "All agents went silent together at several providers, which points \
     to the coordinator's network or its port for agents. Check its firewall and DNS name";
@@ -85,7 +87,7 @@ fn silence(who: &Who, cohort: &Cohort, survey: &Survey) -> (String, String) {
     let mut summary = format!("The coordinator receives nothing from {}", who.list);
     if is_coordinator_cut(cohort, survey) {
         return (
-            "No agent reaches the coordinator".to_owned(),
+            COORDINATOR_CUT_TITLE.to_owned(),
             format!("{summary}. {COORDINATOR_CUT}"),
         );
     }

@@ -18,12 +18,14 @@ const DRIFT_DELAY: Ms = 5 * MINUTE;
 /// How a monitor's tool list compares with its contract.
 #[derive(Debug, Clone)]
 pub enum ToolList {
-    /// It is the pinned one.
+    /// It is the pinned one, apart from the tools that were already ignored.
     Pinned,
     /// It differs, and at most the class of the most severe change is known so far.
     Undescribed(Option<ChangeClass>),
     /// It differs in this way.
     Changed(ToolChange),
+    /// An edit of `ignore_tools` has left no change that warns.
+    Ignored,
 }
 
 #[derive(Debug, Default)]
@@ -42,7 +44,7 @@ impl Detector for ContractDetector {
         let detections = inputs.iter().map(|(monitor, list)| {
             let subject = Topic::Monitor(monitor, Concern::Contract).subject();
             let signal = match list {
-                ToolList::Pinned => Signal::Clear,
+                ToolList::Pinned | ToolList::Ignored => Signal::Clear,
                 ToolList::Changed(change) => change.signal(now),
                 ToolList::Undescribed(Some(ChangeClass::Cosmetic)) => Signal::Unknown,
                 // A vague description must not replace a precise one.

@@ -1,24 +1,32 @@
-//! Gives each network finding its own warning.
+//! Gives each network finding its own warning, unless another incident reports the same place.
 
 #[cfg(test)]
 mod tests;
+mod uplinks;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use api_types::Time;
-use api_types::incidents::{IncidentEvidence, IncidentSeverity, IncidentWitness, WitnessState};
+use api_types::incidents::{IncidentEvidence, IncidentSeverity, WitnessState};
 use assessment::internal::{
-    Assessment, Cause, Closure, Concern, finding_headline, is_path, place_name, sides,
+    Assessment, Closure, Concern, edges, finding_headline, is_path, place_name, sides,
 };
 use incident::internal::{Engine, Topic, Update};
-use incident::{Condition, Details, Group, Ms, Observation, Signal, Subject};
+use incident::{Condition, Details, Group, MINUTE, Ms, Observation, Signal, Subject};
+use model::Reason;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use verdict::internal::{EVERYWHERE, Finding, FindingList, Symptom};
 
 use super::{Detection, Detector};
-use crate::facts::{Facts, silence};
+use crate::facts::{Facts, witness};
 use crate::findings::warning;
+use uplinks::Uplinks;
+pub(crate) use uplinks::warned_channels;
+
+/// How long checks can take to confirm the recovery of an address that probes already reach.
+const CHECK_LAG: Ms = 3 * MINUTE;
 
 /// What a monitor's evaluator has found on the network.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -29,11 +37,10 @@ pub struct NetworkState {
     pub hosting: String,
 }
 
-/// An agent, and a symptom of its paths.
-type AgentSymptom<'a> = (&'a str, Symptom);
-
 #[derive(Debug, Default)]
-pub(super) struct NetworkDetector;
+pub(super) struct NetworkDetector {
+    uplinks: Uplinks,
+}
 
 impl Detector for NetworkDetector {
     type Input = NetworkState;
@@ -44,39 +51,22 @@ impl Detector for NetworkDetector {
         engine: &Engine,
         facts: &impl Facts<E>,
     ) -> Vec<Detection> {
-        let mut detections = Vec::new();
-        let mut warnings = Vec::new();
-        for (monitor, state) in inputs {
+        let (mut detections, poor_agents) = self.uplinks.detect(inputs, engine, facts);
+
+        for (monitor, NetworkState { findings, .. }) in inputs {
             for symptom in Symptom::ALL {
-                if let Some(finding) = state.findings.get(symptom) {
-                    warnings.push(Warning::new(facts, monitor, finding));
+                if let Some(finding) = findings.get(symptom) {
+                    let poor_agent = poor_agents.get(monitor.as_str()).map(String::as_str);
+                    let warning = Warning::new(facts, monitor, finding);
+                    detections.push(warning.into_detection(engine, poor_agent, facts.now()));
                 } else {
                     let subject = Topic::Monitor(monitor, Concern::Network(symptom)).subject();
-                    let closure = closure(&state.findings, symptom);
-                    detections.extend(Detection::ending(engine, facts, subject, closure));
+                    let ending =
+                        Detection::ending(engine, facts, subject, closure(findings, symptom));
+                    let ended_at = findings.ended_at.get(&symptom).copied();
+                    detections.extend(ending.map(|ending| ending.dated(ended_at)));
                 }
             }
-        }
-
-        // The first monitors of a fault were reported before the others showed whose network it is.
-        // A silenced warning is never reported, so it would renew their remark in every scan.
-        let changed = warnings.iter().filter(|warning| {
-            warning.has_changed(engine)
-                && !warning.is_reported_by_verdict(engine)
-                && silence(facts, &warning.evidence.monitor).is_none()
-        });
-        let suspects = BTreeSet::from_iter(changed.filter_map(Warning::only_agent));
-        let remarks = BTreeMap::from_iter(
-            suspects
-                .into_iter()
-                .filter_map(|suspect| Some((suspect, own_network(facts, inputs, suspect)?))),
-        );
-
-        for warning in warnings {
-            let remark = warning
-                .only_agent()
-                .and_then(|suspect| remarks.get(&suspect));
-            detections.push(warning.into_detection(engine, remark, facts.now()));
         }
         detections
     }
@@ -95,40 +85,6 @@ fn closure(list: &FindingList, symptom: Symptom) -> Option<Closure> {
         return Some(Closure::Edited);
     }
     (!list.recovered.contains(&symptom)).then_some(Closure::NewBaseline)
-}
-
-/// Returns a sentence that blames an agent's own network, if most of its monitors have the symptom for it alone.
-fn own_network<E>(
-    facts: &impl Facts<E>,
-    states: &BTreeMap<String, NetworkState>,
-    (agent, symptom): AgentSymptom,
-) -> Option<String> {
-    let affected = Vec::from_iter(states.values().filter(|state| {
-        state
-            .findings
-            .get(symptom)
-            .is_some_and(|it| it.agents == [agent])
-    }));
-    let [first, _, ..] = affected[..] else {
-        return None;
-    };
-    let extent = match facts.monitor_count(agent)? {
-        all if all <= affected.len() => "All",
-        all if all < 2 * affected.len() => "Most",
-        _ => return None,
-    };
-    let predicate = if symptom == Symptom::Loss {
-        "lose packets"
-    } else {
-        "are slow"
-    };
-    let mut sentence = format!(
-        "{extent} paths of agent {agent} {predicate}, so the fault is probably in that agent's own network"
-    );
-    if affected.iter().all(|it| it.hosting == first.hosting) {
-        sentence += &format!(", or on its route to {}", first.hosting);
-    }
-    Some(sentence)
 }
 
 /// What an incident should say about one finding.
@@ -152,6 +108,7 @@ impl<'a> Warning<'a> {
         let (scope, place) = match &finding.scope {
             None if finding.symptom == Symptom::BadAddress => (edges.as_str(), String::new()),
             Some(scope) => (scope.as_str(), place_name(&sides)),
+            None if finding.agents.len() == 1 => (EVERYWHERE, place_name(&sides)),
             None => (EVERYWHERE, EVERYWHERE.to_owned()),
         };
         let mut condition = warning(
@@ -180,15 +137,17 @@ impl<'a> Warning<'a> {
         }
     }
 
-    /// `remark` blames the agent's own network.
-    fn into_detection(mut self, engine: &Engine, remark: Option<&String>, now: Ms) -> Detection {
-        let mut is_news = self.has_changed(engine);
-        if let Some(remark) = remark {
-            self.condition.details.summary = format!("{remark}. {}", self.finding.summary);
-            self.assessment.cause = Cause::AgentNetwork;
-            is_news |= engine.failing_details(&self.subject) != Some(&self.condition.details);
-        }
-        is_news &= !self.is_reported_by_verdict(engine);
+    /// `poor_agent` is the agent whose own network has a warning for this monitor.
+    fn into_detection(self, engine: &Engine, poor_agent: Option<&str>, now: Ms) -> Detection {
+        let is_covered = if self.finding.symptom.is_about_addresses() {
+            self.has_verdict_about_addresses(engine, now)
+        } else {
+            poor_agent.is_some_and(|agent| self.finding.agents == [agent])
+                || self.has_verdict_about_paths(engine)
+        };
+        let is_own = !is_covered || engine.active_incident(&self.subject).is_some();
+        let is_due = self.finding.is_critical || is_own && self.finding.eased_at.is_none();
+        let is_news = is_due && self.has_changed(engine);
 
         let mut facts = self.assessment.facts();
         facts.remark.clone_from(&self.condition.details.summary);
@@ -198,14 +157,30 @@ impl<'a> Warning<'a> {
             ..Observation::new(self.subject, Signal::Failing(self.condition), now)
         };
         let update = Update {
-            observation,
             facts: Some(facts),
-            closure: None,
+            ..observation.into()
         };
         Detection { update, is_news }
     }
 
-    fn is_reported_by_verdict(&self, engine: &Engine) -> bool {
+    /// Returns whether the incident about the monitor's verdict names all of the finding's addresses.
+    fn has_verdict_about_addresses(&self, engine: &Engine, now: Ms) -> bool {
+        let subject = Topic::Monitor(&self.evidence.monitor, Concern::Verdict).subject();
+        let Some((details, _)) = engine.recent_problem(&subject, CHECK_LAG, now) else {
+            return false;
+        };
+        let is_named = |address: &IpAddr| {
+            edges(details.scope.as_deref()).any(|edge| edge.parse() == Ok(*address))
+        };
+        // An outage has no address in its scope, and no finding starts before it has ended.
+        let has_same_error = self.finding.error.map(Reason::as_str) == details.reason.as_deref();
+        let is_aftermath = has_same_error && engine.failing_details(&subject).is_none();
+
+        self.finding.error.is_some()
+            && (is_aftermath || self.finding.addresses.iter().all(is_named))
+    }
+
+    fn has_verdict_about_paths(&self, engine: &Engine) -> bool {
         let new = &self.condition.details;
         let is_same = |old: &Details| {
             old.reason == new.reason
@@ -215,7 +190,6 @@ impl<'a> Warning<'a> {
                     .any(|region| new.regions.contains(region))
         };
         path_warning(engine, &self.evidence.monitor).is_some_and(is_same)
-            && engine.active_incident(&self.subject).is_none()
     }
 
     fn has_changed(&self, engine: &Engine) -> bool {
@@ -225,8 +199,9 @@ impl<'a> Warning<'a> {
         };
 
         if self.finding.symptom.is_about_addresses() {
-            // Addresses recover one by one, which is no news.
-            let has_grown = !scope_parts(new).is_subset(&scope_parts(old));
+            // Addresses recover one by one, and the recovery of one sends no update.
+            let has_grown = edges(new.scope.as_deref())
+                .any(|edge| edges(old.scope.as_deref()).all(|known| known != edge));
             return has_grown || old.scope == new.scope && old.headline != new.headline;
         }
         old.scope != new.scope
@@ -235,22 +210,6 @@ impl<'a> Warning<'a> {
                 .iter()
                 .any(|region| !old.regions.contains(region))
     }
-
-    /// Returns the agent whose own network could cause the whole finding.
-    fn only_agent(&self) -> Option<AgentSymptom<'a>> {
-        match &self.finding.agents[..] {
-            [agent] if self.finding.symptom.is_in_transit() => Some((agent, self.finding.symptom)),
-            _ => None,
-        }
-    }
-}
-
-fn scope_parts(details: &Details) -> BTreeSet<&str> {
-    details
-        .scope
-        .iter()
-        .flat_map(|scope| scope.split(" + "))
-        .collect()
 }
 
 fn evidence<E>(facts: &impl Facts<E>, monitor: &str, finding: &Finding) -> IncidentEvidence {
@@ -262,17 +221,11 @@ fn evidence<E>(facts: &impl Facts<E>, monitor: &str, finding: &Finding) -> Incid
         .unaffected
         .iter()
         .map(|agent| (agent, WitnessState::Ok));
-    let mut witnesses = Vec::from_iter(affected.chain(unaffected).map(|(agent, state)| {
-        let (region, provider) = facts.location(agent).unwrap_or_default();
-        IncidentWitness {
-            agent: agent.clone(),
-            region,
-            provider,
-            state: state.into(),
-            step: None,
-            reason: None,
-        }
-    }));
+    let mut witnesses = Vec::from_iter(
+        affected
+            .chain(unaffected)
+            .map(|(agent, state)| witness(facts, agent, state)),
+    );
     witnesses.sort_by(|a, b| (&a.region, &a.provider).cmp(&(&b.region, &b.provider)));
     let [independent, independent_failing, independent_ok] = finding.independent;
     IncidentEvidence {

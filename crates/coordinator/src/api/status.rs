@@ -1,16 +1,19 @@
 //! The handler that returns a monitor's current status.
 
+use std::collections::BTreeSet;
+
 use api_types::Time;
 use api_types::internal::RegionWithPhases;
 use api_types::maintenance::Maintenance;
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, Witnesses};
+use assessment::internal::{Concern, Symptom};
 use axum::Json;
 use axum::extract::State;
 use model::Monitor;
 use model::internal::WidgetReport;
 use model::internal::login::ONLY_LOGIN;
-use model::monitor::{FieldError, OutageRule};
+use model::monitor::{FieldError, OutageRule, WarningKind};
 use model::verdict::{Flag, Verdict};
 use schemars::JsonSchema;
 use serde::ser::Error as _;
@@ -53,6 +56,12 @@ pub(super) struct FullStatus {
     /// The server's widgets as most agents see them. Absent unless the monitor sets `widgets` and has a current report.
     #[serde(skip_serializing_if = "Option::is_none")]
     widgets: Option<Box<WidgetReport>>,
+    /// The kinds of warning that the monitor ignores. Absent if there are none.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    ignore_warnings: BTreeSet<WarningKind>,
+    /// The patterns of the tools whose changes it ignores. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ignore_tools: Vec<String>,
 }
 
 fn without_regions<S: Serializer>(status: &Status, out: S) -> Result<S::Ok, S::Error> {
@@ -182,15 +191,50 @@ pub(super) async fn build(
         status,
     });
     let summaries = state.monitors.status.summaries();
+    let options = state.scheduling.assignments.options.get(&status.monitor);
     Ok(FullStatus {
         status,
         regions: regions.collect(),
         failing_share: view.share,
         place: view.place,
-        network_findings: view.network_findings,
+        network_findings: mark_ignored(state, monitor.id.as_str(), view.network_findings),
         addresses: view.addresses,
         widgets: summaries.widgets(monitor.id.as_str()),
+        ignore_warnings: options.ignore_warnings,
+        ignore_tools: options.ignore_tools,
     })
+}
+
+/// Marks the findings whose warning the monitor ignores. A critical one alerts regardless.
+pub(super) fn mark_ignored(
+    state: &AppState,
+    monitor: &str,
+    mut findings: Vec<NetworkFinding>,
+) -> Vec<NetworkFinding> {
+    let ignored = state
+        .scheduling
+        .assignments
+        .options
+        .get(monitor)
+        .ignore_warnings;
+    let is_critical = |symptom| {
+        let network = state
+            .monitors
+            .status
+            .summaries()
+            .get(monitor)?
+            .summary
+            .network?;
+        Some(network.findings.get(symptom)?.is_critical)
+    };
+
+    for finding in &mut findings {
+        finding.ignored = Symptom::parse(&finding.symptom).is_some_and(|symptom| {
+            let kind = Concern::Network(symptom).warning_kind();
+            kind.is_some_and(|kind| ignored.contains(&kind)) && is_critical(symptom) != Some(true)
+        });
+    }
+    findings
 }
 
 /// Adds the flags that can change without a transition.

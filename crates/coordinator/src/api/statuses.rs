@@ -176,6 +176,8 @@ impl Selection {
                 continue;
             };
             let mut item = self.item(row, Some(&view));
+            item.network_findings =
+                status::mark_ignored(state, &item.monitor, item.network_findings);
             if item.regions.is_empty() && self.regions.is_restricted() {
                 continue;
             }

@@ -8,8 +8,8 @@ use api_types::incidents::{
     NewNote,
 };
 use incident::internal::{Author, Engine, RevisionError};
-use incident::{Manual, Ms, Note};
-use model::monitor::FieldError;
+use incident::{Manual, Ms, Note, Subject};
+use model::monitor::{FieldError, WarningKind};
 use store::{StoreError, Transaction};
 
 use super::facts::Lookup;
@@ -125,6 +125,31 @@ fn title(request: &NewIncident) -> Result<String, ActionError> {
 }
 
 impl Incidents {
+    /// Returns the kind of each warning in an incident that its monitor can ignore.
+    pub(crate) async fn ignorable(
+        &self,
+        id: u64,
+    ) -> Result<BTreeMap<String, WarningKind>, StoreError> {
+        self.read(|engine| {
+            let Some(record) = engine.record(id) else {
+                return BTreeMap::new();
+            };
+            record
+                .members
+                .keys()
+                .map(|name| Subject::new(record.header.kind, name))
+                .filter(|subject| engine.active_incident(subject) == Some(id))
+                .filter_map(|subject| {
+                    Some((
+                        subject.monitor()?.to_owned(),
+                        engine.open_warning(&subject)?.kind()?,
+                    ))
+                })
+                .collect()
+        })
+        .await
+    }
+
     /// Opens a manual incident or a drill.
     pub(crate) async fn create(
         &self,

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use alerting::internal::{ToolChange, ToolList};
 use incident::Ms;
-use model::contract::ChangeClass;
+use model::MonitorOptions;
+use model::contract::{ChangeClass, Drift};
 
 use super::Incidents;
 use crate::status::detail::DetailRequest;
@@ -25,7 +26,9 @@ pub(super) struct Description {
     at: Ms,
     /// The class in the monitor's summary at that time.
     class: Option<ChangeClass>,
-    change: ToolChange,
+    /// The monitor's `ignore_tools` at that time.
+    patterns: Vec<String>,
+    list: ToolList,
 }
 
 /// The description of each monitor whose tools have changed.
@@ -40,12 +43,21 @@ impl Incidents {
     ) {
         let now = self.now();
         let mut previous = std::mem::take(known);
+        let former_patterns = BTreeMap::from_iter(
+            previous
+                .iter()
+                .map(|(name, old)| (name.clone(), old.patterns.clone())),
+        );
         let mut drifting = Vec::from_iter(lists.iter().filter_map(|(name, list)| match list {
             ToolList::Undescribed(class) => Some((name.clone(), *class)),
-            ToolList::Pinned | ToolList::Changed(_) => None,
+            ToolList::Pinned | ToolList::Ignored | ToolList::Changed(_) => None,
         }));
         for (name, class) in &drifting {
-            if previous.get(name).is_some_and(|it| it.class != *class) {
+            let patterns = self.sources.assignments.options.get(name).ignore_tools;
+            if previous
+                .get(name)
+                .is_some_and(|old| old.class != *class || old.patterns != patterns)
+            {
                 previous.remove(name);
             }
         }
@@ -69,17 +81,25 @@ impl Incidents {
         let mut contracts = self.tracked_contracts(&requests).await;
         for (name, class) in drifting {
             let mut description = previous.remove(&name);
+            let options = self.sources.assignments.options.get(&name);
             if let Some(tracked) = contracts.remove(&name)
-                && let Some(change) = self.tool_change(&name, &tracked).await
+                && let Some(mut list) = self.tool_list(&name, &tracked, &options).await
             {
+                // Without an edit, the server has undone the changes that warned.
+                if matches!(list, ToolList::Ignored)
+                    && former_patterns.get(&name) == Some(&options.ignore_tools)
+                {
+                    list = ToolList::Pinned;
+                }
                 description = Some(Description {
                     at: now,
                     class,
-                    change,
+                    patterns: options.ignore_tools,
+                    list,
                 });
             }
             if let Some(description) = description {
-                lists.insert(name.clone(), ToolList::Changed(description.change.clone()));
+                lists.insert(name.clone(), description.list.clone());
                 known.insert(name, description);
             }
         }
@@ -106,9 +126,15 @@ impl Incidents {
 
     /// Returns the latest serious change that agents see, or else the most severe. After an error, the next scan
     /// tries again.
-    async fn tool_change(&self, name: &str, tracked: &contract::Standing) -> Option<ToolChange> {
-        let changed = tracked.groups().into_iter().filter(|it| !it.is_pinned);
-        let group = changed.min_by_key(|group| {
+    async fn tool_list(
+        &self,
+        name: &str,
+        tracked: &contract::Standing,
+        options: &MonitorOptions,
+    ) -> Option<ToolList> {
+        let mut changed = tracked.groups();
+        changed.retain(|group| !group.is_pinned);
+        changed.sort_by_key(|group| {
             let known = group.fingerprint.and_then(|it| tracked.entry(it));
             // A list that has not been compared must not pass as cosmetic.
             let class = known
@@ -119,14 +145,26 @@ impl Incidents {
                 class.max(ChangeClass::SecurityRelevant),
                 Reverse(known.map(|it| it.first_seen_ms)),
             )
-        })?;
-        let seen = group.fingerprint.unwrap_or_default();
-        let (id, drift) = self
-            .sources
-            .contracts
-            .change(name, tracked, seen)
-            .await
-            .ok()?;
-        Some(ToolChange::new(id, drift.as_ref()))
+        });
+
+        let warns = |drift: &Drift| drift.total() > drift.cosmetic;
+        let mut list = None;
+        for group in changed {
+            let seen = group.fingerprint.unwrap_or_default();
+            let (id, drift) = self
+                .sources
+                .contracts
+                .change(name, tracked, seen)
+                .await
+                .ok()?;
+            let would_warn = list.is_some() || drift.as_ref().is_some_and(warns);
+            let rest = drift.map(|drift| options.without_ignored_tools(drift));
+            if !would_warn || rest.as_ref().is_none_or(warns) {
+                return Some(ToolList::Changed(ToolChange::new(id, rest.as_ref())));
+            }
+            // Another agent may see a list with further changes.
+            list = Some(ToolList::Ignored);
+        }
+        list
     }
 }

@@ -96,6 +96,15 @@ impl Facts<StoreError> for Lookup<'_> {
             .is_none_or(|it| it.summary.lists_findings)
     }
 
+    fn options(&self, name: &str) -> model::MonitorOptions {
+        self.service.sources.assignments.options.get(name)
+    }
+
+    fn rejects_tools(&self, name: &str) -> bool {
+        let row = self.service.sources.status.summaries().get(name);
+        row.is_some_and(|row| row.summary.rejects_tools)
+    }
+
     fn latest_edit(&self, name: &str, period: RangeInclusive<Ms>) -> Option<MonitorEdit> {
         let period = Time::from_unix_ms(*period.start())..=Time::from_unix_ms(*period.end());
         let sources = &self.service.sources;

@@ -41,7 +41,7 @@ struct Collector<'a> {
 
 impl Collector<'_> {
     fn network(&mut self) -> BTreeMap<String, NetworkState> {
-        let mut names = self.warned(|concern| matches!(concern, Concern::Network(_)));
+        let mut names = self.warned(Concern::is_network);
         names.extend(self.summaries.with_findings());
 
         self.read(names, |Row { summary, .. }| {

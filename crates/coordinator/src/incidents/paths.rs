@@ -41,7 +41,10 @@ impl Incidents {
         {
             let traces = self.traces(&member.monitor).await?;
             // This takes the lock of the engine, which most incidents of a storm must not wait for.
-            let symptom = if evidence.verdict == Verdict::Degraded && !traces.is_empty() {
+            let symptom = if assessment::internal::uplink_agent(incident.scope.as_deref()).is_some()
+            {
+                Symptom::of_reason(incident.reason.as_deref())
+            } else if evidence.verdict == Verdict::Degraded && !traces.is_empty() {
                 self.symptom(incident.id).await?
             } else {
                 None

@@ -49,7 +49,11 @@ impl Unwatched {
     fn refresh(&mut self, sources: &Sources) {
         let Sources { fleet, status, .. } = sources;
         let voters = live_voters(fleet, status);
-        let are_all_live = voters.len() == fleet.views(Instant::now().into_std()).len();
+        let now = Instant::now().into_std();
+        let mut reporting = BTreeSet::from_iter(fleet.views(now).into_iter().map(|agent| agent.id));
+        let are_all_live = voters.len() == reporting.len();
+        reporting.retain(|agent| fleet.is_alive(agent, now));
+
         (self.made_at, self.sights, self.stale) = (Some(Instant::now()), Vec::new(), Vec::new());
         for row in status.summaries().rows() {
             let overdue = row.summary.overdue;
@@ -71,6 +75,10 @@ impl Unwatched {
                 self.sights.push(Sight {
                     name,
                     has_live_agent,
+                    has_reporting_agent: agents
+                        .iter()
+                        .flatten()
+                        .any(|agent| reporting.contains(agent)),
                     overdue,
                     unserved_since: row.summary.unserved_since,
                 });

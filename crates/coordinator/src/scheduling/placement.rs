@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::monitor::WarningKind;
 use model::{Monitor, MonitorId, MonitorOptions, MonitorSpec};
 use parking_lot::Mutex;
 use rpc::v1;
@@ -75,6 +76,8 @@ impl Update {
         Self::Spec(Box::new(PlacedMonitor {
             monitor,
             requires_public_ipv4: options.requires_public_ipv4(),
+            skips_address_checks: !options.address_checks,
+            ignores_slowness: options.ignore_warnings.contains(&WarningKind::SlowServer),
         }))
     }
 
@@ -102,6 +105,10 @@ pub(crate) struct PlacedMonitor {
     #[serde(flatten)]
     pub(crate) monitor: Monitor,
     requires_public_ipv4: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    skips_address_checks: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    ignores_slowness: bool,
 }
 
 #[derive(Deserialize)]
@@ -112,6 +119,10 @@ struct PlacedFields {
     /// Replicas up to release 0.5.0 do not send it.
     #[serde(default)]
     requires_public_ipv4: bool,
+    #[serde(default)]
+    skips_address_checks: bool,
+    #[serde(default)]
+    ignores_slowness: bool,
 }
 
 impl From<PlacedFields> for PlacedMonitor {
@@ -123,6 +134,8 @@ impl From<PlacedFields> for PlacedMonitor {
                 spec: fields.spec,
             },
             requires_public_ipv4: fields.requires_public_ipv4,
+            skips_address_checks: fields.skips_address_checks,
+            ignores_slowness: fields.ignores_slowness,
         }
     }
 }
@@ -244,6 +257,8 @@ impl Placement {
         match update {
             Update::Spec(placed) => {
                 states.set(&placed.monitor, now);
+                states.skip_address_checks(placed.monitor.id.as_str(), placed.skips_address_checks);
+                states.ignore_slowness(placed.monitor.id.as_str(), placed.ignores_slowness);
                 states.require_public_ipv4(placed.monitor.id.as_str(), placed.requires_public_ipv4);
             }
             Update::History {

@@ -48,6 +48,9 @@ pub(crate) struct Summary {
     pub(crate) quorum: u32,
     /// Whether an agent sees a tool list other than the pinned one.
     pub(crate) is_drifting: bool,
+    /// Whether an agent sees a tool list that violates the monitor's requirements.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) rejects_tools: bool,
     /// The most severe class of that change, once the lists have been compared.
     pub(crate) drift_class: Option<ChangeClass>,
     /// Whether any region has a current result for the monitor's current generation, and knows the
@@ -80,6 +83,7 @@ impl Summary {
             independent: 0,
             quorum: 0,
             is_drifting: false,
+            rejects_tools: false,
             drift_class: None,
             is_probed: false,
             certificate_expires_at: None,

@@ -85,6 +85,12 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         contract = api.find(&path).await?;
     }
     let deliveries = deliveries(&visit, incident.id).await?;
+    let ignorable = visit
+        .state()
+        .features
+        .incidents
+        .ignorable(incident.id)
+        .await?;
     let url = format!("/ui/incidents/{}", incident.id);
     let frame = visit.frame(&url).await?;
     let page = IncidentPage {
@@ -100,6 +106,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         contract: contract.as_ref(),
         failures: &detail.failures,
         facts: &detail.facts,
+        ignorable: &ignorable,
         gitops: &detail.gitops,
         false_alarm: detail.false_alarm.as_ref(),
         next_step: &notify::internal::next_step(&incident, &detail.failures, &detail.facts),

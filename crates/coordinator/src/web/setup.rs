@@ -10,6 +10,7 @@ mod channel;
 pub(super) mod coverage;
 mod credential;
 mod delete;
+mod ignore;
 mod incident;
 mod keys;
 mod maintenance;
@@ -59,6 +60,7 @@ pub(super) fn routes() -> Router<Arc<Web>> {
         .route("/ui/add", form(monitor::add))
         .route("/ui/monitors/{name}/edit", form(monitor::edit))
         .route("/ui/monitors/{name}/clone", form(monitor::clone))
+        .route("/ui/monitors/{name}/ignore", form(ignore::confirm))
         .route("/ui/monitors/{name}/yaml", form(yaml::edit))
         .route("/ui/monitors/{name}/delete", form(delete::monitor))
         .route("/ui/alerts", form(alerts::show))

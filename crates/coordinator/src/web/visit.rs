@@ -18,7 +18,7 @@ use crate::state::AppState;
 pub(super) type Page = Result<Response, Failure>;
 
 /// The notice for each value of the `done` parameter. A link cannot put other text on a page.
-const NOTICES: [(&str, &str); 24] = [
+const NOTICES: [(&str, &str); 25] = [
     ("opened", "The incident was opened."),
     ("revoked", "The agent was revoked."),
     (
@@ -37,6 +37,10 @@ const NOTICES: [(&str, &str); 24] = [
     ),
     ("cancelled", "The maintenance was cancelled."),
     ("saved", "The change was saved."),
+    (
+        "ignored",
+        "The change was saved. An ignored warning closes within a few seconds.",
+    ),
     ("deleted", "It was deleted."),
     (
         "tested",

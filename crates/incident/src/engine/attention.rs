@@ -22,8 +22,11 @@ impl Engine {
         }
         let is_worse = is_first
             || (member.severity, !member.is_narrow()) > (header.severity, !header.is_narrow);
+        let is_joining = member.joining.is_none();
         // The alert may have been acknowledged at its destination, which Parallax does not see.
-        let is_burst = now < header.latest_failure() + BURST_WINDOW
+        // Each path takes its own time to establish a fault that began for all of them at once.
+        let is_burst = (now < header.latest_failure() + BURST_WINDOW
+            || member.details.is_path() && is_joining)
             && member.since < header.raised_at + BURST_WINDOW
             && !header.is_silenced();
         let is_covered = is_burst && !is_worse;

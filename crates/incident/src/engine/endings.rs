@@ -55,11 +55,15 @@ impl Engine {
             return;
         };
         let mut member = member.clone();
+        let local_start = member.local_start(seen.verdict, &condition.details);
         if member.state != MemberState::Recovered {
             member.recover(seen.at);
         }
         (member.verdict, member.observed_at) = (seen.verdict, seen.at);
-        condition.since = condition.since.max(member.until.unwrap_or_default());
+        condition.since =
+            local_start.unwrap_or(condition.since.max(member.until.unwrap_or_default()));
+        member.local_fault =
+            member.next_local_fault(seen.verdict, &condition.details, condition.since);
         let settles_at = member.deadline().unwrap_or_default();
         condition.delay = condition.delay.max(settles_at.saturating_sub(seen.at));
         self.log(id, entry(TimelineEvent::Transition, &seen, &member));
@@ -67,6 +71,15 @@ impl Engine {
         self.cancel_pending(&seen.subject);
         self.postpone(seen, facts);
         self.evaluate(id, "", now);
+    }
+
+    /// Dates a recovery back to when the problem ended. It still settles from when it was seen.
+    pub(super) fn backdate_end(&mut self, subject: &Subject, ended_at: Ms) {
+        self.update_member(subject, |member| {
+            member.until = member
+                .until
+                .map(|seen_at| ended_at.max(member.since).min(seen_at));
+        });
     }
 
     pub(super) fn record_closure(&mut self, subject: &Subject, closure: Closure, now: Ms) {

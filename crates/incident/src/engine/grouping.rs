@@ -193,7 +193,8 @@ fn keys(seen: &Observation, condition: &Condition) -> Vec<String> {
 /// Returns the keys that the monitors behind one network fault share. Their scopes can differ, because
 /// they have other agents, or because another agent has confirmed the fault first. The first key is the place.
 fn place_keys(seen: &Observation, condition: &Condition) -> Vec<String> {
-    let is_regional = matches!(condition.group, Group::Scope { .. }) || condition.details.is_path();
+    let is_regional = matches!(condition.group, Group::Scope { .. })
+        || condition.details.is_path() && !condition.details.is_about_uplink();
     let sides = seen
         .evidence
         .as_ref()

@@ -44,7 +44,7 @@ pub(super) const ALL: [Inhibition; 5] = [
 
 /// Delays a warning by [`LOSSY_FAILURE_DELAY`]. Only a `degraded` verdict stays inhibited after that.
 pub(super) const BY_LOSS: Inhibition = Inhibition {
-    sources: &[Concern::Network(Symptom::Loss)],
+    sources: &[Concern::Network(Symptom::Loss), Concern::AgentNetwork],
     test: loss_explains_timeouts,
 };
 
@@ -95,7 +95,7 @@ impl Case<'_> {
     /// update a verdict.
     fn is_source_recent(&self, lag: Ms) -> bool {
         let source = self.engine.member(&self.source);
-        source.is_some_and(|(_, member)| member.until.is_none_or(|end| self.now < end + lag))
+        source.is_some_and(|(_, member)| member.is_recent(lag, self.now))
     }
 }
 

@@ -9,7 +9,7 @@ use super::Engine;
 use super::inhibitions::{BY_LOSS, LOSSY_FAILURE_DELAY};
 use crate::member::Onset;
 use crate::verdicts::rank;
-use crate::{Condition, Entry, Member, MonitorInfo, Ms, Observation, Signal};
+use crate::{Condition, Entry, Member, MonitorInfo, Ms, Observation, Signal, Subject};
 
 /// Everything that one event says about one subject.
 #[derive(Debug, Clone)]
@@ -20,6 +20,8 @@ pub struct Update {
     pub facts: Option<MemberFacts>,
     /// Why the subject's episode has ended, if that was not a recovery.
     pub closure: Option<Closure>,
+    /// When the problem ended, if that was before the observation that proves it.
+    pub ended_at: Option<Ms>,
 }
 
 impl From<Observation> for Update {
@@ -28,6 +30,7 @@ impl From<Observation> for Update {
             observation,
             facts: None,
             closure: None,
+            ended_at: None,
         }
     }
 }
@@ -49,12 +52,34 @@ impl Engine {
 
     /// Applies the current state of a subject.
     pub fn handle(&mut self, update: Update, now: Ms) {
-        let ending = update
-            .closure
-            .map(|closure| (update.observation.subject.clone(), closure));
+        let subject = update.observation.subject.clone();
         self.observe(update.observation, update.facts, now);
-        if let Some((subject, closure)) = ending {
+
+        if let Some(closure) = update.closure {
             self.record_closure(&subject, closure, now);
+        }
+        if let Some(ended_at) = update.ended_at {
+            self.backdate_end(&subject, ended_at);
+        }
+    }
+
+    /// Replaces the figures of a problem that continues. This sends no message, but later ones have them.
+    pub fn restate(&mut self, subject: &Subject, summary: &str, now: Ms) {
+        if self
+            .failing_details(subject)
+            .is_none_or(|details| details.summary == summary)
+        {
+            return;
+        }
+
+        let incident = self.update_member(subject, |member| {
+            summary.clone_into(&mut member.details.summary);
+            if let Some(facts) = &mut member.facts.present {
+                summary.clone_into(&mut facts.remark);
+            }
+        });
+        if let Some(id) = incident {
+            self.edit(id, now, |_| {});
         }
     }
 
@@ -111,7 +136,7 @@ impl Engine {
                 member.recover(observation.at)
             }
             // The lesser problem that had remained is over too.
-            Signal::Clear if was_active && was_pending => {}
+            Signal::Clear if was_active && was_pending => member.local_fault = None,
             Signal::Unknown if was_active => member.hold(),
             Signal::Muted if member.state == MemberState::Failing => member.mute(),
             // The repair has not lasted.

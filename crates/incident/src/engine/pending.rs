@@ -15,6 +15,8 @@ pub(super) struct Pending {
     pub(super) observation: Box<Observation>,
     /// The facts, and the description that they belong to. A [`Track`] cannot store them.
     pub(super) facts: Option<(Details, MemberFacts)>,
+    /// Whether the monitor ignores the problem, which then stays pending.
+    pub(super) is_ignored: bool,
 }
 
 impl Pending {
@@ -37,6 +39,7 @@ impl Engine {
                     due,
                     observation,
                     facts: None,
+                    is_ignored: false,
                 },
             );
         } else {
@@ -104,6 +107,7 @@ impl Engine {
 
         let mut due = observation.at + condition.delay;
         if let Some(running) = self.pending.get(&observation.subject)
+            && !running.is_ignored
             && !BY_EXPIRY.applies(self, &running.observation, observation.at)
             && let Some(previous) = running.observation.condition()
             && previous.delay == condition.delay
@@ -117,6 +121,7 @@ impl Engine {
             due,
             facts: facts.map(|facts| (condition.details.clone(), facts)),
             observation: Box::new(observation),
+            is_ignored: false,
         });
     }
 
@@ -134,9 +139,10 @@ impl Engine {
             return;
         };
 
-        if inhibitions::ALL
-            .iter()
-            .any(|rule| rule.applies(self, seen, now))
+        if pending.is_ignored
+            || inhibitions::ALL
+                .iter()
+                .any(|rule| rule.applies(self, seen, now))
         {
             let due = now + condition.delay.max(MINUTE);
             return self.put_pending(Pending { due, ..pending });

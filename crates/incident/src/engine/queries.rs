@@ -3,7 +3,8 @@
 use api_types::incidents::MemberState;
 
 use super::Engine;
-use crate::{Details, Signal, Subject};
+use super::teams::Team;
+use crate::{Details, Ms, Signal, Subject};
 
 impl Engine {
     /// Returns whether `signal`, from a periodic scan, differs from what the engine knows. A change
@@ -55,6 +56,24 @@ impl Engine {
     pub fn failing_details(&self, subject: &Subject) -> Option<&Details> {
         let (_, member) = self.member(subject)?;
         (member.state == MemberState::Failing).then_some(&member.details)
+    }
+
+    /// Returns the description and the start of a problem that continues, or ended less than `lag` ago.
+    #[must_use]
+    pub fn recent_problem(&self, subject: &Subject, lag: Ms, now: Ms) -> Option<(&Details, Ms)> {
+        let (_, member) = self.member(subject)?;
+        member
+            .is_recent(lag, now)
+            .then_some((&member.details, member.since))
+    }
+
+    /// Returns the channels that receive the warning about a member.
+    #[must_use]
+    pub fn warned_channels(&self, subject: &Subject) -> Team {
+        let monitor = self
+            .member(subject)
+            .and_then(|(_, member)| member.monitor.as_ref());
+        self.warning_channels.of(subject, monitor)
     }
 
     /// Returns whether the subject's incident was opened for the certificate with this group key.

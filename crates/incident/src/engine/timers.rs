@@ -1,6 +1,6 @@
 //! The changes that happen when time passes.
 
-use api_types::incidents::TimelineEvent;
+use api_types::incidents::{MemberState, TimelineEvent};
 
 use super::Engine;
 use crate::{
@@ -120,6 +120,18 @@ impl Engine {
             format!("The problem has been absent for {absence}")
         };
         self.evaluate(id, &resolution, now);
+
+        // An outage has receded into the fault from which it grew.
+        if member.state == MemberState::Failing
+            && member.local_fault.is_some()
+            && self
+                .header(id)
+                .is_some_and(|header| header.severity == member.severity)
+        {
+            self.edit(id, now, |header| {
+                header.since = header.since.min(member.since)
+            });
+        }
     }
 
     fn end(&mut self, id: u64, fired: Ms, now: Ms) {

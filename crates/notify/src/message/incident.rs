@@ -15,9 +15,14 @@ use super::problem::Problem;
 use super::{MAX_NAMES, Message, Tone, clock, elapsed};
 use crate::context::{Context, is_about_path};
 use crate::display_names::display_title;
-use crate::ending::{Ending, closure_of, over_since};
+use crate::ending::{Ending, closure_of, ignoring_edit, over_since};
 use crate::notification::Change;
 use crate::text::list;
+
+/// The longest outage that resembles a restart, in seconds.
+const MAX_RESTART_SECS: i64 = 60;
+const RESTART_HINT: &str = "If this was a planned restart, announce the next one with \
+    parallax deploy create NAME --result running, or raise the monitor's span";
 
 pub(super) fn message(
     change: Change,
@@ -54,6 +59,9 @@ pub(super) fn message(
     message.fact("Since", &*clock(incident.since, context, now));
     message.fact("Edit", problem.edit().as_deref());
     message.fact("Deploy", &*deploy(incident));
+    if change == Change::Resolved && resembles_restart(incident, context) {
+        message.fact("Hint", RESTART_HINT);
+    }
     if is_current && !incident.drill {
         message.fact("Next step", &*problem.next_step());
         message.fact("Evidence", &*problem.evidence(now));
@@ -154,6 +162,21 @@ fn heading(
     Message::new(tone, &title, &continuation)
 }
 
+/// Returns whether an outage without a known deploy has ended by itself within moments.
+fn resembles_restart(incident: &Incident, context: &Context) -> bool {
+    let is_outage = incident
+        .evidence
+        .as_ref()
+        .is_some_and(|evidence| evidence.verdict == Verdict::Outage);
+    let lasted =
+        api_types::internal::ended_at(incident).map(|end| end.0.duration_since(incident.since.0));
+
+    is_outage
+        && incident.deploy.is_none()
+        && lasted.is_some_and(|lasted| lasted.as_secs() < MAX_RESTART_SECS)
+        && Ending::of(incident, context) == Ending::Recovered
+}
+
 /// Describes the lesser problem that a recovered member still has.
 fn remaining(incident: &Incident) -> Option<String> {
     let is_impaired = |it: &&IncidentMember| {
@@ -189,12 +212,23 @@ fn explain(ending: Ending, incident: &Incident, context: &Context) -> String {
             .iter()
             .any(|(own, state)| *own == ending && it.state == *state)
             || ending == Ending::Edited && is_ended_by_edit(it, &context.facts)
+            || ending == Ending::Ignored && ignoring_edit(it, context).is_some()
     });
+
+    let mut text = ending.text().to_owned();
+    let edits = left
+        .clone()
+        .filter_map(|member| ignoring_edit(member, context));
+    let authors = BTreeSet::from_iter(edits.filter_map(|edit| edit.actor.as_ref()));
+    if !authors.is_empty() {
+        text += &format!(" by {}", list(&Vec::from_iter(authors), 3));
+    }
+
     let names: Vec<_> = left.map(|member| &member.monitor).collect();
     if names.is_empty() || incident.members.len() == 1 {
-        return ending.text().to_owned();
+        return text;
     }
-    format!("{} ({})", ending.text(), list(&names, 3))
+    format!("{text} ({})", list(&names, 3))
 }
 
 /// Describes a resolution by a user, and when Parallax alerts again.

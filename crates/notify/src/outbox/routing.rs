@@ -115,6 +115,21 @@ pub fn mesh_owners(resources: &ResourceSet) -> BTreeSet<String> {
     &owners | &(&referenced - &teams)
 }
 
+/// Returns the channels that receive a warning about an agent at once.
+#[must_use]
+pub fn agent_warning_channels(resources: &ResourceSet) -> BTreeSet<String> {
+    let routes = incident_routes(resources).into_iter().filter(|(_, route)| {
+        let matcher = &route.matcher;
+        has_kind(matcher, IncidentKind::Mesh)
+            && matcher.min_severity == IncidentSeverity::Warning
+            && matcher.monitors.is_empty()
+            && matcher.labels.is_empty()
+    });
+    routes
+        .flat_map(|(_, route)| route.channels.clone())
+        .collect()
+}
+
 /// Returns the names of the channels that wake people.
 pub(super) fn pagers(resources: &ResourceSet) -> BTreeSet<String> {
     let channels = incident_channels(resources).into_iter();

@@ -17,6 +17,10 @@ use crate::{Change, ChannelState};
 const UPDATE_INTERVAL: Ms = MINUTE;
 /// How long changed facts must last to be sent, so that the steps of a recovery are not.
 const NEWS_DELAY: Ms = 30_000;
+/// Replaces that delay for a warning that is losing members. Its resolution usually comes first.
+const RECOVERY_DELAY: Ms = 10 * MINUTE;
+/// Replaces it for an outage that has become partial. Its severity falls after a minute, and one update reports both.
+const FALL_DELAY: Ms = 70_000;
 /// Minimum time between a message and an update that returns to facts that were sent earlier,
 /// unless it adds a failing monitor.
 const FLAP_INTERVAL: Ms = 10 * MINUTE;
@@ -67,6 +71,8 @@ pub(super) struct Thread {
     /// Since when the facts have differed from those of the latest message.
     changed_at: Option<Ms>,
     pub(super) monitors: Vec<String>,
+    /// The number of members that had recovered at the latest message.
+    recovered: usize,
     /// When the latest message was queued.
     pub(super) sent_at: Ms,
     /// When the latest page or reminder was queued. Reminders count from it.
@@ -198,7 +204,18 @@ impl Thread {
                 return None;
             }
         };
-        Some((*self.changed_at.get_or_insert(now) + NEWS_DELAY).max(self.sent_at + interval))
+
+        let is_receding = !self.is_critical()
+            && view.recovered_count() > self.recovered
+            && !self.omits_member(view);
+        let delay = if is_receding {
+            RECOVERY_DELAY
+        } else if view.is_about_to_fall() {
+            FALL_DELAY
+        } else {
+            NEWS_DELAY
+        };
+        Some((*self.changed_at.get_or_insert(now) + delay).max(self.sent_at + interval))
     }
 
     /// Returns whether a member is failing that the latest message did not name.
@@ -253,6 +270,7 @@ impl Thread {
             self.fingerprints.retain(|other| *other != fingerprint);
             self.fingerprints.insert(0, fingerprint);
             self.fingerprints.truncate(MAX_FINGERPRINTS);
+            self.recovered = view.recovered_count();
             self.changed_at = None;
         }
         let members = view.members.iter().take(MAX_NAMES);

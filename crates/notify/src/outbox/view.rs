@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, IncidentState, MemberState, TimelineEvent};
+use assessment::internal::uplink_agent;
 use aws_lc_rs::digest::{SHA256, digest};
+use model::verdict::Verdict;
 use resource::IncidentSeverity;
 use serde_json::json;
 
@@ -82,6 +84,25 @@ impl<'a> View<'a> {
         over_since(self.members.iter().copied())
     }
 
+    pub(super) fn recovered_count(&self) -> usize {
+        self.members
+            .iter()
+            .filter(|member| member.state == MemberState::Recovered)
+            .count()
+    }
+
+    /// Returns whether the alert is still critical, although its failing members are only partly down.
+    pub(super) fn is_about_to_fall(&self) -> bool {
+        let mut failing = self
+            .members
+            .iter()
+            .filter(|member| member.state == MemberState::Failing);
+
+        self.severity() == IncidentSeverity::Critical
+            && !self.members.is_empty()
+            && failing.all(|member| member.verdict == Some(Verdict::Partial.into()))
+    }
+
     /// Returns whether the members that give the alert its severity are over. Lesser problems may remain.
     pub(super) fn is_recovering(&self) -> bool {
         let worst = self
@@ -130,7 +151,12 @@ impl<'a> View<'a> {
             .then_some((&incident.title, &incident.reason));
         let describe =
             |it: &&'a IncidentMember| (&it.monitor, &it.severity, &it.title, &it.reason, &it.scope);
-        let members: Vec<_> = self.members.iter().map(describe).collect();
+        // An agent's fault is the same whichever monitors show it.
+        let of_servers = self
+            .members
+            .iter()
+            .filter(|member| uplink_agent(member.scope.as_deref()).is_none());
+        let members: Vec<_> = of_servers.map(describe).collect();
         let facts = json!([self.severity(), whole, deploy.map(|it| it.id), members]);
         let hash = digest(&SHA256, facts.to_string().as_bytes());
         let bytes = hash.as_ref().iter().take(6);

@@ -20,6 +20,7 @@ fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
         deploy: None,
     };
     IncidentDetailPage {
+        ignorable: &Default::default(),
         page,
         contract: None,
         failures,
@@ -73,4 +74,18 @@ fn list_marks_only_false_alarms() {
         false_alarms: &[42],
     };
     assert_eq!(marked.to_string().matches("False alarm").count(), 1);
+}
+
+#[test]
+fn banner_counts_each_error() {
+    let mut incident: Incident = PLAIN.decode(sample::incidents()[0].take());
+    incident.reason = Some("server_5xx".to_owned());
+    let witnesses = &mut incident.evidence.as_mut().unwrap().witnesses;
+    witnesses.truncate(2);
+    witnesses[0].reason = Some(Reason::Server5xx.into());
+    witnesses[1].reason = Some(Reason::TcpRefused.into());
+
+    let failure = IncidentFailure::new("docs", incident.since, Step::Ping, Reason::Server5xx);
+    let html = render(&incident, &[failure]);
+    assert!(html.contains("connection refused for 1 agent"), "{html}");
 }

@@ -84,6 +84,9 @@ pub fn handle_addresses(
     for attempt in attempts.into_iter().filter_map(about_address) {
         table.record(index, attempt, now);
     }
+    if let Some(probe) = own.filter(|probe| probe.error.is_none()) {
+        table.record_served(probe.address, probe.began);
+    }
     match seen.outcome.reason() {
         // Agents run no checks during a pause.
         Some(reason) if reason == Reason::RateLimited || reason.class() == Class::Ours => {
@@ -146,6 +149,57 @@ pub fn addresses(evaluator: &Evaluator) -> Vec<AddressView> {
         }
     });
     views.collect()
+}
+
+/// Like [`addresses`], and also lists the agents that cannot connect. No check reports those if the name
+/// has a single address. `tried` returns the address of an agent's latest probe, if that failed.
+#[must_use]
+pub fn addresses_with_unreached(
+    evaluator: &Evaluator,
+    tried: impl Fn(&str) -> Option<IpAddr>,
+) -> Vec<AddressView> {
+    let mut views = addresses(evaluator);
+    let panel = evaluator.panel();
+    for (index, witness) in panel.members(panel.all() & !evaluator.witnesses.last_faulty()) {
+        let vote = &evaluator.results.ballots.votes(index)[0];
+        let agent = &witness.agent;
+        let Some((step, reason)) = vote.observation.error() else {
+            continue;
+        };
+        let Some(address) = tried(agent) else {
+            continue;
+        };
+        if reason.class() != Class::Network || step == model::Step::Authorize {
+            continue;
+        }
+
+        let known = views.iter().position(|view| view.address == address);
+        let position = known.unwrap_or(views.len());
+        if known.is_none() {
+            views.push(AddressView {
+                address,
+                state: AddressState::Suspect,
+                reason: None,
+                since: None,
+                ok: Vec::new(),
+                failing: Vec::new(),
+            });
+        }
+
+        let view = &mut views[position];
+        if view.state == AddressState::Ok {
+            view.state = AddressState::Suspect;
+        }
+        view.reason.get_or_insert(reason);
+        view.since.get_or_insert(vote.first_fail());
+        view.ok.retain(|name| name != agent);
+        if !view.failing.contains(agent) {
+            view.failing.push(agent.clone());
+        }
+    }
+
+    views.sort_by_key(|view| view.address);
+    views
 }
 
 /// Returns the addresses of the agents' latest probes that succeeded.

@@ -87,9 +87,13 @@ impl Baselines {
                     .agents
                     .iter()
                     .filter_map(|name| evaluator.witnesses.panel.find(name));
-                results
-                    .by_address
-                    .restore(*address, error, finding.since, agents, now);
+                results.by_address.restore(
+                    *address,
+                    error,
+                    finding.since..finding.eased_at.unwrap_or(now),
+                    agents,
+                    now,
+                );
             }
         }
         if let Some(dns) = &mut results.dns {

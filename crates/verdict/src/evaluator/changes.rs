@@ -225,6 +225,11 @@ impl Evaluator {
     }
 }
 
+/// Sets whether failed checks lead slowness in the verdict, so that an ignored warning cannot hide them.
+pub const fn ignore_slowness(evaluator: &mut Evaluator, is_ignored: bool) {
+    evaluator.witnesses.ignores_slowness = is_ignored;
+}
+
 /// Records an edit that changes what the monitor's probes do or accept.
 pub fn handle_probe_edit(evaluator: &mut Evaluator) {
     evaluator.memory.unserved = Unserved::default();

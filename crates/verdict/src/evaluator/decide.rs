@@ -10,7 +10,7 @@ use crate::stages::confirmations::pace::{Pace, steady_time_for};
 use crate::stages::rules::outage::advance_outage;
 use crate::stages::rules::recovery::{Unexplained, is_challenged_again};
 use crate::stages::rules::singled_out::newly_singled_out;
-use crate::stages::rules::{Proposal, propose};
+use crate::stages::rules::{Proposal, address, propose};
 use crate::stages::transitions::refresh;
 use crate::stages::view::{LevelTally, Tally, tally, tally_without};
 use crate::stages::witnesses::Witnesses;
@@ -151,7 +151,7 @@ impl Evaluator {
         tally
     }
 
-    /// If an outage or a mesh anomaly has just ended, discards its failures and tallies the rest.
+    /// If an outage, a bad address or a mesh anomaly has just ended, discards its failures and tallies the rest.
     fn discard_explained_failures(&mut self, tally: Tally, mesh: &Mesh, now: Ms) -> Tally {
         let view = view!(self, mesh, now);
         let has_ended = advance_outage(&view, &tally, &mut self.memory);
@@ -160,7 +160,7 @@ impl Evaluator {
             self.current.set_cause(Some(Cause::NoEvidence));
             self.witnesses.restart_wait(); // agents need two good self-tests to vote again
             Unexplained::default()
-        } else if has_ended {
+        } else if has_ended || address::has_ended(&view, &tally) {
             Unexplained::by_verdict(&view, &tally, &self.memory)
         } else {
             return tally;

@@ -1,7 +1,7 @@
 //! Updates and returns a monitor's network findings.
 
 use super::Evaluator;
-use crate::finding::{Finding, FindingList};
+use crate::finding::{Finding, FindingList, Symptom};
 use crate::stages::findings::Findings;
 use crate::stages::findings::describe::with_present_figures;
 use crate::{Mesh, Ms};
@@ -31,6 +31,22 @@ impl Evaluator {
         self.findings = None;
         self.results.by_address = Default::default();
         self.results.paths = Vec::new();
+    }
+}
+
+/// Ends the findings about failing addresses, after an edit has turned off the checks that could show
+/// their recovery. An address at which probes fail is found again.
+pub fn stop_address_checks(evaluator: &mut Evaluator) {
+    evaluator.results.by_address = Default::default();
+    if let Some(findings) = &mut evaluator.findings {
+        let list = &mut findings.list;
+        let ended = list.open.extract_if(.., |finding| {
+            matches!(
+                finding.symptom,
+                Symptom::BadAddress | Symptom::Ipv4Broken | Symptom::Ipv6Broken
+            )
+        });
+        list.edited.extend(ended.map(|finding| finding.symptom));
     }
 }
 

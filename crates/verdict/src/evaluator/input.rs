@@ -336,9 +336,10 @@ pub fn handle_timing(
     let (path, addresses) = results.path_mut(index);
     addresses.select(path, timing);
     let is_strained = mesh.may_have_delayed(agent, seen.took);
+    let was_poor = path.is_poor();
     path.record(&seen.outcome, timing, is_strained, policy.interval);
     path.detour_ms = addresses.detour(path, timing);
-    if path.has_symptom() {
+    if path.has_symptom() || path.is_poor() != was_poor {
         evaluator.timer.healthy_until = 0;
     }
 }

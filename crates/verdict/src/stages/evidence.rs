@@ -36,7 +36,7 @@ use model::Reason;
 use crate::labels::Cause;
 use crate::witness::Set;
 use crate::{Attested, Ms, Policy, Seen};
-pub(crate) use addresses::{AddressResults, Addresses};
+pub(crate) use addresses::{AddressResults, Addresses, report_period};
 pub(crate) use ballot::{Ballot, Ballots, Observations, Pending};
 pub(crate) use classify::classify;
 pub(crate) use dns::DnsAnswers;

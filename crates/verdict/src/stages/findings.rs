@@ -2,6 +2,7 @@
 
 mod addresses;
 pub(crate) mod describe;
+mod progress;
 
 use model::verdict::{Fault, Verdict};
 
@@ -47,7 +48,10 @@ impl Findings {
     pub(crate) fn has_candidates(view: &View) -> bool {
         view.dns.is_some()
             || view.addresses.has_trouble()
-            || view.paths.iter().any(Path::has_symptom)
+            || view
+                .paths
+                .iter()
+                .any(|path| path.has_symptom() || path.is_poor())
     }
 
     /// Starts, changes and ends findings.
@@ -80,7 +84,32 @@ impl Findings {
         self.list
             .edited
             .retain(|symptom| open.iter().all(|it| it.symptom != *symptom));
-        self.list.open = open;
+
+        self.date_recoveries(view);
+        self.list.open = open
+            .into_iter()
+            .map(|finding| progress::refresh(view, finding))
+            .collect();
+        self.list.suspect = progress::suspect(view);
+    }
+
+    /// Records when the symptoms ended whose findings have just recovered.
+    fn date_recoveries(&mut self, view: &View) {
+        let FindingList {
+            open,
+            recovered,
+            ended_at,
+            ..
+        } = &mut self.list;
+        let ends = open.iter().filter_map(|finding| {
+            Some((
+                finding.symptom,
+                finding.eased_at.or_else(|| progress::end(view, finding))?,
+            ))
+        });
+
+        ended_at.extend(ends);
+        ended_at.retain(|symptom, _| recovered.contains(symptom));
     }
 
     /// Returns the finding for a symptom. The agents in `explained` have an earlier symptom.

@@ -7,7 +7,7 @@
 //! Mind what surrounds the list. `Evaluator::can_skip_evaluation` skips it for a plain success,
 //! `address::refine` and `require_recovery` can override it, and `has_same_meaning` decides whether a new reason is a transition.
 
-mod address;
+pub(crate) mod address;
 pub(crate) mod alternative;
 pub(crate) mod backstop;
 mod block;

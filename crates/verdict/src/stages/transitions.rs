@@ -6,10 +6,11 @@ mod paging;
 
 use model::verdict::Verdict;
 
-use super::rules::{Memory, Proposal};
+use super::rules::{Memory, Proposal, address};
 use super::view::{Tally, View};
 use crate::current::{CurrentVerdict, is_partial};
 use crate::labels::{Cause, RuleId, Scope};
+use crate::transition::Said;
 use crate::types::Queue;
 use crate::witness::fault_place::Sides;
 use crate::{Evidence, Ms, Transition, Witness};
@@ -46,6 +47,7 @@ impl Transitions {
         let now = view.now;
         self.paging.observe(view, tally);
         if self.is_shrinking(view, proposal) {
+            proposal.verdict = view.current.verdict;
             proposal.scope = view.current.scope();
         }
         // A partial fault can outlast its failing votes, and keeps its reason meanwhile.
@@ -58,6 +60,7 @@ impl Transitions {
                 == (view.current.evidence.is_by(RuleId::Unnoticed))
             && has_same_meaning(view, proposal, tally)
             && !has_new_place(view, proposal, tally, memory)
+            && !address::has_spread(view)
             && !self.has_new_error(view, proposal, tally);
         let is_outage = proposal.verdict == Verdict::Outage;
         let may_page = is_outage && self.paging.may_page(view, proposal, memory);
@@ -87,18 +90,25 @@ impl Transitions {
         };
         explain(view, &mut change);
         memory.episode.annotate(&mut change);
+        if let Some(split) = address::split(view, proposal) {
+            split.record_in(&mut change.evidence);
+        }
         Some(change)
     }
 
-    /// Returns whether the scope should be kept because the fault is only losing affected agents.
+    /// Returns whether the verdict and its scope should be kept because the fault is only losing affected agents.
     /// Agents recover one by one, which would otherwise cause a transition for each of them.
     fn is_shrinking(&mut self, view: &View, proposal: &Proposal) -> bool {
         let affected = &view.current.evidence.failing;
         let was_affected =
             |witness: &Witness| affected.iter().any(|entry| entry.agent == witness.agent);
         let mut failing = view.panel.members(proposal.failing);
+        // Too few failures may be left to tell a CDN location from its region.
+        let is_receding = view.current.verdict == Verdict::Partial
+            && (proposal.reason.is_none()
+                || (proposal.failing.count_ones() as usize) < affected.len());
         let is_fewer = is_partial(proposal.verdict)
-            && proposal.verdict == view.current.verdict
+            && (proposal.verdict == view.current.verdict || is_receding)
             && proposal.scope.as_ref().map(Scope::label) != view.current.scope
             && failing.all(|(_, witness)| was_affected(witness));
         self.shrinking_since = is_fewer.then(|| self.shrinking_since.unwrap_or(view.now));
@@ -119,7 +129,17 @@ impl Transitions {
             return false;
         }
         let failing = &view.current.evidence.failing;
-        let announced = || failing.iter().filter_map(|it| it.reason);
+        // An outage also lists the singled-out agents, whose errors are their own.
+        let is_cause = |said: &&Said| {
+            proposal.verdict != Verdict::Outage
+                || view.named(std::iter::once(&said.agent)) & view.witnesses.blocked == 0
+        };
+        let announced = || {
+            failing
+                .iter()
+                .filter(is_cause)
+                .filter_map(|said| said.reason)
+        };
         let count = |reason| announced().filter(|it| *it == reason).count();
         let old = announced().min_by_key(|it| (std::cmp::Reverse(count(*it)), *it));
         let errors = |set| {

@@ -33,6 +33,8 @@ pub(crate) struct Witnesses {
     pub(crate) panel: Panel,
     /// Whether the user has turned verdicts on weak evidence off.
     pub(crate) is_strict: bool,
+    /// Whether the monitor ignores the warning about a slow server.
+    pub(crate) ignores_slowness: bool,
     /// The agents that may not vote, with the [`Mesh::version`] for which that holds.
     faulty: Cell<(Option<u64>, Set)>,
     turnout: Turnout,

@@ -304,15 +304,28 @@ fn explain_alternative_rule(current: &CurrentVerdict, rule: OutageRule) -> Strin
     }
 }
 
-/// Returns the verdict's reason in plain words, with the request that a failing agent reported.
+/// Returns the verdict's reason in plain words, with its request if the agents agree on one. If some
+/// agents have another error, it counts those that have this one.
 fn common_error(current: &CurrentVerdict) -> String {
     let reason = current.reason.as_deref().unwrap_or(UNKNOWN_REASON);
     let has_reason = |agent: &&Said| agent.reason.is_some_and(|known| known.as_str() == reason);
-    let agent = current.evidence.failing.iter().find(has_reason);
-    match reason.parse() {
-        Ok(reason) => failure(reason, None, agent.and_then(|agent| agent.step)),
-        Err(_) => phrase_of_code(reason),
+    let Ok(known) = reason.parse() else {
+        return phrase_of_code(reason);
+    };
+
+    let failing = &current.evidence.failing;
+    let steps = Vec::from_iter(failing.iter().filter(has_reason).map(|agent| agent.step));
+    let count = steps.len();
+    let total = failing.iter().filter_map(|agent| agent.reason).count();
+    if (1..total).contains(&count) {
+        let error = failure(known, None, None);
+        return format!("{error} for {count} of {total} agents, and other errors");
     }
+
+    let shared = steps
+        .first()
+        .filter(|first| steps.iter().all(|step| step == *first));
+    failure(known, None, shared.copied().flatten())
 }
 
 fn witnesses(count: u32) -> String {

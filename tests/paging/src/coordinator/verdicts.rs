@@ -270,6 +270,7 @@ impl Verdicts {
         Some(Sight {
             name: self.names[index].as_str().into(),
             has_live_agent,
+            has_reporting_agent: has_live_agent,
             overdue: overdue_evidence(evaluator),
             unserved_since: unserved_since(evaluator),
         })

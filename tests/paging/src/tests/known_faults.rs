@@ -34,18 +34,21 @@ fn a_usual_challenge_ends_while_replaced_agents_raise_the_quorum() {
 #[test]
 #[should_panic(expected = "a component is operational without a recent success")]
 fn a_success_ends_the_pause_that_a_rate_limit_has_caused() {
-    play(
-        Setup {
-            agents: 2,
-            ..Setup::PLAIN
-        },
-        &[
-            (1, RetryAfter(600)),
-            (1, Set(1, Stopped)),
-            (60, Set(1, RateLimiting)),
-            (1388, SetRoute(TeamA, true)),
-        ],
-    );
+    // The fault depends on which agent is limited first.
+    for wait in (60..120).step_by(5) {
+        play(
+            Setup {
+                agents: 2,
+                ..Setup::PLAIN
+            },
+            &[
+                (1, RetryAfter(600)),
+                (1, Set(1, Stopped)),
+                (wait, Set(1, RateLimiting)),
+                (1388, SetRoute(TeamA, true)),
+            ],
+        );
+    }
 }
 
 #[test]
@@ -85,20 +88,23 @@ fn short_restarts_after_an_outage_do_not_prolong_its_alert() {
 #[test]
 #[should_panic(expected = "the monitor is down, but there is no critical alert")]
 fn an_outage_after_scattered_failures_and_a_block_pages_in_time() {
-    play(
-        Setup {
-            interval: 60,
-            escalates: true,
-            ..Setup::PLAIN
-        },
-        &[
-            (210, Set(0, Stopped)),
-            (19, Restart(10)),
-            (97, Set(1, Failing(33))),
-            (240, Block(1, true)),
-            (240, Set(1, Stopped)),
-        ],
-    );
+    // The fault depends on which probes fail.
+    for wait in (97..3000).step_by(20) {
+        play(
+            Setup {
+                interval: 60,
+                escalates: true,
+                ..Setup::PLAIN
+            },
+            &[
+                (210, Set(0, Stopped)),
+                (19, Restart(10)),
+                (wait, Set(1, Failing(33))),
+                (240, Block(1, true)),
+                (240, Set(1, Stopped)),
+            ],
+        );
+    }
 }
 
 #[test]

@@ -104,6 +104,7 @@ impl World {
         self.list(monitor).open.push(Finding {
             symptom,
             since: START - 5 * MINUTE,
+            eased_at: None,
             place: format!("region:{region}"),
             scope: Some(format!("region:{region}")),
             agents: vec![region.into()],
@@ -205,9 +206,8 @@ fn each_finding_has_a_warning_that_ends_on_its_own() {
     assert_eq!(world.incidents()[0].monitors, ["a"]);
 
     *world.list("a") = FindingList {
-        open: Vec::new(),
         recovered: vec![Loss],
-        edited: Vec::new(),
+        ..FindingList::default()
     };
     world.wait(2 * MINUTE);
     assert_eq!(world.open(), ["a is failing from ap"]);
@@ -246,24 +246,6 @@ fn a_warning_of_an_older_release_stands_for_its_finding() {
     world.judge(Verdict::Up, "6", "new_baseline", "eu");
     world.wait(2 * MINUTE);
     assert!(matches!(&world.incidents()[..], [only] if is_closed_without_recovery(only)));
-}
-
-#[test]
-fn one_warning_names_an_agent_whose_paths_are_all_slow() {
-    let mut world = World::new();
-    for (monitor, start) in [
-        ("a", "Figures"),
-        ("b", "Most paths of agent ap are slow"),
-        ("c", "All paths of agent ap are slow"),
-    ] {
-        world.find(monitor, SlowNetwork, "ap");
-        let members = world.incidents().remove(0).members;
-        assert!(
-            members.iter().all(|it| it.summary.starts_with(start)),
-            "{members:?}"
-        );
-    }
-    assert_eq!(world.open(), ["a, b and c are slow from ap"]);
 }
 
 #[test]

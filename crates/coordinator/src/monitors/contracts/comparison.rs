@@ -1,7 +1,9 @@
 //! Compares stored tool lists for a monitor.
 
 use contract::Standing;
-use contract::internal::{change_id, diff_with_findings, earlier_breaking_list, restart_breaking};
+use contract::internal::{
+    change_id_without, diff_with_findings, earlier_breaking_list, restart_breaking,
+};
 use model::contract::{ChangeClass, Drift};
 use store::StoreError;
 
@@ -83,7 +85,7 @@ impl Contracts {
         Ok(Some(Comparison { id, drift }))
     }
 
-    /// Returns the changes that are the same for every monitor that requires the same clients.
+    /// Returns the changes that are the same for every monitor that requires the same clients and ignores the same tools.
     async fn compare_lists(
         &self,
         monitor: &str,
@@ -91,7 +93,10 @@ impl Contracts {
         new: &str,
     ) -> Result<Option<Comparison>, StoreError> {
         let options = self.reviewer().options(monitor).await?;
-        let key = format!("{old} {new} {:?}", options.required_clients);
+        let key = format!(
+            "{old} {new} {:?} {:?}",
+            options.required_clients, options.ignore_tools
+        );
         if let Some(known) = self.comparisons.get(&key) {
             return Ok(Some(known));
         }
@@ -106,7 +111,7 @@ impl Contracts {
         }
         let compared = tokio::task::spawn_blocking(move || match &lists[..] {
             [old, new] => Some(Comparison {
-                id: change_id(old, new),
+                id: change_id_without(old, new, |tool| options.ignores_tool(tool)),
                 drift: diff_with_findings(old, new, &options),
             }),
             _ => None,

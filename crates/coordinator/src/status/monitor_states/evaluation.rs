@@ -207,7 +207,10 @@ impl MonitorStates {
             addresses: if is_brief {
                 Vec::new()
             } else {
-                verdict::internal::addresses(evaluator)
+                verdict::internal::addresses_with_unreached(evaluator, |agent| {
+                    let mut regions = entry.regions.values();
+                    regions.find_map(|region| region.failed_address(agent))
+                })
             },
             share: evaluator.failing_share(),
             suspicion: evaluator.suspicion(),

@@ -26,6 +26,7 @@ pub(super) struct MonitorEntry {
     /// A hash of the settings that decide whether a probe succeeds.
     pub(super) probe_hash: u64,
     pub(super) is_paused: bool,
+    pub(super) skips_address_checks: bool,
     /// Whether stored evidence is being replayed, during which the evaluator has no deadline.
     pub(super) is_replaying: bool,
     /// The effective probe interval, once the scheduler has set it.
@@ -60,6 +61,7 @@ impl MonitorEntry {
             generation: monitor.generation,
             probe_hash: 0,
             is_paused: false,
+            skips_address_checks: false,
             is_replaying: false,
             interval: None,
             labels: SmallMap::default(),

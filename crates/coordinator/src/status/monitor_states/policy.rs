@@ -50,6 +50,27 @@ impl MonitorStates {
         }
     }
 
+    /// Sets whether a monitor has `address_checks: false`.
+    pub(crate) fn skip_address_checks(&self, monitor: &str, is_skipped: bool) {
+        let mut state = self.lock();
+        let Some(entry) = state.monitors.get_mut(monitor) else {
+            return;
+        };
+
+        let was_skipped = std::mem::replace(&mut entry.skips_address_checks, is_skipped);
+        if is_skipped && !was_skipped {
+            verdict::internal::stop_address_checks(&mut entry.evaluator);
+            state.publish(monitor);
+        }
+    }
+
+    /// Sets whether a monitor ignores the warning about a slow server.
+    pub(crate) fn ignore_slowness(&self, monitor: &str, is_ignored: bool) {
+        if let Some(entry) = self.lock().monitors.get_mut(monitor) {
+            verdict::internal::ignore_slowness(&mut entry.evaluator, is_ignored);
+        }
+    }
+
     /// Sets the Unix time at which a monitor's running deploy started, or `None` if none is running.
     pub(crate) fn set_deploy(&self, monitor: &str, running_since: Option<Ms>, now: Instant) {
         let since = running_since.map(|wall| self.clock.monotonic(wall));

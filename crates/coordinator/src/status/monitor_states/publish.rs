@@ -29,6 +29,11 @@ impl State {
             independent: evaluator.panel().usual(),
             quorum: evaluator.quorum(),
             is_drifting: drift.is_some(),
+            rejects_tools: entry
+                .contract
+                .reviews
+                .iter()
+                .any(|review| review.violation().is_some()),
             drift_class: drift.flatten(),
             is_probed: false,
             certificate_expires_at: None,

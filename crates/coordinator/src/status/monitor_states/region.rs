@@ -122,6 +122,12 @@ impl Region {
         self.probes.iter().map(|probe| &*probe.agent)
     }
 
+    /// Returns the address at which an agent's latest probe failed.
+    pub(super) fn failed_address(&self, agent: &str) -> Option<std::net::IpAddr> {
+        let probe = self.probes.iter().find(|probe| *probe.agent == *agent)?;
+        probe.to_last_probe().facts.failed_address
+    }
+
     /// Returns the name of each agent and a copy of its latest probe.
     pub(crate) fn last_probes(&self) -> impl Iterator<Item = (String, LastProbe)> {
         let probes = self.probes.iter();

@@ -88,7 +88,7 @@ impl Table {
             .summary
             .network
             .as_ref()
-            .is_some_and(|it| !it.findings.open.is_empty())
+            .is_some_and(|network| network.findings.is_active())
         {
             self.with_findings.insert(name());
         }

@@ -13,7 +13,7 @@ use serde_json::json;
 use store::Store as _;
 
 use super::trial::Trial;
-use super::{advanced, calls, credential, trial};
+use super::{advanced, calls, credential, ignore, trial};
 use crate::access::keys::Scope;
 use crate::web::client::{decode, encode};
 use crate::web::failure::Failure;
@@ -56,6 +56,7 @@ impl Stored {
             values.add("widgets", "true");
         }
         advanced::describe(spec, &mut values);
+        ignore::describe(&spec.options, &mut values);
         credential::describe(spec, &mut values);
         values
     }
@@ -201,6 +202,7 @@ fn read(
     spec.options.widgets = form.get("widgets") == "true";
     spec.calls = calls::read(form, &spec.calls)?;
     advanced::apply(form, spec.spec_mut())?;
+    ignore::apply(form, &mut spec.options)?;
     credential::apply(form, &mut spec)?;
     Ok(spec)
 }

@@ -81,6 +81,20 @@ fn assert_named(world: &mut World, symptom: Symptom, addresses: &[IpAddr]) {
 }
 
 #[test]
+fn turning_address_checks_off_ends_their_finding_as_an_edit() {
+    let mut world = fleet(3, |_, _| vec![A, SIX], |_, address, _| address == SIX);
+    assert_eq!(symptoms(&mut world, FAULT.start + 4 * MINUTE), [Ipv6Broken]);
+
+    world.addresses = fleet(3, |_, _| vec![A], |_, _, _| false).addresses;
+    crate::internal::stop_address_checks(&mut world.evaluator);
+    assert_eq!(findings(&world), []);
+
+    assert_eq!(symptoms(&mut world, FAULT.end), []);
+    let list = crate::internal::finding_list(&world.evaluator).unwrap();
+    assert_eq!(list.edited, [Ipv6Broken]);
+}
+
+#[test]
 fn an_unused_address_or_family_is_named_while_the_verdict_stays_up() {
     for agents in [1, 3, 8] {
         for (answer, dead, symptom) in [

@@ -206,3 +206,18 @@ fn a_slow_server_outlasts_the_delay_of_its_warning_at_a_short_interval() {
     world.run(1500 * SECOND);
     assert_eq!(world.verdicts(), [UP, (Verdict::Degraded, None)]);
 }
+
+#[test]
+fn ignored_slowness_does_not_hide_failed_checks() {
+    for (is_ignored, reason) in [(false, "latency"), (true, "checks")] {
+        let mut world = World::new(8, |agent, now| match agent {
+            _ if now < 240 * SECOND => Behavior::Healthy,
+            0..4 => Behavior::Slow,
+            _ => Behavior::Violates(&[]),
+        });
+        world.evaluator.policy.quorum = Some(2);
+        crate::internal::ignore_slowness(&mut world.evaluator, is_ignored);
+        world.run(400 * SECOND);
+        assert_eq!(world.evaluator.standing().reason.as_deref(), Some(reason));
+    }
+}

@@ -194,3 +194,98 @@ fn results_queued_behind_a_stall_keep_the_verdict() {
         );
     }
 }
+
+#[test]
+fn outage_lists_the_singled_out_agents_as_failing_and_keeps_its_own_start() {
+    let fleet = [THREE, &[("sa", "d")]].concat();
+    for fault in [Hangs, Unavailable] {
+        let mut world = with_panel(&fleet, 30 * SECOND, move |agent, now| {
+            match (agent, now / SECOND) {
+                (0, 60..) | (1, 240..) => Hangs,
+                (_, 420..) => fault,
+                _ => Healthy,
+            }
+        });
+        world.run(700 * SECOND);
+
+        let outages = world
+            .log
+            .iter()
+            .filter(|change| change.verdict == Verdict::Outage);
+        let [Transition { evidence, why, .. }] = Vec::from_iter(outages)[..] else {
+            panic!("{:#?}", world.log);
+        };
+        assert_eq!((evidence.failing.len(), evidence.abstaining.len()), (4, 0));
+        assert!(!why.contains("weak"), "{why}");
+        assert_eq!(why.contains("for 2 of 4 agents"), fault != Hangs, "{why}");
+
+        let latest = evidence
+            .failing
+            .iter()
+            .map(|said| said.began)
+            .max()
+            .unwrap();
+        assert!((420..450).contains(&((latest - evidence.span_ms) / SECOND)));
+    }
+}
+
+#[test]
+fn block_during_a_tool_failure_is_no_lockout_when_the_other_agent_stops() {
+    for reason in [Reason::ToolError, Reason::Server5xx] {
+        for (interval, stop) in [(30, 390), (30, 320), (60, 390), (120, 390)] {
+            let World {
+                mut evaluator,
+                mut mesh,
+                ..
+            } = with_panel(TWO, interval * SECOND, |_, _| Healthy);
+            let (agents, block) = (names(), 300 / interval * interval);
+            for second in (0..1200).step_by(5) {
+                let now = second * SECOND;
+                let running = if second < stop { 2 } else { 1 };
+                for (index, agent) in (0..running).zip(&agents) {
+                    mesh.handle_heard(agent, now);
+                    if second % interval != index * interval / 2 {
+                        continue;
+                    }
+                    let mut seen = Seen {
+                        began: now,
+                        seq: second,
+                        outcome: Outcome::Ok,
+                        ..Seen::default()
+                    };
+                    if index == 0 && second >= block {
+                        seen.outcome = failed(Step::Initialize, Reason::Forbidden);
+                    } else if second >= 120 {
+                        seen.outcome = failed(Step::ToolsCall, reason);
+                        seen.tool = Behavior::ToolFails.failing_tool();
+                    }
+                    evaluator.handle_outcome(agent, &seen, &mesh, now);
+                    evaluator.handle_attestation(agent, second, Attested::Full, &mesh, now);
+                }
+                mesh.handle_timeout(now);
+                evaluator.handle_timeout(&mesh, now);
+                assert_ne!(
+                    evaluator.current.verdict,
+                    Verdict::AuthWalled,
+                    "{reason} {interval} {stop} at {second}"
+                );
+            }
+            assert_eq!(
+                evaluator.current.evidence.rule, "2g",
+                "{reason} {interval} {stop}"
+            );
+        }
+    }
+}
+
+#[test]
+fn only_address_lists_the_agent_that_cannot_connect() {
+    let address = std::net::IpAddr::from([192, 0, 2, 1]);
+    let mut world = with_panel(THREE, INTERVAL, broken(&[0], Hangs));
+    world.run(150 * SECOND);
+
+    let views = crate::internal::addresses_with_unreached(&world.evaluator, |_| Some(address));
+    assert_eq!(views.len(), 1);
+    assert_eq!(views[0].failing, ["agent-0"]);
+    assert_eq!(views[0].reason, Some(Reason::TcpTimeout));
+}

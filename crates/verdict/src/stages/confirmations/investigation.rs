@@ -6,6 +6,7 @@ use model::verdict::Verdict;
 use super::budget::BUDGET_WINDOW;
 use super::{Confirmations, RETRY_DELAY, SPAN_MARGIN};
 use crate::Ms;
+use crate::current::is_partial;
 use crate::stages::evidence::{Ballot, Vote};
 use crate::stages::rules::weak::awaits_weak_outage;
 use crate::stages::view::{LevelTally, Onset, Tally, View};
@@ -120,6 +121,8 @@ impl Confirmations {
                 _ => long_interval_retry_delay(view),
             };
             self.ask_later(index, next_retry_at(view, index, gap));
+        } else if age < FAST_RETRY_PERIOD && watches_for_recovery(view, index) {
+            self.ask_later(index, view.now + RECOVERY_ROUND_INTERVAL);
         } else if keeps_probing {
             self.ask_later(index, view.now + long_interval_retry_delay(view));
         }
@@ -150,7 +153,7 @@ impl Confirmations {
         };
         let is_long =
             now.saturating_sub(open.onset.wave) > CONFIRMATION_PERIOD && !has_long_interval(view);
-        if is_long && view.current.verdict != Verdict::Outage {
+        if is_long && view.current.verdict != Verdict::Outage && !is_partial(view.current.verdict) {
             return;
         }
         let votes = view.ballots.votes(index);
@@ -276,6 +279,23 @@ pub(crate) fn is_over(view: &View, tally: &Tally) -> bool {
         && !is_waiting
         && succeeding >= needed
         && view.now.saturating_sub(onset.began) > MIN_INVESTIGATION_DURATION
+}
+
+/// Returns whether this agent keeps probing a new outage, so that the end of a restart is seen when it
+/// happens. One agent is enough. A server that hangs or has a failing tool gets no further load.
+fn watches_for_recovery(view: &View, index: usize) -> bool {
+    let failing = !view.faulty()
+        & !view.witnesses.blocked
+        & view.set_of(|agent| {
+            let observation = view.ballots.votes(agent)[0].observation;
+            observation.is_fail() && !observation.is_timeout()
+        });
+    let is_probed_anyway =
+        view.policy.interval <= RECOVERY_ROUND_INTERVAL * Ms::from(failing.count_ones());
+
+    view.current.verdict == Verdict::Outage
+        && failing.trailing_zeros() as usize == index
+        && !is_probed_anyway
 }
 
 /// Returns whether scheduled probes are too far apart to detect a recovery promptly.

@@ -1,15 +1,16 @@
 //! The results at each address of a target that has several, and which addresses are bad.
 
+mod table;
+
 use std::net::IpAddr;
 
 use model::{Class, Reason};
 
-use crate::address::{Attempt, AttemptKind};
+use crate::address::AttemptKind;
 use crate::witness::Set;
 use crate::{Ms, Panel};
+pub(crate) use table::Addresses;
 
-/// Maximum number of addresses of one monitor. The working one that was seen longest ago is evicted first.
-const MAX_ADDRESSES: usize = 8;
 /// An address that nobody has tried for this long has left DNS. An agent's failure expires as well.
 const ABSENCE: Ms = 600_000;
 /// The failures in a row that make an address bad, and the successes that end that.
@@ -18,6 +19,12 @@ const MIN_RUN: u8 = 3;
 const MIN_DURATION: Ms = 60_000;
 /// Every agent that can try an address has done so within this time.
 const CHECK_ROUND: Ms = 150_000;
+
+/// Returns the time within which agents report on an address that they suspect. They check it every
+/// minute or interval, and send the result with their next probe.
+pub(crate) fn report_period(interval: Ms) -> Ms {
+    interval.max(60_000) * 5 / 2
+}
 
 /// One agent's failures in a row at an address.
 #[derive(Debug, Clone, Copy)]
@@ -48,6 +55,11 @@ pub(crate) struct AddressResults {
     /// The agents whose latest attempt succeeded.
     pub(crate) ok: Set,
     pub(crate) succeeded_at: Option<Ms>,
+    /// The latest success that went beyond the handshake.
+    pub(crate) answered_at: Option<Ms>,
+    /// The latest successful probe. Unlike a check, it shows that DNS leads clients here.
+    pub(crate) served_at: Option<Ms>,
+    pub(crate) failed_at: Option<Ms>,
     /// The first success after the latest failure.
     pub(crate) working_since: Option<Ms>,
     /// When an agent last succeeded here after a failure.
@@ -58,12 +70,10 @@ pub(crate) struct AddressResults {
     pub(crate) trouble: Option<Box<Trouble>>,
 }
 
-/// Empty for a target with one address.
-#[derive(Debug, Default)]
-pub(crate) struct Addresses {
-    pub(crate) all: Vec<AddressResults>,
-    /// Whether agents run checks, which soon show whether an address explains a failure.
-    pub(crate) has_checks: bool,
+impl Streak {
+    fn outlasts_contrast(&self) -> bool {
+        self.contrasted_at.is_some_and(|at| at < self.latest)
+    }
 }
 
 impl Trouble {
@@ -97,6 +107,9 @@ impl AddressResults {
             address,
             ok: 0,
             succeeded_at: None,
+            answered_at: None,
+            served_at: None,
+            failed_at: None,
             working_since: None,
             returned_at: None,
             failed_probes: 0,
@@ -128,7 +141,35 @@ impl AddressResults {
             })
     }
 
+    /// Returns whether an agent has failed here so recently that the address is still in DNS.
+    pub(crate) fn has_fresh_failure(&self, interval: Ms, now: Ms) -> bool {
+        self.failed_at
+            .is_some_and(|at| now < at + report_period(interval))
+    }
+
+    /// Returns whether the address still fails although another has worked. One that DNS has replaced does not.
+    pub(crate) fn keeps_failing(&self, interval: Ms, now: Ms) -> bool {
+        let has_failed_again =
+            |trouble: &Trouble| trouble.is_bad || trouble.agents(Streak::outlasts_contrast) != 0;
+
+        self.is_blamed()
+            && self.succeeded_at < self.failed_at
+            && self.has_fresh_failure(interval, now)
+            && self.trouble.as_deref().is_some_and(has_failed_again)
+    }
+
+    /// Returns whether this address has passed the step at which another fails, since those failures began.
+    pub(crate) fn works_despite(&self, other: &Trouble) -> bool {
+        let passed_at = if other.is_tested_by(AttemptKind::Handshake) {
+            self.succeeded_at
+        } else {
+            self.answered_at
+        };
+        self.trouble.is_none() && passed_at > Some(other.since)
+    }
+
     fn record_failure(&mut self, agent: usize, error: Reason, began: Ms) {
+        self.failed_at = self.failed_at.max(Some(began));
         self.ok &= !(1 << agent);
         self.working_since = None;
         let trouble = self.trouble.get_or_insert_with(|| {
@@ -186,7 +227,7 @@ impl AddressResults {
         }
         let convinced = voters
             & trouble.agents(|it| {
-                it.contrasted_at.is_some_and(|at| at < it.latest)
+                it.outlasts_contrast()
                     && it.count >= MIN_RUN
                     && it.latest >= it.first + MIN_DURATION
             });
@@ -202,176 +243,6 @@ impl AddressResults {
         trouble.successes = 0;
         if failing == 0 {
             self.trouble = None;
-        }
-    }
-}
-
-impl Addresses {
-    pub(crate) fn has_trouble(&self) -> bool {
-        self.all.iter().any(|it| it.trouble.is_some())
-    }
-
-    /// Call this before the attempts of an agent's failed probe.
-    pub(crate) fn begin_failed_probe(&mut self, agent: usize) {
-        for entry in &mut self.all {
-            entry.failed_probes &= !(1 << agent);
-        }
-    }
-
-    pub(crate) fn record(&mut self, agent: usize, attempt: Attempt, now: Ms) {
-        self.has_checks |= attempt.kind != AttemptKind::Probe;
-        let Some(entry) = self.entry(attempt.address, now) else {
-            return;
-        };
-        let bit = 1 << agent;
-        if let Some(error) = attempt.error {
-            entry.seen_at = now;
-            entry.record_failure(agent, error, attempt.began);
-            if let Some(trouble) = &mut entry.trouble {
-                trouble.has_handshake_failed |= attempt.kind == AttemptKind::Handshake;
-            }
-            if attempt.kind == AttemptKind::Probe {
-                entry.failed_probes |= bit;
-            }
-            // An agent that fails at every address says nothing about one of them.
-            if self.all.iter().all(|it| it.ok & bit == 0) {
-                for streak in self.streaks_of(agent, |_| true) {
-                    *streak = Streak {
-                        first: streak.latest,
-                        count: 1,
-                        contrasted_at: None,
-                        ..*streak
-                    };
-                }
-            }
-        } else if entry
-            .trouble
-            .as_ref()
-            .is_none_or(|it| it.is_tested_by(attempt.kind))
-        {
-            entry.seen_at = now;
-            entry.record_success(agent, attempt.began);
-            // If this address fails at times too, the server is at fault.
-            let is_steady = entry
-                .returned_at
-                .is_none_or(|at| at + MIN_DURATION <= attempt.began);
-            for streak in self.streaks_of(agent, |it| it.is_tested_by(attempt.kind)) {
-                if is_steady && streak.first < attempt.began {
-                    streak.contrasted_at.get_or_insert(attempt.began);
-                }
-            }
-        }
-    }
-
-    fn streaks_of(
-        &mut self,
-        agent: usize,
-        is_selected: impl Fn(&Trouble) -> bool,
-    ) -> impl Iterator<Item = &mut Streak> {
-        let troubles = self
-            .all
-            .iter_mut()
-            .filter_map(|it| it.trouble.as_mut())
-            .filter(move |it| is_selected(it));
-        troubles
-            .flat_map(|it| &mut it.streaks)
-            .filter(move |it| it.agent == agent)
-    }
-
-    /// Returns an address's entry.
-    fn entry(&mut self, address: IpAddr, now: Ms) -> Option<&mut AddressResults> {
-        if self.all.iter().all(|it| it.address != address) {
-            if self.all.len() == MAX_ADDRESSES {
-                let oldest = (0..MAX_ADDRESSES).min_by_key(|index| {
-                    let entry = &self.all[*index];
-                    (
-                        self.is_last_working(entry),
-                        entry.is_bad(),
-                        entry.trouble.is_some(),
-                        entry.seen_at,
-                    )
-                });
-                self.all.remove(oldest?);
-            }
-            self.all.reserve_exact(1);
-            self.all.push(AddressResults::new(address, now));
-            self.all.sort_by_key(|it| it.address);
-        }
-        self.all.iter_mut().find(|it| it.address == address)
-    }
-
-    /// Returns whether a family would look broken without this entry.
-    fn is_last_working(&self, entry: &AddressResults) -> bool {
-        let family = self
-            .all
-            .iter()
-            .filter(|it| it.address.is_ipv4() == entry.address.is_ipv4());
-        entry.trouble.is_none() && family.filter(|it| it.trouble.is_none()).count() == 1
-    }
-
-    /// Evicts what has expired. Call this only after a response, so that silence ends no finding.
-    pub(crate) fn expire(&mut self, interval: Ms, now: Ms) {
-        // Checks arrive with results.
-        let lifetime = ABSENCE.max(3 * interval);
-        self.all.retain(|it| now < it.seen_at + lifetime);
-        for trouble in self.all.iter_mut().filter_map(|it| it.trouble.as_mut()) {
-            trouble.streaks.retain(|it| now < it.latest + lifetime);
-        }
-    }
-
-    pub(crate) fn judge(&mut self, panel: &Panel, voters: Set, now: Ms) {
-        for entry in &mut self.all {
-            entry.judge(panel, voters, now);
-        }
-    }
-
-    /// Makes the address of a stored finding bad again.
-    pub(crate) fn restore(
-        &mut self,
-        address: IpAddr,
-        error: Reason,
-        since: Ms,
-        agents: impl Iterator<Item = usize>,
-        now: Ms,
-    ) {
-        if let Some(entry) = self.entry(address, now) {
-            entry.trouble = Some(Box::new(Trouble {
-                since,
-                error,
-                is_bad: true,
-                successes: 0,
-                streaks: Vec::new(),
-                has_handshake_failed: false,
-            }));
-            agents.for_each(|agent| entry.record_failure(agent, error, now));
-        }
-    }
-
-    /// Restarts the wait for absent addresses, because no check could arrive.
-    pub(crate) fn resume(&mut self, now: Ms) {
-        for entry in self.all.iter_mut().filter(|it| it.is_bad()) {
-            entry.seen_at = now;
-        }
-    }
-
-    /// Adapts to a new panel. `before` holds each agent's previous index.
-    pub(crate) fn reindex(&mut self, before: &[Option<usize>]) {
-        let moves = || {
-            before
-                .iter()
-                .enumerate()
-                .filter_map(|(new, old)| Some((new, (*old)?)))
-        };
-        let convert = |set: Set| moves().fold(0, |all, (new, old)| all | (set >> old & 1) << new);
-        for entry in &mut self.all {
-            entry.ok = convert(entry.ok);
-            entry.failed_probes = convert(entry.failed_probes);
-            if let Some(trouble) = &mut entry.trouble {
-                trouble.streaks.retain_mut(|streak| {
-                    let moved = moves().find(|(_, old)| *old == streak.agent);
-                    moved.inspect(|(new, _)| streak.agent = *new).is_some()
-                });
-            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Detects that one agent's path to a target has become slow or lossy, from its scheduled probes.
 
 mod addresses;
+mod extent;
 
 use std::net::IpAddr;
 
@@ -363,17 +364,6 @@ impl Path {
             }
             Measure::ServerTime => is_back(&self.server, SERVER_MARGIN),
         }
-    }
-
-    /// Returns how long before the latest probe the first affected one began.
-    pub(crate) fn age(&self, measure: Measure, interval: Ms) -> Ms {
-        let probes = match measure {
-            Measure::Loss => self.marks.checked_ilog2().unwrap_or(0),
-            Measure::RoundTrip | Measure::SharedRoundTrip => self.round_trip.state.age(interval),
-            Measure::ServerTime => self.server.state.age(interval),
-            Measure::OverLimit => self.over_limit.age(interval),
-        };
-        Ms::from(probes) * interval
     }
 
     pub(crate) fn trend(&self, measure: Measure) -> Trend {

@@ -1,7 +1,5 @@
 //! The findings about a target's addresses. They name no region.
 
-use std::net::IpAddr;
-
 use model::internal::phrase;
 
 use super::{agents_of, may_start};
@@ -10,6 +8,7 @@ use crate::address::DnsFacts;
 use crate::finding::{Finding, FindingList, Symptom};
 use crate::stages::evidence::{AddressResults, DnsAnswers};
 use crate::stages::view::View;
+use crate::transition::address_split::list;
 use crate::witness::Set;
 
 /// How long a DNS answer must last to start a finding.
@@ -98,7 +97,7 @@ fn of_bad_addresses(
         .addresses
         .all
         .iter()
-        .filter(|it| it.trouble.is_none() && it.succeeded_at > Some(first.since));
+        .filter(|entry| entry.works_despite(first));
     let working = Vec::from_iter(working.map(|it| it.address));
     let mut finding = Finding::new(
         symptom,
@@ -198,8 +197,4 @@ fn of_dns(
         },
         ..Finding::new(symptom, first.since, view.panel, affected, 0)
     })
-}
-
-fn list(addresses: &[IpAddr]) -> String {
-    Vec::from_iter(addresses.iter().map(IpAddr::to_string)).join(", ")
 }

@@ -4,56 +4,189 @@ use model::verdict::Verdict;
 
 use super::Proposal;
 use crate::Ms;
-use crate::labels::{Cause, RuleId, Scope};
-use crate::stages::evidence::AddressResults;
-use crate::stages::view::View;
+use crate::labels::{Cause, Harm, RuleId, Scope};
+use crate::stages::evidence::{AddressResults, report_period};
+use crate::stages::view::{Tally, View};
+use crate::transition::address_split::AddressSplit;
 
 /// How long after the first failed probe began a regional fault waits for address checks.
 const CHECK_TIMEOUT: Ms = 45_000;
+/// If no probe has used a working address for this long, DNS no longer leads clients to it.
+const ROTATION_PERIOD: Ms = 600_000;
 
-/// Names the addresses in a proposal of rule 3 or 4. Returns `None` to keep the verdict until checks arrive.
+/// Names the addresses that explain a proposal. Returns `None` to keep the verdict until checks arrive.
 pub(super) fn refine(view: &View, proposal: Proposal) -> Option<Proposal> {
-    let is_about_failures = matches!(proposal.rule, RuleId::Intermittent | RuleId::Persistent)
-        && proposal.failing != 0
-        && !proposal.reason.is_some_and(Cause::is_refusal);
-    let used = Vec::from_iter(
-        view.addresses
-            .all
-            .iter()
-            .filter(|it| it.failed_probes & proposal.failing != 0),
-    );
-    let located = used.iter().fold(0, |set, it| set | it.failed_probes);
-    if !is_about_failures || proposal.level > 0 || proposal.failing & !located != 0 {
+    if is_unnoticed(&proposal) {
+        return Some(continued(view).unwrap_or(proposal));
+    }
+    let Some(used) = used_addresses(view, &proposal) else {
+        return Some(proposal);
+    };
+    if proposal.verdict == Verdict::Outage
+        && view.current.verdict != Verdict::Outage
+        && is_rotating(view, &used)
+    {
+        return Some(blame(&used, proposal));
+    }
+    if !matches!(proposal.rule, RuleId::Intermittent | RuleId::Persistent) {
         return Some(proposal);
     }
+
     // The rules remember failures for longer than their address takes to recover.
-    let has_recovered = |it: &AddressResults| {
+    let has_recovered = |entry: &AddressResults| {
         view.current.evidence.is_by(RuleId::BadAddress)
-            && it
+            && entry
                 .trouble
                 .as_ref()
-                .is_none_or(|it| it.since < view.current.since)
-            && it.working_since.is_some()
+                .is_none_or(|trouble| trouble.since < view.current.since)
+            && entry.succeeded_at > entry.failed_at
     };
-    if used.iter().all(|it| it.is_blamed() || has_recovered(it)) {
-        return Some(Proposal {
-            verdict: Verdict::Partial,
-            rule: RuleId::BadAddress,
-            scope: Some(Scope::Edges(
-                used.iter().map(|it| it.address.to_string()).collect(),
-            )),
-            reason: used
-                .iter()
-                .find_map(|it| Some(Cause::Reason(it.trouble.as_ref()?.error))),
-            period: None,
-            ..proposal
-        });
+    if used
+        .iter()
+        .all(|entry| entry.is_blamed() || has_recovered(entry))
+    {
+        return Some(blame(&used, proposal));
     }
-    let is_unchecked = |it: &&AddressResults| {
-        it.unopposed()
+
+    let is_unchecked = |entry: &&AddressResults| {
+        entry
+            .unopposed()
             .is_some_and(|trouble| view.now < trouble.since + CHECK_TIMEOUT)
     };
     let awaits_checks =
         view.addresses.has_checks && view.current.is_faultless() && used.iter().all(is_unchecked);
     (!awaits_checks).then_some(proposal)
+}
+
+/// Returns whether a proposal reports nothing that a failing address would hide.
+fn is_unnoticed(proposal: &Proposal) -> bool {
+    let is_harmless = || Harm::of(proposal.scope.as_ref().map(Scope::label).as_deref()).is_none();
+
+    proposal.verdict == Verdict::Up
+        || proposal.is_about_paths()
+        || proposal.reason == Some(Cause::Flapping)
+        || proposal.rule == RuleId::Unnoticed && is_harmless()
+}
+
+/// Returns the addresses of a proposal's failed probes, if all are known.
+fn used_addresses<'a>(view: &View<'a>, proposal: &Proposal) -> Option<Vec<&'a AddressResults>> {
+    if proposal.failing == 0 || proposal.level > 0 || proposal.reason.is_some_and(Cause::is_refusal)
+    {
+        return None;
+    }
+
+    let entries = view.addresses.all.iter();
+    let used = Vec::from_iter(entries.filter(|entry| entry.failed_probes & proposal.failing != 0));
+    let located = used.iter().fold(0, |set, entry| set | entry.failed_probes);
+    (proposal.failing & !located == 0).then_some(used)
+}
+
+/// Returns the addresses that work while all of `used` are to blame.
+fn alternatives<'a>(view: &View<'a>, used: &[&AddressResults]) -> Vec<&'a AddressResults> {
+    let works = |other: &&AddressResults| {
+        used.iter().all(|entry| {
+            entry.is_blamed()
+                && entry
+                    .trouble
+                    .as_ref()
+                    .is_some_and(|trouble| other.works_despite(trouble))
+        })
+    };
+    view.addresses.all.iter().filter(works).collect()
+}
+
+/// Returns whether DNS also leads clients to an address that works, so that all probes fail only by chance.
+fn is_rotating(view: &View, used: &[&AddressResults]) -> bool {
+    let is_within = |at: Option<Ms>, period: Ms| at.is_some_and(|at| view.now < at + period);
+    let is_in_rotation = |entry: &AddressResults| {
+        is_within(entry.served_at, ROTATION_PERIOD)
+            && is_within(entry.answered_at, report_period(view.policy.interval))
+    };
+    // A new address may have displaced the working one for good.
+    let is_new = used.iter().any(|entry| entry.succeeded_at.is_none());
+
+    view.policy.rule.is_none()
+        && !is_new
+        && alternatives(view, used).into_iter().any(is_in_rotation)
+}
+
+/// Continues a fault while its address fails, although the latest probes have used another.
+fn continued(view: &View) -> Option<Proposal> {
+    let is_known = view.current.evidence.is_by(RuleId::BadAddress)
+        || view.current.verdict == Verdict::Outage && view.current.evidence.level == 0;
+    if !is_known || view.policy.rule.is_some() {
+        return None;
+    }
+
+    let entries = view.addresses.all.iter();
+    let failing = Vec::from_iter(entries.filter(|entry| {
+        entry.failed_probes != 0 && entry.keeps_failing(view.policy.interval, view.now)
+    }));
+    let proposal = Proposal {
+        failing: failing
+            .iter()
+            .map(|entry| entry.failed_probes)
+            .reduce(|all, agents| all | agents)?,
+        ..Proposal::new(Verdict::Partial, RuleId::BadAddress)
+    };
+    Some(blame(&failing, proposal))
+}
+
+fn blame(addresses: &[&AddressResults], proposal: Proposal) -> Proposal {
+    Proposal {
+        verdict: Verdict::Partial,
+        rule: RuleId::BadAddress,
+        scope: Some(Scope::Edges(
+            addresses
+                .iter()
+                .map(|entry| entry.address.to_string())
+                .collect(),
+        )),
+        reason: addresses
+            .iter()
+            .find_map(|entry| Some(Cause::Reason(entry.trouble.as_ref()?.error))),
+        period: None,
+        ..proposal
+    }
+}
+
+/// Returns whether the addresses that the verdict blames work again or have left DNS, and no probe fails.
+pub(crate) fn has_ended(view: &View, tally: &Tally) -> bool {
+    let mut used = view
+        .addresses
+        .all
+        .iter()
+        .filter(|entry| entry.failed_probes != 0);
+
+    view.current.evidence.is_by(RuleId::BadAddress)
+        && tally.levels[0].fail == 0
+        && used.all(|entry| {
+            entry.succeeded_at > entry.failed_at
+                || !entry.has_fresh_failure(view.policy.interval, view.now)
+        })
+}
+
+/// Returns the addresses that explain an outage or a verdict of this rule, and those that work.
+pub(crate) fn split(view: &View, proposal: &Proposal) -> Option<AddressSplit> {
+    if proposal.verdict != Verdict::Outage && proposal.rule != RuleId::BadAddress {
+        return None;
+    }
+
+    let used = used_addresses(view, proposal)?;
+    let [working, failing] = [alternatives(view, &used), used]
+        .map(|entries| Vec::from_iter(entries.iter().map(|entry| entry.address)));
+    (!working.is_empty()).then_some(AddressSplit { failing, working })
+}
+
+/// Returns whether an outage has spread to an address that its transition reported as working.
+pub(crate) fn has_spread(view: &View) -> bool {
+    let mut failing = view
+        .addresses
+        .all
+        .iter()
+        .filter(|entry| entry.trouble.is_some());
+
+    view.current.verdict == Verdict::Outage
+        && AddressSplit::of(&view.current.evidence)
+            .is_some_and(|split| failing.any(|entry| split.working.contains(&entry.address)))
 }

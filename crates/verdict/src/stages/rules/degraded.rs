@@ -9,7 +9,11 @@ use crate::stages::findings::with;
 use crate::stages::view::{Tally, View};
 use crate::witness::Set;
 
-pub(super) fn slow(view: &View, tally: &Tally, _: &Memory) -> Option<Proposal> {
+pub(super) fn slow(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
+    if view.witnesses.ignores_slowness && noticeable_checks(view, tally, memory).is_some() {
+        return None;
+    }
+
     // Beside a finding, one agent's passing slowness must not make a quorum.
     let explained = super::path::explained(view);
     let unexplained = tally.slow & !explained;

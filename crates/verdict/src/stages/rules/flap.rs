@@ -144,8 +144,9 @@ impl Flaps {
     /// Starts a flap when a quorum fails, however briefly, and ends it on recovery.
     pub(crate) fn track(&mut self, view: &View, tally: &Tally) {
         let now = view.now;
-        if view.in_maintenance {
-            self.current = None; // restarts are expected during maintenance
+        // Restarts are expected during maintenance, and probes meet a bad address by chance.
+        if view.in_maintenance || view.current.evidence.is_by(RuleId::BadAddress) {
+            self.current = None;
             return;
         }
         let protocol = &tally.levels[0];

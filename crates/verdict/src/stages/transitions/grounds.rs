@@ -10,6 +10,7 @@ use crate::stages::rules::outage::span;
 use crate::stages::rules::share::failing_share;
 use crate::stages::rules::{Memory, Proposal, degraded, path};
 use crate::stages::view::{Tally, View, tally};
+use crate::stages::witnesses::singled_out::first_error;
 use crate::transition::{Abstains, Said, sentence_with_share};
 use crate::witness::fault_place::Sides;
 use crate::witness::{Domain, Set, told};
@@ -196,7 +197,41 @@ pub(crate) fn evidence(
         let place = Sides::of(&evidence, view.panel).label();
         evidence.explanations.extend(place);
     }
+    add_singled_out(view, proposal, tally, &mut evidence);
     with_alternative_votes(view, evidence, memory)
+}
+
+/// Lists the singled-out agents as failing when the witnesses fail too. They have not decided the
+/// verdict, but their regions are affected.
+fn add_singled_out(view: &View, proposal: &Proposal, tally: &Tally, evidence: &mut Evidence) {
+    let levels = tally.levels.iter();
+    let persistent = levels.fold(0, |all, level| all | level.persistent);
+    let added = persistent & view.witnesses.blocked & !proposal.failing;
+    let is_global = matches!(proposal.verdict, Verdict::Outage | Verdict::AuthWalled);
+    if !is_global || proposal.failing == 0 || added == 0 {
+        return;
+    }
+
+    let latest = |failing: &[Said]| failing.iter().map(|said| said.began).max().unwrap_or(0);
+    let latest_witness = latest(&evidence.failing);
+    for (index, witness) in view.panel.members(added) {
+        let votes = view.ballots.votes(index);
+        let vote = &votes[first_error(votes).map_or(0, |(level, _)| level)];
+        let said = Said::new(
+            witness,
+            vote.observation.error(),
+            vote.began(),
+            vote.fails(),
+        );
+        evidence
+            .abstaining
+            .retain(|entry| entry.agent != said.agent);
+        evidence.failing.push(said);
+    }
+
+    evidence.independent_failing = view.panel.independent(proposal.failing | added);
+    // The span ends with the latest listed probe, and must still start with the witnesses' first.
+    evidence.span_ms += latest(&evidence.failing) - latest_witness;
 }
 
 /// Returns whether a success rules out one of the explanations, and no shared dependency remains.

@@ -6,7 +6,7 @@ use model::{Class, Reason};
 use super::{waiting_for, witnesses};
 use crate::current::CurrentVerdict;
 use crate::labels::{RuleId, SINGLED_OUT};
-use crate::transition::{Said, Transition};
+use crate::transition::{Evidence, Said, Transition};
 
 /// Why the evidence for a verdict is weak.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +28,13 @@ impl Weakness {
 
     pub(super) fn of_current(current: &CurrentVerdict) -> Option<Self> {
         let failing = &current.evidence.failing;
-        let is_admitted = !failing.is_empty() && failing.iter().all(has_server_error);
+        let is_cause =
+            |agent: &&Said| agent.reason.map(Reason::as_str) == current.reason.as_deref();
+        let is_admitted = if lists_singled_out(&current.evidence) {
+            failing.iter().filter(is_cause).any(has_server_error)
+        } else {
+            !failing.is_empty() && failing.iter().all(has_server_error)
+        };
         if is_admitted {
             return None;
         }
@@ -68,12 +74,21 @@ fn explain(current: &CurrentVerdict) -> Option<(String, String)> {
         Some((format!("This is weak evidence, because {cause}"), advice))
     };
     let (all, waiting) = (witnesses(evidence.independent), waiting_for(evidence));
+    let reporting = evidence
+        .independent_eligible
+        .max(evidence.independent_failing);
+    let has_singled_out = lists_singled_out(evidence)
+        || evidence
+            .abstaining
+            .iter()
+            .any(|agent| agent.why == SINGLED_OUT);
+
     if is_single && evidence.independent < 2 {
         weak(
             "the monitor has only 1 independent witness",
             format!(". An agent at a second provider, in another region, {benefit}"),
         )
-    } else if is_single && evidence.abstaining.iter().any(|it| it.why == SINGLED_OUT) {
+    } else if is_single && has_singled_out {
         weak(
             "the target was already refusing or failing other agents",
             waiting,
@@ -86,9 +101,8 @@ fn explain(current: &CurrentVerdict) -> Option<(String, String)> {
     } else if is_outage
         && evidence.decided_by.is_none()
         && evidence.independent > 3
-        && evidence.independent_eligible < 3
+        && reporting < 3
     {
-        let reporting = evidence.independent_eligible;
         Some((
             format!("This is weaker evidence than usual, because only {reporting} of {all} report"),
             waiting,
@@ -101,6 +115,11 @@ fn explain(current: &CurrentVerdict) -> Option<(String, String)> {
     } else {
         None
     }
+}
+
+/// Returns whether the failing agents include some that have no vote, because they are singled out.
+const fn lists_singled_out(evidence: &Evidence) -> bool {
+    evidence.independent_failing > evidence.independent_eligible
 }
 
 /// Returns whether an agent received an error from the server, which its own network cannot cause.

@@ -7,7 +7,7 @@ use super::{Mode, new_name};
 use crate::access::keys::Scope;
 use crate::web::failure::Failure;
 use crate::web::form::{Form, field, options};
-use crate::web::setup::{advanced, arguments, calls, credential, trial};
+use crate::web::setup::{advanced, arguments, calls, credential, ignore, trial};
 
 const EXAMPLE_URL: &str = "https://mcp.example.com/mcp";
 
@@ -40,6 +40,7 @@ pub(super) async fn declare(form: &mut Form<'_>, mode: Mode<'_>) -> Result<(), F
     let defaults = MonitorDefinition::new(EXAMPLE_URL.parse().map_err(Failure::internal)?);
     declare_name(form, mode, url.as_ref(), &defaults);
     advanced::declare(form, &defaults);
+    ignore::declare(form);
     let trial_label = if form.content.trial.is_some() {
         "Try again"
     } else {

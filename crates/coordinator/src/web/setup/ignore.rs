@@ -1,0 +1,119 @@
+//! The form that ignores one warning, and the section of a monitor's form that lists them all.
+
+use api_types::monitors::ManagedBy;
+use axum::Extension;
+use axum::extract::Path;
+use model::MonitorOptions;
+use model::monitor::WarningKind;
+use pages::internal::Input;
+use serde_json::json;
+
+use super::monitor::{self, Stored};
+use crate::web::failure::Failure;
+use crate::web::fields::Fields;
+use crate::web::form::typed::joined;
+use crate::web::form::{Form, field};
+use crate::web::visit::{Page, Visit, done};
+
+const WARNINGS: &str = "ignore_warnings";
+const TOOLS: &str = "ignore_tools";
+const TOOLS_HINT: &str = "Names, separated by commas. * matches any text, as in beta_*.";
+const EFFECT: &str = "An ignored warning opens no incident, but the monitor's page still shows the finding. Outages always page.";
+
+/// Adds the initial values for a stored monitor.
+pub(super) fn describe(options: &MonitorOptions, values: &mut Fields) {
+    for kind in &options.ignore_warnings {
+        values.add(WARNINGS, kind.as_str());
+    }
+    values.add(TOOLS, joined(&options.ignore_tools));
+}
+
+pub(super) fn declare(form: &mut Form<'_>) {
+    form.section("Ignored warnings", EFFECT).is_folded = true;
+    let kinds = Input::Picker(WarningKind::ALL.iter().map(ToString::to_string).collect());
+    form.row([field(WARNINGS, "Warnings to ignore", kinds, "")]);
+    form.row([field(
+        TOOLS,
+        "Tools whose changes to ignore",
+        Input::Text,
+        TOOLS_HINT,
+    )]);
+}
+
+/// Applies the section. A form of an earlier release lacks it.
+pub(super) fn apply(form: &Form<'_>, options: &mut MonitorOptions) -> Result<(), Failure> {
+    if form.values.has(TOOLS) {
+        options.ignore_warnings = form.read_list(WARNINGS)?;
+        options.ignore_tools = form.read_list(TOOLS)?;
+    }
+    Ok(())
+}
+
+/// Ignores the warning in the parameter `kind`, and returns to the one in `incident`.
+pub(super) async fn confirm(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    let (mut form, stored) = monitor::open(&visit, &name, "ignore").await?;
+    let kind: WarningKind = visit
+        .query
+        .get("kind")
+        .parse()
+        .map_err(|error| Failure::field("/kind", format!("{error}")))?;
+
+    form.content.title = format!("Ignore {kind} warnings for {name}");
+    form.content.intro = EFFECT;
+    form.content.buttons = vec![("save", "Ignore for this monitor")];
+    if !form.content.action.is_empty() {
+        form.content.action = visit.url(&form.content.action, &["kind", "incident"]);
+    }
+    if let Ok(id) = visit.query.get("incident").parse::<u64>() {
+        form.content.parent = (format!("/ui/incidents/{id}"), format!("Incident #{id}"));
+    }
+    if kind == WarningKind::ToolChanges {
+        form.row([
+            field(TOOLS, "Only for these tools", Input::Text, TOOLS_HINT).with_default("All tools"),
+        ]);
+    }
+    if stored.monitor.managed_by != ManagedBy::Api || json!(stored.monitor)["source"].is_string() {
+        form.content
+            .warnings
+            .push(line_to_add(&stored.spec.options, kind));
+    }
+
+    if !visit.is_submission() {
+        return form.show(None).await;
+    }
+    match save(&mut form, stored, kind).await {
+        Ok(()) => done(&form.content.parent.0, "ignored"),
+        Err(failure) => form.show(Some(failure)).await,
+    }
+}
+
+fn line_to_add(options: &MonitorOptions, kind: WarningKind) -> String {
+    let mut kinds = options.ignore_warnings.clone();
+    kinds.insert(kind);
+    format!(
+        "Give the monitor this line in its file: `{WARNINGS}: [{}]` in YAML, or `{WARNINGS} = {}` in TOML.",
+        joined(&kinds),
+        json!(kinds)
+    )
+}
+
+async fn save(form: &mut Form<'_>, mut stored: Stored, kind: WarningKind) -> Result<(), Failure> {
+    let options = &mut stored.spec.options;
+    let mut patterns: Vec<String> = form.read_list(TOOLS)?;
+    if patterns.is_empty() {
+        options.ignore_warnings.insert(kind);
+    } else {
+        patterns.retain(|pattern| !options.ignore_tools.contains(pattern));
+        options.ignore_tools.extend(patterns);
+    }
+
+    monitor::apply(
+        form,
+        &stored.monitor.id,
+        &stored.spec,
+        stored.monitor.generation,
+        false,
+    )
+    .await?;
+    Ok(())
+}

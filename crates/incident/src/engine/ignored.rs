@@ -1,0 +1,194 @@
+//! Classifies the warnings that a monitor can ignore, and closes or withholds them.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use api_types::incidents::{IncidentSeverity, MemberState, TimelineEvent};
+use api_types::internal::EDIT_NOTE;
+use api_types::member_facts::{MemberFacts, MonitorEdit};
+use assessment::internal::{Cause, Concern};
+use model::monitor::WarningKind;
+use model::verdict::Verdict;
+
+use super::Engine;
+use super::observe::Update;
+use crate::topic::Topic;
+use crate::{Details, Entry, Ms, Observation, Signal, Subject};
+
+/// A problem that a monitor can ignore. It is never critical.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ignorable {
+    /// A warning of this kind.
+    Warning(WarningKind),
+    /// A `partial` verdict that blames addresses, with the kind for their family if they share one.
+    BlamedAddresses(Option<WarningKind>),
+    /// A verdict that the tool list degrades, because it has changed or violates a requirement.
+    DegradedTools,
+}
+
+impl Ignorable {
+    /// Classifies the problem that an observation reports.
+    #[must_use]
+    pub fn of(seen: &Observation, facts: Option<&MemberFacts>) -> Option<Self> {
+        let condition = seen.condition()?;
+        if condition.severity == IncidentSeverity::Critical || condition.keeps_severity {
+            return None;
+        }
+        Self::of_warning(&seen.subject, seen.verdict, &condition.details, facts)
+    }
+
+    /// Returns the entry of `ignore_warnings` that closes an open warning about it.
+    #[must_use]
+    pub const fn kind(self) -> Option<WarningKind> {
+        match self {
+            Self::Warning(kind) => Some(kind),
+            Self::BlamedAddresses(_) => Some(WarningKind::Addresses),
+            // A change has its own incident, so this one is about a requirement.
+            Self::DegradedTools => None,
+        }
+    }
+
+    fn of_warning(
+        subject: &Subject,
+        verdict: Option<Verdict>,
+        details: &Details,
+        facts: Option<&MemberFacts>,
+    ) -> Option<Self> {
+        let concern = Topic::of(subject).concern()?;
+        if concern == Concern::Verdict {
+            Self::of_verdict(verdict?, details, facts)
+        } else if concern == Concern::AgentNetwork {
+            Self::of_verdict(Verdict::Degraded, details, None)
+        } else if concern != Concern::Expiry {
+            concern.warning_kind().map(Self::Warning)
+        } else if details.is_certificate_expiry() {
+            Some(Self::Warning(WarningKind::Certificate))
+        } else {
+            Some(Self::Warning(WarningKind::Credential))
+        }
+    }
+
+    fn of_verdict(
+        verdict: Verdict,
+        details: &Details,
+        facts: Option<&MemberFacts>,
+    ) -> Option<Self> {
+        let kind = match (verdict, details.assess(verdict).with_stored(facts).cause) {
+            // A pending problem loses its facts in a restart.
+            (Verdict::Partial, cause) if cause == Cause::Addresses || facts.is_none() => {
+                return Self::of_addresses(details.scope.as_deref()?);
+            }
+            (Verdict::Degraded, _) if details.is_about_tools() => return Some(Self::DegradedTools),
+            (Verdict::Degraded, _) if details.is_certificate_check() => WarningKind::Certificate,
+            (Verdict::Degraded, Cause::Latency) => WarningKind::SlowServer,
+            (Verdict::Degraded, Cause::SlowPath) => WarningKind::SlowPath,
+            (Verdict::Degraded, Cause::LossyPath) => WarningKind::PacketLoss,
+            _ => return None,
+        };
+        Some(Self::Warning(kind))
+    }
+
+    fn of_addresses(scope: &str) -> Option<Self> {
+        let family = |part: &str| match part.strip_prefix("edge:")?.parse().ok()? {
+            IpAddr::V4(_) => Some(WarningKind::Ipv4),
+            IpAddr::V6(_) => Some(WarningKind::Ipv6),
+        };
+        let families: BTreeSet<_> = scope.split(" + ").map(family).collect::<Option<_>>()?;
+        let shared = if families.len() == 1 {
+            families.first().copied()
+        } else {
+            None
+        };
+        Some(Self::BlamedAddresses(shared))
+    }
+}
+
+impl Engine {
+    /// Classifies the warning that a subject has in an incident, unless it has ended.
+    #[must_use]
+    pub fn open_warning(&self, subject: &Subject) -> Option<Ignorable> {
+        let (_, member) = self.member(subject)?;
+        if member.severity == IncidentSeverity::Critical || member.until.is_some() {
+            return None;
+        }
+
+        let verdict = if member.state == MemberState::Muted {
+            member.worst.0
+        } else {
+            member.verdict
+        };
+        Ignorable::of_warning(
+            subject,
+            verdict,
+            &member.details,
+            member.facts.present.as_ref(),
+        )
+    }
+
+    /// Closes a subject's warning at once, because `edit` has made its monitor ignore it.
+    pub fn close_ignored(&mut self, subject: &Subject, edit: MonitorEdit, now: Ms) {
+        let entry = Entry {
+            monitor: Some(subject.member_name().to_owned()),
+            actor: edit.actor.clone(),
+            ..Entry::new(
+                TimelineEvent::Left,
+                "The monitor now ignores this warning",
+                now,
+            )
+        };
+        let id = self.update_member(subject, |member| {
+            let facts = member.facts.worst.get_or_insert_with(|| {
+                let mut facts = MemberFacts::default();
+                facts.remark.clone_from(&member.worst.1.summary);
+                facts
+            });
+            facts.ended_by_edit = true;
+            facts.ignored = Some(edit);
+            member.worst.1.summary += EDIT_NOTE;
+            // Messages would present a verdict as a further problem that remains.
+            member.verdict = None;
+        });
+
+        if let Some(id) = id {
+            self.log(id, entry);
+            self.dismiss(subject, "the warning is now ignored", now);
+        }
+    }
+
+    /// Ends a subject's episode without waiting for it to settle. Its row then inhibits no other
+    /// warning, and a later problem is not a flap.
+    pub fn dismiss(&mut self, subject: &Subject, reason: &str, now: Ms) {
+        let id = self.update_member(subject, |member| {
+            member.leave(MemberState::Recovered, now);
+            member.is_superseded = true;
+        });
+
+        if let Some(id) = id {
+            self.memberships.remove(subject);
+            self.evaluate(id, &format!("Closed, because {reason}"), now);
+        }
+    }
+
+    /// Applies a verdict whose problem is ignored. Any former problem has ended. This one stays pending,
+    /// because no transition would report it again when the setting is removed.
+    pub fn withhold(&mut self, update: Update, now: Ms) {
+        let mut ending = update.clone();
+        ending.observation.signal = Signal::Clear;
+        self.handle(ending, now);
+
+        let subject = update.observation.subject.clone();
+        self.postpone(update.observation, update.facts);
+        if let Some(pending) = self.pending.get_mut(&subject) {
+            pending.is_ignored = true;
+        }
+    }
+
+    /// Decides which pending problems must not open an incident. The decision is not stored.
+    pub fn review_pending(&mut self, is_ignored: impl Fn(&Subject, Ignorable) -> bool) {
+        for (subject, pending) in &mut self.pending {
+            let facts = pending.facts.as_ref().map(|(_, facts)| facts);
+            pending.is_ignored = Ignorable::of(&pending.observation, facts)
+                .is_some_and(|problem| is_ignored(subject, problem));
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! The addresses of one target: which are tracked, and how a result at one bears on the others.
+
+use std::net::IpAddr;
+use std::ops::Range;
+
+use model::Reason;
+
+use super::{ABSENCE, AddressResults, MIN_DURATION, Streak, Trouble};
+use crate::address::{Attempt, AttemptKind};
+use crate::witness::Set;
+use crate::{Ms, Panel};
+
+/// Maximum number of addresses of one monitor. The working one that was seen longest ago is evicted first.
+const MAX_ADDRESSES: usize = 8;
+
+/// Empty for a target with one address.
+#[derive(Debug, Default)]
+pub(crate) struct Addresses {
+    pub(crate) all: Vec<AddressResults>,
+    /// Whether agents run checks, which soon show whether an address explains a failure.
+    pub(crate) has_checks: bool,
+}
+
+impl Addresses {
+    pub(crate) fn has_trouble(&self) -> bool {
+        self.all.iter().any(|it| it.trouble.is_some())
+    }
+
+    /// Call this before the attempts of an agent's failed probe.
+    pub(crate) fn begin_failed_probe(&mut self, agent: usize) {
+        for entry in &mut self.all {
+            entry.failed_probes &= !(1 << agent);
+        }
+    }
+
+    pub(crate) fn record(&mut self, agent: usize, attempt: Attempt, now: Ms) {
+        self.has_checks |= attempt.kind != AttemptKind::Probe;
+        let Some(entry) = self.entry(attempt.address, now) else {
+            return;
+        };
+        let bit = 1 << agent;
+        if let Some(error) = attempt.error {
+            entry.seen_at = now;
+            entry.record_failure(agent, error, attempt.began);
+            if let Some(trouble) = &mut entry.trouble {
+                trouble.has_handshake_failed |= attempt.kind == AttemptKind::Handshake;
+            }
+            if attempt.kind == AttemptKind::Probe {
+                entry.failed_probes |= bit;
+            }
+            // An agent that fails at every address says nothing about one of them.
+            if self.all.iter().all(|it| it.ok & bit == 0) {
+                for streak in self.streaks_of(agent, |_| true) {
+                    *streak = Streak {
+                        first: streak.latest,
+                        count: 1,
+                        contrasted_at: None,
+                        ..*streak
+                    };
+                }
+            }
+        } else if entry
+            .trouble
+            .as_ref()
+            .is_none_or(|it| it.is_tested_by(attempt.kind))
+        {
+            entry.seen_at = now;
+            entry.record_success(agent, attempt.began);
+            if attempt.kind != AttemptKind::Handshake {
+                entry.answered_at = entry.answered_at.max(Some(attempt.began));
+            }
+            // If this address fails at times too, the server is at fault.
+            let is_steady = entry
+                .returned_at
+                .is_none_or(|at| at + MIN_DURATION <= attempt.began);
+            for streak in self.streaks_of(agent, |it| it.is_tested_by(attempt.kind)) {
+                if is_steady && streak.first < attempt.began {
+                    streak.contrasted_at.get_or_insert(attempt.began);
+                }
+            }
+        }
+    }
+
+    /// Records that a probe has succeeded at an address.
+    pub(crate) fn record_served(&mut self, address: IpAddr, began: Ms) {
+        if let Some(entry) = self.all.iter_mut().find(|entry| entry.address == address) {
+            entry.served_at = entry.served_at.max(Some(began));
+        }
+    }
+
+    fn streaks_of(
+        &mut self,
+        agent: usize,
+        is_selected: impl Fn(&Trouble) -> bool,
+    ) -> impl Iterator<Item = &mut Streak> {
+        let troubles = self
+            .all
+            .iter_mut()
+            .filter_map(|it| it.trouble.as_mut())
+            .filter(move |it| is_selected(it));
+        troubles
+            .flat_map(|it| &mut it.streaks)
+            .filter(move |it| it.agent == agent)
+    }
+
+    /// Returns an address's entry.
+    fn entry(&mut self, address: IpAddr, now: Ms) -> Option<&mut AddressResults> {
+        if self.all.iter().all(|it| it.address != address) {
+            if self.all.len() == MAX_ADDRESSES {
+                let oldest = (0..MAX_ADDRESSES).min_by_key(|index| {
+                    let entry = &self.all[*index];
+                    (
+                        self.is_last_working(entry),
+                        entry.is_bad(),
+                        entry.trouble.is_some(),
+                        entry.seen_at,
+                    )
+                });
+                self.all.remove(oldest?);
+            }
+            self.all.reserve_exact(1);
+            self.all.push(AddressResults::new(address, now));
+            self.all.sort_by_key(|it| it.address);
+        }
+        self.all.iter_mut().find(|it| it.address == address)
+    }
+
+    /// Returns whether a family would look broken without this entry.
+    fn is_last_working(&self, entry: &AddressResults) -> bool {
+        let family = self
+            .all
+            .iter()
+            .filter(|it| it.address.is_ipv4() == entry.address.is_ipv4());
+        entry.trouble.is_none() && family.filter(|it| it.trouble.is_none()).count() == 1
+    }
+
+    /// Evicts what has expired. Call this only after a response, so that silence ends no finding.
+    pub(crate) fn expire(&mut self, interval: Ms, now: Ms) {
+        // Checks arrive with results.
+        let lifetime = ABSENCE.max(3 * interval);
+        self.all.retain(|it| now < it.seen_at + lifetime);
+        for trouble in self.all.iter_mut().filter_map(|it| it.trouble.as_mut()) {
+            trouble.streaks.retain(|it| now < it.latest + lifetime);
+        }
+    }
+
+    pub(crate) fn judge(&mut self, panel: &Panel, voters: Set, now: Ms) {
+        for entry in &mut self.all {
+            entry.judge(panel, voters, now);
+        }
+    }
+
+    /// Makes the address of a stored finding bad again.
+    pub(crate) fn restore(
+        &mut self,
+        address: IpAddr,
+        error: Reason,
+        failures: Range<Ms>,
+        agents: impl Iterator<Item = usize>,
+        now: Ms,
+    ) {
+        if let Some(entry) = self.entry(address, now) {
+            entry.trouble = Some(Box::new(Trouble {
+                since: failures.start,
+                error,
+                is_bad: true,
+                successes: 0,
+                streaks: Vec::new(),
+                has_handshake_failed: false,
+            }));
+            agents.for_each(|agent| entry.record_failure(agent, error, failures.end));
+        }
+    }
+
+    /// Restarts the wait for absent addresses, because no check could arrive.
+    pub(crate) fn resume(&mut self, now: Ms) {
+        for entry in self.all.iter_mut().filter(|it| it.is_bad()) {
+            entry.seen_at = now;
+        }
+    }
+
+    /// Adapts to a new panel. `before` holds each agent's previous index.
+    pub(crate) fn reindex(&mut self, before: &[Option<usize>]) {
+        let moves = || {
+            before
+                .iter()
+                .enumerate()
+                .filter_map(|(new, old)| Some((new, (*old)?)))
+        };
+        let convert = |set: Set| moves().fold(0, |all, (new, old)| all | (set >> old & 1) << new);
+        for entry in &mut self.all {
+            entry.ok = convert(entry.ok);
+            entry.failed_probes = convert(entry.failed_probes);
+            if let Some(trouble) = &mut entry.trouble {
+                trouble.streaks.retain_mut(|streak| {
+                    let moved = moves().find(|(_, old)| *old == streak.agent);
+                    moved.inspect(|(new, _)| streak.agent = *new).is_some()
+                });
+            }
+        }
+    }
+}
