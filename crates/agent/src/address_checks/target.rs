@@ -120,7 +120,7 @@ impl Target {
             monitor.interval = probe.interval;
             monitor.unused_family.handle_probe(probe);
             if let Ending::RequestFailed(ip) = probe.ending {
-                monitor.suspects.handle_failure(ip);
+                monitor.suspects.handle_failed_probe(ip);
             } else if let Ending::Succeeded(ip) = probe.ending {
                 monitor.suspects.handle_success(ip);
             }
@@ -344,7 +344,7 @@ impl Target {
             return None;
         }
         self.requests_at = now + REQUEST_INTERVAL;
-        monitor.requests_at = now + monitor.interval;
+        monitor.requests_at = now + monitor.suspects.pair_interval(monitor.interval);
         let reachable = self
             .addresses
             .iter()

@@ -269,6 +269,13 @@ fn http_error_over_the_unused_family_is_found_and_followed_up() {
         [195, 375, 375, 435, 495, 555]
     );
     assert_eq!(world.failures(), 5);
+
+    world.run_until(1600);
+    let times = world.times(v4(1), Kind::Request);
+    assert!(
+        times.ends_with(&[855, 915, 1215, 1515]),
+        "a lasting fault is checked less often: {times:?}"
+    );
 }
 
 #[test]
