@@ -142,7 +142,8 @@ impl<'a> Warning<'a> {
         let is_covered = if self.finding.symptom.is_about_addresses() {
             self.has_verdict_about_addresses(engine, now)
         } else {
-            poor_agent.is_some_and(|agent| self.finding.agents == [agent])
+            self.finding.symptom.is_in_transit()
+                && poor_agent.is_some_and(|agent| self.finding.agents == [agent])
                 || self.has_verdict_about_paths(engine)
         };
         let is_own = !is_covered || engine.active_incident(&self.subject).is_some();

@@ -3,7 +3,7 @@
 mod agent;
 mod world;
 
-use api_types::incidents::Incident;
+use api_types::incidents::{Incident, MemberState};
 use model::Reason::{self, TcpRefused, Upstream5xx};
 use model::monitor::WarningKind;
 
@@ -107,6 +107,11 @@ fn a_congested_agent_has_one_warning_that_names_it() {
         ] {
             let mut world = congested(agents, monitors, delay_ms, loss);
             world.run_until(540).restart_tracker();
+            assert!(
+                world.run_until(600 + 720).incidents[&1].is_resolved(),
+                "{}",
+                world.log
+            );
             assert_story(&mut world, "Agent eu-a has a poor network", 600, 2);
         }
     }
@@ -159,6 +164,15 @@ fn a_path_that_stays_slow_after_its_agent_has_recovered_gets_its_own_warning() {
     world.run_until(2100);
 
     assert!(world.incidents[&1].is_resolved(), "{}", world.log);
+    assert_eq!(world.incidents[&1].members[0].state, MemberState::Moved);
+    assert!(
+        world
+            .messages
+            .iter()
+            .all(|(headline, _)| !headline.starts_with("RESOLVED")),
+        "{}",
+        world.log
+    );
     assert_eq!(world.incidents[&2].title, "m0 is slow from eu");
 }
 
@@ -198,6 +212,10 @@ fn a_finding_has_current_figures_and_ends_with_its_last_affected_probe() {
     }
 }
 
+fn is_b_first(seed: u64, agent: usize, minute: i64) -> bool {
+    (agent, minute) != (0, 0) && roll((seed, agent, minute)) < 50
+}
+
 /// Resolvers keep each order of two addresses for a minute. At second 0, the first agent has `A` first.
 fn round_robin(
     agents: &'static [&'static str],
@@ -207,7 +225,7 @@ fn round_robin(
     World::new(agents, 1, seed, move |_, agent, second| {
         let minute = second.div_euclid(60);
         let mut network = Network::with(&[(A, errors(second)[0]), (B, errors(second)[1])]);
-        if (agent, minute) != (0, 0) && roll((seed, agent, minute)) < 50 {
+        if is_b_first(seed, agent, minute) {
             network.addresses.reverse();
         }
         network
@@ -221,6 +239,15 @@ fn one_of_two_rotating_addresses_has_one_warning_until_it_works() {
             let mut world = round_robin(agents, seed, |second| {
                 [during(second, 600, Upstream5xx), None]
             });
+
+            // If no probe of several witnesses succeeds for three minutes, the server counts as down.
+            let is_unserved =
+                |minute| (0..agents.len()).all(|agent| !is_b_first(seed, agent, minute));
+            if agents.len() > 1 && (0..8).any(|start| (start..start + 3).all(is_unserved)) {
+                assert!(pages(world.run_until(1200)) <= 1, "{}", world.log);
+                continue;
+            }
+
             assert_story(&mut world, "at 192.0.2.1", 600, 2);
             assert_eq!(pages(&world), 0, "{}", world.log);
             assert!(world.messages[0].1.contains("but works at 192.0.2.2"));
@@ -269,7 +296,7 @@ fn the_address_that_every_probe_uses_pages_by_name_and_stays_open_until_it_works
 }
 
 #[test]
-fn a_rotation_that_stops_at_the_bad_address_pages_after_ten_minutes() {
+fn a_rotation_that_stops_at_the_bad_address_pages_after_three_minutes() {
     let mut world = World::new(TWO, 1, 0, |_, agent, second| {
         let mut network = Network::with(&[(A, during(second, 9999, Upstream5xx)), (B, None)]);
         network
@@ -278,12 +305,8 @@ fn a_rotation_that_stops_at_the_bad_address_pages_after_ten_minutes() {
         network
     });
 
-    assert!(
-        world.run_until(300).messages[0].0.starts_with("WARNING"),
-        "{}",
-        world.log
-    );
-    assert_eq!(pages(world.run_until(620)), 1, "{}", world.log);
+    assert_eq!(pages(world.run_until(170)), 0, "{}", world.log);
+    assert_eq!(pages(world.run_until(200)), 1, "{}", world.log);
 }
 
 #[test]

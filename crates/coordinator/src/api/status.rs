@@ -137,9 +137,8 @@ pub(super) async fn build(
     let trace = traceroute::current_comparison(&state.store, &monitor.id, &view).await?;
     let warnings = from_detail(state, monitor, &view);
     let mut explanation = explain_verdict(state, monitor, &view, &warnings);
-    explanation.why += &failed_checks(&view);
-    explanation.why += &login_note(state, monitor, &view);
-    explanation.why += &probe_notes(&view);
+    explanation.why += &notes(state, monitor, &view);
+
     let current = view.verdict;
     let evidence = current.evidence;
     let contract_drift = view.contract.as_ref().and_then(contract::drift);
@@ -203,6 +202,11 @@ pub(super) async fn build(
         ignore_warnings: options.ignore_warnings,
         ignore_tools: options.ignore_tools,
     })
+}
+
+/// Returns the sentences that follow a verdict's explanation.
+fn notes(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> String {
+    failed_checks(view) + &login_note(state, monitor, view) + &probe_notes(view)
 }
 
 /// Marks the findings whose warning the monitor ignores. A critical one alerts regardless.

@@ -41,7 +41,9 @@ impl Ignorable {
     #[must_use]
     pub const fn kind(self) -> Option<WarningKind> {
         match self {
-            Self::Warning(kind) => Some(kind),
+            Self::Warning(kind) | Self::BlamedAddresses(Some(kind @ WarningKind::Ipv6)) => {
+                Some(kind)
+            }
             Self::BlamedAddresses(_) => Some(WarningKind::Addresses),
             // A change has its own incident, so this one is about a requirement.
             Self::DegradedTools => None,

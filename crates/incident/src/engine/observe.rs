@@ -22,6 +22,8 @@ pub struct Update {
     pub closure: Option<Closure>,
     /// When the problem ended, if that was before the observation that proves it.
     pub ended_at: Option<Ms>,
+    /// Whether the problem continues under another subject, so that this one leaves its incident.
+    pub has_moved: bool,
 }
 
 impl From<Observation> for Update {
@@ -31,6 +33,7 @@ impl From<Observation> for Update {
             facts: None,
             closure: None,
             ended_at: None,
+            has_moved: false,
         }
     }
 }
@@ -52,6 +55,10 @@ impl Engine {
 
     /// Applies the current state of a subject.
     pub fn handle(&mut self, update: Update, now: Ms) {
+        if update.has_moved {
+            return self.leave(&update.observation, MemberState::Moved, now);
+        }
+
         let subject = update.observation.subject.clone();
         self.observe(update.observation, update.facts, now);
 

@@ -99,7 +99,8 @@ pub fn handle_addresses(
         let voters = evaluator.witnesses.panel.all() & !evaluator.witnesses.faulty(mesh);
         table.judge(&evaluator.witnesses.panel, voters, now);
         evaluator.timer.healthy_until = 0;
-    } else if table.all.len() == 1 && evaluator.current.verdict == Verdict::Up {
+    } else if table.all.len() == 1 && !table.has_checks && evaluator.current.verdict == Verdict::Up
+    {
         *table = Default::default();
     }
 }

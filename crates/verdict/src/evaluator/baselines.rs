@@ -79,22 +79,9 @@ impl Baselines {
             .findings
             .map(|list| Box::new(Findings::new(list.with_times(|at| from_wall(at).min(now)))));
         for finding in evaluator.findings.iter().flat_map(|it| &it.list.open) {
-            let Some(error) = finding.error else {
-                continue;
-            };
-            for address in &finding.addresses {
-                let agents = finding
-                    .agents
-                    .iter()
-                    .filter_map(|name| evaluator.witnesses.panel.find(name));
-                results.by_address.restore(
-                    *address,
-                    error,
-                    finding.since..finding.eased_at.unwrap_or(now),
-                    agents,
-                    now,
-                );
-            }
+            results
+                .by_address
+                .restore(finding, &evaluator.witnesses.panel, now);
         }
         if let Some(dns) = &mut results.dns {
             dns.has_ipv4_worked |= self.has_ipv4_worked;

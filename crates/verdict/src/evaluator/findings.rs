@@ -9,7 +9,8 @@ use crate::{Mesh, Ms};
 impl Evaluator {
     pub(super) fn update_findings(&mut self, mesh: &Mesh, now: Ms) {
         let view = view!(self, mesh, now);
-        if self.has_findings() || Findings::has_candidates(&view) {
+        if finding_list(self).is_some_and(FindingList::is_active) || Findings::has_candidates(&view)
+        {
             let mut findings = self.findings.clone().unwrap_or_default();
             findings.update(&view);
             self.findings = (findings.list != FindingList::default()).then_some(findings);

@@ -78,7 +78,7 @@ pub(crate) fn propose(view: &View, tally: &Tally, memory: &Memory) -> Option<Pro
         Try(rule) => rule(view, tally, memory).map(Some),
         Final(applies, rule) => applies(view, memory).then(|| rule(view, tally, memory)),
     });
-    let proposal = address::refine(view, decision.flatten()?)?;
+    let proposal = address::refine(view, decision.flatten()?, memory)?;
     recovery::require_recovery(view, proposal, tally, memory)
 }
 

@@ -56,7 +56,7 @@ impl Uplinks {
                     .members
                     .iter()
                     .all(|monitor| states.contains_key(monitor));
-                if is_known && (uplink.affected.is_empty() || now >= since + REMNANT_TIMEOUT) {
+                if is_known && (!uplink.has_finding() || now >= since + REMNANT_TIMEOUT) {
                     detections.extend(uplink.end(states, engine, facts));
                     continue;
                 }
@@ -183,6 +183,15 @@ impl Uplink<'_> {
         Some(condition(agent, details, first.since))
     }
 
+    /// Returns whether an affected monitor is more than a suspect, which background loss can make it.
+    fn has_finding(&self) -> bool {
+        let mut findings = self
+            .affected
+            .values()
+            .flat_map(|state| &state.findings.open);
+        findings.any(|finding| finding.symptom.is_in_transit())
+    }
+
     /// Ends the warning for all members at once, at the median of their own ends.
     fn end<E>(&self, states: &States, engine: &Engine, facts: &impl Facts<E>) -> Vec<Detection> {
         let last_end = |monitor: &String| {
@@ -202,11 +211,16 @@ impl Uplink<'_> {
 
         let ended_at = ends.get(ends.len() / 2).copied();
         let closure = ended_at.is_none().then_some(Closure::NewBaseline);
-        let endings = self
-            .members
-            .iter()
-            .filter_map(|monitor| Detection::ending(engine, facts, subject(monitor), closure));
-        endings.map(|ending| ending.dated(ended_at)).collect()
+        let ending = |monitor: &String| {
+            let mut ending = Detection::ending(engine, facts, subject(monitor), closure)?;
+            if findings_of(states.get(monitor)?, self.agent).any(is_current) {
+                ending.update.has_moved = true;
+                "This path is still affected, and gets its own warning"
+                    .clone_into(&mut ending.update.observation.text);
+            }
+            Some(ending.dated(ended_at))
+        };
+        self.members.iter().filter_map(ending).collect()
     }
 }
 

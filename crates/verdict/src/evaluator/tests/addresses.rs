@@ -1,5 +1,7 @@
 //! Targets with several addresses.
 
+mod lasting;
+
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::findings::{FAULT, MINUTE, appearances, findings};

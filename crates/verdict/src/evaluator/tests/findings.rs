@@ -77,6 +77,7 @@ fn assert_found(world: &mut World, expected: &[(Symptom, &str)]) -> Vec<Finding>
         (list.open.len(), list.recovered.len(), world.pages()),
         (0, expected.len(), 0)
     );
+    assert_eq!(list.suspect, None);
     during
 }
 

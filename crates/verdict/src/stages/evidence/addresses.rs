@@ -43,6 +43,8 @@ pub(crate) struct Trouble {
     pub(crate) since: Ms,
     pub(crate) error: Reason,
     pub(crate) is_bad: bool,
+    /// Whether a probe has failed here after connecting, when a client no longer tries another address.
+    pub(crate) has_failed_client: bool,
     /// Successes since the address last began to fail for an agent.
     pub(crate) successes: u8,
     streaks: Vec<Streak>,
@@ -177,6 +179,7 @@ impl AddressResults {
                 since: began,
                 error,
                 is_bad: false,
+                has_failed_client: false,
                 successes: 0,
                 streaks: Vec::new(),
                 has_handshake_failed: false,

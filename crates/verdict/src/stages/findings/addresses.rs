@@ -85,9 +85,11 @@ fn of_bad_addresses(
     let is_critical = symptom == Symptom::Ipv4Broken && locks_clients_out(view, agents)
         || view.dns.is_some() && before.is_some_and(|it| it.is_critical);
     let addresses = Vec::from_iter(bad.iter().map(|it| it.address));
+    let is_harmful = troubles().any(|trouble| trouble.has_failed_client);
     let is_same = |it: &&Finding| {
         it.addresses == addresses
             && it.is_critical == is_critical
+            && it.is_harmful == is_harmful
             && agents & !agents_of(view, it) == 0
     };
     if let Some(same) = before.filter(is_same) {
@@ -121,6 +123,7 @@ fn of_bad_addresses(
         addresses,
         error: Some(first.error),
         is_critical,
+        is_harmful,
         ..finding
     })
 }

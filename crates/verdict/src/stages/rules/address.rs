@@ -2,9 +2,10 @@
 
 use model::verdict::Verdict;
 
-use super::Proposal;
+use super::backstop::MAX_DISAGREEMENT;
+use super::{Memory, Proposal};
 use crate::Ms;
-use crate::labels::{Cause, Harm, RuleId, Scope};
+use crate::labels::{Cause, RuleId, Scope};
 use crate::stages::evidence::{AddressResults, report_period};
 use crate::stages::view::{Tally, View};
 use crate::transition::address_split::AddressSplit;
@@ -15,7 +16,7 @@ const CHECK_TIMEOUT: Ms = 45_000;
 const ROTATION_PERIOD: Ms = 600_000;
 
 /// Names the addresses that explain a proposal. Returns `None` to keep the verdict until checks arrive.
-pub(super) fn refine(view: &View, proposal: Proposal) -> Option<Proposal> {
+pub(super) fn refine(view: &View, proposal: Proposal, memory: &Memory) -> Option<Proposal> {
     if is_unnoticed(&proposal) {
         return Some(continued(view).unwrap_or(proposal));
     }
@@ -25,6 +26,7 @@ pub(super) fn refine(view: &View, proposal: Proposal) -> Option<Proposal> {
     if proposal.verdict == Verdict::Outage
         && view.current.verdict != Verdict::Outage
         && is_rotating(view, &used)
+        && !is_beyond_chance(view, memory)
     {
         return Some(blame(&used, proposal));
     }
@@ -60,12 +62,8 @@ pub(super) fn refine(view: &View, proposal: Proposal) -> Option<Proposal> {
 
 /// Returns whether a proposal reports nothing that a failing address would hide.
 fn is_unnoticed(proposal: &Proposal) -> bool {
-    let is_harmless = || Harm::of(proposal.scope.as_ref().map(Scope::label).as_deref()).is_none();
-
-    proposal.verdict == Verdict::Up
-        || proposal.is_about_paths()
-        || proposal.reason == Some(Cause::Flapping)
-        || proposal.rule == RuleId::Unnoticed && is_harmless()
+    let is_between_flaps = proposal.reason == Some(Cause::Flapping) && proposal.scope.is_none();
+    proposal.verdict == Verdict::Up || proposal.is_about_paths() || is_between_flaps
 }
 
 /// Returns the addresses of a proposal's failed probes, if all are known.
@@ -103,25 +101,44 @@ fn is_rotating(view: &View, used: &[&AddressResults]) -> bool {
             && is_within(entry.answered_at, report_period(view.policy.interval))
     };
     // A new address may have displaced the working one for good.
-    let is_new = used.iter().any(|entry| entry.succeeded_at.is_none());
+    let is_displaced = |other: &AddressResults| {
+        let new = used.iter().filter(|entry| entry.succeeded_at.is_none());
+        new.filter_map(|entry| entry.trouble.as_ref())
+            .any(|trouble| other.served_at < Some(trouble.since + MAX_DISAGREEMENT))
+    };
 
     view.policy.rule.is_none()
-        && !is_new
-        && alternatives(view, used).into_iter().any(is_in_rotation)
+        && alternatives(view, used)
+            .into_iter()
+            .any(|other| is_in_rotation(other) && !is_displaced(other))
+}
+
+/// Returns whether several resolvers have led every probe to a failure for too long. A single resolver
+/// often keeps one order for that time.
+fn is_beyond_chance(view: &View, memory: &Memory) -> bool {
+    let has_lasted = memory
+        .unserved
+        .since()
+        .is_some_and(|since| view.now >= since + MAX_DISAGREEMENT);
+    has_lasted && view.panel.independent(view.available()) > 1
 }
 
 /// Continues a fault while its address fails, although the latest probes have used another.
 fn continued(view: &View) -> Option<Proposal> {
     let is_known = view.current.evidence.is_by(RuleId::BadAddress)
         || view.current.verdict == Verdict::Outage && view.current.evidence.level == 0;
-    if !is_known || view.policy.rule.is_some() {
+    let continues = |entry: &&AddressResults| {
+        entry
+            .trouble
+            .as_ref()
+            .is_some_and(|trouble| trouble.has_failed_client && (is_known || trouble.is_bad))
+            && entry.keeps_failing(view.policy.interval, view.now)
+    };
+    if view.policy.rule.is_some() {
         return None;
     }
 
-    let entries = view.addresses.all.iter();
-    let failing = Vec::from_iter(entries.filter(|entry| {
-        entry.failed_probes != 0 && entry.keeps_failing(view.policy.interval, view.now)
-    }));
+    let failing = Vec::from_iter(view.addresses.all.iter().filter(continues));
     let proposal = Proposal {
         failing: failing
             .iter()
@@ -159,7 +176,10 @@ pub(crate) fn has_ended(view: &View, tally: &Tally) -> bool {
         .filter(|entry| entry.failed_probes != 0);
 
     view.current.evidence.is_by(RuleId::BadAddress)
-        && tally.levels[0].fail == 0
+        && tally
+            .levels
+            .iter()
+            .all(|level| level.fail | level.denied | level.limited == 0)
         && used.all(|entry| {
             entry.succeeded_at > entry.failed_at
                 || !entry.has_fresh_failure(view.policy.interval, view.now)

@@ -10,7 +10,12 @@ use crate::stages::view::{Tally, View};
 use crate::witness::Set;
 
 pub(super) fn slow(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
-    if view.witnesses.ignores_slowness && noticeable_checks(view, tally, memory).is_some() {
+    let lesser_rules = [noticeable_checks, mixed_rollout, unnoticed_checks, contract];
+    if view.witnesses.ignores_slowness
+        && lesser_rules
+            .iter()
+            .any(|rule| rule(view, tally, memory).is_some())
+    {
         return None;
     }
 

@@ -1,12 +1,12 @@
 //! The addresses of one target: which are tracked, and how a result at one bears on the others.
 
 use std::net::IpAddr;
-use std::ops::Range;
 
 use model::Reason;
 
 use super::{ABSENCE, AddressResults, MIN_DURATION, Streak, Trouble};
 use crate::address::{Attempt, AttemptKind};
+use crate::finding::Finding;
 use crate::witness::Set;
 use crate::{Ms, Panel};
 
@@ -44,6 +44,11 @@ impl Addresses {
             entry.record_failure(agent, error, attempt.began);
             if let Some(trouble) = &mut entry.trouble {
                 trouble.has_handshake_failed |= attempt.kind == AttemptKind::Handshake;
+                trouble.has_failed_client |= attempt.kind == AttemptKind::Probe
+                    && !matches!(
+                        error,
+                        Reason::TcpRefused | Reason::TcpTimeout | Reason::TcpUnreachable
+                    );
             }
             if attempt.kind == AttemptKind::Probe {
                 entry.failed_probes |= bit;
@@ -150,25 +155,29 @@ impl Addresses {
         }
     }
 
-    /// Makes the address of a stored finding bad again.
-    pub(crate) fn restore(
-        &mut self,
-        address: IpAddr,
-        error: Reason,
-        failures: Range<Ms>,
-        agents: impl Iterator<Item = usize>,
-        now: Ms,
-    ) {
-        if let Some(entry) = self.entry(address, now) {
+    /// Makes the addresses of a stored finding bad again.
+    pub(crate) fn restore(&mut self, finding: &Finding, panel: &Panel, now: Ms) {
+        let Some(error) = finding.error else {
+            return;
+        };
+
+        for address in &finding.addresses {
+            let Some(entry) = self.entry(*address, now) else {
+                continue;
+            };
             entry.trouble = Some(Box::new(Trouble {
-                since: failures.start,
+                since: finding.since,
                 error,
                 is_bad: true,
+                has_failed_client: finding.is_harmful,
                 successes: 0,
                 streaks: Vec::new(),
                 has_handshake_failed: false,
             }));
-            agents.for_each(|agent| entry.record_failure(agent, error, failures.end));
+            for agent in finding.agents.iter().filter_map(|name| panel.find(name)) {
+                entry.record_failure(agent, error, finding.eased_at.unwrap_or(now));
+                entry.failed_probes |= Set::from(finding.is_harmful) << agent;
+            }
         }
     }
 
