@@ -6,6 +6,24 @@ use testbed::server::{Dialect, Options, Server};
 
 use super::{Browser, audited, create_key, read};
 
+/// Adds the monitors `a` and `b`, and returns a browser with the key `ana` once their tools are pinned.
+async fn pin_two_monitors(coordinator: &Coordinator, server: &Server) -> Browser {
+    let spec = json!({ "url": server.url(), "interval": "10s", "step_timeout": "2s", "total_timeout": "5s" });
+    let (_, key) = create_key(
+        coordinator,
+        json!({ "name": "ana", "scopes": ["read", "write"] }),
+    )
+    .await;
+    let browser = Browser::log_in(coordinator, &key).await;
+    for name in ["a", "b"] {
+        assert_eq!(coordinator.put(name, &spec).await.status, 201);
+        browser
+            .until(&format!("/ui/monitors/{name}?tab=tools"), "3 pinned tools")
+            .await;
+    }
+    browser
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_member_ignores_a_tool_change_for_itself() {
     let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
@@ -16,19 +34,7 @@ async fn each_member_ignores_a_tool_change_for_itself() {
     list(&["fetch", "search", "beta_map"]);
     let coordinator = Coordinator::start().await;
     let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
-    let spec = json!({ "url": server.url(), "interval": "10s", "step_timeout": "2s", "total_timeout": "5s" });
-    let (_, key) = create_key(
-        &coordinator,
-        json!({ "name": "ana", "scopes": ["read", "write"] }),
-    )
-    .await;
-    let browser = Browser::log_in(&coordinator, &key).await;
-    for name in ["a", "b"] {
-        assert_eq!(coordinator.put(name, &spec).await.status, 201);
-        browser
-            .until(&format!("/ui/monitors/{name}?tab=tools"), "3 pinned tools")
-            .await;
-    }
+    let browser = pin_two_monitors(&coordinator, &server).await;
 
     list(&["fetch", "search"]);
     browser
