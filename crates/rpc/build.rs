@@ -10,7 +10,7 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 25] = [
+const ADDED: [(&str, &str); 26] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("Heartbeat", "dns_us"),
@@ -24,6 +24,7 @@ const ADDED: [(&str, &str); 25] = [
     ("ProbeOutcome", "failing_issuer"),
     ("ProbeOutcome", "has_token_worked"),
     ("ProbeOutcome", "quota"),
+    ("ProbeOutcome", "result_check"),
     ("ProbeOutcome", "states_quota"),
     ("ProbeOutcome", "timing"),
     ("ProbeOutcome", "widgets"),
@@ -38,12 +39,15 @@ const ADDED: [(&str, &str); 25] = [
     ("WatchHello", "probe_options"),
 ];
 /// The messages that only those fields use. Each follows the released messages of its file.
-const ADDED_MESSAGES: [&str; 8] = [
+const ADDED_MESSAGES: [&str; 11] = [
     "AddressCheck",
+    "CallTiming",
     "DnsFacts",
+    "ErrorResult",
     "FailingCheck",
     "HopName",
     "ProbeTiming",
+    "ResultCheck",
     "StatedQuota",
     "WidgetCheck",
     "WindowPart",

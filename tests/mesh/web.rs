@@ -13,8 +13,10 @@ mod monitors;
 mod network_findings;
 mod phases;
 mod resources;
+mod results;
 mod sessions;
 mod setup;
+mod tool_latency;
 mod widgets;
 
 use std::net::SocketAddr;

@@ -47,6 +47,7 @@ mod small_fleets;
 mod soak;
 mod status_pages;
 mod takeover;
+mod tool_choice;
 mod transition_feed;
 mod unwatched;
 mod verify;

@@ -81,6 +81,9 @@ pub(crate) fn outcome(
         trace_id: trace.map_or_else(Vec::new, |trace| trace.bytes().to_vec()),
         ..Default::default()
     };
+    if record.confirmation_id.is_empty() {
+        record.result_check = result_check(report, readings);
+    }
     convert::outcome_into(&report.outcome, &mut record);
     rpc::internal::attach_lifetime(&mut record, report);
     rpc::internal::attach_quota(&mut record, report);
@@ -105,6 +108,13 @@ pub(crate) fn outcome(
         kind: Some(v1::record::Kind::Outcome(record)),
         ..Default::default()
     }
+}
+
+/// Returns the check of a probe's results. A failed probe can show an error, but not that there is none.
+fn result_check(report: &Report, readings: &Readings) -> Option<v1::ResultCheck> {
+    let errors = readings.results.errors();
+    let is_complete = report.outcome.reason().is_none() && readings.results.count() > 0;
+    (is_complete || !errors.is_empty()).then(|| rpc::internal::result_check(errors))
 }
 
 /// Extracts the responder (server, instance and CDN edge) from a report.

@@ -4,6 +4,7 @@
 mod contract;
 mod expiry;
 pub(crate) mod network;
+mod results;
 mod widgets;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use crate::facts::Facts;
 pub use contract::{ToolChange, ToolList};
 pub use expiry::{Expiries, ExpiryCheck};
 pub use network::NetworkState;
+pub use results::{ResultHistory, ResultState};
 pub use widgets::WidgetCheck;
 
 /// What the detectors examine, by monitor. Each map needs the monitors that may have the problem, and
@@ -27,6 +29,8 @@ pub struct Inputs {
     pub network: BTreeMap<String, NetworkState>,
     /// The checks of widgets.
     pub widgets: BTreeMap<String, WidgetCheck>,
+    /// The results of tool calls.
+    pub results: BTreeMap<String, ResultState>,
     /// The tool lists.
     pub contracts: BTreeMap<String, ToolList>,
     /// The certificates and credentials.
@@ -50,6 +54,7 @@ trait Detector {
 pub(crate) struct Detectors {
     network: network::NetworkDetector,
     widgets: widgets::WidgetDetector,
+    results: results::ResultDetector,
     contract: contract::ContractDetector,
     expiry: expiry::ExpiryDetector,
 }
@@ -63,6 +68,7 @@ impl Detectors {
     ) -> Vec<Detection> {
         let mut found = self.network.detect(&inputs.network, engine, facts);
         found.extend(self.widgets.detect(&inputs.widgets, engine, facts));
+        found.extend(self.results.detect(&inputs.results, engine, facts));
         found.extend(self.contract.detect(&inputs.contracts, engine, facts));
         found.extend(self.expiry.detect(&inputs.expiries, engine, facts));
         found

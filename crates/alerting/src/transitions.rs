@@ -3,7 +3,7 @@
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentWitness, WitnessState};
 use assessment::internal::{
-    Access, Answer, Assessment, Closure, Credential, Impact, LATE_DEPLOY, first_failure,
+    Access, Answer, Assessment, Cause, Closure, Credential, Impact, LATE_DEPLOY, first_failure,
     is_refusal, needs_history, shows_success,
 };
 use incident::internal::{Update, edit_sentence, edit_window, member_facts, observations};
@@ -238,7 +238,7 @@ impl Tracker {
             change.evidence.why = change.evidence.why.replace(&weakness.suffix(), "");
         }
         if let Some(cause) = diagnosis.cause {
-            change.evidence.why = format!("{}. {cause}", change.evidence.why);
+            change.evidence.why = with_cause(&change.evidence.why, &cause, &assessment);
         }
 
         let issuer_error = if let Credential::IssuerDown { detail, .. } = &access.credential {
@@ -283,6 +283,16 @@ impl Tracker {
             anomaly: mesh.into(),
             access,
         }))
+    }
+}
+
+/// Adds a cause to an explanation. A slow tool precedes the other figures, because messages truncate them.
+fn with_cause(why: &str, cause: &str, assessment: &Assessment) -> String {
+    match why.split_once(". ") {
+        Some((first, figures)) if assessment.cause == Cause::Latency => {
+            format!("{first}. {cause}. {figures}")
+        }
+        Some(_) | None => format!("{why}. {cause}"),
     }
 }
 

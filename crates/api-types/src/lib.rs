@@ -53,6 +53,7 @@ pub mod network_findings;
 mod notes;
 pub mod peers;
 mod phases;
+mod probe_depth;
 pub mod probes;
 mod problem;
 pub mod recipients;
@@ -64,8 +65,10 @@ pub mod slos;
 pub mod status;
 pub mod status_pages;
 pub mod statuses;
+mod step_time;
 pub mod summary;
 mod time;
+mod tool_latency;
 pub mod transitions;
 mod witness_errors;
 
@@ -86,7 +89,10 @@ pub mod internal {
     pub use crate::phases::{
         ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases, RegionWithPhases, StatusPhases,
     };
+    pub use crate::probe_depth::{makes_calls, only_checks};
     pub use crate::reviews::ReviewedContract;
+    pub use crate::step_time::StepTime;
+    pub use crate::tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
     pub use crate::witness_errors::differing_errors;
 }
 

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::status::RegionStatus;
+use crate::tool_latency::ToolLatency;
 
 /// The fields of [`RegionPhases`], in the order of every [`ByPhase`].
 pub const REGION_PHASES: [&str; 5] = ["dns", "connect", "tls", "network", "server"];
@@ -16,6 +17,9 @@ pub type ByPhase<T> = [Option<T>; REGION_PHASES.len()];
 pub struct StatusPhases {
     /// The status's regions.
     pub regions: Vec<RegionWithPhases>,
+    /// The tools that the monitor calls.
+    #[serde(default)]
+    pub tool_latency: Vec<ToolLatency>,
 }
 
 /// The state of a target as seen by the agents in one region.

@@ -71,6 +71,9 @@ pub struct ListedStatus<Detail = Status> {
     /// Whether the cluster's replica that evaluates the monitor did not respond. The verdict is then
     /// the last one reported or `unknown`, and there are no regions, findings or `detail`.
     pub stale: bool,
+    /// Present if the probes stop at the tool list or the login, and so miss a dead back end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_checks: Option<Lenient<OnlyChecks>>,
     /// The full status. Present only with `detail=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detail: Option<Detail>,
@@ -94,7 +97,30 @@ impl<Detail> ListedStatus<Detail> {
             regions: Vec::new(),
             network_findings: Vec::new(),
             stale: false,
+            only_checks: None,
             detail: None,
+        }
+    }
+}
+
+/// Where the probes of a monitor stop, if they never reach the server's back end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum OnlyChecks {
+    /// The monitor calls no tool, and reads no resource, prompt, widget or health endpoint.
+    ToolList,
+    /// The monitor has `login_check` and no credential.
+    Login,
+}
+
+impl OnlyChecks {
+    /// Returns the words that mark such a monitor.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::ToolList => "only lists tools",
+            Self::Login => "only checks the login",
         }
     }
 }

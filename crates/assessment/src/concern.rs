@@ -1,7 +1,7 @@
 //! The kinds of problem that a monitor can have at the same time, each with its own incident.
 
 use api_types::incidents::IncidentKind;
-use model::internal::WIDGET_BROKEN;
+use model::internal::{ERROR_RESULT, WIDGET_BROKEN};
 use model::monitor::WarningKind;
 use verdict::internal::Symptom;
 
@@ -19,6 +19,8 @@ pub enum Concern {
     AgentNetwork,
     /// A broken widget.
     Widgets,
+    /// A tool's result that is plainly an error.
+    ErrorResults,
     /// A change of its tools.
     Contract,
     /// A certificate or credential that expires.
@@ -37,9 +39,14 @@ impl Concern {
     /// Returns the concerns that have a [prefix](Self::prefix).
     pub fn prefixed() -> impl Iterator<Item = Self> {
         let network = Symptom::ALL.map(Self::Network);
-        [Self::AgentNetwork, Self::Widgets, Self::Anomaly]
-            .into_iter()
-            .chain(network)
+        [
+            Self::AgentNetwork,
+            Self::Widgets,
+            Self::ErrorResults,
+            Self::Anomaly,
+        ]
+        .into_iter()
+        .chain(network)
     }
 
     /// Returns the concern of `kind` that has no prefix.
@@ -63,6 +70,8 @@ impl Concern {
             Self::plain(kind)
         } else if reason == Some(WIDGET_BROKEN) {
             Self::Widgets
+        } else if reason == Some(ERROR_RESULT) {
+            Self::ErrorResults
         } else if let Some(symptom) = address_symptom(reason) {
             Self::Network(symptom)
         } else if uplink_agent(scope).is_some() {
@@ -80,9 +89,11 @@ impl Concern {
     #[must_use]
     pub const fn kind(self) -> IncidentKind {
         match self {
-            Self::Verdict | Self::Network(_) | Self::AgentNetwork | Self::Widgets => {
-                IncidentKind::Availability
-            }
+            Self::Verdict
+            | Self::Network(_)
+            | Self::AgentNetwork
+            | Self::Widgets
+            | Self::ErrorResults => IncidentKind::Availability,
             Self::Contract => IncidentKind::Contract,
             Self::Expiry => IncidentKind::Expiry,
             Self::Slo => IncidentKind::Slo,
@@ -98,6 +109,7 @@ impl Concern {
             Self::Network(symptom) => Some(symptom.as_str()),
             Self::AgentNetwork => Some("uplink"),
             Self::Widgets => Some("widgets"),
+            Self::ErrorResults => Some("results"),
             Self::Anomaly => Some("anomaly"),
             Self::Verdict
             | Self::Contract
@@ -120,6 +132,7 @@ impl Concern {
             Self::Network(Symptom::Ipv4Broken | Symptom::NoIpv4) => WarningKind::Ipv4,
             Self::Network(Symptom::Ipv6Broken) => WarningKind::Ipv6,
             Self::Widgets => WarningKind::Widgets,
+            Self::ErrorResults => WarningKind::ErrorResults,
             Self::Contract => WarningKind::ToolChanges,
             Self::Verdict
             | Self::AgentNetwork
@@ -145,6 +158,7 @@ impl Concern {
         match self {
             Self::Verdict | Self::Network(_) | Self::AgentNetwork => true,
             Self::Widgets
+            | Self::ErrorResults
             | Self::Contract
             | Self::Expiry
             | Self::Slo

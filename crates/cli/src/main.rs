@@ -24,6 +24,7 @@ mod reference;
 mod results;
 #[cfg(test)]
 mod sample;
+mod shell;
 mod style;
 mod table;
 mod time_arg;

@@ -6,6 +6,7 @@
 mod load;
 mod observation;
 mod repeat;
+mod tools;
 mod wait;
 
 use model::{Outcome, Report};
@@ -13,6 +14,7 @@ use model::{Outcome, Report};
 pub(crate) use load::{Latency, LoadSummary, Threshold, ThresholdName};
 pub(crate) use observation::Observation;
 pub(crate) use repeat::{RepeatSummary, StepTimes, ValueCount};
+pub(crate) use tools::{ListedTool, Shown, ShownResult, ToolDetails};
 pub(crate) use wait::{Change, End, WaitSummary};
 
 /// Returns the outcome of a probe, or its failure reason and step. The text never comes from the

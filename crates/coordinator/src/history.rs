@@ -6,3 +6,4 @@ pub(crate) mod grades;
 pub(crate) mod probes;
 pub(crate) mod retention;
 pub(crate) mod rollups;
+pub(crate) mod tools;

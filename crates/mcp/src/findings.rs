@@ -10,6 +10,7 @@ use model::{
     CheckId, Client, Era, Failure, ListKind, Phase, Reason, Revision, Severity, Step, Transport,
 };
 
+use crate::call_result::CallResult;
 use crate::limits::MAX_DETAIL_CHARS;
 use crate::listing::{Collector, Listing};
 use crate::quota::Quota;
@@ -55,6 +56,7 @@ pub struct Findings {
     pub(crate) quota: Option<Quota>,
     /// The responses to the failed steps, by their index in `steps`.
     pub(crate) responses: BTreeMap<usize, RawResponse>,
+    pub(crate) call_results: Vec<CallResult>,
     pub(crate) untimed: Duration,
     checks: BTreeMap<CheckId, CheckState>,
 }

@@ -16,6 +16,7 @@ mod http_sse;
 mod identity;
 mod input;
 mod listener;
+mod missing_tool;
 mod origins;
 mod outcome;
 pub(crate) mod reads;

@@ -58,6 +58,8 @@ mod setup;
 pub mod step;
 pub mod target;
 pub mod text;
+mod tool_choice;
+mod tool_result;
 mod tool_review;
 pub mod trace;
 pub mod trace_context;
@@ -99,6 +101,11 @@ pub mod internal {
     pub use crate::refusal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
     pub use crate::round_trip::round_trip_us;
     pub use crate::setup::{TrialTools, agent_command, name_read_only_tools, read_yaml_spec};
+    pub use crate::tool_choice::ToolChoice;
+    pub use crate::tool_result::{
+        AssertionOffer, ERROR_RESULT, ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS,
+        ResultPreview, has_assertion,
+    };
     pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
     pub use crate::widget::{MAX_WIDGETS, WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
     pub use crate::words::{

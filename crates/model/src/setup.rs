@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::fields::Node;
 use crate::monitor::validation::MAX_CALLS;
+use crate::tool_result::ResultPreview;
 use crate::{CheckId, MonitorDefinition, Report, fields, file};
 
 /// A report cannot gain a field, so the tools are the detail of a check that passed.
@@ -15,11 +16,14 @@ const MAX_TOOLS: usize = 24;
 /// Maximum size of the definitions in [`TrialTools`].
 const MAX_TRIAL_TOOLS_BYTES: usize = 96 << 10;
 
-/// The member that an agent adds to the JSON of an on-demand report, for a form's fields.
+/// The members that an agent adds to the JSON of an on-demand report, for a form's fields.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct TrialTools {
     /// The name, the annotations and the input schema of each tool, as in `tools/list`.
     pub tool_definitions: Vec<Value>,
+    /// The results of the calls, in order. Agents up to release 0.6.0 send none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub call_results: Vec<ResultPreview>,
 }
 
 impl TrialTools {
@@ -43,7 +47,10 @@ impl TrialTools {
                 definition["inputSchema"] = tool["inputSchema"].clone();
             }
         }
-        Self { tool_definitions }
+        Self {
+            tool_definitions,
+            ..Self::default()
+        }
     }
 
     /// Returns the tools that the report of an agent before 0.6.0 names.
@@ -54,6 +61,7 @@ impl TrialTools {
             names.map(|(name, _)| json!({ "name": name, "annotations": { "readOnlyHint": true } }));
         Self {
             tool_definitions: tools.collect(),
+            ..Self::default()
         }
     }
 }

@@ -28,6 +28,8 @@ pub enum Input {
     Prose,
     /// Several lines of code.
     Code,
+    /// Lines of untrusted text, which are only shown.
+    Output(String),
     /// One option.
     Select(Vec<(String, String)>),
     /// One option, which decides on the [`Field::cases`] of others. A form has at most one.
@@ -69,9 +71,9 @@ impl Field {
         self
     }
 
-    /// Returns `true` if the field has several controls, and so a legend instead of a label.
+    /// Returns `true` if the field has several controls or none, and so a legend instead of a label.
     fn is_group(&self) -> bool {
-        matches!(self.input, Input::Checks(_))
+        matches!(self.input, Input::Checks(_) | Input::Output(_))
             || matches!(&self.input, Input::Picker(all) if !all.is_empty())
     }
 }

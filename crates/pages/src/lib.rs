@@ -48,6 +48,7 @@ pub mod internal {
     };
     pub use crate::overview::internal::DISPLAY_NAME;
     pub use crate::overview::internal::FirstRunPage;
+    pub use crate::overview::internal::ONLY_CHECKS;
     pub use crate::overview::sort::Sort;
     pub use crate::slos::SloPageWithLogins;
 }

@@ -247,13 +247,17 @@ impl Row {
         let labels = self
             .labels
             .iter()
-            .filter(|(name, _)| *name != internal::DISPLAY_NAME)
+            .filter(|(name, _)| *name != internal::DISPLAY_NAME && *name != internal::ONLY_CHECKS)
             .map(|(name, value)| format!("{name}={value}"));
         labels
             .filter(|label| {
                 label.len() <= 32 && query.label.split(',').all(|it| it.trim() != label)
             })
             .take(2)
+    }
+
+    fn only_checks(&self) -> Option<&String> {
+        self.labels.get(internal::ONLY_CHECKS)
     }
 
     fn place(&self) -> Option<String> {

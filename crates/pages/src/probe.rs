@@ -1,6 +1,7 @@
 //! Probes on demand, and the form that adds a monitor after a trial probe.
 
 use api_types::FieldError;
+use api_types::internal::StepTime;
 use api_types::probes::RegionalProbe;
 use askama::Template;
 use askama::filters::HtmlSafe;
@@ -12,6 +13,19 @@ use crate::format::{Moment as _, Number as _, Text as _};
 use crate::monitor::{PHASES, phase_group};
 use crate::state::{Stateful as _, Tone};
 use crate::{Frame, Notice};
+
+/// The CSS class and name of each part of a step whose server time is known.
+const SPLIT_PHASES: [(&str, &str); 6] = [
+    PHASES[0],
+    PHASES[1],
+    PHASES[2],
+    ("network", "Network"),
+    ("server", "Server"),
+    ("transfer", "Transfer"),
+];
+
+/// A CSS class and a name, with a duration in milliseconds.
+type Part = ((&'static str, &'static str), f64);
 
 /// The fields of the form that adds a monitor, as they were typed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -103,21 +117,47 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    /// Places a phase in a waterfall that is `scale_ms` wide.
-    pub(crate) fn new(phase: Phase, start_ms: f64, ms: f64, scale_ms: f64) -> Self {
-        let (class, group) = PHASES[phase_group(phase)];
-        let name = if matches!(phase, Phase::Send | Phase::Receive) {
-            phase.as_str().capitalized()
-        } else {
-            group.to_owned()
-        };
-        Self {
-            class,
-            title: format!("{name} {}", ms.ms()),
-            start: start_ms / scale_ms,
-            width: ms / scale_ms,
-        }
+    /// Places a step's parts in a waterfall that is `scale_ms` wide, and advances `elapsed_ms`.
+    pub(crate) fn place(parts: &[Part], elapsed_ms: &mut f64, scale_ms: f64) -> Vec<Self> {
+        let groups = parts.chunk_by(|first, second| first.0 == second.0);
+        let segments = groups.map(|group| {
+            let (class, name) = group[0].0;
+            let ms: f64 = group.iter().map(|(_, ms)| ms).sum();
+            let start = *elapsed_ms / scale_ms;
+            *elapsed_ms += ms;
+            Self {
+                class,
+                title: format!("{name} {}", ms.ms()),
+                start,
+                width: ms / scale_ms,
+            }
+        });
+        segments.collect()
     }
+}
+
+fn millis(us: u64) -> f64 {
+    us as f64 / 1000.0
+}
+
+/// Returns a step's parts, with the network and the server apart if they can be measured.
+fn parts(report: &Report, step: &StepReport) -> Vec<Part> {
+    let part = |(phase, us): (&Phase, &u64)| (PHASES[phase_group(*phase)], millis(*us));
+    let Some(time) = StepTime::of(report, step) else {
+        return step.phases_us.iter().map(part).collect();
+    };
+
+    let [.., network, server, transfer] = SPLIT_PHASES;
+    let request = [
+        (network, millis(time.network)),
+        (server, millis(time.server)),
+        (transfer, millis(time.transfer)),
+    ];
+    step.phases_us
+        .range(..Phase::Send)
+        .map(part)
+        .chain(request)
+        .collect()
 }
 
 /// Returns why a probe did not succeed. A tool's own words come first.
@@ -222,15 +262,10 @@ impl<'a> Results<'a> {
             phases.fold(0_u64, |sum, us| sum.saturating_add(*us))
         };
         let scale = self.reports().map(total).max().unwrap_or_default();
-        let mut elapsed = 0_u64;
+        let mut elapsed = 0.0;
         let steps = report.steps.iter().map(|step| {
-            let segments = step.phases_us.iter().map(|(phase, us)| {
-                let start = elapsed;
-                elapsed = elapsed.saturating_add(*us);
-                let ms = |us: u64| us as f64 / 1000.0;
-                Segment::new(*phase, ms(start), ms(*us), ms(scale))
-            });
-            (step, segments.collect())
+            let segments = Segment::place(&parts(report, step), &mut elapsed, millis(scale));
+            (step, segments)
         });
         steps.collect()
     }

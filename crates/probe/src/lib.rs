@@ -39,6 +39,7 @@ mod proxy_hint;
 mod redact;
 mod report;
 mod response;
+mod results;
 mod summary;
 mod template;
 mod timestamps;
@@ -53,9 +54,12 @@ pub mod internal {
     pub use crate::address_check::{handshake_at, probe_at};
     pub use crate::job::Extras;
     pub use crate::login::survey_with_extras;
-    pub use crate::other_era::{OtherEra, check_other_era, may_be_modern_fault, survey_both_eras};
+    pub use crate::other_era::{
+        OtherEra, check_other_era, may_be_modern_fault, survey_both_eras, survey_with_results,
+    };
     pub use crate::proxy_hint::ignored_proxy_variable;
     pub use crate::report::Readings;
+    pub use crate::results::CallResults;
     pub use crate::summary::check_naming_clients;
     pub use crate::template::{Template, TemplateError};
     pub use crate::widgets::{WidgetCheck, check_widgets};

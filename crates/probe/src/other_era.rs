@@ -29,6 +29,7 @@ use crate::clock::now;
 use crate::job::Extras;
 use crate::login::survey_with_extras;
 use crate::report::Survey;
+use crate::results::CallResults;
 use crate::{Job, driver};
 pub use modern_faults::may_be_modern_fault;
 
@@ -133,14 +134,26 @@ impl OtherEra {
 /// Runs one probe like [`crate::survey`], and also checks the legacy era of a modern server.
 pub async fn survey_both_eras(
     dialer: &Dialer,
-    mut job: Job,
+    job: Job,
     extras: &Extras,
     cancel: &CancellationToken,
 ) -> Survey {
+    Box::pin(survey_with_results(dialer, job, extras, cancel))
+        .await
+        .0
+}
+
+/// Like [`survey_both_eras`], and also returns what the tools returned.
+pub async fn survey_with_results(
+    dialer: &Dialer,
+    mut job: Job,
+    extras: &Extras,
+    cancel: &CancellationToken,
+) -> (Survey, CallResults) {
     let dialer = &RebindingGuard::attach(dialer);
     let began = now();
     let wants_listing = std::mem::replace(&mut job.plan.keep_listing, true);
-    let (mut survey, ..) = survey_with_extras(dialer, job.clone(), extras, cancel).await;
+    let (mut survey, _, readings) = survey_with_extras(dialer, job.clone(), extras, cancel).await;
     if has_succeeded(&survey.report) || may_be_modern_fault(&survey.report) {
         let took = now().saturating_duration_since(began);
         let check = check_other_era(dialer, &job, &survey, took, Depth::Thorough, cancel);
@@ -149,7 +162,7 @@ pub async fn survey_both_eras(
         }
     }
     survey.listing.take_if(|_| !wants_listing);
-    survey
+    (survey, readings.results)
 }
 
 /// Checks the other era within what the probe that lasted `took` has left of the total timeout.

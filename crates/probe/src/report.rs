@@ -19,6 +19,7 @@ use crate::job::Job;
 use crate::observer::Facts;
 use crate::redact::{self, Scrubber, Sent};
 use crate::response;
+use crate::results::CallResults;
 use crate::summary::summary;
 
 /// By default, `net.cert_expiry` is violated when a certificate expires within this many seconds
@@ -50,6 +51,8 @@ pub struct Readings {
     pub addresses: dial::internal::AddressLog,
     /// The time that is in neither `total_us` nor `own_us`, such as the pause before `DELETE`.
     pub untimed: Duration,
+    /// What the tools returned.
+    pub results: CallResults,
 }
 
 /// A survey, the response that failed it, and its other measurements.
@@ -129,24 +132,22 @@ pub(crate) fn without_token(job: Job, ended: NotStarted) -> Surveyed {
 pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Surveyed {
     let comparison = comparison.unwrap_or_default();
     examine(&mut probed, &comparison);
-    let Probed {
-        plan,
-        sequence,
-        facts,
-        received_bytes,
-        health,
-        http3,
-        access,
-        ..
-    } = probed;
-    let arguments = mcp::internal::sent_arguments(&sequence);
-    let (mut findings, outcome) = sequence.finish();
+    let (plan, facts, health) = (probed.plan, probed.facts, probed.health);
+    let arguments = mcp::internal::sent_arguments(&probed.sequence);
+    let (mut findings, outcome) = probed.sequence.finish();
     let raw = mcp::internal::take_failing_response(&mut findings);
     let readings = Readings {
         quota: mcp::internal::stated_quota(&findings),
         out_of_order: facts.out_of_order,
         addresses: facts.addresses,
         untimed: mcp::internal::untimed(&findings),
+        results: CallResults::new(
+            mcp::internal::take_call_results(&mut findings),
+            &plan.url,
+            &probed.secrets,
+            &probed.header_values,
+            &arguments,
+        ),
     };
     let checks = findings.examined(&plan.severities);
     let era = era_of(&findings, &checks);
@@ -169,16 +170,16 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         more_servers: findings.more_servers,
         connection: facts.connection,
         more_connections: facts.more_connections,
-        auth: access.auth,
-        credential: access.credential,
+        auth: probed.access.auth,
+        credential: probed.access.credential,
         edge: facts.edge,
         instance: instances.next(),
         more_instances: instances.collect(),
         alt_svc: facts.alt_svc,
-        http3,
+        http3: probed.http3,
         addresses: comparison.addresses,
         differences: comparison.differences,
-        received_bytes,
+        received_bytes: probed.received_bytes,
         tools: findings.tools,
         lists: findings.lists,
         largest_response_bytes: findings.largest_response,
@@ -235,6 +236,7 @@ fn finish(
         }
     }
 
+    readings.results.add_note(report);
     report.summary = summary(report);
     Surveyed {
         survey,

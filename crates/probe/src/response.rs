@@ -44,7 +44,7 @@ pub(crate) fn capture(raw: &RawResponse, scrubber: &Scrubber<'_>) -> Captured {
 }
 
 /// Redacts the first `max` bytes of a text. Also returns whether the text was longer.
-fn scrubbed(text: &str, max: usize, scrubber: &Scrubber<'_>) -> (String, bool) {
+pub(crate) fn scrubbed(text: &str, max: usize, scrubber: &Scrubber<'_>) -> (String, bool) {
     let mut start = text[..text.floor_char_boundary(max)].to_owned();
     let is_cut = start.len() < text.len();
     scrubber.scrub(&mut start);

@@ -12,6 +12,7 @@ mod outcome;
 mod probe_spec;
 mod quota;
 mod response;
+mod result_check;
 mod window_parts;
 
 /// Internal to Parallax. These items can change in any release.
@@ -24,6 +25,7 @@ pub mod internal {
     pub use crate::response::{
         attach_response, failure_key, finding_of, response_of, without_response,
     };
+    pub use crate::result_check::{error_results, omit_quotes, result_check};
     pub use crate::window_parts::{MAX_WINDOW_PARTS, combine_windows};
 
     /// [`crate::convert`], for the messages in [`v1`].

@@ -28,22 +28,31 @@ pub fn response_of(record: &v1::ProbeOutcome) -> Option<Captured> {
     Some(captured.bounded())
 }
 
-/// Returns a copy of a record without its response, or `None` if it has none.
+/// Returns a copy of a record without its response and quoted results, or `None` if it has none.
 #[must_use]
 pub fn without_response(record: &v1::Record) -> Option<v1::Record> {
     let Some(v1::record::Kind::Outcome(outcome)) = &record.kind else {
         return None;
     };
-    let mut detail = outcome
+    let has_response = outcome
         .detail
         .as_ref()
-        .filter(|it| !it.edge.is_empty())?
-        .clone();
-    detail.edge.clear();
-    let outcome = v1::ProbeOutcome {
-        detail: Some(detail),
-        ..outcome.clone()
-    };
+        .is_some_and(|detail| !detail.edge.is_empty());
+    let has_quote = outcome
+        .result_check
+        .as_ref()
+        .is_some_and(|check| !check.errors.is_empty());
+    if !has_response && !has_quote {
+        return None;
+    }
+
+    let mut outcome = outcome.clone();
+    if let Some(detail) = &mut outcome.detail {
+        detail.edge.clear();
+    }
+    if let Some(check) = &mut outcome.result_check {
+        crate::result_check::omit_quotes(check);
+    }
     Some(v1::Record {
         kind: Some(v1::record::Kind::Outcome(outcome)),
         other_boot_id: record.other_boot_id.clone(),

@@ -26,6 +26,29 @@ async fn monitor(coordinator: &Coordinator, name: &str) -> Value {
 }
 
 #[tokio::test]
+async fn overview_marks_monitors_that_call_no_tool() {
+    let coordinator = start().await;
+    let url = "http://127.0.0.1:9/mcp";
+    coordinator
+        .put("shop", &json!({ "url": url, "login_check": true }))
+        .await;
+    coordinator
+        .put(
+            "wiki",
+            &json!({ "url": url, "calls": [{ "name": "search" }] }),
+        )
+        .await;
+
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    let page = browser.page("/ui?sort=name").await;
+    let rows = page.split(r#"<tr id="monitor-"#).skip(1);
+    let counts = rows.map(|row| {
+        ["only lists tools", "only checks the login"].map(|mark| row.matches(mark).count())
+    });
+    assert_eq!(Vec::from_iter(counts), [[1, 0], [0, 1], [0, 0]]);
+}
+
+#[tokio::test]
 async fn filters_combine_and_links_keep_the_order() {
     let coordinator = start().await;
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;

@@ -55,7 +55,7 @@ async fn upload(member: &Member, generation: u64, address: &str, fault: (u32, u3
 }
 
 /// Returns the output of `parallax status`.
-async fn print_status(coordinator: &Coordinator, args: &[&str]) -> String {
+pub(super) async fn print_status(coordinator: &Coordinator, args: &[&str]) -> String {
     let key = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&key, &coordinator.key).unwrap();
     let mut command = tokio::process::Command::new(binary("parallax"));

@@ -182,6 +182,7 @@ fn succeeded(has_responder: bool) -> v1::ProbeOutcome {
             retransmits: Some(0),
             out_of_order: Some(0),
             address: vec![192, 0, 2, 1],
+            calls: Vec::new(),
         }),
         era: "modern".to_owned(),
         protocol_version: PROTOCOL_VERSION.to_owned(),

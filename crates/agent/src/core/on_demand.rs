@@ -10,7 +10,7 @@ use std::time::Duration;
 use model::internal::TrialTools;
 use model::internal::Usage;
 use model::{Reason, Report};
-use probe::internal::{Template, survey_both_eras};
+use probe::internal::{Template, survey_with_results};
 use rpc::convert::ConvertError;
 use rpc::internal::decode_probe;
 use rpc::internal::v1;
@@ -172,7 +172,7 @@ impl Core {
         };
         let extras = self.logins.share(&template.extras, false);
         let task = self.on_demand.probes.spawn(async move {
-            let survey = survey_both_eras(&dialer, job, &extras, &cancel).await;
+            let (survey, results) = survey_with_results(&dialer, job, &extras, &cancel).await;
             let mut report = survey.report;
             crate::probe_proxy::add_hint(&mut report);
             let mut offered = TrialTools::default();
@@ -180,6 +180,7 @@ impl Core {
                 model::internal::name_read_only_tools(&mut report, tools);
                 offered = TrialTools::new(tools);
             }
+            offered.call_results = results.previews();
             FinishedProbe {
                 requester,
                 report,
@@ -268,7 +269,9 @@ fn reply_for(report: &Report, tools: &TrialTools) -> Reply {
     }
     match serde_json::to_vec(&ReportWithTools { report, tools }) {
         Ok(json) if json.len() <= limits::MAX_REPORT_BYTES => Reply::ReportJson(json),
-        Ok(_) if !tools.tool_definitions.is_empty() => reply_for(report, &TrialTools::default()),
+        Ok(_) if !tools.tool_definitions.is_empty() || !tools.call_results.is_empty() => {
+            reply_for(report, &TrialTools::default())
+        }
         Ok(json) => {
             let detail = format!("the report is too large to send ({} bytes)", json.len());
             Reply::Refusal(refusal(RefusalReason::NoReport, &detail))

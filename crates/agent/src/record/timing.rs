@@ -6,10 +6,11 @@ use model::internal::round_trip_us;
 use model::report::{Connection, StepReport};
 use model::{Outcome, Phase, Report, Step, Transport};
 use probe::internal::Readings;
-use rpc::internal::v1::ProbeTiming;
+use rpc::internal::v1::{CallTiming, ProbeTiming};
 
 /// What a server sends before it waits for an acknowledgement (RFC 6928). Each round trip doubles it.
 const INITIAL_WINDOW_BYTES: u64 = 14_600;
+const MAX_TOOL_BYTES: usize = 128;
 
 /// Like [`of`], but a failed probe has the address of the connection that failed.
 pub(super) fn with_failing_address(report: &Report, readings: &Readings) -> Option<ProbeTiming> {
@@ -62,6 +63,20 @@ fn of(report: &Report, out_of_order: Option<u32>) -> Option<ProbeTiming> {
         retransmits,
         out_of_order,
         address: target_address(connection).unwrap_or_default(),
+        calls: report.steps.iter().filter_map(call).collect(),
+    })
+}
+
+/// Returns the duration of a successful tool call, without the time to open a connection.
+fn call(step: &StepReport) -> Option<CallTiming> {
+    if step.step != Step::ToolsCall || step.reason.is_some() {
+        return None;
+    }
+    let tool = step.tool.as_deref()?;
+
+    Some(CallTiming {
+        tool: tool[..tool.floor_char_boundary(MAX_TOOL_BYTES)].to_owned(),
+        us: narrow(step.phases_us.range(Phase::Send..).map(|(_, us)| us).sum()),
     })
 }
 
@@ -194,6 +209,7 @@ mod tests {
                 retransmits: Some(0),
                 out_of_order: Some(2),
                 address: vec![192, 0, 2, 1],
+                calls: Vec::new(),
             };
             assert_eq!(of(&report(rtt.into()), Some(2)), Some(expected));
         }
@@ -218,6 +234,21 @@ mod tests {
                 "{bytes}"
             );
         }
+    }
+
+    #[test]
+    fn successful_calls_are_timed_without_their_connection() {
+        let mut report = report(200);
+        report.steps[2].tool = Some("search".to_owned());
+        report.steps[2].phases_us.insert(Phase::Receive, 700);
+        let expected = CallTiming {
+            tool: "search".to_owned(),
+            us: 950,
+        };
+        assert_eq!(of(&report, None).unwrap().calls, [expected]);
+
+        report.steps[2].reason = Some(model::Reason::ToolError);
+        assert_eq!(of(&report, None).unwrap().calls, []);
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! Reads the statuses of many monitors from the API.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::statuses::StatusList;
-use serde_json::{Map, Value};
+use api_types::internal::{makes_calls, only_checks};
+use api_types::monitors::Monitor;
+use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
+use serde_json::{Map, Value, json};
 
 use super::batch::is_unknown_route;
 use super::monitors::{self, Filter};
@@ -25,10 +27,7 @@ pub(crate) async fn list(api: &Options, filter: &Filter) -> Result<Vec<RawStatus
             listed
         }
         // Releases up to 0.3.0 need a request for each monitor.
-        Err(error) if is_unknown_route(&error) => {
-            let names = names(api, filter).await?.into_iter();
-            names.map(|name| (name, None)).collect()
-        }
+        Err(error) if is_unknown_route(&error) => return one_by_one(api, filter).await,
         listed => listed?,
     };
     let mut all = Vec::new();
@@ -39,6 +38,28 @@ pub(crate) async fn list(api: &Options, filter: &Filter) -> Result<Vec<RawStatus
         });
     }
     Ok(all)
+}
+
+async fn one_by_one(api: &Options, filter: &Filter) -> Result<Vec<RawStatus>, Error> {
+    let mut all = BTreeMap::new();
+    for listed in monitors::list(api, filter).await? {
+        let name = listed.monitor.id.to_string();
+        let Some(mut status) = find(api, &name).await? else {
+            continue;
+        };
+
+        if let Some(mark) = mark_of(&listed.monitor) {
+            status.insert("only_checks".to_owned(), json!(mark));
+        }
+        all.insert(name, status);
+    }
+    Ok(all.into_values().collect())
+}
+
+/// Returns where a monitor's probes stop, according to its definition.
+pub(crate) fn mark_of(monitor: &Monitor) -> Option<OnlyChecks> {
+    let spec = monitor.definition()?;
+    only_checks(spec.checks_only_login(), makes_calls(&spec), &spec.options)
 }
 
 async fn names(api: &Options, filter: &Filter) -> Result<BTreeSet<String>, Error> {
@@ -58,7 +79,7 @@ pub(super) async fn pages(
         query.extend(cursor.clone().map(|cursor| ("cursor", cursor)));
         let request = Request::get(&with_query("/api/v1/statuses", &query));
         let page: StatusList<RawStatus> = api.call(&request).await?;
-        all.extend(page.statuses.into_iter().map(|it| (it.monitor, it.detail)));
+        all.extend(page.statuses.into_iter().map(named_detail));
         if page.next_cursor.is_none() {
             return Ok(all);
         }
@@ -68,6 +89,14 @@ pub(super) async fn pages(
         }
         cursor = page.next_cursor;
     }
+}
+
+/// Returns an item's name and full status. The status gains `only_checks`, which only the list has.
+fn named_detail(mut item: ListedStatus<RawStatus>) -> (String, Option<RawStatus>) {
+    if let (Some(detail), Some(mark)) = (&mut item.detail, item.only_checks) {
+        detail.insert("only_checks".to_owned(), json!(mark));
+    }
+    (item.monitor, item.detail)
 }
 
 /// Returns one status, or `None` if the monitor was deleted after it was listed.

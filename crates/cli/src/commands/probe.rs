@@ -1,6 +1,7 @@
 //! `parallax probe URL`: probes an MCP endpoint from this host or from the mesh.
 
 mod args;
+mod assertions;
 mod baseline;
 mod claude;
 pub(crate) mod credential;
@@ -13,32 +14,35 @@ mod progress;
 mod regions;
 mod repeat;
 mod session;
+mod setup;
 mod spec;
+mod tools;
 mod wait;
 mod widgets;
 
 use std::sync::Arc;
 
-use dial::{Dialer, DialerOptions, TlsOptions};
-use mcp::Plan;
+use dial::Dialer;
 use model::internal::Usage;
 use model::internal::is_old_revision;
-use model::monitor::{AddressFamily, HttpVersions};
-use model::{CheckId, Era, MonitorDefinition, Period, Report, Revision, TargetUrl};
+use model::{CheckId, Era, Period, Report, Revision};
 use parking_lot::Mutex;
-use probe::internal::{Extras, Template, TemplateError, survey_both_eras, survey_with_extras};
+use probe::internal::{Extras, Template, TemplateError, survey_with_extras, survey_with_results};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use args::Args;
-use args::UsageError;
+pub(crate) use args::UsageError;
 pub(crate) use args::parse_calls;
+pub(crate) use assertions::{Assertions, call_fields};
 pub(crate) use baseline::replace;
 pub(crate) use options::OptionArgs;
 pub(crate) use progress::Progress;
 use session::Session;
+use setup::{definition, dialer};
 pub(crate) use spec::{Trial, try_monitor};
 
 use crate::output::{self, Document, Format, Probed, ReportFile, Run, SaveError};
+use crate::results::{Shown, ToolDetails};
 use crate::style::{self, Canvas};
 use crate::{exit, proxy};
 
@@ -185,7 +189,8 @@ async fn probe(args: Args) -> Result<u8, Error> {
     output::publish_to_ci(&run, args.output);
     if !args.quiet {
         let text = output::render(&run, args.output, Canvas::for_stdout(args.color));
-        style::print(&text).map_err(Error::Stdout)?;
+        let advice = tools::advice(&args, &run.document);
+        style::print(&(text + &advice)).map_err(Error::Stdout)?;
     }
     // Save after printing, so that a full disk cannot hide the result.
     report_file.map_or(Ok(()), |report_file| report_file.save(&run.document))?;
@@ -205,6 +210,7 @@ pub(crate) struct Prober {
     /// What an earlier probe negotiated.
     era: Arc<Mutex<Option<mcp::EraRecord>>>,
     extras: Extras,
+    shown: Shown,
     checks_widgets: bool,
     claude_rules: Option<claude::NetworkRules>,
     fail_on_degraded: bool,
@@ -223,6 +229,7 @@ impl Prober {
         }
         args.check_http3(&target, proxy.is_some())?;
         let definition = definition(args, target)?;
+        let shown = tools::shown(args, !definition.calls.is_empty())?;
         let mut template = Template::new(&definition, Usage::Local)?;
         let plan = &mut template.plan;
         if headers.contains_key(http::header::ORIGIN) && !plan.expect.origin.is_empty() {
@@ -265,6 +272,7 @@ impl Prober {
             baseline: Arc::new(Mutex::new(baseline)),
             era: Arc::default(),
             extras: template.extras,
+            shown,
             checks_widgets: template.checks_widgets,
             claude_rules: claude::NetworkRules::of(&definition, &shared)?,
             fail_on_degraded: args.fail_on.is_some(),
@@ -274,7 +282,8 @@ impl Prober {
     /// Runs one probe on new connections, and checks both eras unless the user chose one.
     pub(crate) async fn once(&self, cancel: &CancellationToken) -> Document {
         let job = self.job_knowing(is_old_revision);
-        let survey = survey_both_eras(&self.dialer, job, &self.extras, cancel).await;
+        let (survey, results) = survey_with_results(&self.dialer, job, &self.extras, cancel).await;
+        let tools = ToolDetails::new(&survey, &results, self.shown);
         let known = survey.era;
         self.remember_era(known);
 
@@ -294,6 +303,7 @@ impl Prober {
             None
         };
         let mut document = Document::new(report);
+        document.tools = tools;
         document.widgets = widgets;
         document.has_unchecked_widgets = has_unchecked_widgets;
         document
@@ -347,44 +357,4 @@ impl Prober {
     pub(crate) fn is_healthy(&self, report: &Report) -> bool {
         self.exit_code(report) == exit::HEALTHY
     }
-}
-
-/// Returns the options as a monitor's definition. It lacks the headers and certificates, which this
-/// host reads from its files and environment.
-fn definition(args: &Args, target: TargetUrl) -> Result<MonitorDefinition, Error> {
-    let mut definition = MonitorDefinition::new(target);
-    definition.options = args.options.options();
-    let spec = definition.spec_mut();
-    spec.era = args.era;
-    spec.calls = args.calls()?;
-    (spec.step_timeout, spec.total_timeout) = (args.step_timeout, args.timeout);
-    let longest_call = Period::seconds(Plan::MAX_CALL_TIMEOUT.as_secs());
-    let call_timeout = args.call_timeout.unwrap_or(args.step_timeout);
-    spec.call_timeout = call_timeout.min(longest_call);
-    spec.severities = args.severity.iter().copied().collect();
-    spec.family = match (args.ipv4, args.ipv6) {
-        (true, _) => AddressFamily::Ipv4,
-        (_, true) => AddressFamily::Ipv6,
-        (false, false) => AddressFamily::Any,
-    };
-    spec.http = match (args.http3, args.http1) {
-        (true, _) => HttpVersions::Http3,
-        (_, true) => HttpVersions::Http1,
-        (false, false) => HttpVersions::Any,
-    };
-    args.expectations.add_to(spec)?;
-    args.network.add_to(spec);
-    Ok(definition)
-}
-
-/// Returns the dialer with this host's settings.
-fn dialer(args: &Args) -> Result<Dialer, Error> {
-    Ok(Dialer::new(DialerOptions {
-        name_servers: args.resolver.clone(),
-        tls: TlsOptions {
-            extra_roots: args.ca_file.clone(),
-            client: args.credential.identity(),
-        },
-        ..DialerOptions::default()
-    })?)
 }

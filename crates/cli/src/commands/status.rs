@@ -9,6 +9,7 @@ use std::time::Duration;
 use api_types::Lenient;
 use api_types::contract::Contract;
 use api_types::status::{RegionStatus, Status};
+use api_types::statuses::OnlyChecks;
 use api_types::transitions::{Transition, TransitionList};
 use clap::Args;
 use model::Reason;
@@ -18,7 +19,7 @@ use model::verdict::Verdict;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::api::monitors::Filter;
+use crate::api::monitors::{self, Filter};
 use crate::api::{Error, Options, Request, Response, monitor_path, statuses};
 use crate::data_format::DataFormat;
 use crate::table::{millis, optional, plural, prose, seconds, table, text, when};
@@ -104,6 +105,7 @@ pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Erro
         text += &findings::render(&response.parse()?);
         text += &phases::render(&response.parse()?);
     }
+    text.extend(depth_note(api, monitor).await);
     if status.contract_drift.is_some() {
         let path = monitor_path(monitor, "/contract");
         text += &tool_changes(&api.call(&Request::get(&path)).await?);
@@ -112,6 +114,22 @@ pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Erro
     let recent: TransitionList = api.call(&Request::get(&path)).await?;
     text += &render_transitions(&recent.transitions);
     Ok(wrap::paragraphs(&text))
+}
+
+/// Returns the note about a monitor that calls no tool, if its definition can be read.
+async fn depth_note(api: &Options, name: &str) -> Option<String> {
+    let monitor = monitors::find(api, name).await.ok()??;
+    let mark = statuses::mark_of(&monitor)?;
+
+    let fix = if mark == OnlyChecks::Login {
+        "give it a credential and a call"
+    } else {
+        "`parallax probe URL` suggests a tool to call"
+    };
+    Some(format!(
+        "\nthis monitor {}, so it misses a dead back end; {fix}\n",
+        mark.label()
+    ))
 }
 
 /// Names the changes in each tool list that differs from the pinned one.

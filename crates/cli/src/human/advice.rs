@@ -61,8 +61,7 @@ pub(crate) fn next_step(reason: Reason, report: &Report) -> String {
                 .to_owned()
         }
         Reason::ToolMissing => {
-            "check which tools the server lists: replace --call with --write-baseline tools.json"
-                .to_owned()
+            "check which tools the server lists: parallax probe URL --list-tools".to_owned()
         }
         Reason::HttpTimeoutHeaders | Reason::HttpTimeoutBody | Reason::McpSseStalled => {
             format!("increase the timeouts: {}", longer_timeouts(report))

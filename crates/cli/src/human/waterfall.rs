@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use model::internal::round_trip_us;
+use api_types::internal::StepTime;
 use model::report::{Connection, StepReport};
 use model::{Outcome, Phase, Report};
 
@@ -10,9 +10,10 @@ use unicode_width::UnicodeWidthStr as _;
 
 use crate::style::{Canvas, Tone};
 
-const LABEL_WIDTH: usize = 16;
-/// Columns used by everything except the bar and the note: margins, label and time.
-const FIXED_WIDTH: usize = 1 + LABEL_WIDTH + 1 + 1 + 11 + 2;
+const MIN_LABEL_WIDTH: usize = 16;
+const MIN_BAR_WIDTH: usize = 7;
+/// Columns used by the margins and the time.
+const FIXED_WIDTH: usize = 1 + 1 + 1 + 11 + 2;
 /// Columns reserved for the note, which fit the longest common one.
 const NOTE_WIDTH: usize = 22;
 
@@ -34,11 +35,14 @@ pub(super) fn render(report: &Report, canvas: Canvas) -> String {
         .max()
         .unwrap_or(0)
         .max(1);
+    let label_width = label_width(&rows, canvas);
     let width = canvas
         .width
-        .saturating_sub(FIXED_WIDTH + NOTE_WIDTH)
-        .clamp(7, 48);
-    let max_width = canvas.width.saturating_sub(FIXED_WIDTH + width);
+        .saturating_sub(FIXED_WIDTH + label_width + NOTE_WIDTH)
+        .clamp(MIN_BAR_WIDTH, 48);
+    let max_width = canvas
+        .width
+        .saturating_sub(FIXED_WIDTH + label_width + width);
     let mut out = String::new();
     for row in &rows {
         let bar = bar(row, total, width, canvas);
@@ -46,8 +50,8 @@ pub(super) fn render(report: &Report, canvas: Canvas) -> String {
         #[expect(clippy::cast_precision_loss, reason = "only used for display")]
         let millis = row.length_us as f64 / 1000.0;
         let line = format!(
-            " {:<LABEL_WIDTH$} {} {:>8} ms  {}",
-            ellipsis_for(&model::text::line(&row.label, LABEL_WIDTH - 1), canvas),
+            " {:<label_width$} {} {:>8} ms  {}",
+            ellipsis_for(&model::text::line(&row.label, label_width - 1), canvas),
             canvas.paint(tone, &bar),
             format!("{millis:.1}"),
             ellipsis_for(&fit(&row.note, max_width), canvas),
@@ -56,6 +60,15 @@ pub(super) fn render(report: &Report, canvas: Canvas) -> String {
         out.push('\n');
     }
     out
+}
+
+/// Returns a width that fits the names of the tools, as far as the terminal allows.
+fn label_width(rows: &[Row], canvas: Canvas) -> usize {
+    let longest = rows.iter().map(|row| row.label.width() + 1).max();
+    let available = canvas
+        .width
+        .saturating_sub(FIXED_WIDTH + MIN_BAR_WIDTH + NOTE_WIDTH);
+    longest.unwrap_or(0).min(available).max(MIN_LABEL_WIDTH)
 }
 
 /// Replaces the ellipsis with `~` if the terminal does not support Unicode.
@@ -178,20 +191,26 @@ fn step_note(report: &Report, step: &StepReport) -> String {
     if let Some(detail) = &step.detail {
         return detail.clone();
     }
-    let rtt = report.connection.as_ref().and_then(round_trip_us);
-    let wait = step.phases_us.get(&Phase::Wait).copied();
-    match (wait, rtt, step.exchanges) {
-        // The server's processing time is the wait minus the network round trip.
-        (Some(wait), Some(rtt), 1) if wait > rtt => {
-            #[expect(clippy::cast_precision_loss, reason = "only used for display")]
-            let (server, network) = ((wait - rtt) as f64 / 1000.0, rtt as f64 / 1000.0);
-            format!("server {server:.1} + net {network:.1}")
+    match StepTime::of(report, step) {
+        Some(time) if time.server > 0 && step.exchanges == 1 => {
+            format!(
+                "server {} + net {}",
+                short_millis(time.server),
+                short_millis(time.network)
+            )
         }
-        _ => step
+        Some(_) | None => step
             .http_status
             .map(|status| status.to_string())
             .unwrap_or_default(),
     }
+}
+
+/// Formats microseconds as milliseconds, in about four columns.
+fn short_millis(us: u64) -> String {
+    #[expect(clippy::cast_precision_loss, reason = "only used for display")]
+    let millis = us as f64 / 1000.0;
+    format!("{millis:.0$}", usize::from(millis < 100.0))
 }
 
 /// Draws a row's bar in a field of `width` columns, with a resolution of one eighth of a column.

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Location;
-use crate::results::{End, LoadSummary, RepeatSummary, WaitSummary};
+use crate::results::{End, LoadSummary, RepeatSummary, ToolDetails, WaitSummary};
 
 /// The output of `parallax probe --output json`: the report of one probe, plus a summary if several
 /// probes ran. Within a `schema_version`, fields are only added.
@@ -23,6 +23,8 @@ pub(crate) struct Document {
     /// The size of the tool list, and its known problems in applications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tool_review: Option<ToolReview>,
+    #[serde(flatten)]
+    pub(crate) tools: ToolDetails,
     /// The result of `--widgets`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) widgets: Option<WidgetReport>,
@@ -47,6 +49,7 @@ impl Document {
             clients: report.clients(),
             report,
             tool_review: None,
+            tools: ToolDetails::default(),
             widgets: None,
             has_unchecked_widgets: false,
             wait: None,

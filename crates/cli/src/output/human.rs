@@ -28,6 +28,7 @@ pub(super) fn render(run: &Run, canvas: Canvas) -> String {
         let note = "note: the tools name widgets; add --widgets to check them";
         out.push_str(&human::sentence(note, Tone::Dim, canvas));
     }
+    out.push_str(&human::tools::render(&document.tools, canvas));
     if let Some(repeat) = &document.repeat {
         out.push_str(&repeat_table(repeat, canvas));
     }

@@ -1,4 +1,4 @@
-//! The handler that aggregates a monitor's rollups into a time series.
+//! The handlers that aggregate a monitor's past results.
 
 mod params;
 
@@ -10,6 +10,7 @@ use api_types::Time;
 use api_types::history::{
     History, HistoryCount, HistoryLatency, HistoryPhase, HistoryPoint, HistorySummary,
 };
+use api_types::internal::ToolHistory;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
@@ -21,9 +22,10 @@ use window::{Distribution, Level, QUANTILE_ERROR, Rollup};
 use super::Shared;
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
-use super::query::Query;
+use super::query::{Query, invalid_query};
 use crate::base::clock::unix_ms;
 use crate::history::grades::{excuse_block, graded, is_served};
+use crate::history::tools::ToolReader;
 use params::HistoryQuery;
 
 pub(super) async fn history(
@@ -78,6 +80,35 @@ pub(super) async fn history(
         percentile_error: QUANTILE_ERROR,
     };
     Ok((Extension(Arc::new(aggregate)), axum::Json(history)).into_response())
+}
+
+pub(super) async fn tool_latency(
+    State(state): Shared,
+    Id(id): Id,
+    query: Query,
+) -> Result<axum::Json<ToolHistory>, Problem> {
+    let monitor = parse_id(&id)?;
+    let known = state.store.monitor(&monitor).await?;
+    known.ok_or_else(|| Problem::no_monitor(&id))?;
+
+    let now = unix_ms(telemetry::clock::wall());
+    let to = query.time("to")?.map_or(now, unix_ms).min(now);
+    let from = query
+        .time("from")?
+        .map_or(to.saturating_sub(store::PIECE_MS), unix_ms);
+    if from >= to {
+        return Err(invalid_query(
+            "from: must be in the past and earlier than `to`",
+        ));
+    }
+
+    let reader = ToolReader {
+        store: &state.store,
+        monitor: &monitor,
+        retention_hours: state.evidence.rollups.retention.evidence_hours,
+    };
+    let current = reader.read(from..to).await?;
+    Ok(axum::Json(reader.compare(from..to, &current).await?))
 }
 
 /// The request extension with which the web UI asks for [`Aggregate::by_region`].

@@ -89,8 +89,29 @@ fn text() -> Value {
     json!({ "type": "string" })
 }
 
+fn tool_latency() -> Operation {
+    let time = || json!({ "type": "string", "format": "date-time" });
+    Operation::get(
+        "/api/v1/monitors/{id}/tool-latency",
+        Key(Read, MonitorInPath),
+        history::tool_latency,
+    )
+    .named(
+        "getToolLatency",
+        "Compare the latency of each tool that a monitor calls with the previous period.",
+    )
+    .query_param(
+        "from",
+        "Start of the period. Default: one hour before `to`.",
+        time(),
+    )
+    .query_param("to", "End of the period. Default: now.", time())
+    .response::<api_types::internal::ToolHistory>(OK)
+    .errors(&[INVALID])
+}
+
 /// Returns the operations that read past probe results.
-fn results() -> [Operation; 2] {
+fn results() -> [Operation; 3] {
     let time = || json!({ "type": "string", "format": "date-time" });
     [
         Operation::get(
@@ -128,6 +149,7 @@ fn results() -> [Operation; 2] {
         )
         .response::<History>(OK)
         .errors(&[INVALID]),
+        tool_latency(),
         Operation::get(
             "/api/v1/monitors/{id}/evidence",
             Key(Read, MonitorInPath),

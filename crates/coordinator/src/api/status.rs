@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api_types::Time;
-use api_types::internal::RegionWithPhases;
+use api_types::internal::{RegionWithPhases, ToolLatency};
 use api_types::maintenance::Maintenance;
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, Witnesses};
@@ -11,8 +11,8 @@ use assessment::internal::{Concern, Symptom};
 use axum::Json;
 use axum::extract::State;
 use model::Monitor;
-use model::internal::WidgetReport;
 use model::internal::login::ONLY_LOGIN;
+use model::internal::{ErrorResult, WidgetReport};
 use model::monitor::{FieldError, OutageRule, WarningKind};
 use model::verdict::{Flag, Verdict};
 use schemars::JsonSchema;
@@ -56,6 +56,12 @@ pub(super) struct FullStatus {
     /// The server's widgets as most agents see them. Absent unless the monitor sets `widgets` and has a current report.
     #[serde(skip_serializing_if = "Option::is_none")]
     widgets: Option<Box<WidgetReport>>,
+    /// The tools that keep returning errors without `isError`. They do not affect the verdict. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    error_results: Vec<ErrorResult>,
+    /// The latency of each tool that was called recently. Absent if there are none. Agents up to release 0.6.0 do not time calls.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    tool_latency: Vec<ToolLatency>,
     /// The kinds of warning that the monitor ignores. Absent if there are none.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     ignore_warnings: BTreeSet<WarningKind>,
@@ -198,7 +204,9 @@ pub(super) async fn build(
         place: view.place,
         network_findings: mark_ignored(state, monitor.id.as_str(), view.network_findings),
         addresses: view.addresses,
+        tool_latency: view.tool_latency,
         widgets: summaries.widgets(monitor.id.as_str()),
+        error_results: summaries.error_results(monitor.id.as_str()),
         ignore_warnings: options.ignore_warnings,
         ignore_tools: options.ignore_tools,
     })
@@ -206,7 +214,38 @@ pub(super) async fn build(
 
 /// Returns the sentences that follow a verdict's explanation.
 fn notes(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> String {
-    failed_checks(view) + &login_note(state, monitor, view) + &probe_notes(view)
+    failed_checks(view)
+        + &slow_tools(view)
+        + &login_note(state, monitor, view)
+        + &probe_notes(view)
+        + &result_note(state, monitor)
+}
+
+/// Returns sentences to append if a degraded monitor has slow tools.
+fn slow_tools(view: &MonitorDetail) -> String {
+    match ToolLatency::describe_slow(&view.tool_latency) {
+        Some(sentences) if view.verdict.verdict == Verdict::Degraded => format!(". {sentences}"),
+        Some(_) | None => String::new(),
+    }
+}
+
+/// Describes the results that are errors, which would otherwise be hidden behind `up`.
+fn result_note(state: &AppState, monitor: &Monitor) -> String {
+    let name = monitor.id.as_str();
+    let options = state.scheduling.assignments.options.get(name);
+    let mark = if options.ignore_warnings.contains(&WarningKind::ErrorResults) {
+        " (ignored)"
+    } else {
+        ""
+    };
+
+    let errors = state.monitors.status.summaries().error_results(name);
+    Vec::from_iter(
+        errors
+            .iter()
+            .map(|error| format!(". The tool {}{mark}", error.sentence())),
+    )
+    .concat()
 }
 
 /// Marks the findings whose warning the monitor ignores. A critical one alerts regardless.

@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use api_types::Time;
-use api_types::statuses::{ListedStatus, StatusList};
+use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
@@ -94,6 +94,19 @@ fn parse_cursor(text: &str) -> Result<Arc<str>, &'static str> {
         .ok_or("must be the `next_cursor` of the previous page; omit it for the first page")
 }
 
+impl AppState {
+    /// Returns where a monitor's probes stop, without reading the store.
+    pub(crate) fn only_checks(&self, row: &Row) -> Option<OnlyChecks> {
+        let assignments = &self.scheduling.assignments;
+        let id: MonitorId = row.monitor.name.parse().ok()?;
+        api_types::internal::only_checks(
+            assignments.checks_only_login(&id),
+            row.monitor.makes_calls,
+            &assignments.options.get(id.as_str()),
+        )
+    }
+}
+
 /// The monitors and fields that a request asks for.
 struct Selection {
     /// Empty if any verdict matches.
@@ -169,13 +182,13 @@ impl Selection {
         for ((row, definition), view) in rows.iter().zip(definitions).zip(views) {
             let Ok(view) = view else {
                 // Leaving it out would hide a monitor that may be failing.
-                items.push(self.item(row, None));
+                items.push(self.item(state, row, None));
                 continue;
             };
             let Some(view) = view.filter(|view| self.has_verdict(view.verdict.verdict)) else {
                 continue;
             };
-            let mut item = self.item(row, Some(&view));
+            let mut item = self.item(state, row, Some(&view));
             item.network_findings =
                 status::mark_ignored(state, &item.monitor, item.network_findings);
             if item.regions.is_empty() && self.regions.is_restricted() {
@@ -189,12 +202,13 @@ impl Selection {
         Ok(items)
     }
 
-    fn item(&self, row: &Row, view: Option<&MonitorDetail>) -> Item {
+    fn item(&self, state: &AppState, row: &Row, view: Option<&MonitorDetail>) -> Item {
         let (name, url) = (row.monitor.name.to_string(), row.monitor.url.to_string());
         let (verdict, since) = view.map_or((row.verdict(), row.summary.since), |view| {
             (view.verdict.verdict, view.verdict.since)
         });
         let mut item = Item::new(name, url, verdict, Time::from_unix_ms(since));
+        item.only_checks = state.only_checks(row).map(Into::into);
         item.labels.clone_from(&row.monitor.labels);
         (item.paused, item.stale) = (row.monitor.is_paused, view.is_none());
         if let Some(view) = view {

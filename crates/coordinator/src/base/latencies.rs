@@ -1,5 +1,7 @@
 //! Parses and validates the latency windows that agents upload, for all code that aggregates them.
 
+use std::collections::BTreeMap;
+
 use api_types::internal::ByPhase;
 use model::{Outcome, Phase, Step};
 use rpc::convert::{self, ConvertError};
@@ -141,4 +143,17 @@ pub(crate) fn phase_times(probe: &v1::ProbeOutcome) -> ByPhase<u64> {
         it.server_us,
     ];
     all.map(|us| us.map(u64::from).filter(|us| *us <= probe.total_us))
+}
+
+/// Maximum number of tools that are timed for a monitor. Their names come from the agents.
+pub(crate) const MAX_TIMED_TOOLS: usize = 64;
+
+/// Returns the time that a probe spent in each tool, in microseconds. Several calls of a tool are added.
+pub(crate) fn tool_times(timing: &v1::ProbeTiming) -> BTreeMap<String, u32> {
+    let mut times = BTreeMap::<String, u32>::new();
+    for call in timing.calls.iter().take(MAX_TIMED_TOOLS) {
+        let sum = times.entry(model::text::line(&call.tool, 128)).or_default();
+        *sum = sum.saturating_add(call.us);
+    }
+    times
 }

@@ -1,5 +1,6 @@
 //! Names the causes that only the latest probes and the agents' settings show.
 
+use api_types::internal::ToolLatency;
 use assessment::internal::{Access, Assessment, Credential, Lockout};
 use model::verdict::Verdict;
 use model::{Monitor, Reason};
@@ -11,7 +12,7 @@ use crate::monitors::warnings::agents::{Watcher, obstacles};
 use crate::status::monitor_states::FailingPart;
 
 impl Incidents {
-    /// Returns what fails if checks degrade the monitor, or why its agents cannot judge the
+    /// Returns the slow tools, what fails if checks degrade the monitor, or why its agents cannot judge the
     /// target if their probes are inconclusive.
     pub(super) async fn probe_cause(
         &self,
@@ -20,6 +21,9 @@ impl Incidents {
         access: &Access,
     ) -> Option<String> {
         let detail = async || self.sources.status.detail(&monitor.id, None).await.ok()?;
+        if Cause::of(transition.reason.as_deref()) == Some(Cause::Latency) {
+            return ToolLatency::describe_slow(&detail().await?.tool_latency);
+        }
         if Cause::of(transition.reason.as_deref()) == Some(Cause::Checks) {
             let check = detail().await?.failing_check()?;
             if model::internal::response::is_captured(&monitor.spec.labels) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alerting::internal::{Expiries, Inputs, NetworkState, ToolList, WidgetCheck};
+use alerting::internal::{Expiries, Inputs, NetworkState, ResultState, ToolList, WidgetCheck};
 use assessment::internal::Concern;
 use incident::Subject;
 use incident::internal::Topic;
@@ -27,6 +27,7 @@ pub(super) fn collect(sources: &Sources, known: &BTreeSet<Subject>) -> (Inputs, 
     let inputs = Inputs {
         network: collector.network(),
         widgets: collector.widgets(sources),
+        results: collector.results(),
         contracts: collector.contracts(),
         expiries: collector.expiries(&expiring.collect()),
     };
@@ -74,6 +75,13 @@ impl Collector<'_> {
                 None => is_only_login().then_some(WidgetCheck::Off),
             }
         })
+    }
+
+    fn results(&mut self) -> BTreeMap<String, ResultState> {
+        let mut names = self.warned(|concern| concern == Concern::ErrorResults);
+        names.extend(self.summaries.with_error_results());
+
+        self.read(names, |row| Some(row.summary.results))
     }
 
     fn contracts(&mut self) -> BTreeMap<String, ToolList> {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use api_types::Time;
-use api_types::internal::{PhasePercentiles, RegionPhases};
+use api_types::internal::{PhasePercentiles, RegionPhases, ToolLatency};
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
 use model::{MonitorId, Outcome};
@@ -71,6 +71,9 @@ pub(crate) struct MonitorDetail {
     /// By region. Replicas up to release 0.4.0 do not send them.
     #[serde(default)]
     pub(crate) phases: BTreeMap<String, RegionPhases>,
+    /// Empty in a brief detail. Replicas up to release 0.6.0 do not send it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tool_latency: Vec<ToolLatency>,
     /// The agents that are assigned to the monitor.
     #[serde(with = "encoding::witnesses")]
     pub(crate) witnesses: Vec<Witness>,
@@ -191,6 +194,7 @@ impl MonitorDetail {
                 .map(|(agent, probe)| (agent.clone(), LatestProbe::of(probe)))
                 .collect(),
             probed_paths: Vec::new(),
+            tool_latency: Vec::new(),
             witnesses: Vec::new(),
             usual_round_trips: BTreeMap::new(),
             contract: None,
@@ -213,6 +217,7 @@ impl MonitorDetail {
             detail.witnesses = states.witnesses(monitor)?;
             detail.usual_round_trips = states.usual_round_trips(monitor)?;
             detail.probed_paths = states.probed_paths(monitor)?;
+            detail.tool_latency = states.tool_latency(monitor);
             detail.contract = states.contract(monitor);
             detail.tool_violation = states.tool_violation(monitor);
         }

@@ -25,10 +25,12 @@ mod publish;
 mod recent;
 mod region;
 mod responder;
+mod results;
 mod scan;
 mod shards;
 mod slow_probes;
 mod small_map;
+mod tool_latency;
 mod twin;
 mod widgets;
 
@@ -107,6 +109,8 @@ pub(crate) struct MonitorStates {
 
 #[derive(Debug, Default)]
 struct State {
+    /// Only monitors that call tools have an entry.
+    tool_baselines: std::collections::BTreeMap<Arc<str>, tool_latency::ToolBaselines>,
     monitors: Monitors,
     shared: probes::Shared,
     mesh: Mesh,
@@ -186,8 +190,10 @@ impl MonitorStates {
             entry.clear_last_probes();
             entry.evaluator.handle_policy(policy, at);
         }
+        entry.set_calls(spec, !is_new && entry.probe_hash != probe_hash);
         if std::mem::replace(&mut entry.probe_hash, probe_hash) != probe_hash {
             verdict::internal::handle_probe_edit(&mut entry.evaluator);
+            state.tool_baselines.remove(id);
         }
         entry.evaluator.set_strict(spec.policy.is_strict());
         entry.generation = monitor.generation;
@@ -213,6 +219,7 @@ impl MonitorStates {
     pub(crate) fn remove(&self, monitor: &str) {
         self.operations.remove(monitor);
         let mut state = self.lock();
+        state.tool_baselines.remove(monitor);
         if let Some(mut entry) = state.monitors.remove(monitor) {
             let before = entry.evaluator.panel().witnesses().to_vec();
             state.index_assignment(monitor, &before, &[]);

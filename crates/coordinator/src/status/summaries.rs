@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use alerting::internal::{ExpiryCheck, NetworkState};
+use alerting::internal::{ExpiryCheck, NetworkState, ResultState};
 use model::contract::ChangeClass;
-use model::internal::WidgetReport;
+use model::internal::{ErrorResult, WidgetReport};
 use model::verdict::Verdict;
 use model::{Monitor, MonitorId};
 use parking_lot::{Mutex, MutexGuard};
@@ -69,6 +69,9 @@ pub(crate) struct Summary {
     /// The widgets as most agents see them. `None` without a current report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) widgets: Option<Box<WidgetReport>>,
+    /// Replicas up to release 0.6.0 do not send it.
+    #[serde(default)]
+    pub(crate) results: ResultState,
 }
 
 impl Summary {
@@ -91,6 +94,16 @@ impl Summary {
             network: None,
             lists_findings: true,
             widgets: None,
+            results: ResultState::Unknown,
+        }
+    }
+
+    /// Converts its times to another clock.
+    pub(super) fn convert_times(&mut self, convert: impl Fn(Ms) -> Ms) {
+        self.since = convert(self.since);
+        self.results.convert_time(&convert);
+        if let Some(network) = &mut self.network {
+            network.findings = std::mem::take(&mut network.findings).with_times(&convert);
         }
     }
 }
@@ -106,6 +119,8 @@ pub(crate) struct Declaration {
     pub(crate) url: Box<str>,
     /// Whether the name was derived from the URL, and so contains the host.
     pub(crate) is_named_after_url: bool,
+    /// See [`api_types::internal::makes_calls`].
+    pub(crate) makes_calls: bool,
     shard: u16,
     pub(crate) expiry_check: ExpiryCheck,
 }
@@ -169,6 +184,7 @@ impl Summaries {
             labels: Arc::new(spec.labels.clone()),
             url: spec.url.to_string().into(),
             is_named_after_url: monitor.id == MonitorId::of_url(&spec.url),
+            makes_calls: api_types::internal::makes_calls(spec),
             shard: monitor.id.shard(),
             expiry_check: ExpiryCheck::of(spec),
         };
@@ -206,6 +222,14 @@ impl Summaries {
         let table = self.table.lock();
         let row = table.rows.get(monitor).filter(|row| !row.is_stale)?;
         row.summary.widgets.clone()
+    }
+
+    /// Returns the errors that a monitor's tools keep returning, unless its row is stale.
+    pub(crate) fn error_results(&self, monitor: &str) -> Vec<ErrorResult> {
+        let table = self.table.lock();
+        let row = table.rows.get(monitor).filter(|row| !row.is_stale);
+        row.map(|row| row.summary.results.errors().to_vec())
+            .unwrap_or_default()
     }
 
     /// Returns `true` if the monitor exists.
@@ -271,6 +295,11 @@ impl Summaries {
     /// Returns the names of the monitors that have a network finding.
     pub(crate) fn with_findings(&self) -> impl Iterator<Item = Arc<str>> {
         self.keys(|table| Some(&table.with_findings))
+    }
+
+    /// Returns the names of the monitors whose tools keep returning errors.
+    pub(crate) fn with_error_results(&self) -> impl Iterator<Item = Arc<str>> {
+        self.keys(|table| Some(&table.with_error_results))
     }
 
     /// Returns the names of the monitors whose certificate is due for a warning at `until`, in

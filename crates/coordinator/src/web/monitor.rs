@@ -101,6 +101,7 @@ async fn page(visit: Visit, name: &str) -> Page {
         regions: &charts.regions,
         region_phases: Some(Phases {
             current: &current.regions,
+            tools: &current.tool_latency,
             history: &charts.phases,
             chosen: phases::chosen(&visit)?,
         }),

@@ -10,12 +10,12 @@ use api_types::incidents::IncidentList;
 use axum::Extension;
 use model::verdict::Verdict;
 use pages::OverviewPage;
-use pages::internal::Sort;
+use pages::internal::{DISPLAY_NAME, ONLY_CHECKS, Sort};
 use pages::overview::{Entry, Query, Row, Selection};
 
 use super::cache::Cache;
 use super::visit::{Page, Visit, offset};
-use crate::status::summaries::{Class, Summaries};
+use crate::status::summaries::{Class, Labels, Summaries};
 
 /// The query parameters that choose the rows.
 pub(super) const PARAMETERS: [&str; 5] = ["q", "verdict", "label", "sort", "page"];
@@ -58,22 +58,12 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
     });
     let mut rows = Vec::new();
     for name in &selection.names {
-        let labels = status
-            .summaries()
-            .get(name)
-            .map(|row| (*row.monitor.labels).clone());
         // The monitor may have been deleted meanwhile.
         if let Some(status) = visit.api.find(&format!("/monitors/{name}/status")).await? {
             let days = days(&visit, name, reloads.contains(&name)).await;
-            let mut labels = labels.unwrap_or_default();
-            labels.extend(
-                visit
-                    .display_name(name)
-                    .map(|it| (pages::internal::DISPLAY_NAME.to_owned(), it)),
-            );
             rows.push(Row {
                 status: super::monitor::status_with_place(status)?,
-                labels,
+                labels: labels(&visit, name),
                 days,
             });
         }
@@ -98,6 +88,22 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         done,
         uncovered: uncovered.as_deref(),
     })
+}
+
+/// Returns a monitor's labels, with its display name and its mark under their reserved keys.
+fn labels(visit: &Visit, name: &str) -> Labels {
+    let Some(row) = visit.state().monitors.status.summaries().get(name) else {
+        return Labels::new();
+    };
+
+    let mut labels = Labels::clone(&row.monitor.labels);
+    if let Some(shown) = visit.display_name(name) {
+        labels.insert(DISPLAY_NAME.to_owned(), shown);
+    }
+    if let Some(mark) = visit.state().only_checks(&row) {
+        labels.insert(ONLY_CHECKS.to_owned(), mark.label().to_owned());
+    }
+    labels
 }
 
 /// Selects from the monitors that the key may read, which are all unless `allowed` lists them.

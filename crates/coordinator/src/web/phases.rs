@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use api_types::Time;
 use api_types::history::History;
-use api_types::internal::REGION_PHASES;
+use api_types::internal::{ByPhase, REGION_PHASES, ToolHistory};
 use model::{MonitorId, Outcome};
 use pages::internal::{PhaseHistory, RegionHistory};
 use store::{PIECE_MS, StoreError};
@@ -17,6 +17,7 @@ use super::visit::Visit;
 use crate::base::clock::unix_ms;
 use crate::base::latencies::has_latency;
 use crate::history::probes::{StoredProbe, read_newest};
+use crate::history::tools::{ToolDurations, ToolReader};
 use crate::state::AppState;
 
 /// Number of records after which the read stops. A monitor with four agents writes about 7,000 a day.
@@ -40,6 +41,30 @@ impl Point {
     }
 }
 
+/// The sum of each phase in microseconds, and its number of probes.
+#[derive(Default)]
+struct Totals([(u64, u32); REGION_PHASES.len()]);
+
+impl Totals {
+    fn add(&mut self, probe: &StoredProbe<'_>) {
+        for ((sum, count), us) in self.0.iter_mut().zip(probe.phases_us) {
+            if let Some(us) = us
+                && has_latency(&probe.outcome)
+            {
+                *sum += us;
+                *count += 1;
+            }
+        }
+    }
+
+    fn means_ms(&self) -> ByPhase<f64> {
+        self.0.map(|(sum, count)| {
+            let mean = u32::try_from(sum.checked_div(count.into())?).ok()?;
+            Some(f64::from(mean) / 1000.0)
+        })
+    }
+}
+
 /// Returns the position in [`REGION_PHASES`] of the phase that the query selects.
 pub(super) fn chosen(visit: &Visit) -> Result<Option<usize>, Failure> {
     let name = visit.query.get("phase");
@@ -53,7 +78,7 @@ pub(super) fn chosen(visit: &Visit) -> Result<Option<usize>, Failure> {
     Ok(position)
 }
 
-/// Returns the median of each phase and region, and each agent's round trips, with the period
+/// Returns the median of each phase and region, each agent's round trips and each tool's latency, with the period
 /// and the steps of `history`.
 pub(super) async fn load(
     state: &AppState,
@@ -65,7 +90,11 @@ pub(super) async fn load(
     let (from, step) = (unix_ms(history.from.0), history.step_seconds.max(1) * 1000);
     let mut regions = BTreeMap::<String, BTreeMap<u64, Point>>::new();
     let mut round_trips = RoundTrips::default();
+    let mut totals = Totals::default();
+    let mut calls = ToolDurations::default();
     let add = |probe: StoredProbe<'_>| {
+        totals.add(&probe);
+        calls.add(&probe);
         let points = regions.entry(probe.from.region.clone()).or_default();
         let at = probe.at_ms - (probe.at_ms - from) % step;
         points.entry(at).or_default().add(&probe);
@@ -85,7 +114,22 @@ pub(super) async fn load(
             points: points.iter().map(point).collect(),
         }))
     });
+
+    calls.since = since;
+    let reader = ToolReader {
+        store: &state.store,
+        monitor,
+        retention_hours: state.evidence.rollups.retention.evidence_hours,
+    };
+    let tools = if calls.is_empty() && from >= oldest {
+        ToolHistory::default()
+    } else {
+        reader.compare(from..unix_ms(history.to.0), &calls).await?
+    };
+
     Ok(PhaseHistory {
+        means: totals.means_ms(),
+        tools,
         round_trips: round_trips.finish(state, monitor).await,
         since: Time::from_unix_ms(since),
         phases,

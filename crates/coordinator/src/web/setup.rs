@@ -16,6 +16,7 @@ mod keys;
 mod maintenance;
 mod monitor;
 mod note;
+mod results;
 mod route;
 mod slo;
 mod status_page;

@@ -1,4 +1,4 @@
-//! Keeps the response to each failed step. A successful result is never kept.
+//! Keeps the response to each failed step. A successful result is never part of it.
 
 use http::HeaderMap;
 use serde_json::{Value, json};

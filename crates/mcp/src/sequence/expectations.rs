@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::Sequence;
 use super::flow::after;
+use crate::call_result::CallResult;
 use crate::limits::CLEANUP_TIMEOUT;
 use crate::reply::Fault;
 
@@ -36,6 +37,11 @@ impl Sequence {
         let Some(call) = self.plan.calls.get(self.next_call) else {
             return Ok(());
         };
+        let has_assertion = model::internal::has_assertion(&call.expect);
+        self.findings
+            .call_results
+            .push(CallResult::new(&call.name, has_assertion, result));
+
         let (id, step) = (CheckId::CallExpected, Step::ToolsCall);
         // Capture first, even if the result is wrong. Cleanup calls need these values to delete
         // whatever the call created.
@@ -74,7 +80,7 @@ impl Sequence {
             findings.violate_mildly(id, Severity::Degrade, step, detail);
             return require_captures(missing);
         }
-        if call.expect.schema.is_some() || !call.expect.assertions.is_empty() {
+        if has_assertion {
             match problem {
                 Some(detail) if self.plan.severity(id) == Severity::Fail => {
                     return Err(Fault::new(Reason::ToolOutputInvalid, id, detail));

@@ -226,7 +226,7 @@ impl Sequence {
         let definition = call.and_then(|call| self.tools.definition(&call.name));
         let schema = definition.and_then(|tool| tool.output_schema.as_ref().map(JsonText::parse));
         let called = results::call(result, revision, schema.as_ref(), &mut self.findings);
-        called.map_err(|mut fault| {
+        called.map_err(|fault| {
             if fault.reason == Reason::ToolError
                 && let Some(refusal) =
                     classify::refusal::in_tool_result(result, self.context(Step::ToolsCall))
@@ -235,7 +235,7 @@ impl Sequence {
             }
             // Some SDKs answer an unknown tool with isError instead of -32602.
             if fault.reason == Reason::ToolError && self.calls_unlisted_tool() {
-                fault.reason = Reason::ToolMissing;
+                return self.missing_tool(&fault.detail);
             }
             fault
         })
@@ -277,7 +277,7 @@ impl Sequence {
             && error.code == Some(-32602)
             && self.calls_unlisted_tool()
         {
-            Fault::new(Reason::ToolMissing, CheckId::CallIsError, detail)
+            self.missing_tool(&detail)
         } else {
             let reason = classify::from_rpc_response(error, self.context(step));
             let check = match (step, reason) {
@@ -288,13 +288,6 @@ impl Sequence {
             Fault::new(reason, check, detail)
         };
         self.fail(fault, now);
-    }
-
-    fn calls_unlisted_tool(&self) -> bool {
-        let call = self.plan.calls.get(self.next_call);
-        let is_listed = |name: &String| self.tools.names.contains(name);
-        // A tool is only known to be missing if the whole list was read.
-        self.findings.tools.is_some() && call.is_some_and(|call| !is_listed(&call.name))
     }
 
     fn handle_delete_reply(&mut self, reply: &Reply, now: Instant) {

@@ -30,6 +30,8 @@ crate::closed_words! {
         ToolChanges = "tool_changes",
         /// A widget is broken.
         Widgets = "widgets",
+        /// A tool's result is plainly an error, although it does not set `isError`.
+        ErrorResults = "error_results",
     }
 }
 

@@ -19,6 +19,8 @@ use crate::context::{Context, is_about_path};
 pub(super) const QUOTE: &str = "Server said";
 /// The maximum length of the list of changes to tools, in characters.
 const MAX_CHANGES: usize = 1_200;
+/// Maximum length of quoted results, with the assertion that follows them.
+const MAX_RESULTS: usize = 1_200;
 /// What else can cause a timeout.
 const COLD_START: &str = "If the server scales to zero, this may be a cold start: keep it warm, or raise \
                           the monitor's step_timeout to 60s and total_timeout to 90s.";
@@ -146,6 +148,8 @@ impl<'a> Problem<'a> {
         let remark = self.facts.remark.replace('`', "\"");
         if self.incident.kind == IncidentKind::Contract {
             message.fact_within(MAX_CHANGES, "Changes", &remark);
+        } else if self.incident.reason.as_deref() == Some(model::internal::ERROR_RESULT) {
+            message.fact_within(MAX_RESULTS, "Problem", &remark);
         } else {
             message.fact("Problem", &*remark);
         }

@@ -6,13 +6,13 @@ use super::MonitorPage;
 use crate::format::ratio;
 use crate::state::{State, Tone};
 
-/// The CSS class and name of each group of phases, in the order in which they run.
-pub(crate) const PHASES: [(&str, &str); 5] = [
+/// The CSS class and name of each group of phases, in the order in which they run. The phases
+/// of a request alone do not separate the network's time from the server's.
+pub(crate) const PHASES: [(&str, &str); 4] = [
     ("dns", "DNS"),
     ("connect", "Connect"),
     ("tls", "TLS"),
     ("server", "Network and server"),
-    ("transfer", "Transfer"),
 ];
 
 /// Returns the index of a phase's group in [`PHASES`].
@@ -21,8 +21,7 @@ pub(crate) const fn phase_group(phase: Phase) -> usize {
         Phase::Dns => 0,
         Phase::Connect => 1,
         Phase::Tls => 2,
-        Phase::Wait => 3,
-        Phase::Send | Phase::Receive => 4,
+        Phase::Send | Phase::Wait | Phase::Receive => 3,
     }
 }
 

@@ -1,8 +1,13 @@
 //! Compares the DNS, connect, TLS, network and server time of a monitor's regions.
 
-use api_types::Time;
-use api_types::internal::{REGION_PHASES, RegionWithPhases};
+use std::collections::BTreeSet;
 
+use api_types::Time;
+use api_types::internal::{
+    ByPhase, REGION_PHASES, RegionWithPhases, ToolHistory, ToolLatency, ToolPercentiles,
+};
+
+use super::breakdown::PhaseShare;
 use crate::charts::{RegionHistory, RoundTripHistory};
 
 /// The heading of each of the [`REGION_PHASES`].
@@ -18,6 +23,10 @@ pub struct PhaseHistory {
     pub phases: [Vec<RegionHistory>; REGION_PHASES.len()],
     /// The round trips in the same probes, by agent.
     pub round_trips: Vec<RoundTripHistory>,
+    /// The mean of each phase over all regions, in milliseconds.
+    pub means: ByPhase<f64>,
+    /// The tool calls in the same probes, and in the previous period.
+    pub tools: ToolHistory,
 }
 
 /// The phases on a monitor's page.
@@ -25,6 +34,8 @@ pub struct PhaseHistory {
 pub struct Phases<'a> {
     /// The regions of the status.
     pub current: &'a [RegionWithPhases],
+    /// The tools of the status.
+    pub tools: &'a [ToolLatency],
     /// The page's period.
     pub history: &'a PhaseHistory,
     /// The position in [`REGION_PHASES`] of the phase that the user selected.
@@ -38,12 +49,61 @@ pub(super) struct Segment {
     pub(super) width: f64,
 }
 
+/// One tool in the table of latencies.
+pub(super) struct ToolRow<'a> {
+    pub(super) name: &'a str,
+    pub(super) is_slow: bool,
+    pub(super) current_ms: Option<f64>,
+    pub(super) usual_ms: Option<f64>,
+    pub(super) periods: [(&'static str, Option<ToolPercentiles>); 2],
+}
+
 fn medians(region: &RegionWithPhases) -> impl Iterator<Item = (&'static str, f64)> {
     let phases = REGION_PHASES.into_iter().zip(region.phases.all());
     phases.filter_map(|(class, phase)| Some((class, phase?.p50_ms)))
 }
 
 impl<'a> Phases<'a> {
+    pub(super) fn tool_rows(&self) -> Vec<ToolRow<'a>> {
+        let stored = &self.history.tools.tools;
+        let mut names = BTreeSet::from_iter(stored.iter().map(|tool| &tool.tool));
+        names.extend(self.tools.iter().map(|tool| &tool.tool));
+
+        let rows = names.into_iter().map(|name| {
+            let now = self.tools.iter().find(|tool| tool.tool == *name);
+            let past = stored.iter().find(|tool| tool.tool == *name);
+            ToolRow {
+                name,
+                is_slow: now.is_some_and(|tool| tool.slow),
+                current_ms: now.map(|tool| tool.current_ms),
+                usual_ms: now.and_then(|tool| tool.usual_ms),
+                periods: [
+                    ("This period", past.and_then(|tool| tool.period)),
+                    ("Previous period", past.and_then(|tool| tool.previous)),
+                ],
+            }
+        });
+        rows.collect()
+    }
+
+    /// Returns the mean time in each phase, or `None` if the server's time was not measured.
+    fn shares(&self) -> Option<Vec<PhaseShare>> {
+        let [.., Some(_)] = self.history.means else {
+            return None;
+        };
+        let means = self.history.means.map(Option::unwrap_or_default);
+        let total = means.iter().sum::<f64>().max(f64::EPSILON);
+
+        let shares = means.iter().enumerate().map(|(index, mean)| PhaseShare {
+            class: REGION_PHASES[index],
+            name: TITLES[index],
+            mean_ms: *mean,
+            start: means[..index].iter().fold(0.0, |sum, ms| sum + ms) / total,
+            share: mean / total,
+        });
+        Some(shares.collect())
+    }
+
     /// Returns the phase of the chart, which by default is the one with the highest peak.
     pub(super) fn shown(&self) -> usize {
         let peak = |phase: &usize| {
@@ -77,6 +137,20 @@ impl<'a> Phases<'a> {
     }
 }
 
+impl super::MonitorView<'_> {
+    /// Returns the mean time in each phase, and the start of the data if that is within the period.
+    /// Single probes are preferred, because rollups do not separate the network from the server.
+    pub(super) fn mean_phases(&self) -> (Vec<PhaseShare>, Option<Time>) {
+        if let Some(timed) = self.region_phases
+            && let Some(shares) = timed.shares()
+        {
+            let since = timed.history.since;
+            return (shares, (since > self.page.history.from).then_some(since));
+        }
+        (self.page.phases(), None)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -93,6 +167,7 @@ mod tests {
         });
         let phases = Phases {
             current: &regions,
+            tools: &[],
             history: &PhaseHistory::default(),
             chosen: None,
         };

@@ -7,7 +7,7 @@ use api_types::evidence::{EvidenceRecord, PhaseTiming};
 use model::Outcome;
 use model::internal::{failure, phrase};
 
-use super::MonitorView;
+use super::{MonitorView, PHASES, phase_group};
 use crate::format::{Moment as _, Number as _, Text as _};
 use crate::probe::Segment;
 use crate::state::{State, Stateful as _, Tone};
@@ -108,18 +108,12 @@ impl StoredProbe {
         };
         let mut elapsed = 0.0;
         let steps = phases.chunk_by(is_same_step).map(|step| {
-            let segments = step.iter().filter_map(|timing| {
-                let start = elapsed;
-                elapsed += timing.ms;
-                Some(Segment::new(
-                    *timing.phase.known()?,
-                    start,
-                    timing.ms,
-                    total,
-                ))
+            let parts = step.iter().filter_map(|timing| {
+                Some((PHASES[phase_group(*timing.phase.known()?)], timing.ms))
             });
+            let segments = Segment::place(&Vec::from_iter(parts), &mut elapsed, total);
             let ms = step.iter().map(|timing| timing.ms).sum();
-            (step[0].step.to_string(), ms, segments.collect())
+            (step[0].step.to_string(), ms, segments)
         });
         steps.collect()
     }

@@ -10,6 +10,8 @@ use crate::state::{Stateful as _, Tone};
 /// The key in the labels of a [`Row`](super::Row) that holds the display name, because a row cannot gain
 /// a field. It is not a valid name for a label.
 pub const DISPLAY_NAME: &str = "";
+/// Like [`DISPLAY_NAME`], for the mark of a monitor that only lists tools or checks the login.
+pub const ONLY_CHECKS: &str = " ";
 
 /// The URL, the label and the purpose of each step.
 const STEPS: [(&str, &str, &str); 5] = [

@@ -222,6 +222,7 @@ impl Site {
         let widgets = finding.is_some().then(|| self.decoder.decode(widgets));
         let view = internal::MonitorView {
             region_phases: Some(internal::Phases {
+                tools: &[],
                 current: &current,
                 history: &history,
                 chosen: None,

@@ -72,6 +72,7 @@ fn outcome(monitor: &MonitorId, n: u64) -> v1::Record {
             retransmits: Some(0),
             out_of_order: Some(0),
             address: vec![192, 0, 2, 1],
+            calls: Vec::new(),
         }),
         monitor_id: monitor.to_string(),
         generation: 1_789_000_000_000_007,

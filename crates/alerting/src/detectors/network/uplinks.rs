@@ -119,7 +119,7 @@ fn survey<'a>(states: &'a States, engine: &'a Engine, now: Ms) -> Vec<Uplink<'a>
             .iter()
             .filter(|finding| is_current(finding));
         let agent = match warned.get(monitor).copied() {
-            // A second agent's fault is no recovery of the first.
+            // The monitor stays affected if its finding spreads to another agent.
             Some(agent)
                 if suspect == Some(agent)
                     || current.any(|finding| finding.agents.iter().any(|name| name == agent)) =>

@@ -6,6 +6,7 @@ use model::internal::login::{is_advertised, is_challenge};
 use crate::api::batch::Change;
 use crate::api::{self, Options, monitors};
 use crate::commands::probe::try_monitor;
+use crate::results::Shown;
 use crate::style;
 
 /// The number of servers that are probed at once.
@@ -34,7 +35,10 @@ async fn decide(api: &Options, Change { id, spec, .. }: &mut Change) -> Result<(
     }
     let mut trial = spec.clone();
     trial.calls.clear();
-    match try_monitor(trial).await.map(|it| it.report) {
+    match try_monitor(trial, Shown::default())
+        .await
+        .map(|it| it.report)
+    {
         Ok(report) if is_advertised(&report) => spec.options.login_check = true,
         Ok(report) if report.outcome.reason().is_none() || is_challenge(&report.outcome) => {}
         Ok(_) | Err(_) => style::eprint(&format!(

@@ -7,6 +7,7 @@ use api_types::status::Status;
 use clap::Args;
 use model::internal::cold_start;
 use model::internal::login::is_advertised;
+use model::internal::response::probe_command;
 use model::verdict::Verdict;
 use model::{MonitorDefinition, MonitorId, Period, Report, TargetUrl};
 use serde_json::{Value, json};
@@ -19,10 +20,11 @@ use crate::api::batch::{Change, Sender};
 use crate::api::known_monitors::KnownMonitors;
 use crate::api::{self, Options, Request, Response, aliases, monitor_path, monitors};
 use crate::commands::apply::report;
-use crate::commands::probe::{Progress, Trial, try_monitor};
+use crate::commands::probe::{Progress, Trial, UsageError, try_monitor};
 use crate::commands::status;
 use crate::data_format::DataFormat;
 use crate::monitor_file::Variables;
+use crate::results::Shown;
 use crate::style::{self, Canvas, When};
 use crate::table::prose;
 use crate::{exit, human, output, prompt};
@@ -39,7 +41,7 @@ Examples:
   parallax monitor add https://mcp.example.com/mcp --name docs
   parallax monitor add https://mcp.example.com/mcp -H 'Authorization: Bearer ${MCP_TOKEN}'
 
-The monitor is added even if the probe from this host fails.")]
+If the probe from this host fails, a person at a terminal is asked. A script adds the monitor anyway.")]
 pub(super) struct AddArgs {
     /// URL of the MCP endpoint
     #[arg(value_name = "URL")]
@@ -54,6 +56,9 @@ pub(super) struct AddArgs {
     /// Do not probe the server from this host
     #[arg(long)]
     no_probe: bool,
+    /// Show the start of each call's result, which can be private, and assertions that it meets
+    #[arg(long, conflicts_with = "no_probe")]
+    show_result: bool,
     /// How long to wait for the first verdict
     #[arg(long, value_name = "TIME", default_value = "30s")]
     wait: Period,
@@ -87,14 +92,15 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
              another --name"
         )));
     }
-    let probe = probe(args, &spec).await?;
-    if probe.as_ref().is_some_and(is_advertised) && !spec.has_credential() {
-        spec.options.login_check = offer_login_check(&id);
+
+    let trial = probe(args, &spec).await?;
+    let mut advice = String::new();
+    if let Some(trial) = &trial {
+        review(&trial.report, &id, &mut spec)?;
+        let canvas = Canvas::for_stdout(When::Auto);
+        advice = human::tools::advice(&trial.tools, &probe_command(&spec, None), Some(&id), canvas);
     }
-    let is_slow = |report| cold_start::needs_longer_timeouts(report, &spec);
-    if probe.as_ref().is_some_and(is_slow) && offer_longer_timeouts(&id) {
-        cold_start::lengthen(spec.spec_mut());
-    }
+
     let is_paused = spec.is_paused();
     let change = Change {
         id: id.clone(),
@@ -109,7 +115,11 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
     let response = first_verdict(args, &id).await?;
     if args.output.is_json() {
         let mut json = report::as_json(&applied);
-        (json["probe"], json["status"]) = (json!(probe), response.parse::<Value>()?);
+        json["probe"] = json!(trial.as_ref().map(|trial| &trial.report));
+        json["status"] = response.parse::<Value>()?;
+        if let Some(results) = trial.and_then(|trial| trial.tools.call_results) {
+            json["call_results"] = json!(results);
+        }
         return Ok(style::print(&output::pretty(&json))?);
     }
     let mut current: Status = response.parse()?;
@@ -123,7 +133,7 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
             "there is no verdict yet; follow the monitor with `parallax status {id} --watch`\n"
         ));
     }
-    Ok(())
+    Ok(style::print(&output::escape_message(advice))?)
 }
 
 /// Returns the name under which the URL was already added, or else a new name.
@@ -143,34 +153,70 @@ async fn default_name(args: &AddArgs, url: &TargetUrl) -> MonitorId {
 }
 
 /// Probes from this host and prints the result.
-async fn probe(args: &AddArgs, spec: &MonitorDefinition) -> Result<Option<Report>, Error> {
+async fn probe(args: &AddArgs, spec: &MonitorDefinition) -> Result<Option<Trial>, Error> {
     if args.no_probe {
         return Ok(None);
     }
-    let Trial { report, omitted } = match try_monitor(spec.clone()).await {
+    if args.show_result && spec.calls.is_empty() {
+        return Err(Error::Usage(UsageError::ResultWithoutCall.to_string()));
+    }
+
+    let shown = Shown {
+        tools: false,
+        results: args.show_result,
+    };
+    let trial = match try_monitor(spec.clone(), shown).await {
         Ok(trial) => trial,
+        Err(reason) if args.show_result => {
+            return Err(Error::Usage(format!(
+                "--show-result: this host cannot try the monitor: {reason}; use the option with `parallax probe`"
+            )));
+        }
         Err(reason) => {
             style::eprint(&format!("not probed from this host: {reason}\n"));
             return Ok(None);
         }
     };
     if !args.output.is_json() {
-        let text = human::render(&report, Canvas::for_stdout(When::Auto));
+        let canvas = Canvas::for_stdout(When::Auto);
+        let text =
+            human::render(&trial.report, canvas) + &human::tools::render(&trial.tools, canvas);
         style::print(&output::escape_message(text + "\n"))?;
     }
-    if !omitted.is_empty() {
+    if !trial.omitted.is_empty() {
         style::eprint(&format!(
             "not applied in the probe from this host: {}; the agents apply every field\n",
-            omitted.join(", ")
+            trial.omitted.join(", ")
         ));
     }
-    if exit::for_outcome(&report.outcome, false) != exit::HEALTHY {
+    Ok(Some(trial))
+}
+
+/// Offers the settings that the trial suggests. Fails if a person declines to save a failing monitor.
+fn review(report: &Report, id: &MonitorId, spec: &mut MonitorDefinition) -> Result<(), Error> {
+    let mut is_failing = exit::for_outcome(&report.outcome, false) != exit::HEALTHY;
+    let is_person = prompt::is_person_typing();
+    if is_failing && !is_person {
         style::eprint(
             "warning: the probe from this host did not succeed; adding the monitor anyway, because \
              the agents may get another result\n",
         );
     }
-    Ok(Some(report))
+
+    if is_advertised(report) && !spec.has_credential() {
+        spec.options.login_check = offer_login_check(id);
+        is_failing &= !spec.options.login_check;
+    }
+    if cold_start::needs_longer_timeouts(report, spec) && offer_longer_timeouts(id) {
+        cold_start::lengthen(spec.spec_mut());
+        is_failing = false;
+    }
+
+    let question = "The probe failed, so the monitor may alert at once. Add it anyway?";
+    if is_failing && is_person && !prompt::confirm(question) {
+        return Err(Error::Conflict(format!("monitor {id} was not added")));
+    }
+    Ok(())
 }
 
 /// Returns whether a person at a terminal accepts the check. Others learn how to turn it on.

@@ -8,11 +8,14 @@ use serde_json::{Value, json};
 
 use super::Error;
 use super::settings::set;
-use crate::commands::probe::{OptionArgs, parse_calls};
+use crate::commands::probe::{Assertions, OptionArgs, call_fields, parse_calls};
 use crate::monitor_file;
 
-#[derive(Debug, Default, PartialEq, Eq, Args)]
+#[derive(Debug, Default, PartialEq, Args)]
 pub(super) struct ProbeOptions {
+    // This precedes `call`, because clap removes each field's matches when it reads them.
+    #[command(flatten)]
+    assertions: Assertions,
     /// Call this tool in every probe: `NAME` or `NAME={"json":"arguments"}`. Repeatable. Replaces the
     /// monitor's calls
     #[arg(long, value_name = "TOOL")]
@@ -100,9 +103,7 @@ impl ProbeOptions {
     pub(super) fn apply(&self, fields: &mut Value) -> Result<(), Error> {
         let calls =
             parse_calls(&self.call, &self.arg).map_err(|it| Error::Usage(it.to_string()))?;
-        let calls = calls
-            .iter()
-            .map(|it| json!({ "name": it.name, "arguments": it.arguments }));
+        let calls = calls.iter().map(call_fields);
         let bearer = secret("--bearer-file", self.bearer_file.as_deref())?;
         let bearer = bearer.map(|it| format!("Bearer {}", it.trim_start_matches("Bearer ")));
         let client_secret = secret("--client-secret-file", self.client_secret_file.as_deref())?;
@@ -154,6 +155,25 @@ impl ProbeOptions {
             if !value.is_null() && value != json!([]) {
                 monitor_file::escape(&mut value);
                 set(fields, &Vec::from_iter(path.split('.')), value)?;
+            }
+        }
+        self.add_assertions(fields)
+    }
+
+    /// Adds each `--assert` to its call, which may be one that the monitor already has.
+    fn add_assertions(&self, fields: &mut Value) -> Result<(), Error> {
+        let calls = fields["calls"].as_array().map_or(0, Vec::len);
+        let assigned = self.assertions.assign(calls);
+
+        for (index, assertion) in assigned.map_err(|error| Error::Usage(error.to_string()))? {
+            let mut assertion = json!(assertion);
+            monitor_file::escape(&mut assertion);
+
+            let field = &mut fields["calls"][index]["expect"]["assert"];
+            match field.as_array_mut() {
+                Some(list) if list.contains(&assertion) => {}
+                Some(list) => list.push(assertion),
+                None => *field = json!([assertion]),
             }
         }
         Ok(())

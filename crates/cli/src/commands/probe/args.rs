@@ -11,6 +11,7 @@ use model::period::PeriodError;
 use model::target::TargetUrlError;
 use model::{CheckId, EraPolicy, Period, Severity, TargetUrl};
 
+use super::assertions::Assertions;
 use super::load::LoadArgs;
 use super::network::NetworkArgs;
 use super::regions::RegionsArgs;
@@ -31,7 +32,7 @@ pub(crate) enum FailOn {
 #[command(after_help = "\
 Examples:
   parallax probe https://mcp.example.com/mcp
-  parallax probe https://mcp.example.com/mcp --call search --arg query=ping
+  parallax probe https://mcp.example.com/mcp --call search --arg query=ping --show-result
   parallax probe https://mcp.example.com/mcp --header 'Authorization: Bearer ${MCP_TOKEN}'
   parallax probe https://mcp.example.com/mcp --baseline tools.lock.json
   parallax probe https://mcp.example.com/mcp --client-id ci --client-secret-env CI_SECRET
@@ -51,9 +52,18 @@ pub(crate) struct Args {
     #[arg(long, value_name = "ERA", default_value = "auto", value_parser = parse_era)]
     #[arg(help_heading = "Expectations")]
     pub(crate) era: EraPolicy,
+    // This precedes `call`, because clap removes each field's matches when it reads them.
+    #[command(flatten)]
+    assertions: Assertions,
     /// Call this tool after listing the tools: `NAME` or `NAME={"json":"arguments"}`. Repeatable
     #[arg(long, value_name = "TOOL")]
     call: Vec<String>,
+    /// List all tools, with their required arguments and whether they are marked read-only
+    #[arg(long, conflicts_with = "quiet")]
+    pub(crate) list_tools: bool,
+    /// Show the start of each call's result, which can be private, and assertions that it meets
+    #[arg(long, conflicts_with = "quiet")]
+    pub(crate) show_result: bool,
     /// Also call up to 8 tools that are marked read-only and need no arguments
     #[arg(long, help_heading = "Expectations")]
     pub(crate) call_read_only: bool,
@@ -197,6 +207,15 @@ pub(crate) enum UsageError {
          {0}={{\"city\":\"Berlin\"}}"
     )]
     CallArguments(String),
+    /// An `--assert` that belongs to no call, or could belong to several.
+    #[error("--assert: put it after the --call whose result it checks")]
+    AssertWithoutCall,
+    /// `--show-result` without a call.
+    #[error("--show-result: no tool is called; choose one with --call")]
+    ResultWithoutCall,
+    /// An option whose output the format has no place for.
+    #[error("{0}: this output format cannot show it; use --output human, json or ndjson")]
+    Format(&'static str),
     /// `--all-addresses` through a proxy.
     #[error(
         "--all-addresses: cannot be used with a proxy, because the proxy resolves the \
@@ -289,9 +308,13 @@ impl Args {
         Ok(())
     }
 
-    /// Builds the tool calls from `--call` and `--arg`.
+    /// Builds the tool calls from `--call`, `--arg` and `--assert`.
     pub(crate) fn calls(&self) -> Result<Vec<CallSpec>, UsageError> {
-        parse_calls(&self.call, &self.arg)
+        let mut calls = parse_calls(&self.call, &self.arg)?;
+        for (index, assertion) in self.assertions.assign(calls.len())? {
+            calls[index].expect.assertions.push(assertion.clone());
+        }
+        Ok(calls)
     }
 }
 

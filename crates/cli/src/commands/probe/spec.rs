@@ -8,10 +8,12 @@ use probe::internal::Template;
 use tokio_util::sync::CancellationToken;
 
 use super::claude::NetworkRules;
+use crate::results::{Shown, ToolDetails};
 
 /// The result of a trial probe.
 pub(crate) struct Trial {
     pub(crate) report: Report,
+    pub(crate) tools: ToolDetails,
     /// The fields that could change the result, but that only the agents apply.
     pub(crate) omitted: Vec<String>,
 }
@@ -19,7 +21,10 @@ pub(crate) struct Trial {
 /// Probes once as the monitor's agents would.
 ///
 /// Returns the reason if the probe cannot run, or if its result would be misleading.
-pub(crate) async fn try_monitor(mut definition: MonitorDefinition) -> Result<Trial, String> {
+pub(crate) async fn try_monitor(
+    mut definition: MonitorDefinition,
+    shown: Shown,
+) -> Result<Trial, String> {
     if definition.spec().authorization.is_some() {
         return Err("only the agents apply `authorization`".to_owned());
     }
@@ -29,6 +34,7 @@ pub(crate) async fn try_monitor(mut definition: MonitorDefinition) -> Result<Tri
     if spec.idle_stream.take().is_some() {
         omitted.push("idle_stream".to_owned());
     }
+    let has_calls = !spec.calls.is_empty();
     // Like a confirmation, a trial is an extra probe, so it makes only the calls that are safe to repeat.
     let repeatable = model::flow::repeatable(&spec.calls);
     let calls = std::mem::take(&mut spec.calls).into_iter().zip(repeatable);
@@ -41,16 +47,23 @@ pub(crate) async fn try_monitor(mut definition: MonitorDefinition) -> Result<Tri
     }
     let template = Template::new(&definition, Usage::Local).map_err(|error| error.to_string())?;
     let dialer = Dialer::new(DialerOptions::default()).map_err(|error| error.to_string())?;
-    let job = template.job(template.plan.clone(), &contact()?, telemetry::clock::wall());
+    let mut job = template.job(template.plan.clone(), &contact()?, telemetry::clock::wall());
+    job.plan.keep_listing = true;
     let rules = NetworkRules::of(&definition, &dialer).map_err(|error| error.to_string())?;
-    let mut report = probe::internal::survey_both_eras(
+
+    let (survey, results) = probe::internal::survey_with_results(
         &template.dialer(&dialer),
         job.clone(),
         &template.extras,
         &CancellationToken::new(),
     )
-    .await
-    .report;
+    .await;
+    let mut tools = ToolDetails::new(&survey, &results, shown);
+    if has_calls {
+        tools.suggestions = None;
+    }
+
+    let mut report = survey.report;
     if let Some(rules) = rules {
         rules.apply(&job, &mut report).await;
     }
@@ -58,7 +71,11 @@ pub(crate) async fn try_monitor(mut definition: MonitorDefinition) -> Result<Tri
         let cancel = CancellationToken::new();
         super::widgets::check(&template.dialer(&dialer), &job, &mut report, &cancel).await;
     }
-    Ok(Trial { report, omitted })
+    Ok(Trial {
+        report,
+        tools,
+        omitted,
+    })
 }
 
 /// Returns the contact that `parallax probe` uses without `--contact`.

@@ -1,9 +1,10 @@
 //! The status of all monitors: a summary for a person, or fixed columns for a pipe.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::network_findings::StatusFindings;
 use api_types::status::Status;
+use api_types::statuses::OnlyChecks;
 use model::internal::phrase_of_code;
 use model::verdict::Verdict;
 use serde::Deserialize as _;
@@ -34,6 +35,7 @@ pub(super) struct Entry {
     status: Status,
     /// The note about network findings, or nothing.
     findings: String,
+    only_checks: Option<OnlyChecks>,
 }
 
 impl Entry {
@@ -42,6 +44,7 @@ impl Entry {
         let invalid = |_| Error::UnexpectedResponse("valid status");
         Ok(Self {
             status: Status::deserialize(&json).map_err(invalid)?,
+            only_checks: OnlyChecks::deserialize(&json["only_checks"]).ok(),
             findings: findings::note(&StatusFindings::deserialize(&json).map_err(invalid)?),
         })
     }
@@ -79,6 +82,12 @@ impl Entry {
         notes
     }
 
+    /// Returns the note about a monitor that calls no tool, or nothing.
+    fn mark(&self) -> String {
+        self.only_checks
+            .map_or_else(String::new, |mark| format!(" ({})", mark.label()))
+    }
+
     /// Says what fails and where. A monitor without a problem shows its URL.
     fn detail(&self) -> String {
         let status = &self.status;
@@ -114,7 +123,9 @@ pub(super) fn render(entries: Vec<Entry>) -> String {
 fn for_pipe(entries: Vec<Entry>) -> String {
     let mut rows = vec![["MONITOR", "VERDICT", "SCOPE", "SINCE", "URL", "WHY"].map(str::to_owned)];
     for mut entry in entries {
+        let mark = entry.mark();
         entry.status.why += &entry.findings;
+        entry.status.why += &mark;
         rows.push(row(&entry.status));
     }
     table(&rows)
@@ -129,13 +140,24 @@ fn for_terminal(mut entries: Vec<Entry>) -> String {
         let mut rows = vec![["MONITOR", "VERDICT", "FOR", "DETAIL"].map(str::to_owned)];
         rows.extend(listed.iter().map(|it| {
             let age = age(it.status.since, it.status.as_of);
-            [text(&it.status.monitor), it.verdict(), age, it.detail()]
+            [
+                text(&it.status.monitor),
+                it.verdict(),
+                age,
+                it.detail() + &it.mark(),
+            ]
         }));
         sections.push(table(&rows));
     }
-    if !healthy.is_empty() {
-        let names = healthy.iter().map(|it| &it.status.monitor);
-        sections.push(wrap::labelled("UP  ", &join(names, ", ")));
+    let mut names_by_mark = BTreeMap::<_, Vec<_>>::new();
+    for entry in healthy {
+        names_by_mark
+            .entry(entry.mark())
+            .or_default()
+            .push(&entry.status.monitor);
+    }
+    for (mark, names) in names_by_mark {
+        sections.push(wrap::labelled(&format!("UP{mark}  "), &join(names, ", ")));
     }
     if let Some(worst) = entries.first().filter(|it| it.urgency() < Urgency::Resting) {
         sections.push(format!(

@@ -1,11 +1,33 @@
-//! The table of each region's time by phase.
+//! The tables of each region's time by phase, and of each tool's latency.
 
-use api_types::internal::{PhasePercentiles, REGION_PHASES, StatusPhases};
+use api_types::internal::{PhasePercentiles, REGION_PHASES, StatusPhases, ToolLatency};
 
 use crate::table::{optional, table, text};
 
-/// Returns the table, or an empty string if no phase was measured.
+/// Returns the tables that have measurements.
 pub(super) fn render(status: &StatusPhases) -> String {
+    regions(status) + &tools(&status.tool_latency)
+}
+
+fn tools(tools: &[ToolLatency]) -> String {
+    if tools.is_empty() {
+        return String::new();
+    }
+    let duration = |ms: f64| format!("{ms:.0$} ms", usize::from(ms < 10.0));
+
+    let mut rows = vec![["TOOL", "NOW", "USUALLY"].map(str::to_owned)];
+    for tool in tools {
+        let mark = if tool.slow { " (slow)" } else { "" };
+        rows.push([
+            text(&tool.tool),
+            duration(tool.current_ms) + mark,
+            optional(tool.usual_ms.map(duration)),
+        ]);
+    }
+    format!("\nlatency by tool:\n{}", table(&rows))
+}
+
+fn regions(status: &StatusPhases) -> String {
     if status.regions.iter().all(|it| it.phases.is_empty()) {
         return String::new();
     }

@@ -41,6 +41,8 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
     disable_version_flag = true,
     mut_arg("wait", |arg| arg.default_value("2m")),
     mut_arg("consecutive", |arg| arg.requires(Resettable::Reset)),
+    mut_arg("list_tools", |arg| arg.hide(true)),
+    mut_arg("show_result", |arg| arg.hide(true)),
     mut_arg("output", |arg| arg
         .value_parser(format_parser())
         .hide_possible_values(true)
@@ -179,6 +181,9 @@ impl VerifyArgs {
         if !FORMATS.contains(&self.probe.output) {
             let fix = "use human, json, junit or github, or run `parallax probe`";
             return Err(format!("--output: `verify` lacks this format; {fix}"));
+        }
+        if self.probe.list_tools || self.probe.show_result {
+            return Err("--list-tools, --show-result: use them with `parallax probe`".to_owned());
         }
         self.probe.target().map_err(|error| error.to_string())?;
         if let Some(url) = &self.monitor_url {

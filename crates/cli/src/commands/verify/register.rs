@@ -10,6 +10,7 @@ use super::VerifyArgs;
 use crate::api::batch::{Change, Sender};
 use crate::api::{self, monitors};
 use crate::commands::monitor::{Error, settings};
+use crate::commands::probe::call_fields;
 use crate::monitor_file::{self, Definitions, Variables};
 use crate::output::verify::{Effect, Registered};
 use crate::table::{prose, text};
@@ -117,8 +118,7 @@ fn url(args: &VerifyArgs) -> Value {
 fn new_fields(args: &VerifyArgs) -> Result<Value, Error> {
     let calls = args.probe.calls();
     let calls = calls.map_err(|error| Error::Usage(error.to_string()))?;
-    let calls = calls.iter();
-    let calls = calls.map(|call| json!({ "name": call.name, "arguments": call.arguments }));
+    let calls = calls.iter().map(call_fields);
     let mut fields = json!({
         "calls": calls.collect::<Vec<_>>(),
         "expect": { "tools": args.probe.expectations.expect_tool },

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use verdict::internal::Baselines;
 
 use super::shards::ShardStates;
+use super::tool_latency::ToolBaselines;
 use super::{MonitorEntry, MonitorStates};
 
 /// One monitor in the stored checkpoint of its shard.
@@ -17,6 +18,9 @@ pub(crate) struct MonitorCheckpoint {
     /// The interval after throttling, which only the leader can compute.
     interval_ms: u64,
     baselines: Baselines,
+    /// Releases up to 0.6.0 do not store them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    tools: Option<ToolBaselines>,
 }
 
 impl ShardStates<'_> {
@@ -27,8 +31,19 @@ impl ShardStates<'_> {
             generation: entry.generation,
             interval_ms: entry.evaluator.policy().interval,
             baselines: Baselines::of(&entry.evaluator, |at| self.states.clock.wall(at)),
+            tools: None,
         };
-        self.map(copy).await
+        let mut monitors = self.map(copy).await;
+
+        for monitor in &mut monitors {
+            monitor.tools = self
+                .states
+                .lock()
+                .tool_baselines
+                .get(monitor.name.as_str())
+                .cloned();
+        }
+        monitors
     }
 }
 
@@ -56,6 +71,9 @@ impl MonitorStates {
             saved
                 .baselines
                 .restore(&mut entry.evaluator, from_wall, now);
+            if let Some(tools) = saved.tools {
+                state.tool_baselines.insert(saved.name.into(), tools);
+            }
         }
     }
 }

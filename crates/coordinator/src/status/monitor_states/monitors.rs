@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use alerting::internal::ResultHistory;
 use foldhash::fast::RandomState;
 use model::{Monitor, MonitorId};
 use verdict::{Evaluator, Ms};
@@ -47,6 +48,7 @@ pub(super) struct MonitorEntry {
     pub(super) backlog: backlog::MonitorBacklog,
     /// `None` unless a probe has failed recently.
     pub(super) failures: Option<Box<crate::status::failures::Examples>>,
+    pub(super) results: ResultHistory,
     /// The generation for which the verdict rests on the baselines, if it does.
     pub(super) slow_generation: Option<u64>,
     /// The summary that the table has.
@@ -75,6 +77,7 @@ impl MonitorEntry {
             contract: contract::Contract::default(),
             backlog: backlog::MonitorBacklog::default(),
             failures: None,
+            results: ResultHistory::default(),
             slow_generation: None,
             published: None,
         }

@@ -1,6 +1,7 @@
 //! Applies probe outcomes. This runs for every result, so it looks the monitor up once, and does no
 //! more than count and vote for one more success of a healthy target.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -12,10 +13,11 @@ use verdict::{Ms, Seen};
 
 use super::probes::{Report, Shared};
 use super::responder::Responder;
+use super::tool_latency::ToolBaselines;
 use super::{MonitorEntry, MonitorStates, RecordContext, address_report, monitor_name};
 use crate::base::clock::unix_ms;
 use crate::base::gate_slots;
-use crate::base::latencies::phase_times;
+use crate::base::latencies::{has_latency, phase_times};
 use crate::status::failures::Example;
 
 impl MonitorStates {
@@ -31,12 +33,8 @@ impl MonitorStates {
         let now = self.clock.ms(context.received);
         self.last_evidence.fetch_max(now, Ordering::Relaxed);
         let responder = Responder::in_record(record);
-        let mut seen = seen(
-            record,
-            outcome,
-            context.seq,
-            self.clock.ms(context.observed),
-        );
+        let began = self.clock.ms(context.observed);
+        let mut seen = seen(record, outcome, context.seq, began);
         seen.server = responder.as_ref().and_then(|it| it.server.clone());
         let example = Example::of(context, record, &seen);
 
@@ -59,6 +57,8 @@ impl MonitorStates {
             return Ok(());
         };
         entry.note_failure(example, now);
+        entry.record_results(context, record, seen.began);
+        entry.record_calls(&mut state.tool_baselines, context, record, &seen);
         (seen.edge, seen.instance) = names;
         let agent = &context.identity.agent;
         seen.outcome = entry.contract.degrade_on_drift(agent, seen.outcome);
@@ -86,6 +86,7 @@ impl MonitorStates {
             && record.answerer.is_none()
             && record.widgets.is_none()
             && published.is_none_or(|summary| summary.widgets.is_none())
+            && published.is_none_or(|summary| summary.results == *entry.results.state())
             && !evaluator.has_output()
             && evaluator.poll_timeout() == entry.due;
         state.record_lag(context, record.total_us, &self.clock);
@@ -142,6 +143,30 @@ impl MonitorStates {
 }
 
 impl MonitorEntry {
+    /// Adds the calls of a successful scheduled probe to the monitor's baselines.
+    fn record_calls(
+        &self,
+        all: &mut BTreeMap<Arc<str>, ToolBaselines>,
+        context: &RecordContext<'_>,
+        record: &v1::ProbeOutcome,
+        seen: &Seen,
+    ) {
+        if let Some(timing) = &record.timing
+            && !timing.calls.is_empty()
+            && has_latency(&seen.outcome)
+            && seen.confirms.is_none()
+            && !gate_slots::is_extra(record.slot)
+        {
+            all.entry(Arc::clone(&self.name)).or_default().record(
+                &context.identity.agent,
+                timing,
+                record.total_us,
+                unix_ms(context.started_at),
+                self.evaluator.policy().interval,
+            );
+        }
+    }
+
     /// Remembers the example of a failed probe. Any other probe frees the expired ones.
     fn note_failure(&mut self, example: Option<Box<Example>>, now: Ms) {
         let Some(mut example) = example else {

@@ -6,12 +6,13 @@ use alerting::internal::{NetworkState, lead_in};
 use model::RegionState;
 use verdict::internal::{finding_list, overdue_evidence, unserved_since};
 
-use super::{MonitorStates, State, widgets};
+use super::tool_latency::ToolBaselines;
+use super::{MonitorEntry, MonitorStates, State, widgets};
 use crate::status::summaries::{Summaries, Summary};
 
 impl State {
     /// Updates a monitor's summary if it has changed. Call this after a change to the monitor's
-    /// verdict, region states, certificates, contract or widgets.
+    /// verdict, region states, certificates, contract, results or widgets.
     pub(super) fn publish(&mut self, monitor: &str) {
         // A replay changes the state many times, and publishes once when it ends.
         let entry = self.monitors.get_mut(monitor);
@@ -38,14 +39,10 @@ impl State {
             is_probed: false,
             certificate_expires_at: None,
             certificate_lifetime: None,
-            network: finding_list(evaluator).map(|list| {
-                Box::new(NetworkState {
-                    findings: list.clone(),
-                    hosting: evaluator.policy().hosting.clone(),
-                })
-            }),
+            network: network_state(entry, self.tool_baselines.get(monitor)),
             lists_findings: true,
             widgets: None,
+            results: entry.results.state().clone(),
         };
         // Without a current result, the certificate may have been renewed unseen.
         let views = evaluator.regions(&self.mesh, self.latest);
@@ -72,15 +69,23 @@ impl State {
                 self.outdated_checkpoints.insert(entry.shard);
             }
             if let Some(clock) = self.clock {
-                summary.since = clock.wall(summary.since);
-                if let Some(network) = &mut summary.network {
-                    network.findings =
-                        std::mem::take(&mut network.findings).with_times(|at| clock.wall(at));
-                }
+                summary.convert_times(|at| clock.wall(at));
             }
             self.summaries.update(monitor, summary);
         }
     }
+}
+
+fn network_state(entry: &MonitorEntry, tools: Option<&ToolBaselines>) -> Option<Box<NetworkState>> {
+    let mut findings = finding_list(&entry.evaluator)?.clone();
+    if let Some(tools) = tools {
+        tools.annotate(&mut findings, entry);
+    }
+
+    Some(Box::new(NetworkState {
+        findings,
+        hosting: entry.evaluator.policy().hosting.clone(),
+    }))
 }
 
 impl MonitorStates {

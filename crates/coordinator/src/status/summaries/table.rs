@@ -17,6 +17,7 @@ pub(super) struct Table {
     pub(super) by_label: BTreeSet<(u64, Arc<str>)>,
     pub(super) drifting: BTreeSet<Arc<str>>,
     pub(super) with_findings: BTreeSet<Arc<str>>,
+    pub(super) with_error_results: BTreeSet<Arc<str>>,
     /// The monitors that have a certificate, by the time at which its warning is due.
     pub(super) by_expiry: BTreeSet<(i64, Arc<str>)>,
     /// Each distinct set of labels, and the number of monitors that have it.
@@ -92,6 +93,9 @@ impl Table {
         {
             self.with_findings.insert(name());
         }
+        if !row.summary.results.errors().is_empty() {
+            self.with_error_results.insert(name());
+        }
         if row.summary.is_drifting {
             self.drifting.insert(name());
         }
@@ -107,6 +111,7 @@ impl Table {
         }
         self.drifting.remove(name);
         self.with_findings.remove(name);
+        self.with_error_results.remove(name);
         if let Some(at) = row.certificate_due_at() {
             self.by_expiry.remove(&(at, Arc::clone(name)));
         }

@@ -28,6 +28,9 @@ pub(super) struct Tool {
     pub(super) name: String,
     input_schema: Option<Lenient<Schema>>,
     annotations: Option<Lenient<Annotations>>,
+    /// Its position among the suggested tools.
+    #[serde(skip)]
+    pub(super) rank: Option<usize>,
 }
 
 #[derive(Deserialize)]
@@ -66,6 +69,16 @@ impl Property {
 }
 
 impl Tool {
+    fn read_all(definitions: &[Value]) -> Vec<Self> {
+        let suggested = model::internal::ToolChoice::suggest(definitions);
+        let tools = definitions.iter().filter_map(|definition| {
+            let mut tool = Self::deserialize(definition).ok()?;
+            tool.rank = suggested.iter().position(|choice| choice.name == tool.name);
+            Some(tool)
+        });
+        tools.collect()
+    }
+
     pub(super) fn is_read_only(&self) -> bool {
         self.annotations
             .as_ref()
@@ -82,12 +95,7 @@ pub(super) fn trial_tools(form: &mut Form<'_>) -> Option<Vec<Tool>> {
     form.content
         .hidden
         .push((super::trial::RUN.to_owned(), run));
-    Some(
-        tools
-            .iter()
-            .filter_map(|tool| Tool::deserialize(tool).ok())
-            .collect(),
-    )
+    Some(Tool::read_all(&tools))
 }
 
 /// Returns the tools that a monitor's agents see, or else the pinned ones.
@@ -105,12 +113,7 @@ pub(super) async fn tools(visit: &Visit, monitor: &MonitorId) -> Option<Vec<Tool
         .get(&format!("{path}/surfaces/{}", encode(fingerprint)))
         .await
         .ok()?;
-    Some(
-        list.tools
-            .iter()
-            .filter_map(|it| Tool::deserialize(it).ok())
-            .collect(),
-    )
+    Some(Tool::read_all(&list.tools))
 }
 
 /// What a field holds. The form sends this back, because the tool or its schema can change meanwhile.

@@ -8,6 +8,7 @@ use pages::internal::Input;
 use serde_json::json;
 
 use super::arguments::{Arguments, Tool};
+use super::results::{TrialResults, add_assertions};
 use crate::web::failure::Failure;
 use crate::web::form::{Form, field, options};
 
@@ -21,11 +22,13 @@ const MAX_LISTED_TOOLS: usize = 500;
 struct Row {
     name: String,
     arguments: Arguments,
+    assertions: String,
 }
 
 static ROWS: LazyLock<[Row; MAX_CALLS]> = LazyLock::new(|| {
     std::array::from_fn(|n| Row {
         name: format!("calls/{n}/name"),
+        assertions: format!("calls/{n}/assertions"),
         arguments: Arguments::new(format!("calls/{n}/arguments")),
     })
 });
@@ -64,6 +67,8 @@ pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) 
     let intro =
         "Without a call, the monitor only lists the tools, and does not notice one that fails.";
     form.section("Tool call", intro).is_folded = stored.is_empty() && tools.is_empty();
+
+    let mut results = TrialResults::take(form);
     let mut remaining = MAX_SHOWN_BYTES;
     for ((row, call), number) in ROWS.iter().zip(stored).zip(1..) {
         let arguments = json!(call.arguments).to_string();
@@ -95,9 +100,17 @@ pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) 
         } else {
             name.hint += " Its arguments are too long for this form; use parallax monitor edit.";
         }
+        if model::internal::has_assertion(&call.expect) {
+            name.hint += " Its saved assertions are under Edit as YAML.";
+        }
         form.row([name].into_iter().chain(fields));
+        let called = form.get(&row.name).to_owned();
+        results.declare(form, &called, &row.assertions);
     }
+
     declare_new(form, stored, tools);
+    let called = form.get("tool").to_owned();
+    results.declare(form, &called, "assertions");
 }
 
 fn declare_new(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) {
@@ -110,16 +123,37 @@ fn declare_new(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) {
     } else {
         "Another tool"
     };
-    let mut fields = vec![field(
-        "tool",
-        label,
-        input,
-        "Every probe calls it, so it should change nothing.",
-    )];
+    let mut hint = "Every probe calls it, so it should change nothing.".to_owned();
+    if !current.is_empty() {
+        hint += " A trial shows its result.";
+    } else if stored.is_empty() {
+        hint += &suggestion(tools);
+    }
+    let mut fields = vec![field("tool", label, input, &hint)];
     if shows_arguments {
         fields.extend(NEW_ARGUMENTS.declare(form, tool, "Its arguments"));
     }
     form.row(fields);
+}
+
+fn suggestion(tools: &[Tool]) -> String {
+    let mut suggested = Vec::from_iter(
+        tools
+            .iter()
+            .filter_map(|tool| Some((tool.rank?, &tool.name))),
+    );
+    suggested.sort();
+    let names = Vec::from_iter(
+        suggested
+            .iter()
+            .map(|(_, name)| model::text::line(name, 64)),
+    );
+
+    let advice = " A good choice reaches the back end, such as the database.";
+    if names.is_empty() {
+        return advice.to_owned();
+    }
+    format!("{advice} Suggested: {}.", names.join(", "))
 }
 
 /// Returns the calls to save. The form of release 0.5.0 also selects tools in `calls` and `picked`.
@@ -151,13 +185,17 @@ pub(super) fn read(form: &mut Form<'_>, stored: &[CallSpec]) -> Result<Vec<CallS
                 "Name the tool that gets these arguments.",
             ));
         }
-        (name, "") | ("", name) => added.push(Entered {
-            call: CallSpec {
+        (name, "") | ("", name) => {
+            let mut call = CallSpec {
                 arguments,
                 ..CallSpec::new(name)
-            },
-            fields: ["tool", "arguments"],
-        }),
+            };
+            add_assertions(form, "assertions", &mut call)?;
+            added.push(Entered {
+                call,
+                fields: ["tool", "arguments"],
+            });
+        }
         _ => {
             return Err(Failure::field(
                 "/tool",
@@ -202,6 +240,7 @@ fn edited(form: &Form<'_>, stored: &[CallSpec]) -> Result<Vec<Entered>, Failure>
                 call.arguments = arguments;
             }
         }
+        add_assertions(form, &row.assertions, &mut call)?;
         calls.push(Entered {
             call,
             fields: [&row.name, &row.arguments.json],

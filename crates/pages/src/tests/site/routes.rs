@@ -46,6 +46,7 @@ impl Site {
             network_findings: &[decoder.decode(finding)],
             routes: Some(&routes),
             region_phases: Some(internal::Phases {
+                tools: &[],
                 current: &[],
                 history: &history,
                 chosen: None,

@@ -148,6 +148,8 @@ fn reject_local_options(args: &Args) -> Result<(), UsageError> {
             "on-demand probes do not support HTTP/3; remove this option, or create a monitor \
              with `alt_svc`",
         ),
+        (args.list_tools, "--list-tools", no_tool_list),
+        (args.show_result, "--show-result", unsupported),
         (args.baseline.is_some(), "--baseline", no_tool_list),
         (
             args.write_baseline.is_some(),

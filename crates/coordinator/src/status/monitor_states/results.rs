@@ -1,0 +1,37 @@
+//! Passes the agents' checks of tool results to a monitor's history of them.
+
+use alerting::internal::ResultHistory;
+use model::MonitorSpec;
+use rpc::internal::{error_results, omit_quotes, v1};
+use verdict::Ms;
+
+use super::{MonitorEntry, RecordContext};
+
+impl MonitorEntry {
+    pub(super) fn set_calls(&mut self, spec: &MonitorSpec, is_edited: bool) {
+        if spec.is_paused() {
+            self.results = ResultHistory::default();
+        }
+        self.results.handle_calls(&spec.calls, is_edited);
+    }
+
+    pub(super) fn record_results(
+        &mut self,
+        context: &RecordContext<'_>,
+        record: &v1::ProbeOutcome,
+        began: Ms,
+    ) {
+        let interval = self.evaluator.policy().interval;
+        self.results.handle_time(began, interval);
+
+        let Some(mut check) = record.result_check.clone() else {
+            return;
+        };
+        if !model::internal::response::is_captured(&self.labels) {
+            omit_quotes(&mut check);
+        }
+
+        self.results
+            .handle_probe(error_results(&check), began, interval, context.is_replayed);
+    }
+}

@@ -1,0 +1,170 @@
+//! The start of a successful call's result, and what can be concluded from it.
+
+mod error_json;
+mod error_text;
+mod offers;
+#[cfg(test)]
+mod tests;
+
+use std::io::Cursor;
+
+use model::expect::Assertion;
+use serde_json::{Value, json};
+
+use crate::Findings;
+
+/// Maximum size of the text that is kept, and of the structured content. Errors are much shorter.
+const MAX_BYTES: usize = 8 << 10;
+
+/// The start of a result as it arrived. It may be private, and may contain credentials.
+#[derive(Clone)]
+pub struct CallResult {
+    /// Name of the tool, escaped.
+    pub tool: String,
+    has_assertion: bool,
+    /// The text of each content block. Other blocks have their type instead.
+    blocks: Vec<String>,
+    starts_with_text: bool,
+    /// The JSON of `structuredContent`, or nothing.
+    structured: String,
+}
+
+impl std::fmt::Debug for CallResult {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("CallResult").finish_non_exhaustive()
+    }
+}
+
+/// The part of a result that is plainly an error.
+#[derive(Debug)]
+pub struct PlainError {
+    /// The text, or those members of JSON that describe the error.
+    pub text: String,
+    /// An assertion that rejects this error and no working result.
+    pub assertion: Option<Assertion>,
+}
+
+impl CallResult {
+    pub(crate) fn new(tool: &str, has_assertion: bool, result: &Value) -> Self {
+        let mut blocks = Vec::new();
+        let mut room = MAX_BYTES;
+        for block in result["content"].as_array().into_iter().flatten() {
+            let text = match block["text"].as_str() {
+                Some(text) => text[..text.ceil_char_boundary(room)].to_owned(),
+                None => format!(
+                    "({})",
+                    model::text::line(block["type"].as_str().unwrap_or("?"), 16)
+                ),
+            };
+            room = room.saturating_sub(text.len() + 1);
+            blocks.push(text);
+            if room == 0 {
+                break;
+            }
+        }
+
+        Self {
+            tool: model::text::line(tool, 128),
+            has_assertion,
+            blocks,
+            starts_with_text: result["content"][0]["text"].is_string(),
+            structured: result
+                .get("structuredContent")
+                .map(json_start)
+                .unwrap_or_default(),
+        }
+    }
+
+    /// Returns the content, or else the structured content.
+    #[must_use]
+    pub fn text(&self) -> String {
+        if self.blocks.is_empty() {
+            return self.structured.clone();
+        }
+        self.blocks.join("\n")
+    }
+
+    /// Returns the error that the result reports. A call with an assertion is judged only by that.
+    #[must_use]
+    pub fn plain_error(&self) -> Option<PlainError> {
+        if self.has_assertion {
+            return None;
+        }
+        self.error()
+    }
+
+    fn error(&self) -> Option<PlainError> {
+        let structured = parse(&self.structured);
+        if let Some(member) = error_json::find(&structured) {
+            return Some(PlainError {
+                text: error_json::excerpt(&structured),
+                assertion: member.assertion_on_structure(),
+            });
+        }
+
+        // Several blocks are a list of items.
+        let [text] = self.blocks.as_slice() else {
+            return None;
+        };
+        let json = parse(text);
+        if let Some(member) = error_json::find(&json) {
+            return Some(PlainError {
+                text: error_json::excerpt(&json),
+                assertion: member.assertion_on_text(text),
+            });
+        }
+
+        if error_text::is_log_line(&self.tool, text) {
+            return None;
+        }
+        Some(PlainError {
+            assertion: does_not_start_with(error_text::opening(text)?),
+            text: text.clone(),
+        })
+    }
+}
+
+/// Removes and returns the results of the calls that succeeded.
+pub fn take_call_results(findings: &mut Findings) -> Vec<CallResult> {
+    std::mem::take(&mut findings.call_results)
+}
+
+fn json_start(value: &Value) -> String {
+    let mut buffer = Cursor::new([0; MAX_BYTES]);
+    // A full buffer ends the work early.
+    let _ = serde_json::to_writer(&mut buffer, value);
+    String::from_utf8_lossy(buffer.get_ref())
+        .trim_end_matches('\0')
+        .to_owned()
+}
+
+/// Returns null unless the text is complete JSON.
+fn parse(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_default()
+}
+
+fn assertion(fields: Value) -> Option<Assertion> {
+    serde_json::from_value(fields).ok()
+}
+
+/// Returns a JSONPath condition on a content block. Agents evaluate no regular expressions, but the
+/// texts with a prefix form a range (RFC 9535 §2.3.5.2.2).
+fn starts_with(prefix: &str) -> String {
+    format!(
+        "@.text >= {} && @.text < {}",
+        json!(prefix),
+        json!(format!("{prefix}~"))
+    )
+}
+
+fn does_not_start_with(prefix: &str) -> Option<Assertion> {
+    assertion(json!({ "path": format!("$.content[?{}]", starts_with(prefix)), "exists": false }))
+}
+
+/// Returns how `text` spells an object's member, if it has one with this name and value.
+fn spelling(text: &str, name: &str, value: &str) -> Option<String> {
+    [":", ": ", " : "]
+        .into_iter()
+        .map(|colon| format!("\"{name}\"{colon}{value}"))
+        .find(|member| text.contains(member))
+}

@@ -1,0 +1,69 @@
+//! What a probe reports about the results of its tool calls. All text is untrusted, and has no secrets.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::expect::{Assertion, CallExpect};
+
+/// The reason of the warning about an [`ErrorResult`].
+pub const ERROR_RESULT: &str = "error_result";
+/// Maximum length of [`ErrorResult::quote`], in characters.
+pub const MAX_QUOTE_CHARS: usize = 300;
+/// Maximum number of error results that are reported for one probe.
+pub const MAX_ERROR_RESULTS: usize = 3;
+
+/// Returns whether the user has said what a call's result must be. Nothing else then judges it.
+#[must_use]
+pub const fn has_assertion(expect: &CallExpect) -> bool {
+    expect.schema.is_some() || !expect.assertions.is_empty()
+}
+
+/// A tool's result that is plainly an error, although it does not set `isError`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ErrorResult {
+    /// Name of the tool.
+    pub tool: String,
+    /// The start of the result. Empty if the monitor has `capture_response: false`.
+    pub quote: String,
+    /// An assertion that this result fails. Absent if only a working result can show what to assert.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assertion: Option<Assertion>,
+}
+
+impl ErrorResult {
+    /// Names the tool and quotes its result, without a full stop.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let problem = format!("{} returns an error without isError", self.tool);
+        if self.quote.is_empty() {
+            return problem;
+        }
+        format!("{problem}: “{}”", self.quote)
+    }
+}
+
+/// The start of a result, for the person who asked for the probe. It must not be logged or stored.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ResultPreview {
+    /// Name of the tool.
+    pub tool: String,
+    /// Printable lines.
+    pub text: String,
+    /// Assertions that the result meets, strictest first. There are none for an error.
+    pub offers: Vec<AssertionOffer>,
+}
+
+impl std::fmt::Debug for ResultPreview {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ResultPreview").finish_non_exhaustive()
+    }
+}
+
+/// An assertion that a user can add to a call.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct AssertionOffer {
+    /// The words that follow "The result", such as `is not empty`.
+    pub label: String,
+    /// The assertion. Agents of every release can evaluate it.
+    pub assertion: Assertion,
+}

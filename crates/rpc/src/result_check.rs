@@ -1,0 +1,49 @@
+//! Carries the errors in tool results in an outcome record.
+
+use model::internal::{ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS};
+use model::text;
+
+use crate::internal::v1;
+use crate::limits::{MAX_NAME_BYTES, MAX_TEXT_BYTES};
+
+/// Encodes the errors that a probe found.
+#[must_use]
+pub fn result_check(errors: &[ErrorResult]) -> v1::ResultCheck {
+    let errors = errors.iter().map(|error| v1::ErrorResult {
+        tool: error.tool.clone(),
+        quote: error.quote[..error.quote.floor_char_boundary(MAX_TEXT_BYTES)].to_owned(),
+        assertion_json: error
+            .assertion
+            .as_ref()
+            .and_then(|assertion| serde_json::to_string(assertion).ok())
+            .filter(|json| json.len() <= MAX_TEXT_BYTES)
+            .unwrap_or_default(),
+    });
+    v1::ResultCheck {
+        errors: errors.collect(),
+    }
+}
+
+/// Returns the errors in a check, escaped and within their limits.
+#[must_use]
+pub fn error_results(check: &v1::ResultCheck) -> Vec<ErrorResult> {
+    let errors = check
+        .errors
+        .iter()
+        .take(MAX_ERROR_RESULTS)
+        .map(|error| ErrorResult {
+            tool: text::line(&error.tool, MAX_NAME_BYTES),
+            quote: text::line(&error.quote, MAX_QUOTE_CHARS),
+            assertion: serde_json::from_str(&text::line(&error.assertion_json, MAX_TEXT_BYTES))
+                .ok(),
+        });
+    errors.collect()
+}
+
+/// Removes what the server sent from a check.
+pub fn omit_quotes(check: &mut v1::ResultCheck) {
+    for error in &mut check.errors {
+        error.quote.clear();
+        error.assertion_json.clear();
+    }
+}

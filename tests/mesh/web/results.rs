@@ -1,0 +1,169 @@
+//! The results of tool calls, in a form's trial and in the warning about errors.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::{IntoResponse as _, Response};
+use http::StatusCode;
+use serde_json::{Value, json};
+use support::mesh::{Agent, Coordinator};
+use tokio::net::TcpListener;
+
+use super::{Browser, api, create_key, read};
+
+const TOKEN: &str = "k7Qm2xW9pL4vR8tZ";
+const ERROR: &str = "Error looking up notes: fetch failed";
+
+/// Starts a server whose tool repeats the token. Returns a monitor for it, and the switch that stops its back end.
+async fn notes_server() -> (Value, Arc<AtomicBool>) {
+    let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let spec = json!({
+        "url": format!("http://{}/mcp", socket.local_addr().unwrap()), "era": "legacy", "interval": "10s",
+        "headers": { "authorization": format!("Bearer {TOKEN}") },
+    });
+    let is_dead = Arc::default();
+    let router = axum::Router::new()
+        .route("/mcp", axum::routing::post(respond))
+        .with_state(Arc::clone(&is_dead));
+    tokio::spawn(axum::serve(socket, router).into_future());
+    (spec, is_dead)
+}
+
+async fn respond(State(is_dead): State<Arc<AtomicBool>>, Json(message): Json<Value>) -> Response {
+    let text = if is_dead.load(Ordering::Relaxed) {
+        ERROR
+    } else {
+        "Found 1 note: <b>salaries</b>"
+    };
+    let result = match message["method"].as_str() {
+        _ if message["id"].is_null() => return StatusCode::ACCEPTED.into_response(),
+        Some("initialize") => json!({
+            "protocolVersion": "2025-11-25", "capabilities": { "tools": {} },
+            "serverInfo": { "name": "notes", "version": "1" },
+        }),
+        Some("tools/list") => json!({ "tools": [{
+            "name": "list_notes", "inputSchema": { "type": "object" }, "annotations": { "readOnlyHint": true },
+        }] }),
+        Some("tools/call") => {
+            json!({ "content": [{ "type": "text", "text": format!("{text} for {TOKEN}") }] })
+        }
+        _ => json!({}),
+    };
+    Json(json!({ "jsonrpc": "2.0", "id": message["id"], "result": result })).into_response()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn trial_shows_a_private_result_and_offers_an_assertion_that_pages() {
+    const PATH: &str = "/ui/monitors/docs/edit";
+    let coordinator = Coordinator::start().await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    let (spec, is_dead) = notes_server().await;
+    let generation =
+        api(&coordinator, "PUT", "monitors/docs", spec.clone()).await["generation"].to_string();
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    browser.until(PATH, "Suggested: list_notes.").await;
+    let form = [
+        ("url", spec["url"].as_str().unwrap()),
+        ("interval", "10s"),
+        ("generation", &generation),
+        ("credential", "bearer"),
+        ("era", "legacy"),
+        ("tool", "list_notes"),
+    ];
+    let trial = [&form[..], &[("action", "probe")]].concat();
+
+    let page = browser.post(PATH, &trial).await.body;
+    assert!(
+        page.contains("&#60;b&#62;salaries&#60;/b&#62; for [redacted]"),
+        "{page}"
+    );
+    assert!(!page.contains(TOKEN));
+
+    let restricted =
+        json!({ "name": "team", "scopes": ["read", "write", "probe"], "monitors": ["docs"] });
+    let (_, key) = create_key(&coordinator, restricted).await;
+    let hidden = Browser::log_in(&coordinator, &key)
+        .await
+        .post(PATH, &trial)
+        .await
+        .body;
+    assert!(
+        hidden.contains("Results can be private") && !hidden.contains("salaries"),
+        "{hidden}"
+    );
+
+    let (_, rest) = page.split_once(r#"name="assertions" value=""#).unwrap();
+    let offer = rest.split('"').next().unwrap().replace("&#34;", "\"");
+    browser
+        .submit(
+            PATH,
+            &[&form[..], &[("assertions", &offer), ("action", "save")]].concat(),
+        )
+        .await;
+    let reports = api(&coordinator, "POST", "monitors/docs/reports", json!({})).await;
+    assert!(!reports.to_string().contains("salaries"));
+
+    is_dead.store(true, Ordering::Relaxed);
+    browser.until("/ui/incidents", "/ui/incidents/1").await;
+    assert_eq!(
+        read(&coordinator, "incidents/1").await["severity"],
+        "critical"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn error_without_the_flag_warns_until_it_is_ignored_or_asserted() {
+    let coordinator = Coordinator::start().await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    let (mut spec, is_dead) = notes_server().await;
+    is_dead.store(true, Ordering::Relaxed);
+    spec["calls"] = json!([{ "name": "list_notes" }]);
+    api(&coordinator, "PUT", "monitors/docs", spec.clone()).await;
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    browser
+        .until("/ui/monitors/docs?tab=tools", "list_notes")
+        .await;
+
+    browser
+        .until("/ui/incidents", "docs returns errors from list_notes")
+        .await;
+    let incident = read(&coordinator, "incidents/1").await;
+    assert_eq!(incident["severity"], "warning");
+    assert!(
+        incident["summary"]
+            .to_string()
+            .contains(&format!("{ERROR} for [redacted]")),
+        "{incident:#}"
+    );
+    assert_eq!(coordinator.status("docs").await["verdict"], "up");
+
+    let coordinator = coordinator.stop().await.start().await;
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    browser.until("/ui/monitors/docs", ERROR).await;
+    assert_eq!(
+        read(&coordinator, "incidents/1").await["members"][0]["state"],
+        "failing"
+    );
+
+    browser
+        .submit(
+            "/ui/monitors/docs/ignore?kind=error_results&incident=1",
+            &[("action", "save")],
+        )
+        .await;
+    browser
+        .until("/ui/incidents/1", "now ignores this warning")
+        .await;
+    browser.until("/ui/monitors/docs", "(ignored)").await;
+
+    let status = coordinator.status("docs").await;
+    spec["calls"][0]["expect"] = json!({ "assert": [status["error_results"][0]["assertion"]] });
+    api(&coordinator, "PUT", "monitors/docs", spec).await;
+    browser.until("/ui/incidents", "/ui/incidents/2").await;
+    assert_eq!(
+        read(&coordinator, "incidents/2").await["severity"],
+        "critical"
+    );
+}
