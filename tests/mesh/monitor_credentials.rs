@@ -91,6 +91,42 @@ async fn assert_no_secrets_exposed(coordinator: &Coordinator) {
     }
 }
 
+async fn assert_ended_login_is_reported(coordinator: &Coordinator, oauth: &Walled) {
+    let why = coordinator.status("docs").await["why"].to_string();
+    let command = format!("parallax auth login {} --monitor docs", oauth.url());
+    assert!(
+        why.contains("invalid_grant") && why.contains(&command),
+        "{why}"
+    );
+
+    let read = async || {
+        coordinator
+            .call("GET", "/api/v1/incidents/1", "")
+            .await
+            .json()
+    };
+    let incident = wait::value(40, "a warning", read, |incident| {
+        incident["reason"] == "login_ended"
+    })
+    .await;
+    assert_eq!(incident["severity"], "warning");
+    assert!(incident["summary"].to_string().contains("invalid_grant"));
+}
+
+async fn assert_refusals_are_excused(coordinator: &Coordinator) {
+    let read = async || {
+        coordinator
+            .call("GET", "/api/v1/monitors/docs/history", "")
+            .await
+            .json()
+    };
+    let has_rejections =
+        |history: &Value| history["total"].to_string().contains("auth_token_rejected");
+
+    let history = wait::value(90, "rejections in the history", read, has_rejections).await;
+    assert_eq!(history["total"]["uptime"], 1.0, "{history}");
+}
+
 fn init_logging_if_requested() {
     if std::env::var_os(TRACE_LOG_VARIABLE).is_some() {
         telemetry::logs::init(telemetry::logs::Format::Text, "trace").unwrap();
@@ -165,6 +201,8 @@ async fn user_tokens_are_renewed_and_rejection_is_not_an_outage() {
     assert_eq!(coordinator.metric(series).await, Some(1.0));
     assert_no_secrets_exposed(&coordinator).await;
 
+    assert_ended_login_is_reported(&coordinator, &oauth).await;
+
     // Sign in again without changing the monitor.
     let tokens = json!({ "tokens": signed_in(&oauth) }).to_string();
     let response = coordinator.call("PUT", path, &tokens).await;
@@ -186,6 +224,7 @@ async fn user_tokens_are_renewed_and_rejection_is_not_an_outage() {
         .iter()
         .filter(|(verdict, _, _)| verdict == "outage");
     assert_eq!(outages.count(), 0, "{verdicts:?}");
+    assert_refusals_are_excused(&coordinator).await;
     for agent in agents {
         agent.stop().await;
     }

@@ -14,6 +14,7 @@ mod network_findings;
 mod phases;
 mod resources;
 mod results;
+mod server_login;
 mod sessions;
 mod setup;
 mod tool_latency;

@@ -41,6 +41,7 @@ mod reverse_proxy;
 mod rig;
 mod rollups;
 mod secrets;
+mod server_login;
 mod service;
 mod slos;
 mod small_fleets;

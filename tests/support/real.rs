@@ -106,6 +106,21 @@ pub fn node(real: &std::path::Path) -> Command {
     command
 }
 
+/// Starts a server that accepts only a person's login, and whose access tokens last `seconds`.
+#[must_use]
+pub fn user_login_server(seconds: u32) -> Option<RealServer> {
+    let real = installed()?;
+    let mut command = node(&real);
+    command.args([
+        fixture("login/user_server.mjs"),
+        real.join("client-typescript"),
+    ]);
+    Some(RealServer::start(
+        command,
+        &["{port}", &seconds.to_string()],
+    ))
+}
+
 /// Returns a command for the `python` of the installed environment.
 #[must_use]
 pub fn python(real: &std::path::Path) -> Command {

@@ -1,15 +1,18 @@
 //! What the tracker may ask its caller. No question changes anything.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use api_types::incidents::{IncidentDeploy, IncidentWitness, WitnessState};
 use api_types::member_facts::MonitorEdit;
 use assessment::internal::Access;
-use incident::internal::Known;
+use incident::internal::{Known, edit_window};
 use incident::{MonitorInfo, Ms, Signal};
 use model::MonitorOptions;
 use model::verdict::Verdict;
 use verdict::Transition;
+
+/// A probe that starts within this time after an edit may still use the previous settings.
+const EDIT_DELIVERY: Ms = 3000;
 
 /// The present state of a monitor.
 #[derive(Debug, Clone, Copy)]
@@ -73,6 +76,10 @@ pub trait Facts<E> {
     fn latest_edit(&self, _name: &str, _period: RangeInclusive<Ms>) -> Option<MonitorEdit> {
         None
     }
+    /// Returns whether a probe that started within a period has succeeded.
+    async fn has_succeeded(&self, _name: &str, _period: Range<Ms>) -> bool {
+        false
+    }
     /// Describes what keeps a monitor's agents from supplying evidence, with the fix.
     async fn obstacles(&self, name: &str) -> Result<Option<String>, E>;
     /// Returns the latest stored transition.
@@ -84,6 +91,20 @@ pub trait Facts<E> {
         transition: &Transition,
         known: Known,
     ) -> Result<Option<Diagnosis>, E>;
+}
+
+/// Returns the edit that may have caused a problem that began at `since`. A successful probe between
+/// the two shows that the edited monitor worked.
+pub(crate) async fn suspected_edit<E>(
+    facts: &impl Facts<E>,
+    name: &str,
+    since: Ms,
+) -> Option<MonitorEdit> {
+    let edit = facts.latest_edit(name, edit_window(since))?;
+    let applied_at = Ms::try_from(edit.at.0.as_millisecond()).ok()? + EDIT_DELIVERY;
+
+    let has_worked = applied_at < since && facts.has_succeeded(name, applied_at..since).await;
+    (!has_worked).then_some(edit)
 }
 
 /// Returns the signal that is reported in place of a monitor's problems, if there is one.

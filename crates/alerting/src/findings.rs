@@ -28,6 +28,8 @@ pub struct Findings {
     pub inputs: Inputs,
     /// The monitors whose tokens are rejected or cannot be obtained.
     pub troubled: Vec<String>,
+    /// The logins that have ended or are new.
+    pub logins: Logins,
     /// The monitors that may lack evidence. The others can be left out.
     pub sights: Vec<Sight>,
     /// Whether each agent buffers in memory because its disk has failed, if it has reported that.
@@ -42,6 +44,15 @@ pub struct Findings {
     pub(crate) is_coordinator_cut: bool,
     pub(crate) agents: Vec<AgentState>,
     pub(crate) paths: Vec<PeerPath>,
+}
+
+/// The state of the monitors that use a person's login.
+#[derive(Debug, Clone, Default)]
+pub struct Logins {
+    /// The monitors whose login has ended.
+    pub ended: BTreeSet<String>,
+    /// The monitors with a new login, each with the time by which its verdict reflects that login.
+    pub renewed: BTreeMap<String, Ms>,
 }
 
 /// An enrolled agent.

@@ -28,7 +28,7 @@ pub mod internal {
     pub use crate::burns::SloAlerts;
     pub use crate::detectors::*;
     pub use crate::facts::{Diagnosis, Facts, MonitorState};
-    pub use crate::findings::{AgentState, Findings, warning};
+    pub use crate::findings::{AgentState, Findings, Logins, warning};
     pub use crate::graces::Graces;
     pub use crate::pager::Pager;
     pub use crate::periods::{

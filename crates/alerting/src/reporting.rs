@@ -5,11 +5,11 @@ use std::collections::{BTreeSet, HashMap};
 use std::mem::discriminant;
 
 use assessment::internal::Concern;
-use incident::internal::{Topic, Update, edit_window};
+use incident::internal::{Topic, Update};
 use incident::{Ms, Observation, Signal, Subject};
 
 use crate::detectors::Detection;
-use crate::facts::{Facts, silence};
+use crate::facts::{Facts, silence, suspected_edit};
 use crate::findings::Findings;
 use crate::tracker::Tracker;
 
@@ -215,7 +215,7 @@ async fn add_context<E>(
         *deploy = facts.latest_deploy(name, facts.now()).await?;
     }
     if let Some(member) = &mut update.facts {
-        member.edit = facts.latest_edit(name, edit_window(condition.since));
+        member.edit = suspected_edit(facts, name, condition.since).await;
     }
 
     *monitor = facts.monitor_info(name).await?;

@@ -97,6 +97,7 @@ impl Tracker {
         mut findings: Findings,
     ) -> Result<(), E> {
         let troubled = std::mem::take(&mut findings.troubled);
+        let logins = std::mem::take(&mut findings.logins);
         self.scans += 1;
         let now = facts.now();
         let previous_scan = self.scanned_at.replace(now).unwrap_or(now);
@@ -121,7 +122,7 @@ impl Tracker {
         self.report(facts, findings).await?;
 
         self.find_late_deploys(facts).await?;
-        self.review_access(facts, troubled).await
+        self.review_access(facts, troubled, logins).await
     }
 
     /// Returns when [`Self::handle_timeout`] is due. Timers wait for the first scan, which may cancel

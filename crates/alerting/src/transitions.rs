@@ -6,13 +6,14 @@ use assessment::internal::{
     Access, Answer, Assessment, Cause, Closure, Credential, Impact, LATE_DEPLOY, first_failure,
     is_refusal, needs_history, shows_success,
 };
-use incident::internal::{Update, edit_sentence, edit_window, member_facts, observations};
+use incident::internal::{Update, edit_sentence, member_facts, observations};
 use incident::{MonitorInfo, Ms, Signal, VerdictChange};
 use verdict::Transition;
 use verdict::internal::{is_past_outage, is_path_finding};
 
 use crate::detectors::network::path_warning;
-use crate::facts::{Facts, witness};
+use crate::facts::{Facts, suspected_edit, witness};
+use crate::findings::Logins;
 use crate::tracker::Tracker;
 
 /// Maximum number of monitors that one scan reviews. Later scans review the others.
@@ -142,13 +143,25 @@ impl Tracker {
         &mut self,
         facts: &impl Facts<E>,
         troubled: Vec<String>,
+        logins: Logins,
     ) -> Result<(), E> {
         if self.scans == 1 {
             self.find_challenges(facts).await?;
             self.restore_pending_facts(facts).await?;
         }
+        for (name, until) in &logins.renewed {
+            self.engine.defer_refusal(name, *until);
+        }
+
         let mut names = self.engine.under_review(troubled, facts.now());
         names.retain(|name| self.histories.get(name).is_none_or(|it| !it.is_unproven));
+        names.extend(logins.ended.into_iter().filter(|name| {
+            facts
+                .state(name)
+                .is_some_and(|state| is_refusal(state.verdict))
+                && !self.engine.reports_ended_login(name)
+        }));
+
         let pages = names.len().div_ceil(MAX_REVIEWS).max(1);
         let page = names.chunks(MAX_REVIEWS).nth(self.scans % pages);
         for name in page.unwrap_or_default() {
@@ -241,13 +254,15 @@ impl Tracker {
             change.evidence.why = with_cause(&change.evidence.why, &cause, &assessment);
         }
 
-        let issuer_error = if let Credential::IssuerDown { detail, .. } = &access.credential {
-            detail.as_deref()
-        } else {
-            None
-        };
+        let issuer_error = renewal_error(&access.credential);
         let mut member = member_facts(&change, &assessment, issuer_error);
         let [mut availability, mesh] = observations(change, &assessment, issuer_error);
+        if let Credential::LoginEnded { url, .. } = &access.credential {
+            member.login_url.clone_from(url);
+        } else if assessment.token_grace.is_some() && self.engine.reports_ended_login(name) {
+            // The refused probes precede the new login, or the stored tokens are not loaded yet.
+            availability.signal = Signal::Unknown;
+        }
         // The verdict only summarises findings, which have their own warnings.
         if is_path_finding(&transition.evidence) && facts.lists_findings(name) {
             match path_warning(&self.engine, name) {
@@ -261,7 +276,7 @@ impl Tracker {
 
         if let Some(condition) = availability.condition() {
             let since = condition.since;
-            member.edit = facts.latest_edit(name, edit_window(since));
+            member.edit = suspected_edit(facts, name, since).await;
             // A lockout can begin long after the transition, and its deploy can be reported late.
             let until = match assessment.lockout() {
                 Some(_) => transition.at.max(condition.since) + LATE_DEPLOY,
@@ -283,6 +298,17 @@ impl Tracker {
             anomaly: mesh.into(),
             access,
         }))
+    }
+}
+
+/// Returns why no token can be obtained, if that is known.
+fn renewal_error(credential: &Credential) -> Option<&str> {
+    if let Credential::IssuerDown { detail, .. } = credential {
+        detail.as_deref()
+    } else if let Credential::LoginEnded { detail, .. } = credential {
+        Some(detail)
+    } else {
+        None
     }
 }
 

@@ -31,7 +31,7 @@ pub struct MemberFacts {
     pub weak_evidence: Option<String>,
     /// What the summary states besides the error and the witnesses.
     pub remark: String,
-    /// The latest edit of the monitor in the 30 minutes before the problem.
+    /// The latest edit of the monitor in the 30 minutes before the problem, unless a probe succeeded in between.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub edit: Option<MonitorEdit>,
     /// Whether the problem ended with an edit of the monitor, instead of a recovery.
@@ -39,6 +39,9 @@ pub struct MemberFacts {
     /// The edit that made the monitor ignore this warning. The problem may continue, and `ended_by_edit` is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored: Option<MonitorEdit>,
+    /// The URL for `parallax auth login`, if the monitor's login has ended. Absent if it may contain a secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub login_url: Option<String>,
 }
 
 /// How many witnesses or probes fail.

@@ -5,6 +5,7 @@ use model::verdict::Verdict;
 use verdict::Ms;
 
 use crate::MINUTE;
+use crate::grade::is_challenge;
 use crate::impact::Impact;
 use crate::state::{Assessment, Cause, Part};
 
@@ -13,6 +14,11 @@ pub const AFTER_DEPLOY: Ms = 10 * MINUTE;
 /// How long after a refusal a deploy can still be recorded as its cause, because pipelines often
 /// report a deploy when it has finished. A later deploy is more likely the fix.
 pub const LATE_DEPLOY: Ms = 2 * MINUTE;
+/// How long the rejection of a login's token waits for a renewal, which shows whether the login has
+/// ended. A renewal needs a rejected probe with a token that is at least a minute old.
+const RENEWAL_GRACE: Ms = 3 * MINUTE / 2;
+/// How long a person has for a monitor's first login.
+const FIRST_LOGIN_GRACE: Ms = 10 * MINUTE;
 
 /// What is known about a monitor's credential.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +31,19 @@ pub enum Credential {
     Expired,
     /// Parallax can obtain another token, which may still be accepted.
     Renewable,
+    /// The same, with the refresh token of a person's login.
+    RenewableLogin,
+    /// The monitor needs a person's login, and has none yet.
+    AwaitingLogin,
+    /// The tokens of a person's login can no longer be renewed.
+    LoginEnded {
+        /// The answer of the authorization server, or the expiry of the only token.
+        detail: String,
+        /// The monitor's URL, unless it may contain a secret.
+        url: Option<String>,
+        /// Whether the authorization server has ended it, which a deploy can cause.
+        is_revoked: bool,
+    },
     /// The token endpoint has answered the latest request for another token with 429.
     RenewalLimited,
     /// The target has also rejected the token that replaced a rejected one.
@@ -120,11 +139,22 @@ impl Access {
             Credential::Absent => Some(Lockout::NewDemand),
             Credential::NewTokenRejected if is_about_token => Some(Lockout::NewTokenRejected),
             // A restart can invalidate the tokens of a server that accepts new ones.
-            Credential::Renewable | Credential::RenewalLimited if is_about_token => None,
-            Credential::Expired | Credential::IssuerDown { .. } => None,
+            Credential::Renewable
+            | Credential::RenewableLogin
+            | Credential::LoginEnded {
+                is_revoked: false, ..
+            }
+            | Credential::RenewalLimited
+                if is_about_token =>
+            {
+                None
+            }
+            Credential::Expired | Credential::AwaitingLogin | Credential::IssuerDown { .. } => None,
             Credential::Stored if self.is_near_rotation => Some(Lockout::AfterRotation),
             Credential::Stored
             | Credential::Renewable
+            | Credential::RenewableLogin
+            | Credential::LoginEnded { .. }
             | Credential::RenewalLimited
             | Credential::NewTokenRejected => self.is_near_deploy.then_some(Lockout::AfterDeploy),
         }
@@ -161,10 +191,32 @@ impl Assessment {
                     {
                         self.cause = Cause::RenewalLimited;
                     }
-                    return self;
+                    return self.with_login(&access.credential);
                 }
                 Answer::Other | Answer::Unreachable => (Impact::Unseen, Cause::Unaccepted, false),
             };
+        }
+        self.with_login(&access.credential)
+    }
+
+    /// Attributes a refusal to the end of a login, or waits for a token that may end the refusal.
+    fn with_login(mut self, credential: &Credential) -> Self {
+        if self.verdict != Verdict::AuthWalled || self.impact != Impact::Unseen {
+            return self;
+        }
+
+        let is_rejected = self.error == Some(Reason::AuthTokenRejected);
+        let is_missing = self.error.is_some_and(is_challenge);
+        if !is_rejected && !is_missing {
+            return self;
+        }
+
+        if matches!(credential, Credential::LoginEnded { .. }) {
+            self.cause = Cause::LoginEnded;
+        } else if *credential == Credential::RenewableLogin {
+            self.token_grace = Some(RENEWAL_GRACE);
+        } else if *credential == Credential::AwaitingLogin {
+            self.token_grace = Some(FIRST_LOGIN_GRACE);
         }
         self
     }

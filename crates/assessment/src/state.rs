@@ -23,6 +23,9 @@ pub const WHOLE_MESH: &str = "mesh";
 /// The reason of an incident whose cause is [`Cause::RenewalLimited`].
 pub const RENEWAL_LIMITED: &str = "renewal_limited";
 
+/// The reason of an incident whose cause is [`Cause::LoginEnded`].
+pub const LOGIN_ENDED: &str = "login_ended";
+
 /// How long a known harm must last to warn. With the 30 s for which channels hold a warning, it allows
 /// one more probe at the default interval.
 const HARM_DELAY: Ms = 45_000;
@@ -59,6 +62,8 @@ pub struct Assessment {
     pub share: Option<Share>,
     /// Why the evidence is weak, if it is.
     pub weakness: Option<Weakness>,
+    /// How long a warning waits, if another token may end or explain the refusal.
+    pub token_grace: Option<Ms>,
     pub(crate) verdict: Verdict,
 }
 
@@ -97,6 +102,8 @@ pub enum Cause {
     CredentialRejected,
     /// It rejects a token that cannot be renewed, because the token endpoint rate-limits Parallax.
     RenewalLimited,
+    /// It rejects the token of a person's login that has ended.
+    LoginEnded,
     /// It rate-limits the monitor.
     RateLimit,
     /// It has never accepted the monitor.
@@ -244,10 +251,7 @@ impl Assessment {
                 Some(_) => (Impact::SomeClients, Cause::Addresses),
                 None => degradation(label, scope),
             },
-            (Verdict::AuthWalled, _) if reason == Some(RENEWAL_LIMITED) => {
-                (Impact::Unseen, Cause::RenewalLimited)
-            }
-            (Verdict::AuthWalled, _) => (Impact::Unseen, Cause::Refusal),
+            (Verdict::AuthWalled, _) => (Impact::Unseen, refusal(reason)),
             (Verdict::RateLimited, _) => (Impact::Unseen, Cause::RateLimit),
             (Verdict::Unknown, Some(Label::Paused)) => (Impact::Paused, Cause::None),
             (Verdict::Unknown, Some(Label::MeshAnomaly)) => (Impact::Unseen, Cause::MeshAnomaly),
@@ -277,6 +281,7 @@ impl Assessment {
             working_era: None,
             share: None,
             weakness: None,
+            token_grace: None,
             verdict,
         }
     }
@@ -291,6 +296,10 @@ impl Assessment {
             row.delay = HARM_DELAY;
         } else if self.verdict == Verdict::Partial && self.cause == Cause::Addresses {
             row.delay = ADDRESS_DELAY;
+        } else if let Some(grace) = self.token_grace
+            && !self.is_urgent
+        {
+            row.delay = grace;
         } else if !self.may_pass() {
             row.delay = 0;
         }
@@ -315,6 +324,14 @@ impl Assessment {
             self.cause,
             Cause::Latency | Cause::Checks | Cause::MixedRollout | Cause::NoVerdict
         ) || (self.impact, self.cause, self.error) == (Impact::SomeRequests, Cause::Failures, None)
+    }
+}
+
+fn refusal(reason: Option<&str>) -> Cause {
+    match reason {
+        Some(RENEWAL_LIMITED) => Cause::RenewalLimited,
+        Some(LOGIN_ENDED) => Cause::LoginEnded,
+        _ => Cause::Refusal,
     }
 }
 

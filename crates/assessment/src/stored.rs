@@ -55,6 +55,7 @@ codes! { Cause {
     Refusal = "refusal",
     CredentialRejected = "credential_rejected",
     RenewalLimited = "renewal_limited",
+    LoginEnded = "login_ended",
     RateLimit = "rate_limit",
     Unaccepted = "unaccepted",
     AgentsBlocked = "agents_blocked",

@@ -65,6 +65,7 @@ impl Assessment {
             Cause::RenewalLimited => {
                 format!("has a token endpoint that rate-limits renewals (HTTP 429), {BLIND}")
             }
+            Cause::LoginEnded => format!("has a login that has ended, {BLIND}"),
             Cause::RateLimit => format!("is rate-limiting probes, {BLIND}"),
             Cause::Unaccepted => UNACCEPTED.into(),
             Cause::Lockout(Lockout::RefusesAll) if self.place.agents == 1 => {

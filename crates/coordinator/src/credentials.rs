@@ -18,10 +18,13 @@ pub(crate) mod disclosure_log;
 mod entry;
 mod exchange;
 mod issuer_check;
+pub(crate) mod lapses;
+pub(crate) mod login_state;
 mod managed;
 pub(crate) mod rejections;
 pub(crate) mod renewer;
 mod token_source;
+pub(crate) mod user_login;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +34,7 @@ use api_types::credential::{AuthCheck, CredentialStatus};
 use auth::Secret;
 use auth::renewal::Ms;
 use model::credential::{CredentialState, WallState};
-use model::monitor::FieldError;
+use model::monitor::{FieldError, Grant};
 use model::{Monitor, MonitorId, MonitorSpec};
 use parking_lot::{Mutex, MutexGuard};
 use rpc::internal::v1::ScheduleItem;
@@ -121,6 +124,8 @@ struct State {
     accepted: BTreeSet<MonitorId>,
     /// Monitors by the sequence number of their latest token change. Each monitor has one entry.
     renewals: BTreeMap<u64, MonitorId>,
+    /// The time by which the verdict reflects each recent login.
+    new_logins: BTreeMap<String, Ms>,
     log: AccessLog,
 }
 
@@ -129,7 +134,7 @@ struct State {
 struct MonitorCredential {
     generation: u64,
     has_credential: bool,
-    /// Whether the store may have a token that the renewer has not loaded since startup.
+    /// Whether the store may have a token that the renewer has not loaded since startup or an edit.
     is_restoring: bool,
     /// The expiry times that can be derived from the spec.
     expiries: Vec<Expiry>,
@@ -176,6 +181,12 @@ impl Credentials {
         if known.generation != monitor.generation {
             // The target may have changed, so the last unauthenticated check no longer applies.
             known.wall = None;
+            // The spec may bring its own tokens, and the current one may be for another URL.
+            known.is_restoring |= known.status.is_some()
+                || spec
+                    .authorization
+                    .as_ref()
+                    .is_some_and(|authorization| authorization.grant == Grant::TokenSet);
         }
         known.generation = monitor.generation;
         known.has_credential = spec.has_credential();
@@ -298,6 +309,13 @@ impl Credentials {
         let Some(known) = state.known.get_mut(id) else {
             return; // the monitor was deleted in the meantime
         };
+        if status
+            .as_ref()
+            .is_some_and(|status| status.generation < known.generation)
+        {
+            return; // the renewer has yet to load the edit
+        }
+
         let before = known.token().cloned();
         known.status = status;
         if !std::mem::take(&mut known.is_restoring) && known.token() == before.as_ref() {
@@ -355,6 +373,27 @@ async fn delete_entry(store: &DynStore, kind: Kind, id: &MonitorId) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn new_monitor_is_sent_only_after_its_login_was_read() {
+        let spec = serde_json::json!({ "url": "https://a.example/mcp", "authorization": { "grant": "token_set" } });
+        let monitor = Monitor {
+            id: "docs".parse().unwrap(),
+            generation: 1,
+            spec: serde_json::from_value(spec).unwrap(),
+        };
+        let item = ScheduleItem {
+            generation: 1,
+            ..ScheduleItem::default()
+        };
+        let credentials = Credentials::default();
+
+        credentials.set(&monitor);
+        assert!(credentials.add_token(&monitor.id, item.clone()).is_none());
+
+        credentials.publish(&monitor.id, None);
+        assert!(credentials.add_token(&monitor.id, item).is_some());
+    }
 
     #[test]
     fn restored_monitor_is_sent_only_after_its_token_was_read() {

@@ -22,6 +22,7 @@ use crate::control::revocation::Revocations;
 use crate::control::upgrades::UpgradeAdvisor;
 use crate::credentials::Credentials;
 use crate::credentials::auth_check::AuthChecks;
+use crate::credentials::user_login::LoginDialer;
 use crate::deploys::Deploys;
 use crate::diagnostics::on_demand::{OnDemand, OnDemandRunner};
 use crate::diagnostics::traceroute::{Tracer, Traceroutes};
@@ -184,6 +185,7 @@ pub(crate) struct Ui {
     pub(crate) external_url: Option<url::Url>,
     /// Whether the API's listener uses TLS.
     pub(crate) has_tls: bool,
+    pub(crate) oauth_dialer: LoginDialer,
     /// The directory of the files below `/download/`.
     pub(crate) release_dir: Option<std::path::PathBuf>,
 }

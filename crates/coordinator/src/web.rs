@@ -54,6 +54,7 @@ struct Web {
     coverage: setup::coverage::WarningCache,
     charts: charts::ChartCache,
     probes: probes::ProbeCache,
+    logins: setup::oauth::PendingLogins,
 }
 
 /// Returns the routes of the web UI, which the API's listener serves without requiring an API key.
@@ -66,6 +67,7 @@ pub(crate) fn router(state: Arc<AppState>) -> Router {
         coverage: setup::coverage::WarningCache::default(),
         charts: charts::ChartCache::default(),
         probes: probes::ProbeCache::default(),
+        logins: setup::oauth::PendingLogins::default(),
     });
     let open = Router::new()
         .route("/ui/login", get(login::show).post(login::submit))

@@ -1,12 +1,12 @@
 //! Finds the refusals whose severity can change without a transition. This module is internal to Parallax.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
-use assessment::internal::{Cause, is_refusal, is_serving};
+use assessment::internal::{Cause, LOGIN_ENDED, is_refusal, is_serving};
 use model::verdict::Verdict;
 
 use crate::engine::Engine;
 use crate::engine::observe::Update;
-use crate::{Condition, DEPLOY_WINDOW, Member, Ms, Subject};
+use crate::{Condition, DEPLOY_WINDOW, Details, Member, Ms, Subject};
 
 /// What an open incident already holds about a monitor's access. It survives a restart, unlike the
 /// coordinator's records of edits and token requests.
@@ -68,13 +68,37 @@ impl Engine {
         names
     }
 
+    /// Returns whether a monitor's open incident reports that its login has ended.
+    #[must_use]
+    pub fn reports_ended_login(&self, monitor: &str) -> bool {
+        self.failing_details(&Subject::new(IncidentKind::Availability, monitor))
+            .is_some_and(is_about_ended_login)
+    }
+
+    /// Prevents a monitor's pending warning about a refusal from opening before `at`.
+    pub fn defer_refusal(&mut self, monitor: &str, at: Ms) {
+        let subject = Subject::new(IncidentKind::Availability, monitor);
+        if self
+            .pending()
+            .any(|seen| seen.subject == subject && seen.verdict == Some(Verdict::AuthWalled))
+        {
+            self.defer_opening(&subject, at);
+        }
+    }
+
     /// Applies a new reading of a monitor's latest transition, if it makes the problem critical or
-    /// shows that the authorization server has recovered. Returns whether it was applied.
+    /// shows that a login has ended or the authorization server has recovered. Returns whether it was applied.
     pub fn review_access(&mut self, mut update: Update, now: Ms) -> bool {
         let seen = &mut update.observation;
         let member = self.member(&seen.subject).map(|(_, member)| member);
         let is_critical = |it: &Condition| it.severity == IncidentSeverity::Critical;
-        let is_news = if seen.condition().is_some_and(is_critical) {
+        let has_login_ended = seen
+            .condition()
+            .is_some_and(|condition| is_about_ended_login(&condition.details));
+        let is_news = if has_login_ended && !self.reports_ended_login(&seen.subject.name) {
+            // The end of a login does not show that locked-out users are back.
+            member.is_none_or(|member| !is_paging(member) || awaits_issuer(member))
+        } else if seen.condition().is_some_and(is_critical) {
             seen.verdict != Some(Verdict::Outage) && !member.is_some_and(is_paging)
         } else {
             seen.verdict
@@ -89,6 +113,10 @@ impl Engine {
         }
         is_news
     }
+}
+
+fn is_about_ended_login(details: &Details) -> bool {
+    details.reason.as_deref() == Some(LOGIN_ENDED)
 }
 
 fn awaits_issuer(member: &Member) -> bool {

@@ -6,7 +6,8 @@ use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity, Wit
 use api_types::internal::differing_errors;
 use api_types::member_facts::{FailingCount, MemberFacts};
 use assessment::internal::{
-    Alert, Assessment, Cause, Impact, Lockout, Part, is_path, is_refusal, place_name, sides,
+    Alert, Assessment, Cause, Impact, LOGIN_ENDED, Lockout, Part, is_path, is_refusal, place_name,
+    sides,
 };
 use model::internal::failure;
 use model::verdict::Verdict;
@@ -116,6 +117,7 @@ impl VerdictChange {
             [&self.reason, &self.scope].map(|it| it.as_deref().unwrap_or_default());
         Group::Key(match (it.cause, self.verdict) {
             (Cause::Lockout(_), _) => format!("lockout {hosting}"),
+            (Cause::LoginEnded, _) => format!("{LOGIN_ENDED} {}", self.evidence.monitor),
             (Cause::Addresses, _) => format!("address {scope}"),
             // A fault of a network or a CDN location hits servers at any hosting provider.
             (_, Verdict::Partial)
@@ -155,6 +157,14 @@ impl VerdictChange {
                 headline,
                 summary: facts.remark,
                 reason: Some(Reason::AuthServerDown.to_string()),
+                ..Details::default()
+            };
+        }
+        if it.cause == Cause::LoginEnded {
+            return Details {
+                headline,
+                summary: facts.remark,
+                reason: Some(LOGIN_ENDED.to_owned()),
                 ..Details::default()
             };
         }
@@ -258,6 +268,8 @@ pub fn member_facts(
             .map(|it| format!(" ({it})"))
             .unwrap_or_default();
         format!("The coordinator's requests to it fail, so users probably cannot sign in{error}")
+    } else if it.cause == Cause::LoginEnded {
+        issuer_error.unwrap_or_default().to_owned()
     } else if let Some(share) = change.share(it) {
         join(&share, remark)
     } else if change.counted_error().is_some() {
@@ -288,7 +300,7 @@ pub fn observations(
     mesh.text = format!("{name}: {}", mesh.text);
     let signal = change.signal(it, issuer_error);
     let text = match (&signal, it.cause) {
-        (Signal::Failing(Condition { details, .. }), Cause::Lockout(_)) => {
+        (Signal::Failing(Condition { details, .. }), Cause::Lockout(_) | Cause::LoginEnded) => {
             format!("{name} {}. {}", details.headline, details.summary)
         }
         (_, Cause::UsualChallenge) => {

@@ -43,6 +43,20 @@ pub fn next_step(
     problem::Problem::of(incident, &context).next_step()
 }
 
+/// Returns the page that renews a login, if the notification reports that one has ended.
+fn login_link(notification: &Notification) -> Option<Url> {
+    let (_, incident) = notification
+        .event
+        .incident()
+        .filter(|(change, _)| *change != Change::Resolved)?;
+    let monitor = problem::ended_login(incident)?;
+
+    let incident_page = Url::parse(notification.link.as_deref()?).ok()?;
+    incident_page
+        .join(&format!("../monitors/{monitor}/login"))
+        .ok()
+}
+
 /// How urgent a message is. It selects a colour or a priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tone {
@@ -99,6 +113,10 @@ impl Message {
             message.fact("Owner", notification.owner.as_deref());
             message.link("Runbook", notification.runbook.as_deref());
         }
+        message.link(
+            "Log in again",
+            login_link(notification).as_ref().map(Url::as_str),
+        );
         message.link("Details", notification.link.as_deref());
         message
     }

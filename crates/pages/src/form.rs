@@ -30,6 +30,10 @@ pub enum Input {
     Code,
     /// Lines of untrusted text, which are only shown.
     Output(String),
+    /// A button that sends the form with this action.
+    Button(&'static str),
+    /// A link that opens in a new tab.
+    Link(String),
     /// One option.
     Select(Vec<(String, String)>),
     /// One option, which decides on the [`Field::cases`] of others. A form has at most one.
@@ -71,10 +75,12 @@ impl Field {
         self
     }
 
-    /// Returns `true` if the field has several controls or none, and so a legend instead of a label.
+    /// Returns `true` if the field has several controls or none, and so needs no `label` element.
     fn is_group(&self) -> bool {
-        matches!(self.input, Input::Checks(_) | Input::Output(_))
-            || matches!(&self.input, Input::Picker(all) if !all.is_empty())
+        matches!(
+            self.input,
+            Input::Checks(_) | Input::Output(_) | Input::Button(_) | Input::Link(_)
+        ) || matches!(&self.input, Input::Picker(all) if !all.is_empty())
     }
 }
 
@@ -171,6 +177,13 @@ impl FormPage<'_> {
         parts.retain(|(_, rows)| !rows.is_empty());
         parts.reverse();
         parts
+    }
+
+    /// Returns the action for the Enter key, if a button among the fields would otherwise take it.
+    fn default_action(&self) -> Option<&str> {
+        let mut fields = self.form.rows.iter().flatten();
+        fields.find(|field| matches!(field.input, Input::Button(_)))?;
+        self.form.buttons.first().map(|(action, _)| *action)
     }
 
     /// Returns the position of the button that saves, or else of the last one.

@@ -147,6 +147,8 @@ pub struct IncidentDetailPage<'a> {
     pub next_step: &'a str,
     /// The kind of each monitor's warning, if it can be ignored.
     pub ignorable: &'a BTreeMap<String, WarningKind>,
+    /// The monitors that need a person to log in again.
+    pub ended_logins: &'a [&'a str],
 }
 
 /// Lets both pages use one template.
@@ -161,6 +163,10 @@ impl<'a> std::ops::Deref for IncidentDetailPage<'a> {
 impl IncidentDetailPage<'_> {
     fn ignorable_kind(&self, member: &IncidentMember) -> Option<&WarningKind> {
         self.ignorable.get(&member.monitor)
+    }
+
+    fn needs_login(&self, member: &IncidentMember) -> bool {
+        self.ended_logins.contains(&member.monitor.as_str())
     }
 
     const fn advice(&self) -> &str {
@@ -256,6 +262,11 @@ impl IncidentPage<'_> {
     #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
     const fn ignorable_kind(&self, _: &IncidentMember) -> Option<&WarningKind> {
         None
+    }
+
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    const fn needs_login(&self, _: &IncidentMember) -> bool {
+        false
     }
 
     #[expect(clippy::unused_self, reason = "the template calls it on both pages")]

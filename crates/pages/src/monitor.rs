@@ -273,6 +273,10 @@ impl MonitorPage<'_> {
         self.monitor.definition()
     }
 
+    fn has_user_login(&self) -> bool {
+        self.monitor.grant() == Some(model::monitor::Grant::TokenSet.into())
+    }
+
     fn shown_name(&self) -> String {
         self.spec()
             .and_then(|it| it.options.display_name)

@@ -210,7 +210,7 @@ impl<'a> Results<'a> {
             Some(_) if reasons.iter().all(|reason| *reason == Reason::AuthRequired) => (
                 Tone::Warn,
                 "The server needs a credential".to_owned(),
-                "Enter it below, and try again.".to_owned(),
+                "Log in below, or enter it and try again.".to_owned(),
             ),
             Some(problem) => (
                 Tone::Down,

@@ -77,6 +77,8 @@ pub struct Expiries {
     pub check: ExpiryCheck,
     /// When the monitor's credential expires.
     pub credential: Option<i64>,
+    /// The lifetime in seconds of a login's only token, if that is the credential that expires.
+    pub login_lifetime: Option<i64>,
     /// The monitor's verdict.
     pub verdict: Verdict,
     /// Whether a probe has finished since the last edit or restart.
@@ -101,16 +103,38 @@ impl Expiries {
             .filter(|at| *at <= self.wall.as_second() + notice)
     }
 
+    /// Returns the credential's expiry, unless the warning about an ended login covers it. A notice
+    /// about a short login would directly follow that login.
+    fn due_credential(&self) -> Option<i64> {
+        let is_short = self
+            .login_lifetime
+            .is_some_and(|lifetime| lifetime <= CREDENTIAL_NOTICE);
+        if is_short || self.has_login_ended() {
+            None
+        } else {
+            self.credential
+        }
+    }
+
+    fn has_login_ended(&self) -> bool {
+        self.login_lifetime.is_some()
+            && self
+                .credential
+                .is_some_and(|at| at <= self.wall.as_second())
+    }
+
     fn signal(&self, engine: &Engine, subject: &Subject, now: Ms) -> Signal {
         let certificate = self.due_certificate(engine.has_subject(subject));
-        if let Some(condition) = expiry(certificate, self.credential, self.wall, now) {
+        if let Some(condition) = expiry(certificate, self.due_credential(), self.wall, now) {
             return Signal::Failing(condition);
         }
 
         // A server that cannot be reached shows no certificate. That leaves no doubt about a credential.
         let is_reached = self.verdict == Verdict::Up && self.is_probed;
         let is_about_credential = engine.reason(subject) == Some("credential_expiry");
-        if self.certificate.is_some() || is_reached || is_about_credential {
+        if is_about_credential && self.has_login_ended() {
+            Signal::Unknown
+        } else if self.certificate.is_some() || is_reached || is_about_credential {
             Signal::Clear
         } else {
             Signal::Unknown
@@ -220,6 +244,28 @@ mod tests {
     }
 
     #[test]
+    fn only_a_long_login_gets_a_notice_and_only_before_its_end() {
+        for (left, lifetime, is_due) in [
+            (60, Some(3600), false),
+            (60, Some(30 * DAY), true),
+            (0, Some(30 * DAY), false),
+            (0, None, true),
+        ] {
+            let expiries = Expiries {
+                certificate: None,
+                certificate_lifetime: None,
+                check: ExpiryCheck::Default,
+                credential: Some(left),
+                login_lifetime: lifetime,
+                verdict: Verdict::Up,
+                is_probed: true,
+                wall: Timestamp::UNIX_EPOCH,
+            };
+            assert_eq!(expiries.due_credential().is_some(), is_due, "{expiries:?}");
+        }
+    }
+
+    #[test]
     fn names_the_earliest_expiry_and_gives_credentials_three_days_of_notice() {
         let wall: Timestamp = "2026-12-01T00:00:00Z".parse().unwrap();
         let day = |days: i64| Some(wall.as_second() + days * 86_400);
@@ -256,6 +302,7 @@ mod tests {
                 certificate_lifetime: Some(lifetime_days * 86_400),
                 check: ExpiryCheck::Default,
                 credential: None,
+                login_lifetime: None,
                 verdict,
                 is_probed: true,
                 wall: Timestamp::UNIX_EPOCH,

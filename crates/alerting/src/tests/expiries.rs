@@ -67,6 +67,7 @@ fn only_a_new_certificate_is_a_recovery() {
         certificate_lifetime: None,
         check: ExpiryCheck::Days(threshold),
         credential: None,
+        login_lifetime: None,
         verdict: Verdict::Degraded,
         is_probed: true,
         wall: jiff::Timestamp::UNIX_EPOCH,

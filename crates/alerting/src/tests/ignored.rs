@@ -250,6 +250,7 @@ fn a_monitor_that_ignores_everything_pages_and_recovers() {
 fn an_ignored_certificate_does_not_hide_the_credential() {
     let mut world = World::default();
     world.docs.expiries = Some(Expiries {
+        login_lifetime: None,
         certificate: Some(3600),
         certificate_lifetime: None,
         check: ExpiryCheck::Default,

@@ -13,11 +13,17 @@ use crate::token::Refusal;
 /// The maximum length of a client ID or secret.
 const MAX_BYTES: usize = 4096;
 
-/// Builds the registration request for a native client. The client is public if the server allows.
+/// Builds the registration request. The client is public if the server allows.
 pub(super) fn request(server: &ServerMetadata, redirect_uri: &str) -> String {
+    // OpenID Connect Registration §2: a native client has only loopback callbacks.
+    let application_type = if redirect_uri.starts_with("https:") {
+        "web"
+    } else {
+        "native"
+    };
     json!({
         "client_name": "Parallax",
-        "application_type": "native",
+        "application_type": application_type,
         "redirect_uris": [redirect_uri],
         "grant_types": ["authorization_code", "refresh_token"],
         "response_types": ["code"],

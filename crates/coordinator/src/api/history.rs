@@ -24,6 +24,7 @@ use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::query::{Query, invalid_query};
 use crate::base::clock::unix_ms;
+use crate::credentials::lapses::Lapses;
 use crate::history::grades::{excuse_block, graded, is_served};
 use crate::history::tools::ToolReader;
 use params::HistoryQuery;
@@ -55,6 +56,7 @@ pub(super) async fn history(
     let as_of = state.evidence.rollups.as_of_ms().map(Time::from_unix_ms);
     let mut aggregate = Aggregate {
         access: state.features.incidents.access_history(monitor.as_str()),
+        lapses: state.monitors.credentials.lapses(&monitor, unix_ms(now)),
         by_region: by_region.map(|_| BTreeMap::new()),
         ..Aggregate::default()
     };
@@ -124,6 +126,8 @@ pub(crate) struct Aggregate {
     pub(crate) points: BTreeMap<u64, Rollup>,
     pub(crate) total: Rollup,
     access: AccessHistory,
+    /// `None` unless the coordinator obtains the monitor's tokens.
+    lapses: Option<Lapses>,
     /// The points and the total as they count towards probe success.
     graded_points: BTreeMap<u64, Rollup>,
     graded_total: Rollup,
@@ -174,7 +178,10 @@ impl Aggregate {
                 let begin = key.begin - key.begin % query.step;
                 self.points.entry(begin).or_default().merge(&rollup);
                 let period = key.begin * 1000..now_ms.min((key.begin + level.seconds()) * 1000);
-                let graded = graded(&rollup, &period, &self.access);
+                let mut graded = graded(&rollup, &period, &self.access);
+                if let Some(lapses) = &self.lapses {
+                    lapses.excuse(&mut graded, &period);
+                }
                 periods.entry(key.begin).or_default().push(graded);
                 if let Some(regions) = &mut self.by_region {
                     let points = regions.entry(region).or_default();

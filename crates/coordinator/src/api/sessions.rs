@@ -66,6 +66,11 @@ pub(super) fn base_url(
     )
 }
 
+/// Like [`base_url`], but empty if the request has no host.
+pub(crate) fn ui_base_url(state: &AppState, uri: &Uri, headers: &HeaderMap) -> String {
+    base_url(state, uri, headers).unwrap_or_default()
+}
+
 /// Returns the host and port to which the client sent a request.
 pub(crate) fn host(uri: &Uri, headers: &HeaderMap) -> Option<Authority> {
     let from_header = || headers.get(header::HOST)?.to_str().ok()?.parse().ok();

@@ -26,6 +26,7 @@ use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::warnings::from_detail;
 use super::{Shared, contract, convert};
+use crate::credentials::login_state::login_url;
 use crate::diagnostics::traceroute;
 use crate::monitors::maintenance;
 use crate::monitors::warnings::unwatched_explanation;
@@ -109,8 +110,16 @@ fn probe_notes(view: &MonitorDetail) -> String {
     })
 }
 
-/// Returns a sentence to append about a login check, or about how to get one.
+/// Returns a sentence to append about an ended login, about a login check, or about how to get one.
 fn login_note(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> String {
+    if let Some(cause) = state.monitors.credentials.ended_login(&monitor.id) {
+        let url = login_url(&monitor.spec).unwrap_or_else(|| "URL".to_owned());
+        return format!(
+            ". The monitor's login has ended. {cause}. Log in again on the monitor's page, or run `parallax auth login {url} --monitor {}`",
+            monitor.id
+        );
+    }
+
     let is_challenged =
         view.verdict.reason.as_deref() == Some(model::Reason::AuthRequired.as_str());
     if state.scheduling.assignments.checks_only_login(&monitor.id) {

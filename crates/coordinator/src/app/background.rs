@@ -159,14 +159,10 @@ impl ControlTasks {
 /// Starts the task that renews tokens. At shutdown it stores those that it has already requested, so
 /// `tasks` must be joined unless its writes would be fenced.
 pub(super) fn spawn_renewer(state: &AppState, config: &super::Settings, tasks: &mut TaskGroup) {
-    let mut dialer = config.dialer();
-    if let Some(proxy) = &config.probe_proxy {
-        dialer = dialer.map(|dialer| proxy.attach(dialer));
-    }
     let renewer = renewer::run(
         state.store.clone(),
         state.monitors.credentials.clone(),
-        dialer,
+        config.oauth_dialer(),
         state.shutdown.clone(),
     );
     tasks.spawn("credential-renewer", renewer);

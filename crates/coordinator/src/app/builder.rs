@@ -49,6 +49,15 @@ impl Settings {
         Ok(Some(ApiCertificate::Acme(Box::new(renewer))))
     }
 
+    /// Returns the dialer for monitors' authorization servers.
+    pub(super) fn oauth_dialer(&self) -> Result<dial::Dialer, dial::SetupError> {
+        let dialer = self.dialer()?;
+        Ok(match &self.probe_proxy {
+            Some(proxy) => proxy.attach(dialer),
+            None => dialer,
+        })
+    }
+
     /// Checks the settings of single sign-on against its issuer.
     pub(super) async fn check_sso(&self, store: &store::DynStore) -> anyhow::Result<()> {
         match self.sso()? {

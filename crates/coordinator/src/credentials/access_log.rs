@@ -12,6 +12,7 @@ use model::{Monitor, MonitorId, MonitorSpec, Reason};
 
 use super::Credentials;
 use super::entry::Entry;
+use super::login_state::login_url;
 
 /// How long token requests or checks must keep failing before the authorization server counts as
 /// down. The fourth of either comes after about a minute, so a restart of that server passes.
@@ -139,15 +140,17 @@ impl AccessLog {
     }
 }
 
+/// Returns whether a part of a URL or a header may be a key.
+pub(super) fn is_key(text: &str) -> bool {
+    let has = |is: fn(&u8) -> bool| text.as_bytes().iter().any(is);
+    text.len() >= MIN_KEY_BYTES
+        && has(u8::is_ascii_digit)
+        && has(u8::is_ascii_alphabetic)
+        && !text.contains(' ')
+}
+
 /// Returns whether a monitor sends a credential, also in its URL or in a header of any name.
 fn sends_credential(spec: &MonitorSpec) -> bool {
-    let is_key = |text: &str| {
-        let has = |is: fn(&u8) -> bool| text.as_bytes().iter().any(is);
-        text.len() >= MIN_KEY_BYTES
-            && has(u8::is_ascii_digit)
-            && has(u8::is_ascii_alphabetic)
-            && !text.contains(' ')
-    };
     let url = spec.url.as_url();
     spec.has_credential()
         || url
@@ -243,6 +246,20 @@ impl Credentials {
         if !sends_credential(spec) {
             return Credential::Absent;
         }
+        if let Some(detail) = self.ended_login(id) {
+            return Credential::LoginEnded {
+                detail,
+                url: login_url(spec),
+                is_revoked: self
+                    .view(id, telemetry::clock::wall())
+                    .is_some_and(|view| view.state == CredentialState::Refused),
+            };
+        }
+
+        let is_login = spec
+            .authorization
+            .as_ref()
+            .is_some_and(|authorization| authorization.grant == Grant::TokenSet);
         let view = self.view(id, telemetry::clock::wall());
         let is = |state: CredentialState| view.as_ref().is_some_and(|view| view.state == state);
         let state = self.lock();
@@ -269,10 +286,16 @@ impl Credentials {
             if trouble.is_some_and(|trouble| trouble.reason == Reason::RateLimited) {
                 return Credential::RenewalLimited;
             }
-            return Credential::Renewable;
+            return if is_login {
+                Credential::RenewableLogin
+            } else {
+                Credential::Renewable
+            };
         }
         if is(CredentialState::Expired) {
             Credential::Expired
+        } else if is_login && is(CredentialState::NotYet) {
+            Credential::AwaitingLogin
         } else {
             Credential::Stored
         }
@@ -341,6 +364,7 @@ mod tests {
         credentials.set(&monitor);
         let assess = |failure: Option<Reason>, verdict, reason| {
             let status = RenewalStatus {
+                generation: 1,
                 grant: Grant::ClientCredentials,
                 issuer: None,
                 invalid: None,
@@ -351,6 +375,7 @@ mod tests {
                     since: 0,
                 }),
                 secret_ends_at: None,
+                lapses: Default::default(),
             };
             let id = monitor.id.clone();
             credentials.lock().known.entry(id).or_default().status = Some(status);

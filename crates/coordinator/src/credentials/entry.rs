@@ -7,6 +7,7 @@ use model::monitor::{Authorization, Secret as SpecSecret};
 use model::{MonitorSpec, Reason};
 use serde_json::{Value, json};
 
+use super::lapses::Lapses;
 use crate::base::token_hash;
 
 /// Maximum number of used refresh tokens remembered per monitor, from its most recent logins.
@@ -56,6 +57,8 @@ pub(super) struct Entry {
     /// Hashes of user-supplied refresh tokens that have been used. The user still has these tokens
     /// and might submit them again, in a new spec or for another monitor.
     pub(super) spent: Vec<String>,
+    /// The past periods without a valid token.
+    pub(super) lapses: Lapses,
 }
 
 impl Entry {
@@ -97,6 +100,7 @@ impl Entry {
             "private_key": expose(&self.update.private_key),
             "tokens": expose(&self.update.tokens),
             "spent": self.spent,
+            "lapses": self.lapses,
             "has_record": record.is_some(),
             "refresh": record.and_then(|r| r.refresh.as_ref()).map(Secret::expose),
             "access": access.map(|access| json!({
@@ -160,6 +164,7 @@ impl Entry {
             },
             record: json["has_record"].as_bool()?.then_some(record),
             spent: spent.filter_map(text).collect(),
+            lapses: serde_json::from_value(json["lapses"].clone()).unwrap_or_default(),
         })
     }
 }

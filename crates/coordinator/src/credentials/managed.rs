@@ -6,6 +6,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use model::{Monitor, Reason};
 
 use super::entry::Entry;
+use super::lapses::Lapses;
 use super::token_source::{self, SourceError, TokenSource};
 use super::view::RenewalStatus;
 
@@ -129,6 +130,11 @@ impl ManagedCredential {
         known.or_else(|| Some(self.endpoint.as_ref()?.url().as_str()))
     }
 
+    /// Returns the periods without a valid token, if the current token is replaced at `at`.
+    pub(super) fn lapses_until(&self, at: Ms) -> Lapses {
+        self.entry.lapses.until(self.renewal.record(), at)
+    }
+
     /// Returns the current renewal status.
     pub(super) fn status(&self) -> Option<RenewalStatus> {
         let authorization = self.monitor.spec.authorization.as_ref()?;
@@ -137,6 +143,8 @@ impl ManagedCredential {
             issuer: self.issuer().and_then(rpc::internal::issuer_host),
             invalid: self.invalid.clone(),
             record: self.renewal.record().clone(),
+            lapses: self.entry.lapses.clone(),
+            generation: self.monitor.generation,
             trouble: self.renewal.trouble().cloned(),
             secret_ends_at: self.source.as_ref().and_then(TokenSource::secret_ends_at),
         })

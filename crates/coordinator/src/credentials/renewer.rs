@@ -184,6 +184,11 @@ impl Renewer {
         let entry = match bytes.as_deref().and_then(Entry::read) {
             Some(known) if known.spec_hash == fresh.spec_hash => known,
             known => Entry {
+                lapses: self
+                    .credentials
+                    .lapses(id, now())
+                    .or_else(|| Some(known.as_ref()?.lapses.clone()))
+                    .unwrap_or_default(),
                 spent: self.spent(id, known),
                 ..fresh
             },

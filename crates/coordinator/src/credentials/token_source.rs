@@ -169,6 +169,13 @@ async fn obtain(authorizer: &Authorizer, net: &mut Net, now: i64) -> Result<Toke
 /// configuration, so the coordinator's address policy applies to both the target and the
 /// authorization server.
 pub(super) fn net(dialer: Dialer, spec: &MonitorSpec, source: &TokenSource) -> Net {
+    let (dialer, mut home) = route(dialer, spec);
+    home.typed = source.configured_urls();
+    Net::new(&dialer, home)
+}
+
+/// Returns how a monitor's target is reached.
+pub(super) fn route(dialer: Dialer, spec: &MonitorSpec) -> (Dialer, Home) {
     let roots = spec.ca.as_ref().and_then(|pem| pem.parse().ok());
     let dialer = match roots {
         Some(roots) => dialer.clone().trusting(&roots).unwrap_or(dialer),
@@ -185,7 +192,7 @@ pub(super) fn net(dialer: Dialer, spec: &MonitorSpec, source: &TokenSource) -> N
         origin: Origin::Remote,
         proxy: None,
         address: None,
-        typed: source.configured_urls(),
+        typed: Vec::new(),
         way: Way {
             connect_to: spec.connect_to.clone(),
             sni: spec.sni.as_ref().and_then(|name| name.parse().ok()),
@@ -193,7 +200,7 @@ pub(super) fn net(dialer: Dialer, spec: &MonitorSpec, source: &TokenSource) -> N
         },
         user_agent: HeaderValue::from_static(concat!("parallax/", env!("CARGO_PKG_VERSION"))),
     };
-    Net::new(&dialer, home)
+    (dialer, home)
 }
 
 /// Requests one token.

@@ -8,6 +8,7 @@ use model::monitor::Grant;
 use model::{MonitorSpec, Reason};
 
 use super::certificate;
+use super::lapses::Lapses;
 
 /// A snapshot of the renewer's state for one credential.
 #[derive(Debug, Clone)]
@@ -18,6 +19,9 @@ pub(super) struct RenewalStatus {
     /// Why the credential is invalid, and since when.
     pub(super) invalid: Option<(String, Ms)>,
     pub(super) record: Record,
+    pub(super) lapses: Lapses,
+    /// The version of the monitor that the tokens are for.
+    pub(super) generation: u64,
     pub(super) trouble: Option<Trouble>,
     /// When the secret of a registered client expires, in seconds since the Unix epoch.
     pub(super) secret_ends_at: Option<i64>,
@@ -173,6 +177,8 @@ mod tests {
     fn status(refresh: bool, ends_at: Option<Ms>) -> RenewalStatus {
         RenewalStatus {
             issuer: None,
+            lapses: Lapses::default(),
+            generation: 1,
             grant: Grant::TokenSet,
             invalid: None,
             record: Record {

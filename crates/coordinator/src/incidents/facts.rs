@@ -1,7 +1,7 @@
 //! Answers the tracker's questions from memory and from the store.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use alerting::internal::{Diagnosis, Facts, MonitorState};
 use api_types::Time;
@@ -10,13 +10,14 @@ use api_types::member_facts::MonitorEdit;
 use incident::internal::Known;
 use incident::{MonitorInfo, Ms};
 use model::verdict::Verdict;
-use model::{Monitor, MonitorId};
+use model::{Monitor, MonitorId, Outcome};
 use store::{Store as _, StoreError};
 use verdict::Transition;
 use verdict::internal::RuleId;
 
 use super::Incidents;
 use crate::control::transitions;
+use crate::history::probes::{self, StoredProbe};
 
 /// The facts for one change of the engine.
 pub(super) struct Lookup<'a> {
@@ -113,6 +114,22 @@ impl Facts<StoreError> for Lookup<'_> {
             .edits
             .latest(name, period.clone())
             .or_else(|| sources.file_edits.latest(name, period))
+    }
+
+    async fn has_succeeded(&self, name: &str, period: Range<Ms>) -> bool {
+        let Ok(id) = name.parse() else {
+            return false;
+        };
+
+        let mut has_succeeded = false;
+        let visit = |probe: StoredProbe<'_>| has_succeeded |= probe.outcome == Outcome::Ok;
+        // A page must not depend on this read.
+        if let Err(error) =
+            probes::read_prompt(&self.service.sources.store, &id, period, visit).await
+        {
+            tracing::warn!(%error, monitor = %id, "failed to read the probes after an edit");
+        }
+        has_succeeded
     }
 
     async fn obstacles(&self, name: &str) -> Result<Option<String>, StoreError> {

@@ -20,9 +20,12 @@ pub(super) fn collect(sources: &Sources, known: &BTreeSet<Subject>) -> (Inputs, 
         known,
         examined: credentials.len(),
     };
-    let expiring = credentials
-        .into_iter()
-        .filter_map(|(id, at, ..)| Some((id.as_str().into(), at?)));
+    let expiring = credentials.into_iter().filter_map(|(id, at, ..)| {
+        Some((
+            id.as_str().into(),
+            (at?, sources.credentials.login_lifetime(&id)),
+        ))
+    });
 
     let inputs = Inputs {
         network: collector.network(),
@@ -97,19 +100,24 @@ impl Collector<'_> {
         })
     }
 
-    /// `credentials` has the expiry of each monitor's credential.
-    fn expiries(&mut self, credentials: &BTreeMap<Arc<str>, i64>) -> BTreeMap<String, Expiries> {
+    /// `credentials` has the expiry of each monitor's credential, with its lifetime if it is a login.
+    fn expiries(
+        &mut self,
+        credentials: &BTreeMap<Arc<str>, (i64, Option<i64>)>,
+    ) -> BTreeMap<String, Expiries> {
         let wall = telemetry::clock::wall();
         let mut names = self.warned(|concern| concern == Concern::Expiry);
         names.extend(self.summaries.expiring(wall.as_second()));
         names.extend(credentials.keys().cloned());
 
         self.read(names, |row| {
+            let credential = credentials.get(&row.monitor.name);
             Some(Expiries {
                 certificate: row.summary.certificate_expires_at,
                 certificate_lifetime: row.summary.certificate_lifetime,
                 check: row.monitor.expiry_check,
-                credential: credentials.get(&row.monitor.name).copied(),
+                credential: credential.map(|(at, _)| *at),
+                login_lifetime: credential.and_then(|(_, lifetime)| *lifetime),
                 verdict: row.summary.verdict,
                 is_probed: row.summary.is_probed,
                 wall,

@@ -137,6 +137,7 @@ impl Incidents {
         self.unwatched.lock().add_to(&mut scan.findings, sources);
         scan.findings.add_slos(sources.slos.alerts(), now);
         scan.findings.troubled = sources.credentials.troubled(now);
+        scan.findings.logins = sources.credentials.logins(now);
         let mut chosen = sources.assignments.options.names(|it| it.page_on_refusal);
         let summary = |name: &str| sources.status.summaries().get(name).map(|it| it.summary);
         chosen.retain(|name| summary(name).is_some_and(|it| is_refusal(it.verdict)));

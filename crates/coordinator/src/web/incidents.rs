@@ -5,11 +5,14 @@ use std::collections::BTreeSet;
 use api_types::contract::Contract;
 use api_types::deliveries::Delivery;
 use api_types::failures::IncidentDetail;
+use api_types::incidents::Incident;
 use api_types::incidents::{IncidentKind, IncidentList, MemberState};
 use api_types::status::Status;
 use api_types::status_pages::ChangedIncident;
 use axum::Extension;
 use axum::extract::Path;
+use model::credential::CredentialState;
+use model::monitor::Grant;
 use pages::internal::{IncidentDetailPage, MarkedIncidentsPage};
 use pages::{IncidentPage, IncidentsPage};
 use serde_json::{Value, json};
@@ -107,6 +110,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         failures: &detail.failures,
         facts: &detail.facts,
         ignorable: &ignorable,
+        ended_logins: &ended_logins(&visit, &incident),
         gitops: &detail.gitops,
         false_alarm: detail.false_alarm.as_ref(),
         next_step: &notify::internal::next_step(&incident, &detail.failures, &detail.facts),
@@ -159,4 +163,30 @@ async fn act(visit: Visit, id: &str, action: &str, body: Value, notice: &str) ->
         }
         Err(failure) => page(visit.rejected(&failure), id).await,
     }
+}
+
+/// Returns the failing members whose login has ended or will end.
+fn ended_logins<'a>(visit: &Visit, incident: &'a Incident) -> Vec<&'a str> {
+    let credentials = &visit.state().monitors.credentials;
+    let has_ended = |name: &str| {
+        let status = name
+            .parse()
+            .ok()
+            .and_then(|id| credentials.view(&id, telemetry::clock::wall()));
+        status.is_some_and(|status| {
+            status.grant == Some(Grant::TokenSet.into()) && status.state != CredentialState::Ok
+        })
+    };
+
+    let failing = incident
+        .members
+        .iter()
+        .filter(|member| member.state == MemberState::Failing);
+    failing
+        .filter(|member| {
+            member.reason.as_deref() == Some(assessment::internal::LOGIN_ENDED)
+                || has_ended(&member.monitor)
+        })
+        .map(|member| member.monitor.as_str())
+        .collect()
 }

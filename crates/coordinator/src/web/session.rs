@@ -14,11 +14,14 @@ use url::{Position, Url};
 use super::client::{Client, with_query};
 use super::failure::Failure;
 use super::fields::Fields;
+use super::setup::oauth;
 use super::visit::Visit;
 use super::{Web, login};
 use crate::access::keys::{KeyProof, KeyRecord};
 use crate::access::sessions::Lifetime;
-use crate::api::sessions::{AuthError, ClientHost, authenticate, host, is_https, run_limited};
+use crate::api::sessions::{
+    AuthError, ClientHost, authenticate, host, is_https, run_limited, ui_base_url,
+};
 use crate::base::clock::unix_ms;
 use crate::base::token_hash;
 use crate::state::AppState;
@@ -119,6 +122,7 @@ pub(super) async fn require(
         api,
         key,
         csrf: token_hash::hash(&csrf_secret),
+        base_url: browser_url(&web.state, &head),
         query: Fields::of_query(head.uri.query()),
         form,
         outcome: None,
@@ -128,8 +132,19 @@ pub(super) async fn require(
     Ok(run_limited(&web.state.clients.access, &key_id, request, next).await)
 }
 
+/// Returns the origin that has the session's cookie. A forwarded port differs from `external-url`.
+fn browser_url(state: &AppState, head: &Parts) -> String {
+    match header_url(&head.headers, header::ORIGIN) {
+        Some(url) if !head.method.is_safe() => url.origin().ascii_serialization(),
+        Some(_) | None => ui_base_url(state, &head.uri, &head.headers),
+    }
+}
+
 /// Leads to the login page, which returns to the requested page.
 fn without_session(state: &AppState, head: &Parts) -> Result<Response, Failure> {
+    if head.uri.path() == oauth::CALLBACK_PATH {
+        return Err(oauth::unknown_login());
+    }
     if head.method.is_safe() {
         let next = head.uri.path_and_query().map_or("", |next| next.as_str());
         let next = if next == "/ui" { "" } else { next };

@@ -16,6 +16,7 @@ mod keys;
 mod maintenance;
 mod monitor;
 mod note;
+pub(super) mod oauth;
 mod results;
 mod route;
 mod slo;
@@ -62,6 +63,7 @@ pub(super) fn routes() -> Router<Arc<Web>> {
         .route("/ui/monitors/{name}/edit", form(monitor::edit))
         .route("/ui/monitors/{name}/clone", form(monitor::clone))
         .route("/ui/monitors/{name}/ignore", form(ignore::confirm))
+        .merge(oauth::routes())
         .route("/ui/monitors/{name}/yaml", form(yaml::edit))
         .route("/ui/monitors/{name}/delete", form(delete::monitor))
         .route("/ui/alerts", form(alerts::show))

@@ -18,7 +18,15 @@ use crate::state::AppState;
 pub(super) type Page = Result<Response, Failure>;
 
 /// The notice for each value of the `done` parameter. A link cannot put other text on a page.
-const NOTICES: [(&str, &str); 25] = [
+const NOTICES: [(&str, &str); 27] = [
+    (
+        "logged-in",
+        "You have logged in. The next probes use the new login.",
+    ),
+    (
+        "logged-in-briefly",
+        "You have logged in, but the server issued no refresh token, so this login will expire.",
+    ),
     ("opened", "The incident was opened."),
     ("revoked", "The agent was revoked."),
     (
@@ -80,6 +88,8 @@ pub(super) struct Visit {
     pub(super) api: Client,
     pub(super) key: KeyRecord,
     pub(super) csrf: String,
+    /// The UI's URL in this browser, without a final slash.
+    pub(super) base_url: String,
     pub(super) query: Fields,
     pub(super) form: Fields,
     /// The status and notice of a page that is shown in response to a form.

@@ -6,7 +6,8 @@ use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState}
 use api_types::internal::{differing_errors, facts_in};
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{
-    Area, Assessment, Cause, Concern, EVERYWHERE, Part, Symptom, address_symptom, regional_sides,
+    Area, Assessment, Cause, Concern, EVERYWHERE, LOGIN_ENDED, Part, Symptom, address_symptom,
+    regional_sides,
 };
 use model::Reason;
 use model::internal::{login, next_step, phrase};
@@ -73,6 +74,18 @@ fn assess(incident: &Incident, facts: &MemberFacts) -> Assessment {
     .with_stored(Some(facts))
 }
 
+/// Returns the monitor that needs a new login, if that is the incident's problem.
+pub(super) fn ended_login(incident: &Incident) -> Option<&str> {
+    if incident.reason.as_deref() != Some(LOGIN_ENDED) {
+        return None;
+    }
+
+    let mut members = incident.members.iter();
+    let member =
+        members.find(|member| member.until.is_none() && member.reason == incident.reason)?;
+    Some(&member.monitor)
+}
+
 /// The problem of one incident.
 pub(super) struct Problem<'a> {
     incident: &'a Incident,
@@ -116,6 +129,7 @@ impl<'a> Problem<'a> {
                     | Cause::Harm(_)
                     | Cause::AgentsBlocked
                     | Cause::RenewalLimited
+                    | Cause::LoginEnded
             );
         // An earlier failure of another kind would mislead.
         let mut failures = context.failures.iter();
@@ -226,6 +240,12 @@ impl<'a> Problem<'a> {
             );
         }
         let assessment = assess(incident, &self.facts);
+        if let Some(monitor) = ended_login(incident) {
+            let url = self.facts.login_url.as_deref().unwrap_or("URL");
+            return format!(
+                "Log in again on the monitor's page, or run: parallax auth login {url} --monitor {monitor}"
+            );
+        }
         if assessment.cause == Cause::AgentsBlocked {
             return BLOCKED.to_owned();
         }
@@ -233,6 +253,12 @@ impl<'a> Problem<'a> {
             let step = address_step(incident);
             return format!("{step} To list the addresses: parallax status {monitor}");
         }
+        self.failure_steps(&assessment, monitor)
+    }
+
+    /// Returns the recent changes to check, and the advice for the probes' error.
+    fn failure_steps(&self, assessment: &Assessment, monitor: &str) -> String {
+        let incident = self.incident;
         let mut steps = Vec::new();
         let deploy = incident.deploy.as_ref();
         let is_expiry = incident.kind == IncidentKind::Expiry;

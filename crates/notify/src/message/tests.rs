@@ -204,6 +204,24 @@ fn a_rate_limit_on_renewals_does_not_ask_for_a_new_credential() {
     assert!(!text.contains("credential"), "{text}");
 }
 
+#[test]
+fn an_ended_login_links_to_its_renewal_until_it_is_resolved() {
+    for (change, expected) in [
+        (
+            Change::Opened,
+            Some("https://mesh.example/p/ui/monitors/docs/login"),
+        ),
+        (Change::Resolved, None),
+    ] {
+        let mut incident = Box::new(incident("login_ended", "X"));
+        incident.members[0].reason = incident.reason.clone();
+        let mut notification = Notification::new("id", 0, Event::Incident { change, incident });
+        notification.link = Some("https://mesh.example/p/ui/incidents/1".into());
+
+        assert_eq!(Message::of(&notification).url("Log in again"), expected);
+    }
+}
+
 /// Returns the message and the webhook's `resolution`.
 fn report(change: Change, incident: Incident, context: &Context) -> (Message, serde_json::Value) {
     let incident = Box::new(incident);

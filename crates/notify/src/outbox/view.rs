@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, IncidentState, MemberState, TimelineEvent};
-use assessment::internal::uplink_agent;
+use assessment::internal::{LOGIN_ENDED, uplink_agent};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::verdict::Verdict;
 use resource::IncidentSeverity;
@@ -171,7 +171,9 @@ impl<'a> View<'a> {
     /// Returns the earliest time for the first message.
     pub(super) fn opens_at(&self) -> Ms {
         let is_urgent = self.severity() == IncidentSeverity::Critical || self.incident.drill;
-        if is_urgent {
+        // An ended login does not pass by itself, and a delayed warning could follow the next login.
+        let is_final = self.incident.reason.as_deref() == Some(LOGIN_ENDED);
+        if is_urgent || is_final {
             0
         } else {
             self.raised_at + WARNING_DELAY

@@ -21,6 +21,7 @@ fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
     };
     IncidentDetailPage {
         ignorable: &Default::default(),
+        ended_logins: &[],
         page,
         contract: None,
         failures,

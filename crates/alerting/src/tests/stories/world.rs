@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use api_types::incidents::{Incident, IncidentDeploy};
+use api_types::member_facts::MonitorEdit;
 use assessment::internal::{Credential, access};
 use incident::internal::{Engine, Known};
 use incident::{MINUTE, MonitorInfo, Ms, Write};
@@ -17,7 +19,8 @@ use verdict::{Attested, Evaluator, Mesh, Policy, SelfTest, Transition, Witness};
 
 use super::agent::{Network, Prober};
 use crate::internal::{
-    AgentState, Diagnosis, Facts, Findings, MonitorState, NetworkState, Pager, PeerPath, Tracker,
+    AgentState, Diagnosis, Facts, Findings, Logins, MonitorState, NetworkState, Pager, PeerPath,
+    Tracker,
 };
 use crate::tests::{Answer, START};
 
@@ -34,7 +37,14 @@ pub(super) struct Fleet {
     agents: &'static [&'static str],
     evaluators: BTreeMap<String, Evaluator>,
     pub(super) options: MonitorOptions,
-    now: Ms,
+    pub(super) credential: Credential,
+    pub(super) logins: Logins,
+    pub(super) edit: Option<MonitorEdit>,
+    /// The transitions of a single monitor with a credential, newest first.
+    past: Vec<Transition>,
+    /// The start of each successful probe.
+    successes: Vec<Ms>,
+    pub(super) now: Ms,
 }
 
 fn info(name: &str) -> MonitorInfo {
@@ -79,12 +89,18 @@ impl Facts<()> for Fleet {
         Ok(None)
     }
     async fn latest_transition(&self, _: &str) -> Answer<Transition> {
-        Ok(None)
+        Ok(self.past.first().cloned())
+    }
+    fn latest_edit(&self, _: &str, _: RangeInclusive<Ms>) -> Option<MonitorEdit> {
+        self.edit.clone()
+    }
+    async fn has_succeeded(&self, _: &str, period: Range<Ms>) -> bool {
+        self.successes.iter().any(|at| period.contains(at))
     }
     async fn diagnose(&self, name: &str, transition: &Transition, _: Known) -> Answer<Diagnosis> {
         Ok(Some(Diagnosis {
             monitor: info(name),
-            access: access(transition, &[], Credential::Absent, false),
+            access: access(transition, &self.past, self.credential.clone(), false),
             cause: None,
             issuer: None,
             era: None,
@@ -131,6 +147,11 @@ impl World {
             agents,
             evaluators: BTreeMap::new(),
             options: MonitorOptions::default(),
+            credential: Credential::Absent,
+            logins: Logins::default(),
+            edit: None,
+            past: Vec::new(),
+            successes: Vec::new(),
             now: START,
         };
         let panel = Vec::from_iter(agents.iter().map(|agent| {
@@ -179,6 +200,9 @@ impl World {
                 .handle_resources(Arc::clone(&self.resources), self.fleet.now);
 
             for (name, transition) in self.probe() {
+                if self.fleet.credential != Credential::Absent {
+                    self.fleet.past.insert(0, transition.clone());
+                }
                 if name == "m0" {
                     self.log += &format!(
                         "{:5}   {} {:?}\n",
@@ -244,6 +268,8 @@ impl World {
                 evaluator.handle_outcome(agent, &seen, &self.mesh, now);
                 if seen.outcome.reason().is_some() {
                     evaluator.handle_attestation(agent, seen.seq, Attested::Full, &self.mesh, now);
+                } else {
+                    self.fleet.successes.push(now);
                 }
             }
             transitions.extend(std::iter::from_fn(|| {
@@ -268,6 +294,7 @@ impl World {
         });
         let mut findings = Findings::default();
         findings.add_agents(agents.collect(), self.pings.clone());
+        findings.logins = self.fleet.logins.clone();
         for (name, evaluator) in &self.fleet.evaluators {
             let state = NetworkState {
                 findings: finding_list(evaluator).cloned().unwrap_or_default(),

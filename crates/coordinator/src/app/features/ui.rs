@@ -2,6 +2,7 @@
 
 use super::Parts;
 use crate::base::external_url::{PATH_PROBLEM, path_prefix};
+use crate::credentials::user_login::LoginDialer;
 use crate::state::Ui;
 
 pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Ui> {
@@ -21,6 +22,7 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Ui> {
     Ok(Ui {
         release_dir: parts.config.release_dir.clone(),
         sso,
+        oauth_dialer: LoginDialer(parts.config.oauth_dialer()?),
         external_url: parts.config.external_url.clone(),
         has_tls: parts.config.http_tls.is_some(),
     })

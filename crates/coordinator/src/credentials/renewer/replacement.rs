@@ -35,6 +35,7 @@ impl Renewer {
         let mut entry = Entry {
             update,
             spent: self.spent(id, None),
+            lapses: self.credentials.lapses(id, now()).unwrap_or_default(),
             ..Entry::for_spec(&monitor.spec)
         };
         let merged = entry.update.apply_to(authorization);
@@ -59,6 +60,9 @@ impl Renewer {
         }
         tracing::info!(monitor = %id, "credential replaced");
         let is_user = authorization.grant == Grant::TokenSet;
+        if is_user {
+            self.credentials.record_login(&monitor, now());
+        }
         self.manage(monitor, entry, Some(new));
         if !is_user {
             self.update_renewal(id, Renewal::handle_replaced);

@@ -13,7 +13,14 @@ impl Renewer {
         let Some(managed) = self.managed.get_mut(id) else {
             return;
         };
+        let lapses = match &record.access {
+            Some(access) if managed.renewal.access() != Some(access) => {
+                managed.lapses_until(access.got_at)
+            }
+            Some(_) | None => managed.entry.lapses.clone(),
+        };
         let entry = Entry {
+            lapses,
             record: Some(record),
             ..managed.entry.clone()
         };

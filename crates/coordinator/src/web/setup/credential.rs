@@ -4,15 +4,17 @@ use model::MonitorDefinition;
 use model::monitor::{Authorization, Grant, Secret};
 use pages::internal::{Field, Input};
 
+use super::oauth::{LOGIN, option_fields};
 use crate::web::failure::Failure;
 use crate::web::fields::Fields;
 use crate::web::form::{Form, field, options};
 
-const KINDS: [(&str, &str); 5] = [
+const KINDS: [(&str, &str); 6] = [
     ("", "None"),
     ("bearer", "Bearer token"),
     ("header", "Header"),
     ("oauth", "OAuth client credentials"),
+    (LOGIN, "Your own login"),
     ("other", "The stored OAuth settings"),
 ];
 const OAUTH_FIELDS: [&str; 4] = ["client_id", "issuer", "token_url", "scope"];
@@ -48,8 +50,12 @@ pub(super) fn chosen_header(form: &Form<'_>, stored: Option<&MonitorDefinition>)
 /// Returns the kind of a stored credential, and the header that holds it.
 fn kind_of(stored: &MonitorDefinition) -> (&'static str, Option<&String>) {
     if let Some(oauth) = &stored.authorization {
-        let is_shown = oauth.grant == Grant::ClientCredentials && oauth.client_secret.is_some();
-        return (if is_shown { "oauth" } else { "other" }, None);
+        let kind = match oauth.grant {
+            Grant::TokenSet => LOGIN,
+            Grant::ClientCredentials if oauth.client_secret.is_some() => "oauth",
+            Grant::ClientCredentials => "other",
+        };
+        return (kind, None);
     }
     let is_sole = stored.headers.len() == 1;
     match stored
@@ -113,6 +119,8 @@ pub(super) fn declare(form: &mut Form<'_>, stored: Option<&MonitorDefinition>) {
         text(4, "token_url", "Token URL", "Instead of the issuer."),
         text(4, "scope", "Scope", "").with_default("As the server requests"),
     ]);
+    declare_login(form, kind == LOGIN);
+
     let pointer = format!("/headers/{}", chosen_header(form, stored));
     match form.get("credential") {
         "bearer" => form.blame(&pointer, "token"),
@@ -124,6 +132,50 @@ pub(super) fn declare(form: &mut Form<'_>, stored: Option<&MonitorDefinition>) {
         }
         _ => {}
     }
+}
+
+/// Adds the button that logs in. It needs no choice of a credential if the trial has met a login.
+fn declare_login(form: &mut Form<'_>, is_stored: bool) {
+    const NO_CREDENTIAL: usize = 1;
+    const OWN_LOGIN: usize = 5;
+
+    let id = form.get(LOGIN).to_owned();
+    let (label, hint) = match (id.is_empty(), is_stored) {
+        (false, _) => (
+            "Log in again",
+            "You are logged in. The login is stored when you save the monitor.",
+        ),
+        (true, true) => (
+            "Log in again",
+            "The stored login stays unless you replace it.",
+        ),
+        (true, false) => (
+            "Log in",
+            "The monitor acts as the account that you use, so choose one with few rights.",
+        ),
+    };
+    let mut button = field("log_in", label, Input::Button(LOGIN), hint);
+    button.cases = vec![OWN_LOGIN];
+    if form
+        .content
+        .trial
+        .as_ref()
+        .is_some_and(super::trial::is_refused)
+    {
+        button.cases.push(NO_CREDENTIAL);
+    }
+    form.row([button]);
+
+    let has_options = option_fields(form.visit)
+        .iter()
+        .any(|option| !form.get(option.name).is_empty());
+    if id.is_empty() || has_options || !form.content.warnings.is_empty() {
+        form.row(option_fields(form.visit).map(|option| Field {
+            cases: vec![OWN_LOGIN],
+            ..option
+        }));
+    }
+    form.content.hidden.push((LOGIN.to_owned(), id));
 }
 
 /// Replaces the stored credential in `spec` with that of the form.
@@ -138,7 +190,10 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorDefinition) -> Result<(),
         spec.headers.remove(&old);
     }
     let or_stored = |typed: Option<String>| typed.map_or_else(Secret::hidden, Secret::new);
-    let oauth = spec.authorization.take().filter(|_| was == kind);
+    // The form of release 0.6.0 has no kind for a login.
+    let is_same_kind = was == kind || (was, kind) == (LOGIN, "other");
+    let oauth = spec.authorization.take_if(|_| is_same_kind);
+    spec.authorization = None;
     match kind {
         "" => {}
         "bearer" => {
@@ -165,7 +220,8 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorDefinition) -> Result<(),
             oauth.client_secret = Some(or_stored(form.secret("client_secret")?));
             spec.authorization = Some(oauth);
         }
-        "other" if was == kind => spec.authorization = oauth,
+        LOGIN => spec.authorization = oauth,
+        "other" if is_same_kind => spec.authorization = oauth,
         _ => return Err(Failure::field("/credential", "Choose one of the options.")),
     }
     Ok(())

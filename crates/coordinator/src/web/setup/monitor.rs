@@ -1,6 +1,7 @@
 //! The form that adds, edits or clones a monitor.
 
 mod layout;
+mod login;
 
 use api_types::apply::{AppliedMonitor, ApplyItem, ApplyOutcome, ApplyRequest};
 use api_types::monitors::{ManagedBy, Monitor};
@@ -13,7 +14,7 @@ use serde_json::json;
 use store::Store as _;
 
 use super::trial::Trial;
-use super::{advanced, calls, credential, ignore, trial};
+use super::{advanced, calls, credential, ignore, oauth, trial};
 use crate::access::keys::Scope;
 use crate::web::client::{decode, encode};
 use crate::web::failure::Failure;
@@ -29,7 +30,7 @@ pub(super) struct Stored {
 }
 
 impl Stored {
-    async fn read(visit: &Visit, name: &str) -> Result<Self, Failure> {
+    pub(super) async fn read(visit: &Visit, name: &str) -> Result<Self, Failure> {
         let monitor: Monitor = visit
             .api
             .get(&format!("/monitors/{}", encode(name)))
@@ -94,7 +95,8 @@ impl<'a> Mode<'a> {
     }
 }
 
-pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
+pub(super) async fn add(Extension(mut visit): Extension<Visit>) -> Page {
+    login::resume(&mut visit, "/ui/add")?;
     let mut form = Form::new(
         &visit,
         Scope::Write,
@@ -107,7 +109,8 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
     run(form, Mode::Add).await
 }
 
-pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+pub(super) async fn edit(Extension(mut visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+    login::resume(&mut visit, &format!("/ui/monitors/{}/edit", encode(&name)))?;
     let (mut form, stored) = open(&visit, &name, "edit").await?;
     let path = &form.content.parent.0;
     form.content.links = vec![
@@ -119,7 +122,11 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
     run(form, Mode::Edit(&stored)).await
 }
 
-pub(super) async fn clone(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
+pub(super) async fn clone(
+    Extension(mut visit): Extension<Visit>,
+    Path(name): Path<String>,
+) -> Page {
+    login::resume(&mut visit, &format!("/ui/monitors/{}/clone", encode(&name)))?;
     let mut form = start(&visit, &name, "clone", "Clone")?;
     let mut stored = Stored::read(&visit, &name).await?;
     form.content.intro = "The new monitor also gets the settings that this form does not show. A secret is copied only for the same URL.";
@@ -163,7 +170,12 @@ pub(super) async fn open<'a>(
 
 async fn run(mut form: Form<'_>, mode: Mode<'_>) -> Page {
     let mut failure = None;
-    if form.visit.is_submission() && form.get("action") != "arguments" {
+    if form.get("action") == oauth::LOGIN {
+        match login::begin(&mut form, mode).await {
+            Ok(response) => return Ok(response),
+            Err(problem) => failure = Some(problem),
+        }
+    } else if form.visit.is_submission() && form.get("action") != "arguments" {
         match submit(&mut form, mode).await {
             Ok(Some((id, notice))) => return done(&format!("/ui/monitors/{id}"), notice),
             result => failure = result.err(),
@@ -255,7 +267,8 @@ async fn submit(
     form: &mut Form<'_>,
     mode: Mode<'_>,
 ) -> Result<Option<(MonitorId, &'static str)>, Failure> {
-    let draft = read(form, mode.stored().map(|it| &it.spec))?;
+    let mut draft = read(form, mode.stored().map(|it| &it.spec))?;
+    let login = login::add_tokens(form, mode, &mut draft).await?;
     if form.get("action") == "continue" {
         return Ok(None);
     }
@@ -286,7 +299,11 @@ async fn submit(
             notice = untried;
         }
     }
-    apply(form, &id, &spec, generation, false).await?;
+    let request = apply(form, &id, &spec, generation, false);
+    match login {
+        Some(login) => login.save(request).await?,
+        None => request.await?,
+    };
     Ok(Some((id, notice)))
 }
 

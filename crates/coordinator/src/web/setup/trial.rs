@@ -4,16 +4,18 @@ use api_types::probes::{MonitorProbe, RegionalProbe};
 use http::StatusCode;
 use model::internal::{Usage, cold_start, login};
 use model::monitor::Secret;
-use model::{MonitorDefinition, Outcome, Reason, Report};
+use model::{CheckId, MonitorDefinition, Outcome, Reason, Report, Severity};
 use serde_json::json;
 
 use super::monitor::Stored;
+use super::oauth::tokens_in;
 use crate::access::keys::Scope;
 use crate::api::probes::Draft;
 use crate::web::client::decode;
 use crate::web::failure::Failure;
 use crate::web::form::Form;
 use crate::web::monitor::{PROBE_TIMEOUT, run_probe};
+use crate::web::visit::Visit;
 
 /// The field with the ID of the latest trial that listed tools.
 pub(super) const RUN: &str = "trial";
@@ -56,8 +58,8 @@ pub(super) fn is_refused(probe: &RegionalProbe) -> bool {
 }
 
 /// Returns whether this key can run a trial now.
-pub(super) fn is_possible(form: &Form<'_>) -> bool {
-    form.visit.has_scope(Scope::Probe) && form.visit.state().agents.fleet.connected() > 0
+pub(super) fn is_possible(visit: &Visit) -> bool {
+    visit.has_scope(Scope::Probe) && visit.state().agents.fleet.connected() > 0
 }
 
 /// Tries a change. A failed trial is an error, and adds the button that saves anyway.
@@ -66,7 +68,7 @@ pub(super) async fn before_saving(
     stored: Option<&Stored>,
     spec: &MonitorDefinition,
 ) -> Result<Trial, Failure> {
-    if spec.is_paused() || !is_possible(form) {
+    if spec.is_paused() || !is_possible(form.visit) {
         return Ok(Trial::Impossible);
     }
     let detail = match run(form, stored, spec).await {
@@ -101,7 +103,7 @@ pub(super) async fn run(
         form.content.warnings.push(text.to_owned());
     }
     if form.get("credential").is_empty() && reports().any(login::is_advertised) {
-        let text = "This server needs a login. Select \"Check the login\" to watch that users can log in, or add a credential to check its tools too.";
+        let text = "This server needs a login. Select \"Log in\" to monitor its tools. \"Check the login\" only watches that users can begin to log in.";
         form.content.warnings.push(text.to_owned());
     } else if form.get("credential").is_empty()
         && form.get("action") == "probe"
@@ -138,9 +140,15 @@ async fn probe(
     stored: Option<&Stored>,
     spec: &MonitorDefinition,
 ) -> Result<(RegionalProbe, bool), Failure> {
-    let needs_stored = spec.secrets().values().any(Secret::is_hidden);
-    if let Some(stored) =
-        stored.filter(|it| needs_stored && it.spec.authorization == spec.authorization)
+    let has_new_login = tokens_in(spec).is_some();
+    let mut spec = with_bearer_token(spec);
+    let needs_stored =
+        spec.secrets().values().any(Secret::is_hidden) || spec.authorization.is_some();
+    if let Some(stored) = stored
+        && needs_stored
+        && !has_new_login
+        && stored.spec.url == spec.url
+        && stored.spec.authorization == spec.authorization
     {
         let path = format!(
             "/monitors/{}/reports?timeout={PROBE_TIMEOUT}",
@@ -150,16 +158,31 @@ async fn probe(
         let result: MonitorProbe = decode(api.post(&path, &json!({})).await?).await?;
         return Ok((result.probe, true));
     }
-    let has_credential = !needs_stored && spec.authorization.is_none();
-    if !has_credential {
+    let has_credential = !needs_stored;
+    if needs_stored && has_new_login {
+        let text = "This trial has your new login, but not the stored headers. The saved monitor has both.";
+        form.content.warnings.push(text.to_owned());
+    } else if needs_stored {
         let text = "This trial has no token, so expect the server to ask for one. Save the monitor, and then choose its tools under Edit.";
         form.content.warnings.push(text.to_owned());
     }
-    let mut spec = spec.clone();
     spec.headers.retain(|_, it| !it.is_hidden());
     // This test takes longer than a person waits.
     spec.idle_stream = None;
     let mut fields = spec.written();
     fields.retain(|name, _| Usage::OnDemand.accepts(name));
     Ok((run_probe(form.visit, fields).await?, has_credential))
+}
+
+/// Replaces an unsaved login with its access token, so that no agent receives the refresh token.
+fn with_bearer_token(spec: &MonitorDefinition) -> MonitorDefinition {
+    let mut spec = spec.clone();
+    if let Some(tokens) = tokens_in(&spec) {
+        let header = Secret::new(format!("Bearer {}", tokens.access_token.expose()));
+        spec.headers.insert("Authorization".to_owned(), header);
+        spec.authorization = None;
+        // The saved monitor renews the token.
+        spec.severities.insert(CheckId::AuthExpiry, Severity::Note);
+    }
+    spec
 }

@@ -17,7 +17,7 @@ pub(super) async fn declare(form: &mut Form<'_>, mode: Mode<'_>) -> Result<(), F
     let url = form.get("url").parse::<TargetUrl>().ok();
     if url.is_none() && !form.values.has("interval") && matches!(mode, Mode::Add) {
         // Without a trial, this action only shows the other fields.
-        let button = if trial::is_possible(form) {
+        let button = if trial::is_possible(form.visit) {
             ("probe", "Try the server")
         } else {
             ("continue", "Continue")

@@ -1,0 +1,89 @@
+//! A person's login that ends or begins, and the edits before a problem.
+
+use api_types::Time;
+use api_types::member_facts::MonitorEdit;
+use assessment::internal::Credential;
+use incident::MINUTE;
+
+use super::*;
+
+/// Returns a monitor whose probes fail for 10 minutes.
+fn failing(agents: &'static [&'static str], error: Reason) -> World {
+    World::new(agents, 1, 0, move |_, _, second| {
+        Network::with(&[(A, during(second, 600, error))])
+    })
+}
+
+fn log_in(world: &mut World) {
+    let fleet = &mut world.fleet;
+    fleet.credential = Credential::RenewableLogin;
+    fleet.logins.ended.clear();
+    fleet
+        .logins
+        .renewed
+        .insert("m0".into(), fleet.now + 3 * MINUTE);
+}
+
+#[test]
+fn an_ended_login_has_one_warning_whenever_its_renewal_fails() {
+    for agents in FLEETS {
+        for refused_at in [-200, 10, 100] {
+            let mut world = failing(agents, Reason::AuthTokenRejected);
+            world.fleet.credential = Credential::RenewableLogin;
+
+            world.run_until(refused_at);
+            world.fleet.credential = Credential::LoginEnded {
+                detail: "invalid_grant".into(),
+                url: None,
+                is_revoked: true,
+            };
+            world.fleet.logins.ended.insert("m0".into());
+            world.run_until(300).restart_tracker().run_until(600);
+            log_in(&mut world);
+
+            assert_story(&mut world, "login that has ended", 600, 2);
+            let (headline, text) = &world.messages[0];
+            assert!(headline.starts_with("WARNING"), "{headline}");
+            assert!(text.contains("invalid_grant"), "{text}");
+            assert!(
+                text.contains("parallax auth login URL --monitor m0"),
+                "{text}"
+            );
+        }
+    }
+}
+
+#[test]
+fn probes_from_before_the_first_login_do_not_warn() {
+    for agents in FLEETS {
+        for (login_at, is_late) in [(-570, false), (0, false), (300, true)] {
+            let mut world = World::new(agents, 1, 0, move |_, _, second| {
+                Network::with(&[(A, (second < login_at).then_some(Reason::AuthRequired))])
+            });
+            world.fleet.credential = Credential::AwaitingLogin;
+
+            log_in(world.run_until(login_at));
+            world.run_until(1200);
+
+            assert_eq!(!world.messages.is_empty(), is_late, "{}", world.log);
+        }
+    }
+}
+
+#[test]
+fn an_edit_is_not_suspected_once_a_probe_has_succeeded() {
+    for (edited_at, is_suspected) in [(-300, false), (-1, true)] {
+        let mut world = failing(TWO, Upstream5xx);
+        world.run_until(edited_at);
+        world.fleet.edit = Some(MonitorEdit::new(Time::from_unix_ms(world.fleet.now), None));
+
+        world.run_until(300);
+
+        let timeline = &world.incidents[&1].timeline;
+        assert_eq!(
+            timeline.iter().any(|entry| entry.text.contains("edited")),
+            is_suspected,
+            "{timeline:?}"
+        );
+    }
+}
