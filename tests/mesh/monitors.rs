@@ -13,6 +13,7 @@ mod statuses;
 mod terminal;
 mod traces;
 mod url_lists;
+mod user_login;
 
 use std::path::PathBuf;
 

@@ -5,6 +5,7 @@ pub(super) mod bulk;
 mod edit;
 pub(super) mod export;
 mod list;
+mod login;
 mod probe;
 mod probe_options;
 pub(super) mod settings;
@@ -29,7 +30,7 @@ pub(crate) struct MonitorArgs {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Probe a server from this host, add a monitor for it, and wait for the first verdict
-    Add(add::AddArgs),
+    Add(Box<add::AddArgs>),
     /// List the monitors
     #[command(visible_alias = "ls")]
     List(list::ListArgs),
@@ -38,7 +39,7 @@ enum Command {
     /// Probe a monitor now from its agents, with its credential, and show the waterfall
     Probe(probe::ProbeArgs),
     /// Change a monitor in your editor, or several with the given options. Stored secrets are kept
-    Edit(edit::EditArgs),
+    Edit(Box<edit::EditArgs>),
     /// Stop probing monitors. A paused monitor raises no alerts, and `apply` does not resume it
     Pause(PauseArgs),
     /// Resume paused monitors
@@ -87,6 +88,9 @@ pub(crate) enum Error {
     /// A file or the editor cannot be used, or the edited definition is invalid.
     #[error("{0}")]
     File(String),
+    /// The login to the server failed.
+    #[error(transparent)]
+    Login(Box<super::auth::Error>),
     /// A probe returned no reports.
     #[error(transparent)]
     Probe(super::probe::Error),
@@ -112,11 +116,18 @@ impl From<std::io::Error> for Error {
     }
 }
 
+impl From<super::auth::Error> for Error {
+    fn from(error: super::auth::Error) -> Self {
+        Self::Login(Box::new(error))
+    }
+}
+
 impl Error {
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Api(error) => error.exit_code(),
             Self::Probe(error) => error.exit_code(),
+            Self::Login(error) => error.exit_code(),
             Self::Usage(_) => exit::USAGE,
             Self::Conflict(_) => exit::UNHEALTHY,
             Self::File(_) => exit::CONFIG,
@@ -130,7 +141,7 @@ impl Error {
 pub(crate) async fn run(args: MonitorArgs) -> Result<u8, Error> {
     match args.command {
         Command::Probe(args) => return probe::probe(&args).await,
-        Command::Add(args) => add::add(&args).await,
+        Command::Add(args) => add::add(*args).await,
         Command::List(args) => list::list(&args).await,
         Command::Show(args) => list::show(&args).await,
         Command::Edit(args) => edit::edit(&args).await,

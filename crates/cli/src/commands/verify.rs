@@ -88,7 +88,9 @@ impl Steps<'_> {
             Err(error) => {
                 let code = match &error {
                     Error::Api(error) => gate::error_code(error),
-                    Error::Usage(_) | Error::Probe(_) | Error::Several { .. } => error.exit_code(),
+                    Error::Usage(_) | Error::Login(_) | Error::Probe(_) | Error::Several { .. } => {
+                        error.exit_code()
+                    }
                     Error::Conflict(_) | Error::File(_) | Error::Unsaved { .. } => exit::CONFIG,
                 };
                 self.result.fail(self.current, code, &error.to_string());

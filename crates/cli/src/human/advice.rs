@@ -1,5 +1,6 @@
 //! Suggests a next step for each failure reason.
 
+use model::internal::login::is_advertised;
 use model::report::{CertificateFault, ClientCertificate};
 use model::{Class, Reason, Report};
 
@@ -161,6 +162,12 @@ fn authorization(reason: Reason, report: &Report) -> &'static str {
         Reason::AuthScope => {
             "request a token that includes this scope: pass all scopes with --scope to \
              `probe` or `auth login`"
+        }
+        Reason::AuthRequired | Reason::AuthMalformed if is_advertised(report) => {
+            "provide a credential: --header 'Authorization: Bearer ${MCP_TOKEN}', \
+             --bearer-file FILE, or --client-id ID --client-secret-file FILE; to log in as a user, \
+             run `parallax monitor add URL --login`, or run `parallax auth login URL --out FILE` \
+             and probe with --token-set FILE"
         }
         Reason::AuthRequired | Reason::AuthMalformed => {
             "provide a credential: --header 'Authorization: Bearer ${MCP_TOKEN}', \

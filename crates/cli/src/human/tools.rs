@@ -11,6 +11,9 @@ use crate::style::Canvas;
 use crate::table::{aligned, join, prose, text};
 use crate::wrap::hanging;
 
+const WHY_CALL: &str = "Listing tools does not test their back end, so call one that reaches it.";
+const NO_SUGGESTION: &str = "There is no read-only tool to suggest. To see all tools:";
+
 /// A tool that requires more arguments than this gets no command.
 const MAX_ARGUMENTS: usize = 12;
 
@@ -109,11 +112,7 @@ pub(crate) fn advice(
         return assertion_advice(details, monitor, canvas);
     };
 
-    let mut out = "\n".to_owned()
-        + &paragraph(
-            "Listing tools does not test their back end, so call one that reaches it.",
-            canvas,
-        );
+    let mut out = "\n".to_owned() + &paragraph(WHY_CALL, canvas);
     let Some(call) = choices.iter().find_map(call_options) else {
         let (step, options) = if details.listed_tools.is_some() {
             (
@@ -121,10 +120,7 @@ pub(crate) fn advice(
                 "--call '<tool>' --show-result",
             )
         } else {
-            (
-                "There is no read-only tool to suggest. To see all tools:",
-                "--list-tools",
-            )
+            (NO_SUGGESTION, "--list-tools")
         };
         return out + &pasteable(step, &format!("{probe} {options}"), canvas);
     };
@@ -151,6 +147,39 @@ pub(crate) fn advice(
         );
     }
     out
+}
+
+/// Like [`advice`], for a monitor whose tokens this host does not store. Its agents try the call.
+pub(crate) fn advice_after_login(details: &ToolDetails, id: &MonitorId, canvas: Canvas) -> String {
+    let Some(choices) = &details.suggestions else {
+        return assertion_advice(details, Some(id), canvas);
+    };
+
+    let mut out = "\n".to_owned() + &paragraph(WHY_CALL, canvas);
+    let call = if let Some(call) = choices.iter().find_map(call_options) {
+        let names = join(choices.iter().map(|choice| &choice.name), ", ");
+        out += &paragraph(&format!("Marked read-only: {names}."), canvas);
+        call
+    } else {
+        out += &pasteable(
+            NO_SUGGESTION,
+            &format!("parallax contract show {id}"),
+            canvas,
+        );
+        "--call '<tool>'".to_owned()
+    };
+
+    let step = if call.contains("=<value>") {
+        "Replace each <value>, and add the call:"
+    } else {
+        "Add a call that changes nothing:"
+    };
+    out += &pasteable(step, &format!("parallax monitor edit {id} {call}"), canvas);
+    out + &pasteable(
+        "Then try it:",
+        &format!("parallax monitor probe {id}"),
+        canvas,
+    )
 }
 
 fn assertion_advice(details: &ToolDetails, monitor: Option<&MonitorId>, canvas: Canvas) -> String {

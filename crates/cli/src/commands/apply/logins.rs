@@ -39,7 +39,13 @@ async fn decide(api: &Options, Change { id, spec, .. }: &mut Change) -> Result<(
         .await
         .map(|it| it.report)
     {
-        Ok(report) if is_advertised(&report) => spec.options.login_check = true,
+        Ok(report) if is_advertised(&report) => {
+            spec.options.login_check = true;
+            style::eprint(&format!(
+                "{id}: only the login will be checked; to monitor the tools, apply it with \
+                 authorization.grant set to token_set, and run `parallax auth login URL --monitor {id}`\n"
+            ));
+        }
         Ok(report) if report.outcome.reason().is_none() || is_challenge(&report.outcome) => {}
         Ok(_) | Err(_) => style::eprint(&format!(
             "warning: {id}: the probe from this host failed, so login_check is not set; apply again \

@@ -14,12 +14,14 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Error;
+use super::login::{self, LoginOptions};
 use super::probe_options::ProbeOptions;
 use super::settings::{Settings, parse_fields};
-use crate::api::batch::{Change, Sender};
+use crate::api::batch::{Applied, Change, Sender};
 use crate::api::known_monitors::KnownMonitors;
 use crate::api::{self, Options, Request, Response, aliases, monitor_path, monitors};
 use crate::commands::apply::report;
+use crate::commands::auth::recipient;
 use crate::commands::probe::{Progress, Trial, UsageError, try_monitor};
 use crate::commands::status;
 use crate::data_format::DataFormat;
@@ -39,9 +41,11 @@ const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(3);
 #[command(after_help = "\
 Examples:
   parallax monitor add https://mcp.example.com/mcp --name docs
+  parallax monitor add https://mcp.example.com/mcp --login
   parallax monitor add https://mcp.example.com/mcp -H 'Authorization: Bearer ${MCP_TOKEN}'
 
 If the probe from this host fails, a person at a terminal is asked. A script adds the monitor anyway.")]
+#[command(mut_group("login_flow", |group| group.requires("login")))]
 pub(super) struct AddArgs {
     /// URL of the MCP endpoint
     #[arg(value_name = "URL")]
@@ -69,36 +73,41 @@ pub(super) struct AddArgs {
     output: DataFormat,
     #[command(flatten)]
     api: Options,
+    // This is last, because its help heading also applies to any later option.
+    #[command(flatten)]
+    login: LoginOptions,
 }
 
-pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
-    let mut fields = json!({ "url": args.url });
-    if let Some(name) = &args.name {
-        fields["name"] = json!(name);
-    }
-    args.probe.apply(&mut fields)?;
-    args.settings.apply(&mut fields)?;
-    let (mut id, mut spec) = parse_fields(&fields, &Variables::default())?;
-    if args.name.is_none() {
-        let hashed = std::mem::replace(&mut id, default_name(args, &spec.url).await);
-        if id != hashed {
-            spec.labels
-                .insert(aliases::LABEL.to_owned(), hashed.to_string());
-        }
-    }
-    if monitors::find(&args.api, id.as_str()).await?.is_some() {
-        return Err(Error::Conflict(format!(
-            "monitor {id} already exists; change it with `parallax monitor edit {id}`, or choose \
-             another --name"
-        )));
-    }
+pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
+    let login_request = if args.login.is_requested {
+        Some(args.login.flow.request(args.probe.take_client()?)?)
+    } else {
+        None
+    };
+    let (id, mut spec) = define(&args).await?;
 
-    let trial = probe(args, &spec).await?;
+    let (trial, tokens) = match login_request {
+        Some(request) => {
+            recipient::check_saving(&args.api, &id, &spec, 0).await?;
+            let tokens = args.login.log_in(request, &spec, args.output).await?;
+            recipient::attach(&mut spec, &tokens);
+            (
+                probe(&args, &login::for_trial(&spec, &tokens)).await?,
+                Some(tokens),
+            )
+        }
+        None => (probe(&args, &spec).await?, None),
+    };
+
     let mut advice = String::new();
     if let Some(trial) = &trial {
         review(&trial.report, &id, &mut spec)?;
         let canvas = Canvas::for_stdout(When::Auto);
-        advice = human::tools::advice(&trial.tools, &probe_command(&spec, None), Some(&id), canvas);
+        advice = if tokens.is_some() {
+            human::tools::advice_after_login(&trial.tools, &id, canvas)
+        } else {
+            human::tools::advice(&trial.tools, &probe_command(&spec, None), Some(&id), canvas)
+        };
     }
 
     let is_paused = spec.is_paused();
@@ -109,12 +118,66 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
     };
     let mut sender = Sender::new(&args.api, ApplyRequest::default());
     let applied = sender.send_one(change).await?;
+
+    if let Some(tokens) = &tokens {
+        args.login
+            .flow
+            .report_saved(tokens, &format!("with monitor {id}"));
+    }
     if !args.output.is_json() {
         report::print(&applied.monitor, is_paused)?;
     }
-    let response = first_verdict(args, &id).await?;
+    print_verdict(&args, &applied, trial, advice).await
+}
+
+/// Returns the monitor that the options describe. Fails if its name is taken.
+async fn define(args: &AddArgs) -> Result<(MonitorId, MonitorDefinition), Error> {
+    let mut fields = json!({ "url": args.url });
+    if let Some(name) = &args.name {
+        fields["name"] = json!(name);
+    }
+    args.probe.apply(&mut fields)?;
+    args.settings.apply(&mut fields)?;
+    if args.login.is_requested {
+        login::set_grant(&mut fields)?;
+    }
+
+    let (mut id, mut spec) = parse_fields(&fields, &Variables::default())?;
+    if args.name.is_none() {
+        let hashed = std::mem::replace(&mut id, default_name(args, &spec.url).await);
+        if id != hashed {
+            spec.labels
+                .insert(aliases::LABEL.to_owned(), hashed.to_string());
+        }
+    }
+
+    if let Some(existing) = monitors::find(&args.api, id.as_str()).await? {
+        let hint = if args.login.is_requested && recipient::has_target(&existing, &spec.url) {
+            recipient::login_hint(&existing)
+        } else {
+            format!("change it with `parallax monitor edit {id}`")
+        };
+        return Err(Error::Conflict(format!(
+            "monitor {id} already exists; {hint}, or choose another --name"
+        )));
+    }
+    if args.show_result && spec.calls.is_empty() {
+        return Err(Error::Usage(UsageError::ResultWithoutCall.to_string()));
+    }
+    Ok((id, spec))
+}
+
+/// Waits for the first verdict, and prints it with the advice or as part of the JSON output.
+async fn print_verdict(
+    args: &AddArgs,
+    applied: &Applied,
+    trial: Option<Trial>,
+    advice: String,
+) -> Result<(), Error> {
+    let id = &applied.monitor.id;
+    let response = first_verdict(args, id).await?;
     if args.output.is_json() {
-        let mut json = report::as_json(&applied);
+        let mut json = report::as_json(applied);
         json["probe"] = json!(trial.as_ref().map(|trial| &trial.report));
         json["status"] = response.parse::<Value>()?;
         if let Some(results) = trial.and_then(|trial| trial.tools.call_results) {
@@ -122,6 +185,7 @@ pub(super) async fn add(args: &AddArgs) -> Result<(), Error> {
         }
         return Ok(style::print(&output::pretty(&json))?);
     }
+
     let mut current: Status = response.parse()?;
     let shown = &applied.monitor.warnings;
     current.warnings.retain(|warning| !shown.contains(warning));
@@ -156,9 +220,6 @@ async fn default_name(args: &AddArgs, url: &TargetUrl) -> MonitorId {
 async fn probe(args: &AddArgs, spec: &MonitorDefinition) -> Result<Option<Trial>, Error> {
     if args.no_probe {
         return Ok(None);
-    }
-    if args.show_result && spec.calls.is_empty() {
-        return Err(Error::Usage(UsageError::ResultWithoutCall.to_string()));
     }
 
     let shown = Shown {
@@ -204,6 +265,10 @@ fn review(report: &Report, id: &MonitorId, spec: &mut MonitorDefinition) -> Resu
     }
 
     if is_advertised(report) && !spec.has_credential() {
+        style::eprint(&format!(
+            "to monitor the server's tools, add it with --login, or later run `parallax auth login \
+             URL --monitor {id} --replace-credential`\n"
+        ));
         spec.options.login_check = offer_login_check(id);
         is_failing &= !spec.options.login_check;
     }

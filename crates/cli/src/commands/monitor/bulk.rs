@@ -41,6 +41,7 @@ fn affects_all(error: &Error) -> bool {
         | Error::File(_)
         | Error::Probe(_)
         | Error::Several { .. }
+        | Error::Login(_)
         | Error::Unsaved { .. } => false,
     }
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::Error;
 use super::settings::set;
+use crate::commands::auth::flow::ClientOptions;
 use crate::commands::probe::{Assertions, OptionArgs, call_fields, parse_calls};
 use crate::monitor_file;
 
@@ -106,14 +107,7 @@ impl ProbeOptions {
         let calls = calls.iter().map(call_fields);
         let bearer = secret("--bearer-file", self.bearer_file.as_deref())?;
         let bearer = bearer.map(|it| format!("Bearer {}", it.trim_start_matches("Bearer ")));
-        let client_secret = secret("--client-secret-file", self.client_secret_file.as_deref())?;
-        let variable = |name: &String| {
-            std::env::var(name).map_err(|_| {
-                Error::Usage("--client-secret-env: the variable is not set".to_owned())
-            })
-        };
-        let client_secret =
-            client_secret.or(self.client_secret_env.as_ref().map(variable).transpose()?);
+        let client_secret = self.client_secret()?;
         if self.call_read_only {
             return Err(Error::Usage(
                 "--call-read-only: a monitor calls only tools that you name with --call".to_owned(),
@@ -158,6 +152,34 @@ impl ProbeOptions {
             }
         }
         self.add_assertions(fields)
+    }
+
+    /// Removes the options that describe an OAuth client, so that they apply to a login instead.
+    pub(super) fn take_client(&mut self) -> Result<ClientOptions, Error> {
+        let secret = self.client_secret()?;
+        if secret.is_some() && self.client_id.is_none() {
+            return Err(Error::Usage(
+                "--login: a client secret also needs --client-id".to_owned(),
+            ));
+        }
+
+        self.client_secret_file = None;
+        self.client_secret_env = None;
+        Ok(ClientOptions {
+            id: self.client_id.take(),
+            secret,
+            issuer: self.issuer.take(),
+            scope: self.scope.take(),
+        })
+    }
+
+    fn client_secret(&self) -> Result<Option<String>, Error> {
+        let Some(name) = &self.client_secret_env else {
+            return secret("--client-secret-file", self.client_secret_file.as_deref());
+        };
+        std::env::var(name)
+            .map(Some)
+            .map_err(|_| Error::Usage("--client-secret-env: the variable is not set".to_owned()))
     }
 
     /// Adds each `--assert` to its call, which may be one that the monitor already has.
