@@ -102,3 +102,16 @@ fn result_is_graded_by_the_usual_answer() {
         assert_eq!(Grade::of(&outcome, false, Some(&history), 35), NoEvidence);
     }
 }
+
+#[test]
+fn login_that_ends_after_a_deploy_is_a_lockout_unless_it_only_expired() {
+    for (is_revoked, lockout) in [(true, Some(Lockout::AfterDeploy)), (false, None)] {
+        let credential = Credential::LoginEnded {
+            detail: String::new(),
+            url: None,
+            is_revoked,
+        };
+        let assessment = refused("auth_token_rejected", credential, false);
+        assert_eq!(assessment.lockout(), lockout);
+    }
+}

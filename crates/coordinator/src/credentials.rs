@@ -396,6 +396,40 @@ mod tests {
     }
 
     #[test]
+    fn edited_monitor_does_not_get_the_token_of_its_previous_url() {
+        let monitor = |generation, url| Monitor {
+            id: "docs".parse().unwrap(),
+            generation,
+            spec: serde_json::from_value(serde_json::json!({
+                "url": url, "authorization": { "grant": "client_credentials", "client_id": "a" },
+            }))
+            .unwrap(),
+        };
+        let status = |monitor: &Monitor| {
+            managed::ManagedCredential::new(monitor.clone(), entry::Entry::default(), None, 1, 0)
+                .status()
+        };
+        let (old, new) = (
+            monitor(1, "https://a.example/mcp"),
+            monitor(2, "https://b.example/mcp"),
+        );
+        let item = ScheduleItem {
+            generation: 2,
+            ..ScheduleItem::default()
+        };
+        let credentials = Credentials::default();
+        credentials.set(&old);
+        credentials.publish(&old.id, status(&old));
+
+        credentials.set(&new);
+        credentials.publish(&old.id, status(&old));
+        assert!(credentials.add_token(&new.id, item.clone()).is_none());
+
+        credentials.publish(&new.id, status(&new));
+        assert!(credentials.add_token(&new.id, item).is_some());
+    }
+
+    #[test]
     fn restored_monitor_is_sent_only_after_its_token_was_read() {
         let login = serde_json::json!({ "grant": "client_credentials", "client_id": "a", "client_secret": "b" });
         let spec = serde_json::json!({ "url": "https://a.example/mcp", "authorization": login });

@@ -138,9 +138,10 @@ pub async fn survey_both_eras(
     extras: &Extras,
     cancel: &CancellationToken,
 ) -> Survey {
-    Box::pin(survey_with_results(dialer, job, extras, cancel))
-        .await
-        .0
+    // The future's full type would exceed the recursion limit of callers.
+    let survey: std::pin::Pin<Box<dyn Future<Output = _> + Send>> =
+        Box::pin(survey_with_results(dialer, job, extras, cancel));
+    survey.await.0
 }
 
 /// Like [`survey_both_eras`], and also returns what the tools returned.

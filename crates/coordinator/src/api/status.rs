@@ -156,9 +156,8 @@ pub(super) async fn build(
 
     let current = view.verdict;
     let evidence = current.evidence;
-    let contract_drift = view.contract.as_ref().and_then(contract::drift);
-    let is_drifting = contract_drift.is_some();
-    let flags = present_flags(current.flags, monitor, view.quorum, is_drifting);
+    let drift = view.contract.as_ref().and_then(contract::drift);
+    let flags = present_flags(current.flags, monitor, view.quorum, drift.is_some());
     let wall = telemetry::clock::wall();
     let credentials = &state.monitors.credentials;
     let status = Status {
@@ -178,7 +177,7 @@ pub(super) async fn build(
             independent: view.independent,
         }),
         flags: flags.into_iter().map(Into::into).collect(),
-        contract_drift,
+        contract_drift: drift,
         witnesses: Witnesses {
             assigned: view.witnesses.len(),
             independent: view.independent,

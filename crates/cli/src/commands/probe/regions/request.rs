@@ -163,11 +163,7 @@ fn reject_local_options(args: &Args) -> Result<(), UsageError> {
             "--tls-resumption",
             "agents do not test TLS resumption; remove this option or --regions",
         ),
-        (
-            network.all_addresses,
-            "--all-addresses",
-            "agents do not compare addresses; remove this option or --regions",
-        ),
+        (network.all_addresses, "--all-addresses", unsupported),
         (
             args.credential.identity().is_some(),
             "--client-cert",
