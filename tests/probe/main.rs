@@ -25,4 +25,5 @@ mod sequence;
 mod tls;
 mod tool_review;
 mod trace;
+mod upgrades;
 mod widgets;

@@ -10,10 +10,15 @@
 
 mod combinators;
 mod constraints;
+mod dialect;
+mod disjoint;
+mod metadata;
 mod object;
+mod pattern;
 mod recorder;
 mod references;
 mod schema;
+mod shared_names;
 mod tool;
 mod value;
 

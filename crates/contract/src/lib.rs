@@ -13,7 +13,7 @@
 //!   and `type`. Order that may have a meaning is preserved.
 //! - Two tool lists have the same fingerprint if and only if their diff is empty.
 //! - The diff accepts any input and never classifies a change that it does not understand as
-//!   harmless. A change to an unknown keyword, a reference or a condition counts as breaking.
+//!   harmless. A change to an unknown keyword or a condition counts as breaking.
 //! - All sizes are bounded ([`limits`]), and so is the work.
 //!
 //! This crate does no IO, reads no clock and uses no randomness. Text in a

@@ -45,3 +45,7 @@ pub const MAX_WHAT_CHARS: usize = 400;
 /// Maximum number of changed `anyOf`, `allOf` or `oneOf` members on each side for which the diff
 /// tries to match old members to new ones.
 pub const MAX_PAIRED: usize = 64;
+
+/// The work that one diff may spend on following references, pairing members and comparing patterns,
+/// each of which can be exponential. A unit is about one JSON value. The remaining changes count as breaking.
+pub(crate) const MAX_WORK: usize = 1_000_000;

@@ -3,7 +3,7 @@
 //! MCP tools use JSON Schema 2020-12. Keywords from older drafts that are still common
 //! (`definitions`, `dependencies` and the array form of `items`) are also recognised.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// The kind of value that a keyword contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,5 +83,53 @@ pub(crate) fn references<'v>(value: &'v Value, found: &mut Vec<&'v str>) {
                 }
             }
         }
+    }
+}
+
+/// Returns the schemas directly below a keyword.
+pub(crate) fn subschemas<'v>(keyword: &str, value: &'v Value) -> Vec<&'v Value> {
+    match (keyword_kind(keyword, value), value) {
+        (KeywordKind::Schema, value) => vec![value],
+        (KeywordKind::SchemaMap | KeywordKind::NameSetMap, Value::Object(named)) => {
+            named.values().collect()
+        }
+        (KeywordKind::OrderedSchemas | KeywordKind::UnorderedSchemas, Value::Array(items)) => {
+            items.iter().collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns `root` and every schema within it, except for `true` and `false`.
+pub(crate) fn descendants(root: &Value) -> impl Iterator<Item = &Map<String, Value>> {
+    let mut rest = Vec::from_iter(root.as_object());
+    std::iter::from_fn(move || {
+        let schema = rest.pop()?;
+        let children = schema
+            .iter()
+            .flat_map(|(keyword, value)| subschemas(keyword, value));
+        rest.extend(children.filter_map(Value::as_object));
+        Some(schema)
+    })
+}
+
+/// Returns the part of `root` that a JSON Pointer in a reference names.
+pub(crate) fn resolve<'v>(root: &'v Value, reference: &str) -> Option<&'v Value> {
+    if reference.contains('%') {
+        return None;
+    }
+    root.pointer(reference.strip_prefix('#')?)
+}
+
+/// Returns the cost of copying or comparing a value.
+pub(crate) fn weight(value: &Value) -> usize {
+    1 + match value {
+        Value::Null | Value::Bool(_) | Value::Number(_) => 0,
+        Value::String(text) => text.len() / 32,
+        Value::Array(items) => items.iter().map(weight).sum(),
+        Value::Object(members) => members
+            .iter()
+            .map(|(name, value)| name.len() / 32 + weight(value))
+            .sum(),
     }
 }

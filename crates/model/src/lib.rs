@@ -109,8 +109,8 @@ pub mod internal {
     pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
     pub use crate::widget::{MAX_WIDGETS, WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
     pub use crate::words::{
-        change, changed_tools, changes, class_name, failure, hosted, next_step, phrase,
-        phrase_of_code, region_name, verdict_name, with_status,
+        change, changed_tools, changes, class_name, failure, group_changes, hosted, next_step,
+        phrase, phrase_of_code, region_name, verdict_name, with_status,
     };
 }
 

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use crate::verdict::Verdict;
 use crate::{Reason, RegionState, Step};
 
-pub use changes::{change, changed_tools, changes, class_name};
+pub use changes::{change, changed_tools, changes, class_name, group_changes};
 
 /// Returns the phrase for a failure, such as `connection refused` or `HTTP 502 from the gateway`.
 /// `http_status` is the status of the failing response, if it is known.

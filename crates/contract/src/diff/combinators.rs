@@ -4,10 +4,12 @@ use std::cmp::Ordering;
 
 use serde_json::{Map, Value};
 
+use super::disjoint::are_disjoint;
 use super::recorder::{Direction, Effect, Recorder};
 use super::schema::{self, DESCRIPTIVE_KEYWORDS, Pair};
 use crate::canonical;
 use crate::limits::MAX_PAIRED;
+use crate::schema::weight;
 
 /// The keywords that this module compares.
 pub(super) const KEYWORDS: [&str; 4] = ["allOf", "anyOf", "oneOf", "not"];
@@ -44,6 +46,28 @@ pub(super) fn compare(recorder: &mut Recorder, pair: &Pair<'_>) {
             recorder.add_schema_change(pair.direction, Effect::Wider, "`not` was removed");
         }),
     }
+}
+
+/// Handles a schema that became a member of an `anyOf` together with its description. Returns `true`
+/// if this is the case and the schemas have been compared.
+pub(super) fn compare_moved(recorder: &mut Recorder, pair: &Pair<'_>) -> bool {
+    let Some(Value::Array(new)) = pair.new.get("anyOf") else {
+        return false;
+    };
+    let Some(moved) = new
+        .iter()
+        .find(|member| member.as_object() == Some(pair.old))
+    else {
+        return false;
+    };
+    if pair.new.len() > 1 || recorder.depth() == pair.root.depth {
+        return false;
+    }
+
+    recorder.at("anyOf", |recorder| {
+        compare_members(recorder, pair, "anyOf", std::slice::from_ref(moved), new)
+    });
+    true
 }
 
 /// Handles a schema that was wrapped in an `anyOf` or unwrapped from one. Returns `true` if this is
@@ -94,14 +118,14 @@ fn is_unconstrained(schema: &Map<String, Value>) -> bool {
     !schema.keys().any(|name| is_constraint(name))
 }
 
-fn is_constraint(keyword: &str) -> bool {
+pub(super) fn is_constraint(keyword: &str) -> bool {
     !DESCRIPTIVE_KEYWORDS.contains(&keyword) && keyword != "deprecated"
 }
 
 /// Compares the members of a combinator, ignoring their order.
 ///
-/// Identical members are matched first, then members that differ only in descriptive keywords. If
-/// one member remains on each side, those two are matched as well.
+/// Identical members are matched first, then members that differ only in descriptive keywords, and
+/// then those without a breaking change. If one member remains on each side, those two are matched as well.
 fn compare_members(
     recorder: &mut Recorder,
     pair: &Pair<'_>,
@@ -120,10 +144,26 @@ fn compare_members(
     }
     // Widening one member of `oneOf` can make two members match, which rejects the value.
     let direction = match keyword {
-        "oneOf" => Direction::Unknown,
+        "oneOf"
+            if !are_disjoint(pair.root.old.root, &pair.old[keyword])
+                || !are_disjoint(pair.root.new.root, &pair.new[keyword]) =>
+        {
+            Direction::Unknown
+        }
         _ => pair.direction,
     };
-    let mut pairs = pair_similar(old, new, &mut removed, &mut added);
+    let mut pairs = pair_by(&mut removed, &mut added, |before, after| {
+        is_similar(&old[before], &new[after])
+    });
+    if removed.len() + added.len() > 2 {
+        pairs.extend(pair_by(&mut removed, &mut added, |before, after| {
+            let (before, after) = (&old[before], &new[after]);
+            recorder.spend(|| weight(before) + weight(after)).is_some()
+                && recorder.is_compatible(|trial| {
+                    schema::compare(trial, pair.root, before, after, direction)
+                })
+        }));
+    }
     if let ([only_old], [only_new]) = (&removed[..], &added[..]) {
         pairs.push((*only_old, *only_new));
         removed.clear();
@@ -193,37 +233,28 @@ fn unmatched(old: &[Value], new: &[Value]) -> (Vec<usize>, Vec<usize>) {
     (removed, added)
 }
 
-/// Pairs the members that differ only in descriptive keywords, and removes them from both lists.
-fn pair_similar(
-    old: &[Value],
-    new: &[Value],
+/// Returns whether two schemas differ only in descriptive keywords.
+fn is_similar(old: &Value, new: &Value) -> bool {
+    let (Value::Object(old), Value::Object(new)) = (old, new) else {
+        return false;
+    };
+    let [old, new] = [old, new].map(|schema| schema.iter().filter(|(name, _)| is_constraint(name)));
+    old.eq(new)
+}
+
+/// Pairs the members that `is_match` accepts, and removes them from both lists.
+fn pair_by(
     removed: &mut Vec<usize>,
     added: &mut Vec<usize>,
+    mut is_match: impl FnMut(usize, usize) -> bool,
 ) -> Vec<(usize, usize)> {
-    if removed.len() > MAX_PAIRED || added.len() > MAX_PAIRED {
-        return Vec::new();
+    let mut pairs = Vec::new();
+    if removed.len() <= MAX_PAIRED && added.len() <= MAX_PAIRED {
+        removed.retain(|before| {
+            let found = added.iter().position(|after| is_match(*before, *after));
+            pairs.extend(found.map(|position| (*before, added.remove(position))));
+            found.is_none()
+        });
     }
-    let constraints = |value: &Value| {
-        value
-            .as_object()
-            .map_or_else(|| value.clone(), constraints_of)
-    };
-    let candidates: Vec<(usize, Value)> = added
-        .iter()
-        .map(|at| (*at, constraints(&new[*at])))
-        .collect();
-    let mut pairs: Vec<(usize, usize)> = Vec::new();
-    removed.retain(|before| {
-        let old_constraints = constraints(&old[*before]);
-        let free = |at: usize| !pairs.iter().any(|(_, taken)| *taken == at);
-        let found = candidates
-            .iter()
-            .find(|(at, other)| free(*at) && *other == old_constraints);
-        if let Some((after, _)) = found {
-            pairs.push((*before, *after));
-        }
-        found.is_none()
-    });
-    added.retain(|at| !pairs.iter().any(|(_, taken)| taken == at));
     pairs
 }

@@ -58,6 +58,11 @@ pub(super) fn compare(recorder: &mut Recorder, pair: &Pair<'_>) {
                 let description = format!("the {keyword} {} was removed", display_value(value));
                 recorder.add_schema_change(pair.direction, Effect::Wider, &description);
             }),
+            (Some(Value::String(old)), Some(Value::String(new))) if keyword == "pattern" => {
+                recorder.at(keyword, |recorder| {
+                    super::pattern::compare(recorder, pair.direction, old, new)
+                });
+            }
             _ => pair.add_unclassified(recorder, keyword),
         }
     }

@@ -6,6 +6,7 @@ use model::contract::ChangeClass;
 use serde_json::{Map, Value};
 
 use super::recorder::{Direction, Effect, Recorder};
+use super::references::part_name;
 use super::schema::{self, Pair};
 use super::tool::changed;
 
@@ -35,10 +36,31 @@ enum ExtraProperties<'v> {
 pub(super) fn compare(recorder: &mut Recorder, pair: &Pair<'_>) {
     let reported = properties(recorder, pair);
     required(recorder, pair, &reported);
-    pair.compare_subschema(recorder, "additionalProperties");
+    additional(recorder, pair);
     patterns(recorder, pair);
     dependent(recorder, pair);
     items(recorder, pair);
+}
+
+fn additional(recorder: &mut Recorder, pair: &Pair<'_>) {
+    const KEYWORD: &str = "additionalProperties";
+    let (old, new) = pair.of(KEYWORD);
+    let (effect, verb) = match [old, new].map(|schema| schema == Some(&Value::Bool(false))) {
+        [false, true] => (Effect::Narrower, "rejected"),
+        [true, false] => (Effect::Wider, "accepted"),
+        _ => return pair.compare_subschema(recorder, KEYWORD),
+    };
+
+    let is_arguments = pair.direction == Direction::Input && recorder.depth() == pair.root.depth;
+    let noun = if is_arguments {
+        "arguments"
+    } else {
+        "properties"
+    };
+    let description = format!("unknown {noun} are now {verb}");
+    recorder.at(KEYWORD, |recorder| {
+        recorder.add_schema_change(pair.direction, effect, &description)
+    });
 }
 
 /// The properties already reported as added or removed, so that `required` does not report them
@@ -59,19 +81,31 @@ fn properties<'v>(recorder: &mut Recorder, pair: &Pair<'v>) -> ReportedPropertie
         return reported;
     };
     let is_required = names(pair.new.get("required"));
+    let was_required = names(pair.old.get("required")).unwrap_or_default();
+    let is_root = recorder.depth() == pair.root.depth;
     recorder.at("properties", |recorder| {
         let empty = Map::new();
         let (old, new) = (old.unwrap_or(&empty), new.unwrap_or(&empty));
         for (name, before, after) in changed(old, new) {
+            let mut pair = *pair;
+            if is_root
+                && pair.root.direction_of(&part_name("properties", name)) == Direction::Unknown
+            {
+                pair.direction = Direction::Unknown;
+                pair.inner_direction = Direction::Unknown;
+            }
+
             recorder.at(name, |recorder| match (before, after) {
                 (Some(before), Some(after)) => {
-                    schema::compare(recorder, pair.root, before, after, pair.direction);
+                    schema::compare(recorder, pair.root, before, after, pair.inner_direction);
                 }
                 (None, Some(after)) => {
                     let required = is_required.as_ref().is_some_and(|all| all.contains(name));
-                    added(recorder, pair, after, required);
+                    let is_known = was_required.contains(name)
+                        || pair.root.shared_names.may_be_sent(name, pair.old);
+                    added(recorder, &pair, after, required, is_known);
                 }
-                (Some(before), None) => removed(recorder, pair, before),
+                (Some(before), None) => removed(recorder, &pair, before),
                 (None, None) => {}
             });
         }
@@ -93,8 +127,15 @@ fn properties<'v>(recorder: &mut Recorder, pair: &Pair<'v>) -> ReportedPropertie
 /// Records an added property.
 ///
 /// An optional input property is additive even if any value was previously accepted under its name,
-/// because clients that did not know the property did not send it.
-fn added(recorder: &mut Recorder, pair: &Pair<'_>, schema: &Value, is_required: bool) {
+/// because clients that did not know the property did not send it. `is_known` means that another
+/// part of the old schema declared it.
+fn added(
+    recorder: &mut Recorder,
+    pair: &Pair<'_>,
+    schema: &Value,
+    is_required: bool,
+    is_known: bool,
+) {
     match (pair.direction, extra_properties(pair.old)) {
         (Direction::Unknown, _) | (_, ExtraProperties::Patterned) => {
             recorder.add_unclassified("the property was added")
@@ -108,6 +149,9 @@ fn added(recorder: &mut Recorder, pair: &Pair<'_>, schema: &Value, is_required: 
             if recorder.total() == before {
                 recorder.add(ChangeClass::Additive, "the property was added");
             }
+        }
+        (Direction::Input, ExtraProperties::Open) if is_known => {
+            schema::compare_optional(recorder, pair.root, None, Some(schema), pair.direction)
         }
         (Direction::Input, _) => {
             recorder.add(ChangeClass::Additive, "an optional property was added")

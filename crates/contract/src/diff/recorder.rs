@@ -3,7 +3,7 @@
 use model::contract::{Change, ChangeClass, Drift};
 use serde_json::Value;
 
-use crate::limits::{MAX_CHANGES, MAX_POINTER_CHARS, MAX_WHAT_CHARS};
+use crate::limits::{MAX_CHANGES, MAX_POINTER_CHARS, MAX_WHAT_CHARS, MAX_WORK};
 
 /// Number of characters shown from each version of a changed text.
 const EXCERPT_CHARS: usize = 90;
@@ -48,6 +48,11 @@ pub(super) struct Recorder {
     path: Vec<String>,
     by_class: [ClassChanges; ChangeClass::ALL.len()],
     total: u64,
+    work: usize,
+    /// The old and new references that enclose the current position.
+    followed: Vec<(Value, Value, Direction)>,
+    /// Whether the current part of the schema applies to no value.
+    is_unused: bool,
 }
 
 #[derive(Debug, Default)]
@@ -69,6 +74,48 @@ impl Recorder {
         self.path.pop();
     }
 
+    /// Runs `compare` on a part that applies to no value, and so cannot break a client.
+    pub(super) fn unused(&mut self, compare: impl FnOnce(&mut Self)) {
+        let before = std::mem::replace(&mut self.is_unused, true);
+        compare(self);
+        self.is_unused = before;
+    }
+
+    /// Returns whether `compare` finds no breaking change, and records nothing.
+    pub(super) fn is_compatible(&mut self, compare: impl FnOnce(&mut Self)) -> bool {
+        let mut trial = Self {
+            path: vec![String::new(); self.depth() + 1],
+            work: self.work,
+            followed: std::mem::take(&mut self.followed),
+            ..Self::default()
+        };
+        compare(&mut trial);
+        self.work = trial.work;
+        self.followed = trial.followed;
+        trial.by_class[ChangeClass::Breaking as usize].count == 0
+    }
+
+    /// Runs `compare` on the targets of two references, unless it is already running on them.
+    pub(super) fn follow(
+        &mut self,
+        references: (Value, Value, Direction),
+        compare: impl FnOnce(&mut Self),
+    ) {
+        if !self.followed.contains(&references) {
+            self.followed.push(references);
+            compare(self);
+            self.followed.pop();
+        }
+    }
+
+    /// Accounts for optional work. Returns `None` once the diff has done too much.
+    pub(super) fn spend(&mut self, work: impl FnOnce() -> usize) -> Option<()> {
+        if self.work < MAX_WORK {
+            self.work += work();
+        }
+        (self.work < MAX_WORK).then_some(())
+    }
+
     /// Returns the number of changes found so far, including those that are not listed.
     pub(super) const fn total(&self) -> u64 {
         self.total
@@ -81,6 +128,10 @@ impl Recorder {
 
     /// Records a change at the current path.
     pub(super) fn add(&mut self, class: ChangeClass, description: &str) {
+        if self.is_unused && matches!(class, ChangeClass::Breaking | ChangeClass::Additive) {
+            return self.add(ChangeClass::Cosmetic, "an unused definition changed");
+        }
+
         self.total += 1;
         let entry = &mut self.by_class[class as usize];
         entry.count = entry.count.saturating_add(1);
@@ -152,7 +203,7 @@ pub(super) fn display_value(value: &Value) -> String {
 }
 
 /// Returns an excerpt of each text around their first difference.
-fn excerpts(old: &str, new: &str) -> (String, String) {
+pub(super) fn excerpts(old: &str, new: &str) -> (String, String) {
     let common_prefix = old
         .chars()
         .zip(new.chars())

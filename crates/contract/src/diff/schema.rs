@@ -8,13 +8,14 @@ use model::contract::ChangeClass;
 use serde_json::{Map, Value, json};
 
 use super::recorder::{Direction, Effect, Recorder};
-use super::references::RootContext;
-use super::{combinators, constraints, object, tool, value};
+use super::references::{RootContext, Usage, has_unevaluated, part_name};
+use super::{combinators, constraints, dialect, object, tool, value};
+use crate::limits::MAX_DEPTH;
 
 /// Compares two schemas. Records at least one change if they differ.
 pub(super) fn compare(
     recorder: &mut Recorder,
-    root: &RootContext,
+    root: &RootContext<'_>,
     old: &Value,
     new: &Value,
     direction: Direction,
@@ -53,7 +54,7 @@ pub(super) fn compare(
 /// Compares two optional schemas. An absent schema accepts every value.
 pub(super) fn compare_optional(
     recorder: &mut Recorder,
-    root: &RootContext,
+    root: &RootContext<'_>,
     old: Option<&Value>,
     new: Option<&Value>,
     direction: Direction,
@@ -79,10 +80,12 @@ fn members<'v>(schema: &'v Value, empty: &'v Map<String, Value>) -> Option<&'v M
 /// The old and new versions of a schema, with the context of the comparison.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pair<'v> {
-    pub(super) root: &'v RootContext,
+    pub(super) root: &'v RootContext<'v>,
     pub(super) old: &'v Map<String, Value>,
     pub(super) new: &'v Map<String, Value>,
     pub(super) direction: Direction,
+    /// The direction of the properties that both versions have.
+    pub(super) inner_direction: Direction,
 }
 
 impl<'v> Pair<'v> {
@@ -116,21 +119,53 @@ impl<'v> Pair<'v> {
 
 fn keywords(
     recorder: &mut Recorder,
-    root: &RootContext,
+    root: &RootContext<'_>,
     old: &Map<String, Value>,
     new: &Map<String, Value>,
     direction: Direction,
 ) {
+    if old.get("$ref") != new.get("$ref") && (root.depth + 1..MAX_DEPTH).contains(&recorder.depth())
+    {
+        let before = inlined(recorder, &root.old, old, new);
+        let after = inlined(recorder, &root.new, new, old);
+        if let (Some(before), Some(after)) = (&before, &after) {
+            let references = (json!(old), json!(new), direction);
+            // Their descriptions are part of the key, so that a changed one is never skipped.
+            return recorder.follow(references, |recorder| {
+                keywords(recorder, root, before, after, direction)
+            });
+        }
+        if before.is_some() || after.is_some() {
+            return keywords(
+                recorder,
+                root,
+                before.as_ref().unwrap_or(old),
+                after.as_ref().unwrap_or(new),
+                direction,
+            );
+        }
+    }
+
+    let is_ambiguous = has_unevaluated(old) || has_unevaluated(new);
     let pair = Pair {
         root,
         old,
         new,
-        direction,
+        direction: if is_ambiguous {
+            Direction::Unknown
+        } else {
+            direction
+        },
+        inner_direction: direction,
     };
+    if combinators::compare_moved(recorder, &pair) {
+        return;
+    }
     descriptive_keywords(recorder, &pair);
     if combinators::compare_wrapped(recorder, &pair) {
         return;
     }
+    dialect::compare(recorder, &pair);
     value::compare(recorder, &pair);
     constraints::compare(recorder, &pair);
     object::compare(recorder, &pair);
@@ -141,6 +176,31 @@ fn keywords(
             pair.add_unclassified(recorder, keyword);
         }
     }
+}
+
+/// Returns the definition that a schema consists of, so that renaming or inlining it is no change.
+fn inlined(
+    recorder: &mut Recorder,
+    usage: &Usage<'_>,
+    schema: &Map<String, Value>,
+    other: &Map<String, Value>,
+) -> Option<Map<String, Value>> {
+    let reference = schema.get("$ref")?.as_str()?;
+    let target = crate::schema::resolve(usage.root, reference)?;
+    let is_alone = schema
+        .keys()
+        .all(|keyword| keyword == "$ref" || !combinators::is_constraint(keyword));
+    // The other version's `anyOf` may have this reference as a member.
+    let is_wrapped = other.contains_key("anyOf") && target.get("anyOf").is_none();
+    if usage.is_opaque || !is_alone || is_wrapped || target.get("$ref").is_some() {
+        return None;
+    }
+
+    recorder.spend(|| crate::schema::weight(target))?;
+    let mut merged = target.as_object()?.clone();
+    merged.extend(schema.clone());
+    merged.remove("$ref");
+    Some(merged)
 }
 
 /// Keywords that describe a value without constraining it. A model reads the whole schema, so
@@ -188,7 +248,7 @@ fn is_supported(keyword: &str) -> bool {
         || constraints::KEYWORDS.contains(&keyword)
         || object::KEYWORDS.contains(&keyword)
         || combinators::KEYWORDS.contains(&keyword)
-        || matches!(keyword, "$defs" | "definitions")
+        || matches!(keyword, "$defs" | "definitions" | "$schema")
 }
 
 /// Compares definitions as if they appeared where they are used. See [`super::references`].
@@ -208,13 +268,18 @@ fn definitions(recorder: &mut Recorder, pair: &Pair<'_>) {
         let is_root = recorder.depth() == pair.root.depth;
         recorder.at(keyword, |recorder| {
             for (name, old, new) in tool::changed(old, new) {
-                let reference =
-                    format!("#/{keyword}/{}", name.replace('~', "~0").replace('/', "~1"));
-                let is_used = !is_root || pair.root.references.contains(&reference);
+                let part = part_name(keyword, name);
+                let is_used = !is_root || pair.root.new.uses(&part);
                 recorder.at(name, |recorder| match (old, new) {
-                    (Some(old), Some(new)) => {
+                    (Some(old), Some(new)) if !is_root => {
                         compare(recorder, pair.root, old, new, pair.direction)
                     }
+                    (Some(old), Some(new)) if is_used && pair.root.old.uses(&part) => {
+                        compare(recorder, pair.root, old, new, pair.root.direction_of(&part))
+                    }
+                    // A use in only one version is compared where it is.
+                    (Some(old), Some(new)) => recorder
+                        .unused(|recorder| compare(recorder, pair.root, old, new, pair.direction)),
                     (None, _) if !is_root => {
                         recorder.add_unclassified("a nested definition was added")
                     }

@@ -1,5 +1,7 @@
 mod combinators;
+mod generated;
 mod oracle;
+mod precision;
 mod schema;
 mod tool;
 

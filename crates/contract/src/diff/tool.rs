@@ -4,7 +4,7 @@ use model::contract::ChangeClass;
 use serde_json::{Map, Value, json};
 
 use super::recorder::{Direction, Recorder, display_value};
-use super::{references, schema};
+use super::{metadata, references, schema};
 
 /// Compares two versions of the tool with the same name.
 pub(super) fn compare(recorder: &mut Recorder, old: &Value, new: &Value) {
@@ -37,7 +37,9 @@ fn member(recorder: &mut Recorder, name: &str, old: Option<&Value>, new: Option<
         ("annotations", old, new) => annotations(recorder, old, new),
         ("execution", old, new) => execution(recorder, old, new),
         // Client extensions act on `_meta`, for example to choose the page shown with a result.
-        ("_meta", _, _) => recorder.add(ChangeClass::SecurityRelevant, "`_meta` changed"),
+        ("_meta", old, new) => {
+            recorder.add(ChangeClass::SecurityRelevant, &metadata::describe(old, new))
+        }
         ("inputSchema", Some(old), Some(new)) => root_schema(recorder, old, new, Direction::Input),
         ("outputSchema", Some(old), Some(new)) => {
             root_schema(recorder, old, new, Direction::Output)

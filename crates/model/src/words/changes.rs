@@ -1,9 +1,13 @@
 //! Describes the changes to a tool list in a few words.
 
+use std::collections::BTreeMap;
+
 use crate::contract::{Change, ChangeClass, Drift};
 use crate::text::line;
 
-/// Number of changes that a summary lists.
+/// Number of tools that are all named for one change.
+const MAX_NAMES: usize = 4;
+/// Number of distinct changes that a summary lists.
 const MAX_CHANGES: usize = 4;
 
 /// Returns the adjective for a class of change.
@@ -19,7 +23,13 @@ pub const fn class_name(class: ChangeClass) -> &'static str {
 /// property was added`.
 #[must_use]
 pub fn change(change: &Change) -> String {
-    let tool = change.tool.as_deref().unwrap_or("the server");
+    describe(
+        &line(change.tool.as_deref().unwrap_or("the server"), 64),
+        change,
+    )
+}
+
+fn describe(subject: &str, change: &Change) -> String {
     let mut segments = change.pointer.split('/').skip(1);
     let mut place = match segments.next() {
         Some("inputSchema") => ", input".to_owned(),
@@ -33,15 +43,61 @@ pub fn change(change: &Change) -> String {
             place += &name.replace("~1", "/").replace("~0", "~");
         }
     }
-    let (tool, place, what) = (line(tool, 64), line(&place, 64), line(&change.what, 260));
-    format!("{tool}{place}: {what}")
+    format!("{subject}{}: {}", line(&place, 64), line(&change.what, 260))
+}
+
+/// Groups the changes that differ only in their tool, in the order of each group's first change.
+#[must_use]
+pub fn group_changes(changes: &[Change]) -> Vec<Vec<&Change>> {
+    let mut groups: Vec<Vec<&Change>> = Vec::new();
+    let mut positions = BTreeMap::new();
+    for change in changes {
+        let position = *positions
+            .entry((change.class, &change.pointer, &change.what))
+            .or_insert(groups.len());
+        match groups.get_mut(position) {
+            Some(group) => group.push(change),
+            None => groups.push(vec![change]),
+        }
+    }
+    groups
+}
+
+fn describe_group(group: &[&Change]) -> String {
+    let mut names = Vec::from_iter(
+        group
+            .iter()
+            .filter_map(|change| Some(line(change.tool.as_ref()?, 64))),
+    );
+    names.dedup();
+    let subject = match names.as_slice() {
+        [] | [_] => return change(group[0]),
+        [others @ .., last] if names.len() <= MAX_NAMES => {
+            format!("{} and {last}", others.join(", "))
+        }
+        [first, second, ..] => format!("{} tools (such as {first} and {second})", names.len()),
+    };
+    describe(&subject, group[0])
 }
 
 /// Lists the most severe changes, and counts the others.
 #[must_use]
 pub fn changes(drift: &Drift) -> String {
-    let mut parts: Vec<_> = drift.changes.iter().take(MAX_CHANGES).map(change).collect();
-    match (drift.total() as usize).saturating_sub(parts.len()) {
+    // Many changes to one field must not displace the only change to another.
+    let mut repeats = BTreeMap::new();
+    let mut ranked = Vec::from_iter(group_changes(&drift.changes).into_iter().map(|group| {
+        let count = repeats
+            .entry((group[0].class, &group[0].pointer))
+            .or_insert(0);
+        *count += 1;
+        (*count, group)
+    }));
+    ranked.sort_by_key(|(repeat, group)| (group[0].class, *repeat));
+    ranked.truncate(MAX_CHANGES);
+
+    let listed = ranked.iter().map(|(_, group)| group.len()).sum();
+    let mut parts = Vec::from_iter(ranked.iter().map(|(_, group)| describe_group(group)));
+    match (drift.total() as usize).saturating_sub(listed) {
         0 => {}
         1 => parts.push("and 1 more change".to_owned()),
         more => parts.push(format!("and {more} more changes")),
@@ -108,10 +164,7 @@ mod tests {
             changes: ["e", "d", "c", "a", "a"].map(|it| at(Some(it), "")).into(),
             ..Drift::default()
         };
-        assert_eq!(
-            changes(&drift),
-            "e: x; d: x; c: x; a: x; and 296 more changes"
-        );
+        assert_eq!(changes(&drift), "e, d, c and a: x; and 295 more changes");
         assert_eq!(changed_tools(&drift).unwrap(), "the tools a, c and others");
     }
 }

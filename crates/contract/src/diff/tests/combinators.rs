@@ -57,7 +57,8 @@ fn classifies_changes_to_combinators() {
         );
     }
     let one = |members: Value| input(&json!({ "oneOf": members }));
-    let (class, _, what) = single_change(&one(json!([text])), &one(json!([text, nil])));
+    let (class, _, what) =
+        single_change(&one(json!([text])), &one(json!([text, { "minLength": 1 }])));
     assert_eq!(class, Breaking);
     assert!(
         what.ends_with("the effect is unknown, so this counts as breaking"),

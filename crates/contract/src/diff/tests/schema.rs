@@ -250,7 +250,7 @@ fn classifies_input_and_output_schema_changes() {
             "/nullable",
         ),
         (
-            json!({ "$schema": "http://json-schema.org/draft-07/schema#" }),
+            json!({ "$schema": "http://json-schema.org/draft-04/schema#" }),
             json!({}),
             Breaking,
             Breaking,
