@@ -234,15 +234,12 @@ async fn human_output_lists_changes_and_escapes_control_characters() {
         run.stdout
     );
     assert!(
-        run.stdout.contains("~ additive new00: the tool was added"),
+        run.stdout
+            .contains("~ additive 40 tools: the tool was added (new00, "),
         "{}",
         run.stdout
     );
-    assert!(
-        run.stdout.contains("and 23 more; see --output json"),
-        "{}",
-        run.stdout
-    );
+    assert!(run.stdout.contains("new39)"), "{}", run.stdout);
     assert!(run.stdout.contains("\\u{1b}[2J\\u{202e}"), "{}", run.stdout);
     assert!(
         !run.stdout.contains(['\u{1b}', '\u{202e}']),

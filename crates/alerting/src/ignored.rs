@@ -1,4 +1,5 @@
-//! Applies a monitor's `ignore_warnings` and `ignore_tools` to every source of warnings.
+//! Applies a monitor's `ignore_warnings` and `ignore_tools` to every source of warnings, and closes
+//! the warnings about approved tools.
 
 use api_types::Time;
 use api_types::member_facts::MonitorEdit;
@@ -55,6 +56,17 @@ fn remove_expiries<E>(facts: &impl Facts<E>, inputs: &mut Inputs) {
 }
 
 impl Tracker {
+    /// Closes the warnings about approved changes, before their detector reports a recovery.
+    pub(crate) fn close_approved(&mut self, inputs: &Inputs, now: Ms) {
+        for (name, list) in &inputs.contracts {
+            if let ToolList::Approved(actor, approved_at) = list {
+                let subject = Topic::Monitor(name, Concern::Contract).subject();
+                self.engine
+                    .close_approved(&subject, actor, *approved_at, now);
+            }
+        }
+    }
+
     /// Closes the ignored warnings that the previous scan found, and looks for more. They wait for one
     /// scan, because the author of an edit is recorded after it takes effect.
     pub(crate) async fn review_ignored<E>(

@@ -118,6 +118,7 @@ impl Tracker {
         self.agent_faults
             .find(&self.engine, &self.resources, &mut findings, facts.now());
         self.find_gaps(facts, &mut findings, elapsed);
+        self.close_approved(&findings.inputs, facts.now());
         self.review_ignored(facts, &mut findings.inputs).await?;
         self.report(facts, findings).await?;
 

@@ -60,6 +60,7 @@ pub mod recipients;
 pub mod resources;
 mod reviews;
 pub mod routes;
+mod server_version;
 pub mod sessions;
 pub mod slos;
 pub mod status;
@@ -91,6 +92,7 @@ pub mod internal {
     };
     pub use crate::probe_depth::{makes_calls, only_checks};
     pub use crate::reviews::ReviewedContract;
+    pub use crate::server_version::version_change;
     pub use crate::step_time::StepTime;
     pub use crate::tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
     pub use crate::witness_errors::differing_errors;

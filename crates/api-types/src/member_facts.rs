@@ -39,6 +39,9 @@ pub struct MemberFacts {
     /// The edit that made the monitor ignore this warning. The problem may continue, and `ended_by_edit` is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored: Option<MonitorEdit>,
+    /// The approval of the changed tools that closed this warning. `ended_by_edit` is then true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub approved: Option<MonitorEdit>,
     /// The URL for `parallax auth login`, if the monitor's login has ended. Absent if it may contain a secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login_url: Option<String>,

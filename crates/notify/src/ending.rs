@@ -27,6 +27,7 @@ pub(crate) enum Ending {
     NewBaseline,
     Edited,
     Ignored,
+    Approved,
 }
 
 /// Returns why a member that is no longer failing has not recovered.
@@ -41,6 +42,14 @@ pub(crate) fn ignoring_edit<'a>(
     context: &'a Context,
 ) -> Option<&'a MonitorEdit> {
     context.facts.get(&member.monitor)?.ignored.as_ref()
+}
+
+/// Returns the approval that has closed a member's warning about changed tools.
+pub(crate) fn approval<'a>(
+    member: &IncidentMember,
+    context: &'a Context,
+) -> Option<&'a MonitorEdit> {
+    context.facts.get(&member.monitor)?.approved.as_ref()
 }
 
 /// Returns whether a member's problem continues.
@@ -83,6 +92,11 @@ impl Ending {
             .any(|member| ignoring_edit(member, context).is_some())
         {
             Self::Ignored
+        } else if members
+            .iter()
+            .any(|member| approval(member, context).is_some())
+        {
+            Self::Approved
         } else {
             match members
                 .iter()
@@ -95,11 +109,11 @@ impl Ending {
         }
     }
 
-    /// Returns the value that a thread stores. Earlier releases cannot read `new_baseline`, `edited` or `ignored`.
+    /// Returns the value that a thread stores. Earlier releases cannot read `new_baseline`, `edited`, `ignored` or `approved`.
     pub(crate) const fn stored(self) -> Self {
         if matches!(self, Self::NewBaseline | Self::Edited) {
             Self::Recovered
-        } else if matches!(self, Self::Ignored) {
+        } else if matches!(self, Self::Ignored | Self::Approved) {
             Self::ClosedByUser
         } else {
             self
@@ -125,6 +139,7 @@ impl Ending {
             Self::NewBaseline => Closure::NewBaseline.text(),
             Self::Edited => Closure::Edited.text(),
             Self::Ignored => "the warning was ignored",
+            Self::Approved => "Approved",
             Self::Paused => "the monitor was paused",
             Self::Deleted => "the monitor was deleted",
             Self::Moved => "the problem has moved to another incident",

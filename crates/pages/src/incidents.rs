@@ -336,10 +336,10 @@ impl IncidentPage<'_> {
     }
 
     fn member_state(&self, member: &IncidentMember, facts: &FactsByMonitor) -> State {
-        if facts
-            .get(&member.monitor)
-            .is_some_and(|own| own.ignored.is_some())
-        {
+        let own = facts.get(&member.monitor);
+        if own.is_some_and(|own| own.approved.is_some()) {
+            Tone::Paused.named("Approved")
+        } else if own.is_some_and(|own| own.ignored.is_some()) {
             Tone::Paused.named("Ignored")
         } else if member.state != MemberState::Failing {
             member.state.shown()

@@ -53,6 +53,7 @@ async fn breaking_change_is_named_at_once_and_approved_on_the_incident_page() {
     assert!(after.contains("Timeline") && !after.contains("Approve and pin"));
     let contract = read(&coordinator, "monitors/docs/contract").await;
     assert_eq!(contract["pin"]["fingerprint"], form[0].1);
+    browser.until("/ui/incidents/1", "Approved by ").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

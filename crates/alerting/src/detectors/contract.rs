@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use api_types::internal::version_change;
 use assessment::internal::Concern;
 use incident::internal::{Engine, Topic};
 use incident::{Condition, Group, MINUTE, Ms, Signal};
 use model::contract::{ChangeClass, Drift};
 use model::internal::{changed_tools, changes, class_name};
+use model::report::ServerInfo;
 
 use super::{Detection, Detector};
 use crate::facts::Facts;
@@ -20,6 +22,8 @@ const DRIFT_DELAY: Ms = 5 * MINUTE;
 pub enum ToolList {
     /// It is the pinned one, apart from the tools that were already ignored.
     Pinned,
+    /// It is the pinned one, which this user approved at this time.
+    Approved(String, Ms),
     /// It differs, and at most the class of the most severe change is known so far.
     Undescribed(Option<ChangeClass>),
     /// It differs in this way.
@@ -44,7 +48,7 @@ impl Detector for ContractDetector {
         let detections = inputs.iter().map(|(monitor, list)| {
             let subject = Topic::Monitor(monitor, Concern::Contract).subject();
             let signal = match list {
-                ToolList::Pinned | ToolList::Ignored => Signal::Clear,
+                ToolList::Pinned | ToolList::Approved(..) | ToolList::Ignored => Signal::Clear,
                 ToolList::Changed(change) => change.signal(now),
                 ToolList::Undescribed(Some(ChangeClass::Cosmetic)) => Signal::Unknown,
                 // A vague description must not replace a precise one.
@@ -76,6 +80,19 @@ impl ToolChange {
             tools: drift.and_then(changed_tools),
             changes: drift.map(changes),
         }
+    }
+
+    /// Starts the description with the server's old and new version, if they differ.
+    #[must_use]
+    pub fn with_versions(mut self, old: Option<&ServerInfo>, new: Option<&ServerInfo>) -> Self {
+        if let Some(versions) = version_change(old, new) {
+            let changes = self
+                .changes
+                .as_deref()
+                .unwrap_or("the tool list differs from the pinned one");
+            self.changes = Some(format!("{versions}; {changes}"));
+        }
+        self
     }
 
     /// Returns the state of the monitor's contract.
@@ -110,6 +127,22 @@ impl ToolChange {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_the_versions_only_if_both_are_known_and_differ() {
+        let server = |version: &str| ServerInfo {
+            name: "docs".into(),
+            version: version.into(),
+        };
+        for (new, expected) in [("2", "Server version 1 → 2; x"), ("1", "x"), ("", "x")] {
+            let change = ToolChange {
+                changes: Some("x".into()),
+                ..ToolChange::default()
+            };
+            let change = change.with_versions(Some(&server("1")), Some(&server(new)));
+            assert_eq!(change.changes.unwrap(), expected);
+        }
+    }
 
     #[test]
     fn a_breaking_change_warns_at_once_and_a_cosmetic_one_never() {

@@ -13,7 +13,7 @@ use verdict::Evidence;
 use verdict::internal::{FindingList, RuleId};
 
 use super::*;
-use crate::internal::{Expiries, ExpiryCheck, NetworkState};
+use crate::internal::{Expiries, ExpiryCheck, NetworkState, ToolList};
 
 const SCAN: Ms = 2000;
 const HOUR: Ms = 60 * MINUTE;
@@ -27,6 +27,7 @@ struct Docs {
     latest: Option<Transition>,
     findings: FindingList,
     expiries: Option<Expiries>,
+    tools: Option<ToolList>,
 }
 
 impl Facts<()> for Docs {
@@ -109,6 +110,9 @@ impl World {
                 .inputs
                 .expiries
                 .extend(self.docs.expiries.map(|expiries| ("docs".into(), expiries)));
+            if let Some(tools) = self.docs.tools.clone() {
+                findings.inputs.contracts.insert("docs".into(), tools);
+            }
             run(self.tracker.handle_scan(&self.docs, findings));
             self.tracker.handle_timeout(START - HOUR, self.docs.now());
         }
@@ -316,4 +320,24 @@ fn turning_address_checks_off_closes_their_warning_at_once() {
     world.docs.findings.edited.push(Symptom::Ipv6Broken);
     assert_eq!(world.wait(SCAN), []);
     assert!(world.is_first_closed());
+}
+
+#[test]
+fn an_approval_closes_a_tool_change_and_a_rollback_recovers() {
+    for (approved_at, is_approved) in [(START + 6 * MINUTE, true), (START, false)] {
+        let mut world = World::default();
+        world.docs.tools = Some(ToolList::Undescribed(None));
+        assert_eq!(world.wait(6 * MINUTE).len(), 1);
+        world.docs.tools = None;
+        assert_eq!(world.wait(2 * MINUTE).len(), 1);
+
+        world.docs.tools = Some(ToolList::Approved("ana".into(), approved_at));
+        assert_eq!(world.wait(2 * MINUTE), []);
+        let record = world.tracker.engine.records().next().unwrap();
+        let incident = record.render(|_| true);
+        let has = |text: &str| incident.timeline.iter().any(|entry| entry.text == text);
+        assert_eq!(has("Approved by ana"), is_approved);
+        assert_eq!(has("The problem has ended"), !is_approved);
+        assert_eq!(is_closed_without_recovery(&incident), is_approved);
+    }
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use api_types::Lenient;
 use api_types::contract::{AgentGroup, ApprovalRequest, Contract};
-use api_types::internal::ReviewedContract;
+use api_types::internal::{ReviewedContract, version_change};
 use clap::{Args, Subcommand, ValueEnum};
 use contract::{Lock, LockError};
 use serde::{Deserialize, Serialize};
@@ -207,7 +207,9 @@ async fn diff(common: &MonitorArgs) -> Result<u8, Error> {
         Output::Text if drifting(&contract).next().is_none() => {
             format!("{}: no drift\n", text(&contract.monitor))
         }
-        Output::Text => drifting(&contract).map(describe_changes).collect(),
+        Output::Text => drifting(&contract)
+            .map(|group| describe_changes(&contract, group))
+            .collect(),
     })?;
     Ok(if contract.drift.is_some() {
         exit::UNHEALTHY
@@ -221,7 +223,22 @@ fn drifting(contract: &Contract) -> impl Iterator<Item = &AgentGroup> {
     contract.seen.iter().filter(|group| !group.tool_list.pinned)
 }
 
-fn describe_changes(group: &AgentGroup) -> String {
+/// Describes how the server's version differs between the pinned tool list and that of `group`.
+fn versions(contract: &Contract, group: &AgentGroup) -> Option<String> {
+    let server = |fingerprint: &str| {
+        let mut lists = contract.surfaces.iter();
+        lists
+            .find(|list| list.fingerprint == fingerprint)?
+            .server
+            .as_ref()
+    };
+    version_change(
+        server(&contract.pin.as_ref()?.fingerprint),
+        server(group.tool_list.fingerprint.as_deref()?),
+    )
+}
+
+fn describe_changes(contract: &Contract, group: &AgentGroup) -> String {
     let fingerprint = optional(group.tool_list.fingerprint.as_ref());
     let regions = render::list(&group.tool_list.regions);
     let changes = match &group.changes {
@@ -231,7 +248,8 @@ fn describe_changes(group: &AgentGroup) -> String {
         }
         None => " cannot compare: the coordinator has no copy of one of the two tool lists\n",
     };
-    format!("{fingerprint} in {regions}\n{changes}")
+    let versions = versions(contract, group).map_or_else(String::new, |line| format!(" {line}\n"));
+    format!("{fingerprint} in {regions}\n{versions}{changes}")
 }
 
 async fn approve(args: &Approve) -> Result<u8, Error> {

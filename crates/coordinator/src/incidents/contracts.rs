@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use alerting::internal::{ToolChange, ToolList};
 use incident::Ms;
-use model::MonitorOptions;
 use model::contract::{ChangeClass, Drift};
+use model::{MonitorId, MonitorOptions};
 
 use super::Incidents;
 use crate::status::detail::DetailRequest;
@@ -31,15 +31,84 @@ pub(super) struct Description {
     list: ToolList,
 }
 
-/// The description of each monitor whose tools have changed.
-pub(super) type Descriptions = BTreeMap<String, Description>;
+/// What earlier scans have looked up, by monitor.
+#[derive(Debug, Default)]
+pub(super) struct Descriptions {
+    /// The monitors whose tools have changed.
+    changed: BTreeMap<String, Description>,
+    /// The monitors whose tools match their pin again.
+    matching: BTreeMap<String, ToolList>,
+}
+
+const fn detail_request(monitor: MonitorId) -> DetailRequest {
+    DetailRequest {
+        monitor,
+        twin: None,
+        with_failures: false,
+        is_brief: false,
+    }
+}
+
+/// Returns the approval that pinned the present list. Approving the same list again does not count.
+fn approval(tracked: &contract::Standing) -> Option<ToolList> {
+    let mut runs = tracked
+        .history()
+        .chunk_by(|left, right| left.fingerprint == right.fingerprint);
+    let pin = runs.next_back()?.first()?;
+    Some(ToolList::Approved(pin.actor.clone()?, pin.at_ms))
+}
 
 impl Incidents {
-    /// Adds the tools and their changes to the lists that differ from their contracts.
+    /// Adds the changes and approvals that the monitors' summaries lack.
     pub(super) async fn describe_contracts(
         &self,
         lists: &mut BTreeMap<String, ToolList>,
         known: &mut Descriptions,
+    ) {
+        self.find_approvals(lists, &mut known.matching).await;
+        self.describe_changes(lists, &mut known.changed).await;
+    }
+
+    /// Adds the approver to the lists that match their contracts. A monitor is left out until it has
+    /// been looked up, so that an approval is not reported as a recovery.
+    async fn find_approvals(
+        &self,
+        lists: &mut BTreeMap<String, ToolList>,
+        known: &mut BTreeMap<String, ToolList>,
+    ) {
+        let matching =
+            BTreeMap::from_iter(lists.extract_if(.., |_, list| matches!(list, ToolList::Pinned)));
+        known.retain(|name, _| matching.contains_key(name));
+        let requests: Vec<_> = matching
+            .keys()
+            .filter(|name| !known.contains_key(*name))
+            .filter_map(|name| name.parse().ok())
+            .take(MAX_LOOKUPS)
+            .map(detail_request)
+            .collect();
+
+        let details = self
+            .sources
+            .status
+            .details_within(&requests, LOOKUP_TIMEOUT)
+            .await;
+        for (request, detail) in requests.iter().zip(details) {
+            if let Ok(detail) = detail {
+                let approved = detail.and_then(|detail| approval(detail.contract.as_ref()?));
+                known.insert(
+                    request.monitor.as_str().to_owned(),
+                    approved.unwrap_or(ToolList::Pinned),
+                );
+            }
+        }
+        lists.extend(known.clone());
+    }
+
+    /// Adds the tools and their changes to the lists that differ from their contracts.
+    async fn describe_changes(
+        &self,
+        lists: &mut BTreeMap<String, ToolList>,
+        known: &mut BTreeMap<String, Description>,
     ) {
         let now = self.now();
         let mut previous = std::mem::take(known);
@@ -50,7 +119,10 @@ impl Incidents {
         );
         let mut drifting = Vec::from_iter(lists.iter().filter_map(|(name, list)| match list {
             ToolList::Undescribed(class) => Some((name.clone(), *class)),
-            ToolList::Pinned | ToolList::Ignored | ToolList::Changed(_) => None,
+            ToolList::Pinned
+            | ToolList::Approved(..)
+            | ToolList::Ignored
+            | ToolList::Changed(_) => None,
         }));
         for (name, class) in &drifting {
             let patterns = self.sources.assignments.options.get(name).ignore_tools;
@@ -70,13 +142,7 @@ impl Incidents {
                 .is_none_or(|it| it.at + REFRESH_INTERVAL <= now)
         });
         let due = due.filter_map(|(name, _)| name.parse().ok());
-        let requests = due.take(MAX_LOOKUPS).map(|monitor| DetailRequest {
-            monitor,
-            twin: None,
-            with_failures: false,
-            is_brief: false,
-        });
-        let requests: Vec<_> = requests.collect();
+        let requests: Vec<_> = due.take(MAX_LOOKUPS).map(detail_request).collect();
 
         let mut contracts = self.tracked_contracts(&requests).await;
         for (name, class) in drifting {
@@ -160,7 +226,10 @@ impl Incidents {
             let would_warn = list.is_some() || drift.as_ref().is_some_and(warns);
             let rest = drift.map(|drift| options.without_ignored_tools(drift));
             if !would_warn || rest.as_ref().is_none_or(warns) {
-                return Some(ToolList::Changed(ToolChange::new(id, rest.as_ref())));
+                let server = |fingerprint: &str| tracked.entry(fingerprint)?.seen.server.as_ref();
+                let old = tracked.pin().and_then(|pin| server(&pin.fingerprint));
+                let change = ToolChange::new(id, rest.as_ref()).with_versions(old, server(seen));
+                return Some(ToolList::Changed(change));
             }
             // Another agent may see a list with further changes.
             list = Some(ToolList::Ignored);

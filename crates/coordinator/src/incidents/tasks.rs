@@ -34,7 +34,7 @@ impl Incidents {
     /// Runs the timers, scans and retention. Returns only after a permanent store error.
     pub(crate) async fn run(self: Arc<Self>) -> anyhow::Result<()> {
         let started_at = tokio::time::Instant::now().into_std();
-        let (mut examine_at, mut contracts) = (0, Descriptions::new());
+        let (mut examine_at, mut contracts) = (0, Descriptions::default());
         for tick in 0.. {
             match self
                 .tick(tick, started_at, &mut examine_at, &mut contracts)

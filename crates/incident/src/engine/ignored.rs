@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use api_types::Time;
 use api_types::incidents::{IncidentSeverity, MemberState, TimelineEvent};
 use api_types::internal::EDIT_NOTE;
 use api_types::member_facts::{MemberFacts, MonitorEdit};
@@ -138,6 +139,40 @@ impl Engine {
                 now,
             )
         };
+        self.close_by_edit(subject, entry, "the warning is now ignored", now, |facts| {
+            facts.ignored = Some(edit)
+        });
+    }
+
+    /// Closes a warning about changed tools at once, because `actor` has approved them. Does nothing if
+    /// the approval precedes the change, because the server has then been rolled back.
+    pub fn close_approved(&mut self, subject: &Subject, actor: &str, approved_at: Ms, now: Ms) {
+        if self
+            .member(subject)
+            .is_none_or(|(_, member)| member.until.is_some() || approved_at < member.since)
+        {
+            return;
+        }
+
+        let approval = MonitorEdit::new(Time::from_unix_ms(approved_at), Some(actor.to_owned()));
+        let entry = Entry {
+            monitor: Some(subject.member_name().to_owned()),
+            actor: approval.actor.clone(),
+            ..Entry::new(TimelineEvent::Left, format!("Approved by {actor}"), now)
+        };
+        self.close_by_edit(subject, entry, "the change was approved", now, |facts| {
+            facts.approved = Some(approval)
+        });
+    }
+
+    fn close_by_edit(
+        &mut self,
+        subject: &Subject,
+        entry: Entry,
+        reason: &str,
+        now: Ms,
+        record: impl FnOnce(&mut MemberFacts),
+    ) {
         let id = self.update_member(subject, |member| {
             let facts = member.facts.worst.get_or_insert_with(|| {
                 let mut facts = MemberFacts::default();
@@ -145,7 +180,7 @@ impl Engine {
                 facts
             });
             facts.ended_by_edit = true;
-            facts.ignored = Some(edit);
+            record(facts);
             member.worst.1.summary += EDIT_NOTE;
             // Messages would present a verdict as a further problem that remains.
             member.verdict = None;
@@ -153,7 +188,7 @@ impl Engine {
 
         if let Some(id) = id {
             self.log(id, entry);
-            self.dismiss(subject, "the warning is now ignored", now);
+            self.dismiss(subject, reason, now);
         }
     }
 

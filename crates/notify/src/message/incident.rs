@@ -15,7 +15,7 @@ use super::problem::Problem;
 use super::{MAX_NAMES, Message, Tone, clock, elapsed};
 use crate::context::{Context, is_about_path};
 use crate::display_names::display_title;
-use crate::ending::{Ending, closure_of, ignoring_edit, over_since};
+use crate::ending::{Ending, approval, closure_of, ignoring_edit, over_since};
 use crate::notification::Change;
 use crate::text::list;
 
@@ -144,7 +144,19 @@ fn heading(
     if let Some(cause) = cause {
         title = format!("{title}: {cause}");
     }
-    let continuation = match (ending, incident.resolved_at, recovering_since) {
+    let continuation = continuation(ending, recovering_since, incident, context, now);
+    Message::new(tone, &title, &continuation)
+}
+
+/// Returns the part of a heading that states when and how the problem ended.
+fn continuation(
+    ending: Option<Ending>,
+    recovering_since: Option<Time>,
+    incident: &Incident,
+    context: &Context,
+    now: Time,
+) -> String {
+    match (ending, incident.resolved_at, recovering_since) {
         (Some(Ending::Recovered), ..) => {
             let end = api_types::internal::ended_at(incident).unwrap_or(now);
             let lasted = elapsed(incident.since, end);
@@ -153,13 +165,16 @@ fn heading(
         (Some(ending), Some(resolved_at), _) => {
             let time = clock(resolved_at, context, now);
             let reason = explain(ending, incident, context);
-            format!("(at {time}, without a recovery): {reason}")
+            if ending == Ending::Approved {
+                format!("(at {time}): {reason}")
+            } else {
+                format!("(at {time}, without a recovery): {reason}")
+            }
         }
         (Some(ending), None, _) => format!("({})", ending.text()),
         (None, _, Some(since)) => format!("(recovering since {})", clock(since, context, now)),
         (None, _, None) => String::new(),
-    };
-    Message::new(tone, &title, &continuation)
+    }
 }
 
 /// Returns whether an outage without a known deploy has ended by itself within moments.
@@ -213,12 +228,13 @@ fn explain(ending: Ending, incident: &Incident, context: &Context) -> String {
             .any(|(own, state)| *own == ending && it.state == *state)
             || ending == Ending::Edited && is_ended_by_edit(it, &context.facts)
             || ending == Ending::Ignored && ignoring_edit(it, context).is_some()
+            || ending == Ending::Approved && approval(it, context).is_some()
     });
 
     let mut text = ending.text().to_owned();
     let edits = left
         .clone()
-        .filter_map(|member| ignoring_edit(member, context));
+        .filter_map(|member| ignoring_edit(member, context).or_else(|| approval(member, context)));
     let authors = BTreeSet::from_iter(edits.filter_map(|edit| edit.actor.as_ref()));
     if !authors.is_empty() {
         text += &format!(" by {}", list(&Vec::from_iter(authors), 3));

@@ -262,6 +262,22 @@ fn the_wording_of_a_summary_decides_neither_the_resolution_nor_the_colour() {
 }
 
 #[test]
+fn an_approval_names_its_author_and_is_not_a_recovery() {
+    let mut ended = incident("contract_drift", "X");
+    ended.state = api_types::incidents::IncidentState::Resolved.into();
+    ended.resolved_at = Some(Time::default());
+    ended.members[0].state = api_types::incidents::MemberState::Recovered.into();
+    let approved = json!({ "at": Time::default(), "actor": "ana" });
+    let facts = json!({ "docs": { "ended_by_edit": true, "approved": approved } });
+
+    let (message, found) = report(Change::Resolved, ended, &context(json!({ "facts": facts })));
+    let text = format!("{message:?}");
+    assert_eq!(found, "approved");
+    assert!(text.contains("Approved by ana"), "{text}");
+    assert!(!text.to_lowercase().contains("recover"), "{text}");
+}
+
+#[test]
 fn an_ending_for_one_channel_needs_no_sentence() {
     for ending in [
         "not_critical",
