@@ -114,6 +114,9 @@ pub(crate) fn advice(
 
     let mut out = "\n".to_owned() + &paragraph(WHY_CALL, canvas);
     let Some(call) = choices.iter().find_map(call_options) else {
+        if monitor.is_none() && details.listed_tools.is_none() {
+            return out + &paragraph(&format!("{NO_SUGGESTION} add --list-tools."), canvas);
+        }
         let (step, options) = if details.listed_tools.is_some() {
             (
                 "Choose one that changes nothing:",

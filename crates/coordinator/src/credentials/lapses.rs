@@ -73,11 +73,9 @@ impl Credentials {
 mod tests {
     use auth::Secret;
     use auth::renewal::Access;
-    use verdict::internal::AccessHistory;
 
     use super::*;
     use crate::credentials::entry::Entry;
-    use crate::history::grades::graded;
 
     #[test]
     fn only_refusals_of_an_expired_or_missing_token_are_excused() {
@@ -89,27 +87,23 @@ mod tests {
             }),
             ..Record::default()
         };
-        for (reason, renewed_at, lockout, expected) in [
-            (Reason::AuthTokenRejected, 90, None, 1.0),
-            (Reason::AuthTokenRejected, 40, None, 0.5),
-            (Reason::AuthTokenRejected, 90, Some(50..100), 0.5),
-            (Reason::AuthRequired, 40, None, 1.0),
-            (Reason::Forbidden, 90, None, 0.5),
+        for (reason, renewed_at, expected) in [
+            (Reason::AuthTokenRejected, 90, 1.0),
+            (Reason::AuthTokenRejected, 40, 0.5),
+            // Grading gives this reason to the refusals of a lockout.
+            (Reason::Client4xx, 90, 0.5),
+            (Reason::AuthRequired, 40, 1.0),
+            (Reason::Forbidden, 90, 0.5),
         ] {
             let entry = Entry {
                 lapses: Lapses::default().until(&record, renewed_at),
                 ..Entry::default()
             };
-            let history = AccessHistory {
-                lockouts: Vec::from_iter(lockout),
-                ..AccessHistory::default()
-            };
-            let rollup = Rollup {
+            let mut rollup = Rollup {
                 results: [(Counted::Ok, 5), (Counted::Failed(reason), 5)].into(),
                 ..Rollup::default()
             };
 
-            let mut rollup = graded(&rollup, &(0..100), &history);
             let stored = Entry::read(&entry.write()).unwrap();
             stored.lapses.excuse(&mut rollup, &(0..100));
 

@@ -43,7 +43,7 @@ pub(super) fn shown(args: &Args, has_calls: bool) -> Result<Shown, UsageError> {
 /// Returns the advice that follows a single probe in the human format.
 pub(super) fn advice(args: &Args, document: &Document) -> String {
     let is_series = document.wait.is_some() || document.repeat.is_some() || document.load.is_some();
-    if args.output != Format::Human || is_series {
+    if args.output != Format::Human || is_series || document.report.outcome.reason().is_some() {
         return String::new();
     }
 
