@@ -106,9 +106,10 @@ async fn assert_ended_login_is_reported(coordinator: &Coordinator, oauth: &Walle
             .json()
     };
     let incident = wait::value(40, "a warning", read, |incident| {
-        incident["reason"] == "login_ended"
+        incident["facts"]["docs"]["cause"] == "login_ended"
     })
     .await;
+    assert_eq!(incident["reason"], "auth_token_rejected");
     assert_eq!(incident["severity"], "warning");
     assert!(incident["summary"].to_string().contains("invalid_grant"));
 }

@@ -32,8 +32,7 @@ pub mod internal {
     };
     pub use crate::release::{Downtime, excluded_agents};
     pub use crate::state::{
-        Assessment, Cause, LOGIN_ENDED, Part, Place, RENEWAL_LIMITED, WHOLE_MESH, address_symptom,
-        is_path,
+        Assessment, Cause, Part, Place, RENEWAL_LIMITED, WHOLE_MESH, address_symptom, is_path,
     };
     pub use crate::title::{UNACCEPTED, finding_headline, names};
     pub use crate::usual::{access, first_denial, needs_history, shows_success};

@@ -23,9 +23,6 @@ pub const WHOLE_MESH: &str = "mesh";
 /// The reason of an incident whose cause is [`Cause::RenewalLimited`].
 pub const RENEWAL_LIMITED: &str = "renewal_limited";
 
-/// The reason of an incident whose cause is [`Cause::LoginEnded`].
-pub const LOGIN_ENDED: &str = "login_ended";
-
 /// How long a known harm must last to warn. With the 30 s for which channels hold a warning, it allows
 /// one more probe at the default interval.
 const HARM_DELAY: Ms = 45_000;
@@ -330,7 +327,6 @@ impl Assessment {
 fn refusal(reason: Option<&str>) -> Cause {
     match reason {
         Some(RENEWAL_LIMITED) => Cause::RenewalLimited,
-        Some(LOGIN_ENDED) => Cause::LoginEnded,
         _ => Cause::Refusal,
     }
 }

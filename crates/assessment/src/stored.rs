@@ -74,6 +74,14 @@ codes! { Cause {
     Lockout(Lockout::BlockedAddress) = "blocked_address",
 } }
 
+impl Cause {
+    /// Returns whether a member's stored facts have this cause.
+    #[must_use]
+    pub fn is_in(self, facts: Option<&MemberFacts>) -> bool {
+        facts.is_some_and(|facts| facts.cause == self.code())
+    }
+}
+
 impl Assessment {
     /// Returns the facts that the assessment holds.
     #[must_use]

@@ -1,12 +1,12 @@
 //! Finds the refusals whose severity can change without a transition. This module is internal to Parallax.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
-use assessment::internal::{Cause, LOGIN_ENDED, is_refusal, is_serving};
+use assessment::internal::{Cause, is_refusal, is_serving};
 use model::verdict::Verdict;
 
 use crate::engine::Engine;
 use crate::engine::observe::Update;
-use crate::{Condition, DEPLOY_WINDOW, Details, Member, Ms, Subject};
+use crate::{Condition, DEPLOY_WINDOW, Member, Ms, Subject};
 
 /// What an open incident already holds about a monitor's access. It survives a restart, unlike the
 /// coordinator's records of edits and token requests.
@@ -71,8 +71,11 @@ impl Engine {
     /// Returns whether a monitor's open incident reports that its login has ended.
     #[must_use]
     pub fn reports_ended_login(&self, monitor: &str) -> bool {
-        self.failing_details(&Subject::new(IncidentKind::Availability, monitor))
-            .is_some_and(is_about_ended_login)
+        self.member(&Subject::new(IncidentKind::Availability, monitor))
+            .is_some_and(|(_, member)| {
+                member.state == MemberState::Failing
+                    && Cause::LoginEnded.is_in(member.facts.present.as_ref())
+            })
     }
 
     /// Prevents a monitor's pending warning about a refusal from opening before `at`.
@@ -92,9 +95,8 @@ impl Engine {
         let seen = &mut update.observation;
         let member = self.member(&seen.subject).map(|(_, member)| member);
         let is_critical = |it: &Condition| it.severity == IncidentSeverity::Critical;
-        let has_login_ended = seen
-            .condition()
-            .is_some_and(|condition| is_about_ended_login(&condition.details));
+        let has_login_ended =
+            seen.condition().is_some() && Cause::LoginEnded.is_in(update.facts.as_ref());
         let is_news = if has_login_ended && !self.reports_ended_login(&seen.subject.name) {
             // The end of a login does not show that locked-out users are back.
             member.is_none_or(|member| !is_paging(member) || awaits_issuer(member))
@@ -113,10 +115,6 @@ impl Engine {
         }
         is_news
     }
-}
-
-fn is_about_ended_login(details: &Details) -> bool {
-    details.reason.as_deref() == Some(LOGIN_ENDED)
 }
 
 fn awaits_issuer(member: &Member) -> bool {

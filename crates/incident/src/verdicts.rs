@@ -6,8 +6,7 @@ use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity, Wit
 use api_types::internal::differing_errors;
 use api_types::member_facts::{FailingCount, MemberFacts};
 use assessment::internal::{
-    Alert, Assessment, Cause, Impact, LOGIN_ENDED, Lockout, Part, is_path, is_refusal, place_name,
-    sides,
+    Alert, Assessment, Cause, Impact, Lockout, Part, is_path, is_refusal, place_name, sides,
 };
 use model::internal::failure;
 use model::verdict::Verdict;
@@ -117,7 +116,7 @@ impl VerdictChange {
             [&self.reason, &self.scope].map(|it| it.as_deref().unwrap_or_default());
         Group::Key(match (it.cause, self.verdict) {
             (Cause::Lockout(_), _) => format!("lockout {hosting}"),
-            (Cause::LoginEnded, _) => format!("{LOGIN_ENDED} {}", self.evidence.monitor),
+            (Cause::LoginEnded, _) => format!("login {}", self.evidence.monitor),
             (Cause::Addresses, _) => format!("address {scope}"),
             // A fault of a network or a CDN location hits servers at any hosting provider.
             (_, Verdict::Partial)
@@ -164,7 +163,7 @@ impl VerdictChange {
             return Details {
                 headline,
                 summary: facts.remark,
-                reason: Some(LOGIN_ENDED.to_owned()),
+                reason: self.reason.clone(),
                 ..Details::default()
             };
         }

@@ -7,6 +7,7 @@ use api_types::deploys::Deploy;
 use api_types::failures::{IncidentDetail, IncidentFailure};
 use api_types::incidents::Incident;
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
+use assessment::internal::Cause;
 use model::internal::response::fingerprint;
 use model::{Reason, Step};
 use serde::{Deserialize, Serialize};
@@ -56,6 +57,17 @@ pub(crate) fn is_about_path(incident: &Incident) -> bool {
 }
 
 impl Context {
+    /// Returns the member of `incident` that needs a new login.
+    pub(crate) fn ended_login<'a>(&self, incident: &'a Incident) -> Option<&'a str> {
+        let failing = incident
+            .members
+            .iter()
+            .filter(|member| member.until.is_none());
+        failing
+            .map(|member| member.monitor.as_str())
+            .find(|monitor| Cause::LoginEnded.is_in(self.facts.get(*monitor)))
+    }
+
     pub(crate) fn of(detail: &IncidentDetail) -> Self {
         Self {
             failures: detail.failures.iter().map(IncidentFailure::brief).collect(),

@@ -27,3 +27,9 @@ pub fn set_unreadable_channels(
 ) {
     outbox.unreadable = names;
 }
+
+/// Returns the message of a dispatch as plain text, with the facts that its notification lacks.
+#[must_use]
+pub fn plain_text(dispatch: &crate::outbox::Dispatch) -> String {
+    crate::message::Message::with(&dispatch.notification, &dispatch.context).plain(usize::MAX)
+}

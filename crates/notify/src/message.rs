@@ -44,12 +44,12 @@ pub fn next_step(
 }
 
 /// Returns the page that renews a login, if the notification reports that one has ended.
-fn login_link(notification: &Notification) -> Option<Url> {
+fn login_link(notification: &Notification, context: &Context) -> Option<Url> {
     let (_, incident) = notification
         .event
         .incident()
         .filter(|(change, _)| *change != Change::Resolved)?;
-    let monitor = problem::ended_login(incident)?;
+    let monitor = context.ended_login(incident)?;
 
     let incident_page = Url::parse(notification.link.as_deref()?).ok()?;
     incident_page
@@ -115,7 +115,7 @@ impl Message {
         }
         message.link(
             "Log in again",
-            login_link(notification).as_ref().map(Url::as_str),
+            login_link(notification, context).as_ref().map(Url::as_str),
         );
         message.link("Details", notification.link.as_deref());
         message

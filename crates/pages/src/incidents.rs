@@ -213,7 +213,11 @@ fn after_error(
     let lead = MemberFacts::of_lead(incident, facts)
         .map_or_else(|| facts_in(&incident.summary, ""), |(_, own)| own.clone());
     let stop = if lead.remark.is_empty() { "" } else { ". " };
-    let edit = if lead.ended_by_edit { EDIT_NOTE } else { "" };
+    let edit = if lead.ended_by_edit && lead.approved.is_none() {
+        EDIT_NOTE
+    } else {
+        ""
+    };
 
     let count = lead.seen_by()?;
     let evidence = incident.evidence.as_ref();

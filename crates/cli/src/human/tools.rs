@@ -12,7 +12,7 @@ use crate::table::{aligned, join, prose, text};
 use crate::wrap::hanging;
 
 const WHY_CALL: &str = "Listing tools does not test their back end, so call one that reaches it.";
-const NO_SUGGESTION: &str = "There is no read-only tool to suggest. To see all tools:";
+const NO_SUGGESTION: &str = "No tool is known to be safe to call. To see all tools:";
 
 /// A tool that requires more arguments than this gets no command.
 const MAX_ARGUMENTS: usize = 12;

@@ -178,7 +178,7 @@ fn keywords(
     }
 }
 
-/// Returns the definition that a schema consists of, so that renaming or inlining it is no change.
+/// Resolves a schema that is only a `$ref`, so that a renamed or inlined definition is not reported.
 fn inlined(
     recorder: &mut Recorder,
     usage: &Usage<'_>,

@@ -7,8 +7,10 @@ use api_types::deliveries::Delivery;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::Incident;
 use api_types::incidents::{IncidentKind, IncidentList, MemberState};
+use api_types::member_facts::FactsByMonitor;
 use api_types::status::Status;
 use api_types::status_pages::ChangedIncident;
+use assessment::internal::Cause;
 use axum::Extension;
 use axum::extract::Path;
 use model::credential::CredentialState;
@@ -110,7 +112,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         failures: &detail.failures,
         facts: &detail.facts,
         ignorable: &ignorable,
-        ended_logins: &ended_logins(&visit, &incident),
+        ended_logins: &ended_logins(&visit, &incident, &detail.facts),
         gitops: &detail.gitops,
         false_alarm: detail.false_alarm.as_ref(),
         next_step: &notify::internal::next_step(&incident, &detail.failures, &detail.facts),
@@ -166,7 +168,7 @@ async fn act(visit: Visit, id: &str, action: &str, body: Value, notice: &str) ->
 }
 
 /// Returns the failing members whose login has ended or will end.
-fn ended_logins<'a>(visit: &Visit, incident: &'a Incident) -> Vec<&'a str> {
+fn ended_logins<'a>(visit: &Visit, incident: &'a Incident, facts: &FactsByMonitor) -> Vec<&'a str> {
     let credentials = &visit.state().monitors.credentials;
     let has_ended = |name: &str| {
         let status = name
@@ -184,8 +186,7 @@ fn ended_logins<'a>(visit: &Visit, incident: &'a Incident) -> Vec<&'a str> {
         .filter(|member| member.state == MemberState::Failing);
     failing
         .filter(|member| {
-            member.reason.as_deref() == Some(assessment::internal::LOGIN_ENDED)
-                || has_ended(&member.monitor)
+            Cause::LoginEnded.is_in(facts.get(&member.monitor)) || has_ended(&member.monitor)
         })
         .map(|member| member.monitor.as_str())
         .collect()

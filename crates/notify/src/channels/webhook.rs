@@ -15,7 +15,7 @@ use super::{Descriptor, Job, Sent};
 use crate::capabilities::{Capabilities, RateLimit};
 use crate::context::Context;
 use crate::destination::location;
-use crate::ending::Ending;
+use crate::ending::{Ending, approval};
 use crate::notification::{Change, Event, Notification};
 use crate::replies::ReplyRules;
 use crate::state::{ChannelState, alert_key};
@@ -113,7 +113,14 @@ pub(crate) fn body(notification: &Notification, context: &Context, state: &Chann
                 data["alert_key"] = alert_key(incident, state.pages.current).into();
             }
             if *change == Change::Resolved {
-                data["resolution"] = json!(Ending::of(incident, context));
+                let mut ending = Ending::of(incident, context);
+                if ending == Ending::Approved {
+                    // Receivers that were written for earlier releases expect this value.
+                    ending = Ending::Recovered;
+                    let mut members = incident.members.iter();
+                    data["approved"] = json!(members.find_map(|member| approval(member, context)));
+                }
+                data["resolution"] = json!(ending);
             }
             data
         }

@@ -6,8 +6,7 @@ use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState}
 use api_types::internal::{differing_errors, facts_in};
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{
-    Area, Assessment, Cause, Concern, EVERYWHERE, LOGIN_ENDED, Part, Symptom, address_symptom,
-    regional_sides,
+    Area, Assessment, Cause, Concern, EVERYWHERE, Part, Symptom, address_symptom, regional_sides,
 };
 use model::Reason;
 use model::internal::{login, next_step, phrase};
@@ -74,18 +73,6 @@ fn assess(incident: &Incident, facts: &MemberFacts) -> Assessment {
     .with_stored(Some(facts))
 }
 
-/// Returns the monitor that needs a new login, if that is the incident's problem.
-pub(super) fn ended_login(incident: &Incident) -> Option<&str> {
-    if incident.reason.as_deref() != Some(LOGIN_ENDED) {
-        return None;
-    }
-
-    let mut members = incident.members.iter();
-    let member =
-        members.find(|member| member.until.is_none() && member.reason == incident.reason)?;
-    Some(&member.monitor)
-}
-
 /// The problem of one incident.
 pub(super) struct Problem<'a> {
     incident: &'a Incident,
@@ -99,6 +86,8 @@ pub(super) struct Problem<'a> {
     facts: MemberFacts,
     /// The latest edit that preceded a member's problem.
     edit: Option<(&'a IncidentMember, &'a MonitorEdit)>,
+    /// The monitor that needs a new login.
+    ended_login: Option<&'a str>,
 }
 
 impl<'a> Problem<'a> {
@@ -139,6 +128,7 @@ impl<'a> Problem<'a> {
         });
         Self {
             incident,
+            ended_login: context.ended_login(incident),
             failure,
             errors: incident
                 .evidence
@@ -240,7 +230,7 @@ impl<'a> Problem<'a> {
             );
         }
         let assessment = assess(incident, &self.facts);
-        if let Some(monitor) = ended_login(incident) {
+        if let Some(monitor) = self.ended_login {
             let url = self.facts.login_url.as_deref().unwrap_or("URL");
             return format!(
                 "Log in again on the monitor's page, or run: parallax auth login {url} --monitor {monitor}"

@@ -262,6 +262,10 @@ impl Outbox {
         let mut view = View::new(incident, &audience.clone().unwrap_or_default(), raised_at);
         view.repeat
             .take_if(|_| queue.is_none_or(|it| !it.capabilities.gets_reminders));
+        view.has_ended_login = self
+            .live
+            .get(&incident.id)
+            .is_some_and(|live| live.context.ended_login(incident).is_some());
         let retirement = queue
             .and_then(|it| it.health.retired)
             .map(|(_, reason)| reason);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, IncidentState, MemberState, TimelineEvent};
-use assessment::internal::{LOGIN_ENDED, uplink_agent};
+use assessment::internal::uplink_agent;
 use aws_lc_rs::digest::{SHA256, digest};
 use model::verdict::Verdict;
 use resource::IncidentSeverity;
@@ -31,6 +31,8 @@ pub(super) struct View<'a> {
     raised_at: Ms,
     pub(super) repeat: Option<Ms>,
     pub(super) is_escalated: bool,
+    /// An ended login is sent at once, because a delayed warning could follow the next login.
+    pub(super) has_ended_login: bool,
     /// Why the channel no longer receives the incident, if it does not.
     pub(super) exclusion: Option<Ending>,
 }
@@ -44,6 +46,7 @@ impl<'a> View<'a> {
             raised_at,
             repeat: audience.repeat,
             is_escalated: audience.is_escalated,
+            has_ended_login: false,
             exclusion: None,
         }
     }
@@ -171,9 +174,7 @@ impl<'a> View<'a> {
     /// Returns the earliest time for the first message.
     pub(super) fn opens_at(&self) -> Ms {
         let is_urgent = self.severity() == IncidentSeverity::Critical || self.incident.drill;
-        // An ended login does not pass by itself, and a delayed warning could follow the next login.
-        let is_final = self.incident.reason.as_deref() == Some(LOGIN_ENDED);
-        if is_urgent || is_final {
+        if is_urgent || self.has_ended_login {
             0
         } else {
             self.raised_at + WARNING_DELAY

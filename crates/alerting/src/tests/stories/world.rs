@@ -327,7 +327,8 @@ impl World {
         for dispatch in outbox.poll_dispatch(u64::MAX, now) {
             let headline = dispatch.notification.headline();
             self.log += &format!("{:5} {headline}\n", self.second);
-            self.messages.push((headline, dispatch.notification.text()));
+            self.messages
+                .push((headline, notify::internal::plain_text(&dispatch)));
 
             let mut accept = |_: &str, _: &serde_json::Value| Some((200, None));
             let attempt = notify::internal::attempt(
