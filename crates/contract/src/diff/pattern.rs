@@ -38,8 +38,8 @@ fn differences(recorder: &mut Recorder, old: &str, new: &str) -> Option<[bool; 2
     recorder.spend(|| COMPILE_WORK)?;
     let (old, new) = (compile(old)?, compile(new)?);
     let (mut old_cache, mut new_cache) = (old.create_cache(), new.create_cache());
-    // The patterns are ASCII, so one more byte can stand for every other character.
-    let mut alphabet = Vec::from_iter(0..=0x80);
+    // The patterns are ASCII, so 0x81 can stand for other white space, and 0x80 for the rest of Unicode.
+    let mut alphabet = Vec::from_iter(0..=0x81);
     alphabet.dedup_by_key(|byte| (old.byte_classes().get(*byte), new.byte_classes().get(*byte)));
 
     let start = start::Config::new().anchored(Anchored::Yes);
@@ -78,6 +78,11 @@ fn compile(pattern: &str) -> Option<DFA> {
     {
         return None;
     }
+
+    let pattern = &pattern
+        .replace(r"\\", r"\x5C")
+        .replace(r"\s", r"[\s\x81]")
+        .replace(r"\S", r"[^\s\x81]");
     let dialect = syntax::Config::new().unicode(false).utf8(false).crlf(true);
     // An unbalanced pattern could otherwise become valid inside the group.
     syntax::parse_with(pattern, &dialect).ok()?;

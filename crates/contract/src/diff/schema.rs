@@ -191,7 +191,14 @@ fn inlined(
         .keys()
         .all(|keyword| keyword == "$ref" || !combinators::is_constraint(keyword));
     // The other version's `anyOf` may have this reference as a member.
-    let is_wrapped = other.contains_key("anyOf") && target.get("anyOf").is_none();
+    let is_wrapped = other.get("anyOf").is_some_and(|members| {
+        target.get("anyOf").is_none()
+            || members
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|member| member["$ref"] == reference)
+    });
     if usage.is_opaque || !is_alone || is_wrapped || target.get("$ref").is_some() {
         return None;
     }

@@ -138,3 +138,26 @@ fn classifies_changes_to_definitions() {
         Breaking
     );
 }
+
+#[test]
+fn making_a_referenced_union_nullable_is_additive() {
+    let with = |usage: Value| {
+        input(&json!({
+            "$defs": { "id": { "anyOf": [{ "type": "string" }, { "type": "number" }] } },
+            "properties": { "a": usage },
+        }))
+    };
+    let reference = json!({ "$ref": "#/$defs/id" });
+    let nullable = json!({ "anyOf": [reference, { "type": "null" }] });
+
+    assert_eq!(single_change(&with(reference), &with(nullable)).0, Additive);
+}
+
+/// In ECMA-262, `\s` also matches U+00A0.
+#[test]
+fn a_pattern_that_drops_unicode_white_space_is_breaking() {
+    let with = |pattern: &str| input(&json!({ "properties": { "a": { "pattern": pattern } } }));
+    for (new, class) in [(r"^[\t-~]+$", Breaking), (r"^[\w\s.]+$", Additive)] {
+        assert_eq!(single_change(&with(r"^[\w\s]+$"), &with(new)).0, class);
+    }
+}
